@@ -12,6 +12,8 @@ const SMALL_REQUESTS: resp::Limits =
     resp::Limits { argument: 20_000, arguments: 1_000, line: 2_000, request: 50_000 };
 /// The limit of a transaction in the same runs, in bytes.
 const SMALL_TRANSACTION: usize = 55_000;
+/// The lowest limit of the bytes that all clients of a node hold.
+const LITTLE_MEMORY: usize = 256 << 10;
 /// The seconds for which a request may stay incomplete in some runs with faults.
 const SHORT_PATIENCE: u64 = 2;
 
@@ -48,7 +50,7 @@ impl ServerLimits {
         if seed % 4 == 1 && !is_calm {
             // Reads of the longest list must succeed in the end.
             let longest = 2 * workload.commands * (workload.padding + 16);
-            limits.clients.total = longest.max(256 << 10) as usize;
+            limits.clients.total = LITTLE_MEMORY.max(longest as usize);
         }
         if seed % 4 == 2 && !is_calm {
             limits.clients.patience = Duration::from_secs(SHORT_PATIENCE);
@@ -66,6 +68,11 @@ impl ServerLimits {
     /// Whether requests are so limited that exceeding the limits costs little time.
     pub(super) fn has_small_requests(&self) -> bool {
         self.resp.requests == SMALL_REQUESTS
+    }
+
+    /// Whether a few connections can hold more memory than all clients together may.
+    pub(super) fn has_little_memory(&self) -> bool {
+        self.clients.total == LITTLE_MEMORY
     }
 
     /// Draws the other limits for one incarnation of a node. `choose` returns a number below its argument.

@@ -73,6 +73,9 @@ impl FullStack {
                     let connections = unruly::run(runtime.clone(), nodes, until);
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, connections));
                 }
+                if number == 0 && limits.has_little_memory() {
+                    runtime.spawn(unruly::crowd(runtime.clone(), nodes, limits.clients.total));
+                }
                 if number == 0 && limits.has_small_requests() {
                     let requests = oversized::run(runtime.clone(), nodes, until, limits.resp);
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, requests));

@@ -141,7 +141,8 @@ async fn carry_out<R: Runtime>(
     let verb = match operation.read_mode {
         ReadMode::Confirmed => Verb::Query,
         ReadMode::InLog => Verb::QueryInLog,
-        ReadMode::NotARead if random.below(8) == 0 => Verb::Once,
+        // A command without a session shows every wrong retry, because it is then executed twice.
+        ReadMode::NotARead if random.below(2) == 0 => Verb::Once,
         ReadMode::NotARead => Verb::Command,
     };
     let mut payload = Vec::new();

@@ -58,6 +58,23 @@ pub async fn run<R: Runtime>(runtime: R, nodes: u8, until: Instant) -> Result<()
     }
 }
 
+/// Opens so many connections with an incomplete request each that they exceed `total`, the number of bytes that all
+/// clients of a node may hold. The node has to close some of them (I18).
+pub async fn crowd<R: Runtime>(runtime: R, nodes: u8, total: usize) {
+    pause(&runtime, Duration::from_secs(1)).await;
+    let address = resp_address(NodeId(runtime.choose(nodes.into()) as u8));
+    let mut streams = Vec::new();
+    for number in 0..total / LARGE + 2 {
+        let Ok(mut stream) = runtime.connect(&address).await else { return };
+        let mut bytes = Vec::new();
+        ask::words(&[b"ECHO", &word(number, LARGE)], &mut bytes);
+        bytes.truncate(LARGE);
+        stream.write(&mut bytes);
+        streams.push(stream);
+    }
+    pause(&runtime, Duration::from_millis(500)).await;
+}
+
 async fn pause(runtime: &impl Runtime, most: Duration) {
     let nanos = runtime.choose(most.as_nanos() as usize) as u64;
     runtime.sleep(runtime.now().monotonic + Duration::from_nanos(nanos)).await;
