@@ -30,6 +30,12 @@ impl Buffer {
         Self::from(bytes.to_vec())
     }
 
+    /// Whether no other handle shares this buffer's storage.
+    #[inline]
+    pub fn is_unique(&self) -> bool {
+        self.storage.as_ref().is_none_or(|storage| Arc::strong_count(storage) == 1)
+    }
+
     /// The part `start..end` of this buffer, sharing its storage.
     ///
     /// # Panics
@@ -101,7 +107,7 @@ impl BufferMut {
     }
 
     /// Ends writing: from here on the bytes are shared and never change.
-    #[inline]
+    #[inline(always)]
     pub fn freeze(mut self) -> Buffer {
         let end = u32::try_from(self.bytes.len()).expect("a buffer holds less than 4 GiB");
         match self.shell.as_mut().and_then(Arc::get_mut) {
@@ -168,7 +174,7 @@ impl Pool {
     }
 
     /// An empty buffer to write into, a spare one if there is one.
-    #[inline]
+    #[inline(always)]
     pub fn take(&mut self) -> BufferMut {
         let Some(spare) = self.free.pop() else { return BufferMut::with_capacity(FRESH) };
         self.capacity -= spare.capacity();
@@ -184,7 +190,7 @@ impl Pool {
     }
 
     /// Gives a handle back; its storage becomes a spare one if this was the last handle.
-    #[inline]
+    #[inline(always)]
     pub fn recycle(&mut self, buffer: Buffer) {
         // Reading the count is much cheaper than the atomic operations of an attempt to take shared storage.
         let unshared = buffer.storage.as_ref().filter(|storage| Arc::strong_count(storage) == 1);

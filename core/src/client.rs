@@ -7,7 +7,6 @@
 //! ```
 //! The checksum is XXH3-64 of everything after it. Integers are little-endian.
 
-use crate::buffer::BufferMut;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{NodeId, SessionId};
 use alloc::vec::Vec;
@@ -51,13 +50,10 @@ pub struct Request<'a> {
 impl<'a> Request<'a> {
     /// Appends the frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let start = begin(out);
-        out.u8(VERSION);
-        out.u8(self.verb as u8);
-        out.u16(0);
-        out.u64(self.acknowledged_below);
-        out.bytes(self.payload);
-        seal(out, start);
+        let mut header = [0; REQUEST_HEADER];
+        header[8..12].copy_from_slice(&[VERSION, self.verb as u8, 0, 0]);
+        header[12..].copy_from_slice(&self.acknowledged_below.to_le_bytes());
+        seal(&header, self.payload, out);
     }
 
     /// Reads a frame.
@@ -131,27 +127,12 @@ const NO_LEADER: u8 = 255;
 impl<'a> Response<'a> {
     /// Appends the frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let start = begin(out);
-        self.header(out);
-        out.bytes(self.payload);
-        seal(out, start);
-    }
-
-    /// Appends the frame, its payload written in place by `reply`.
-    pub fn encode_with(&self, out: &mut BufferMut, reply: impl FnOnce(&mut Vec<u8>)) {
-        let start = begin(out);
-        self.header(out);
-        reply(out);
-        seal(out, start);
-    }
-
-    fn header(&self, out: &mut Vec<u8>) {
-        out.u8(VERSION);
-        out.u8(self.status as u8);
-        out.u8(self.leader.map_or(NO_LEADER, |node| node.0));
-        out.u8(0);
-        out.u64(self.session.0);
-        out.u64(self.sequence);
+        let leader = self.leader.map_or(NO_LEADER, |node| node.0);
+        let mut header = [0; RESPONSE_HEADER];
+        header[8..12].copy_from_slice(&[VERSION, self.status as u8, leader, 0]);
+        header[12..20].copy_from_slice(&self.session.0.to_le_bytes());
+        header[20..].copy_from_slice(&self.sequence.to_le_bytes());
+        seal(&header, self.payload, out);
     }
 
     /// Reads a frame.
@@ -182,14 +163,14 @@ impl<'a> Response<'a> {
     }
 }
 
-fn begin(out: &mut Vec<u8>) -> usize {
-    out.u64(0);
-    out.len()
-}
-
-fn seal(out: &mut [u8], start: usize) {
-    let checksum = xxh3_64(&out[start..]);
-    out[start - 8..start].copy_from_slice(&checksum.to_le_bytes());
+/// Appends a frame, and sets the checksum in its first eight bytes.
+#[inline(always)]
+fn seal(header: &[u8], payload: &[u8], out: &mut Vec<u8>) {
+    let start = out.len();
+    out.bytes(header);
+    out.bytes(payload);
+    let (checksum, rest) = out[start..].split_at_mut(8);
+    checksum.copy_from_slice(&xxh3_64(rest).to_le_bytes());
 }
 
 #[inline]

@@ -9,6 +9,8 @@ use alloc::vec::Vec;
 
 /// One input. A process receives one in each turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
+// A tag of its own is faster to match than one that the compiler hides in a field.
+#[repr(u8)]
 pub enum Input {
     /// The first input of every incarnation.
     Start(Start),

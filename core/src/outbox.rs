@@ -68,24 +68,31 @@ impl Outbox {
         self.outputs.push(output);
     }
 
+    /// Appends an output that is built in its place. `push` builds it on the stack first, and the copy has to wait
+    /// until each of its fields was stored.
+    #[inline(always)]
+    fn push_with(&mut self, output: impl FnOnce() -> Output) {
+        self.outputs.extend(core::iter::once_with(output));
+    }
+
     /// Sends one frame to every member of `to`; does nothing if `to` is empty.
     #[inline]
     pub fn send(&mut self, to: PeerSet, kind: Kind, group: GroupId, frame: Buffer) {
         if !to.is_empty() {
-            self.push(Output::Send { to, kind, group, frame });
+            self.push_with(|| Output::Send { to, kind, group, frame });
         }
     }
 
     /// Sets a timer, or cancels it with `None`.
     #[inline]
     pub fn timer(&mut self, id: TimerId, at: Option<Instant>) {
-        self.push(Output::Timer { id, at });
+        self.push_with(|| Output::Timer { id, at });
     }
 
     /// Submits storage steps.
     #[inline]
     pub fn submit(&mut self, op: OperationId, device: DeviceId, chain: Chain, durability: Durability) {
-        self.push(Output::Submit { op, device, chain, durability });
+        self.push_with(|| Output::Submit { op, device, chain, durability });
     }
 
     /// Reads from a device.
@@ -103,7 +110,7 @@ impl Outbox {
     /// Sends a response to a client.
     #[inline]
     pub fn respond(&mut self, connection: ConnectionId, bytes: Buffer) {
-        self.push(Output::Respond { connection, bytes });
+        self.push_with(|| Output::Respond { connection, bytes });
     }
 
     /// Reports what `encode` writes to the oracles, if observations are recorded.
@@ -113,7 +120,7 @@ impl Outbox {
             let mut buffer = self.pool.take();
             encode(&mut buffer);
             let bytes = buffer.freeze();
-            self.push(Output::Observe { kind, bytes });
+            self.push_with(|| Output::Observe { kind, bytes });
         }
     }
 

@@ -10,6 +10,8 @@ use crate::time::Instant;
 /// One effect that a process requests. The outputs of a turn are submitted in order; a crash can happen after any of
 /// them.
 #[derive(Clone, Debug, PartialEq, Eq)]
+// A tag of its own is faster to match than one that the compiler hides in a field.
+#[repr(u8)]
 pub enum Output {
     /// Send one frame to every member of `to`. It may be lost without notice.
     Send {

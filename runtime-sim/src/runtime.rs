@@ -103,8 +103,8 @@ impl Inner {
         if self.looks_for_sleepers.get() && self.choices.below(SEARCHED) == 0 {
             self.find_sleeper(executor, now, &mut send);
         }
-        let deadlines = [self.alarms.borrow().earliest(), self.streams.borrow().deadline()];
-        let earliest = deadlines.into_iter().flatten().min()?;
+        let earliest =
+            self.alarms.borrow().earliest().into_iter().chain(self.streams.borrow().deadline()).min()?;
         // A timer that fires too early is harmless, and cheaper than setting it again each time.
         if self.timer.get().is_some_and(|set| set <= earliest) {
             return None;

@@ -365,6 +365,12 @@ impl DeviceModel {
         }
     }
 
+    /// Whether nothing was ever written to a range, and no write is in flight.
+    pub(crate) fn is_blank(&self, range: Range) -> bool {
+        let (first, last) = (range.at as usize, (range.at + range.length) as usize);
+        self.flights.is_empty() && written_in(&self.written, first, last).next().is_none()
+    }
+
     /// Zeroes the device, because its memory survives no crash.
     pub(crate) fn wipe(&mut self) {
         self.format(self.geometry(), &[]);

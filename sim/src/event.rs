@@ -42,6 +42,7 @@ pub(crate) enum Cargo {
 
 /// An event that is due at a later time.
 #[derive(Debug, Default)]
+#[repr(u8)]
 pub(crate) enum QueuedEvent {
     #[default]
     Nothing,

@@ -101,7 +101,7 @@ impl Link {
     }
 
     /// Decides the fate of a message between nodes.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn decide(&mut self, draws: KeyedDraws, now: u64, length: usize) -> LinkDecision {
         let mut delivery = Delivery {
             at: now + self.ordinary(draws.bits(0)),

@@ -1,17 +1,30 @@
 //! The event queue, in the total order of (time, sequence number).
 //!
-//! A heap entry is one 128-bit number, `time << 64 | sequence << 24 | slot`, so that comparing two entries compares
-//! the time first and the order of pushing second. `slot` is the payload's index in a slab and never decides, because
-//! sequence numbers differ. Each node of the heap has four children, which share one cache line.
+//! A run seldom has more than a few dozen pending events, and most new ones are due before most of those. A short
+//! sorted list therefore holds the next events: adding one moves a few entries, and removing one moves none. A heap
+//! holds the events for which the list has no room.
 
-use std::hint::select_unpredictable;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
-/// Maximum number of payloads that wait at the same time.
-const SLOTS: usize = 1 << 24;
+/// Maximum number of entries in the sorted list.
+const NEAR: usize = 64;
+/// Number of bits in the index of a payload.
+const SLOT_BITS: u32 = 24;
+
+/// When a payload is due.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueEntry {
+    at: u64,
+    /// The sequence number, and below it the index of the payload, which never decides because sequence numbers differ.
+    order: u64,
+}
 
 /// A queue of `T` that reuses its memory.
 pub(crate) struct Queue<T> {
-    heap: Vec<u128>,
+    /// Entries in descending order, all due before those in `far`. It is empty only if `far` is.
+    near: Vec<QueueEntry>,
+    far: BinaryHeap<Reverse<QueueEntry>>,
     slab: Vec<T>,
     free: Vec<u32>,
     pushed: u64,
@@ -19,82 +32,66 @@ pub(crate) struct Queue<T> {
 
 impl<T: Default> Queue<T> {
     pub(crate) fn new() -> Self {
-        Queue { heap: Vec::new(), slab: Vec::new(), free: Vec::new(), pushed: 0 }
+        Queue { near: Vec::new(), far: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), pushed: 0 }
     }
 
     /// Removes all entries and keeps the allocated memory.
     pub(crate) fn clear(&mut self) {
-        self.heap.clear();
+        self.near.clear();
+        self.far.clear();
         self.slab.clear();
         self.free.clear();
         self.pushed = 0;
     }
 
     /// Queues a payload for time `at`, after all payloads that were pushed before for the same time.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, at: u64, payload: T) {
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.slab[slot as usize] = payload;
-                slot
-            }
-            None => {
-                assert!(self.slab.len() < SLOTS, "too many events wait at once");
-                self.slab.push(payload);
-                (self.slab.len() - 1) as u32
-            }
-        };
+        let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
+        self.slab[slot as usize] = payload;
+        self.insert(at, slot);
+    }
+
+    #[cold]
+    fn add_slot(&mut self) -> u32 {
+        assert!(self.slab.len() < 1 << SLOT_BITS, "too many events wait at once");
+        self.slab.push(T::default());
+        (self.slab.len() - 1) as u32
+    }
+
+    fn insert(&mut self, at: u64, slot: u32) {
         self.pushed += 1;
-        let entry = u128::from(at) << 64 | u128::from(self.pushed << 24 | u64::from(slot));
-        let mut hole = self.heap.len();
-        self.heap.push(entry);
-        while hole > 0 {
-            let parent = (hole - 1) / 4;
-            if self.heap[parent] <= entry {
-                break;
-            }
-            self.heap[hole] = self.heap[parent];
-            hole = parent;
+        let entry = QueueEntry { at, order: self.pushed << SLOT_BITS | u64::from(slot) };
+        if self.near.len() == NEAR {
+            self.far.extend(self.near.drain(..NEAR / 2).map(Reverse));
         }
-        self.heap[hole] = entry;
+        if self.far.peek().is_some_and(|first| first.0.at <= at) {
+            self.far.push(Reverse(entry));
+        } else {
+            let mut hole = self.near.len();
+            self.near.push(QueueEntry { at: 0, order: 0 });
+            let near = &mut self.near[..=hole];
+            while hole > 0 && near[hole - 1].at <= at {
+                near[hole] = near[hole - 1];
+                hole -= 1;
+            }
+            near[hole] = entry;
+        }
     }
 
     /// Time of the next payload.
     #[inline]
     pub(crate) fn next_at(&self) -> Option<u64> {
-        self.heap.first().map(|entry| (entry >> 64) as u64)
+        self.near.last().map(|entry| entry.at)
     }
 
     /// Removes and returns the next payload.
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let first = *self.heap.first()?;
-        let last = self.heap.pop()?;
-        let heap = &mut self.heap[..];
-        if !heap.is_empty() {
-            let mut hole = 0;
-            loop {
-                let child = hole * 4 + 1;
-                let lesser = |a: (usize, u128), b: (usize, u128)| select_unpredictable(b.1 < a.1, b, a);
-                // Which child is due first is random, so that branches would be mispredicted.
-                let (least, value) = match *heap.get(child..).unwrap_or_default() {
-                    [] => break,
-                    [a] => (child, a),
-                    [a, b] => lesser((child, a), (child + 1, b)),
-                    [a, b, c] => lesser(lesser((child, a), (child + 1, b)), (child + 2, c)),
-                    [a, b, c, d, ..] => {
-                        lesser(lesser((child, a), (child + 1, b)), lesser((child + 2, c), (child + 3, d)))
-                    }
-                };
-                if value >= last {
-                    break;
-                }
-                heap[hole] = value;
-                hole = least;
-            }
-            heap[hole] = last;
+        let slot = (self.near.pop()?.order % (1 << SLOT_BITS)) as u32;
+        if self.near.is_empty() {
+            self.near.extend(self.far.pop().map(|first| first.0));
         }
-        let slot = (first as u64 & (SLOTS as u64 - 1)) as u32;
         self.free.push(slot);
         Some(core::mem::take(&mut self.slab[slot as usize]))
     }

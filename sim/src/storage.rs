@@ -15,6 +15,9 @@
 mod crash;
 mod execute;
 mod failures;
+mod reads;
+
+pub(crate) use reads::LongReads;
 
 use crate::disk::Suspect;
 use crate::draw::{KeyedDraws, Purpose};
@@ -26,7 +29,8 @@ use crate::trace::tag;
 use crate::world::{QUEUE_DEPTH, World};
 use seedfast_core::nvm::Lowering;
 use seedfast_core::storage::Chain;
-use seedfast_core::{Completion, Durability, Failure, Input, OperationId, Range, Step};
+use seedfast_core::{Buffer, Completion, Durability, Failure, Input, OperationId, Range, Step};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Effect of a queued storage event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -454,7 +458,7 @@ impl World {
         let (n, op) = (usize::from(submission.node), submission.op);
         let result = submission.failed.map_or(Completion::Done, Completion::Failed);
         self.release(s);
-        self.completed(n, op, result, scene);
+        self.completed(n, op, result, 0, scene);
     }
 
     fn read_now(&mut self, s: usize, scene: &mut dyn Scene) {
@@ -466,19 +470,30 @@ impl World {
         }
         if self.fails_to_read(s, range) {
             self.release(s);
-            return self.completed(n, op, Completion::Failed(Failure::Media), scene);
+            return self.completed(n, op, Completion::Failed(Failure::Media), 0, scene);
         }
         let draws = self.storage_draws(s, Purpose::Disk, READ_MIX);
-        let mut buffer = self.out.buffer();
-        let landed = |unit| draws.bits(unit) & 1 == 0;
-        self.nodes[n].devices[usize::from(self.submissions[s].device)].read(range, landed, &mut buffer);
+        let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
+        let read = |into: &mut Vec<u8>| device.read(range, |unit| draws.bits(unit) & 1 == 0, into);
+        let hashed = |bytes: Buffer| (xxh3_64(&bytes), bytes);
+        let (hash, bytes) = if range.length <= reads::LONG {
+            let mut buffer = self.out.buffer();
+            read(&mut buffer);
+            hashed(buffer.freeze())
+        } else if device.is_blank(range) {
+            self.long_reads.blank(range.length as usize)
+        } else {
+            hashed(self.long_reads.filled(read))
+        };
         self.release(s);
-        self.completed(n, op, Completion::Data(buffer.freeze()), scene);
+        self.completed(n, op, Completion::Data(bytes), hash, scene);
     }
 
-    fn completed(&mut self, n: usize, op: OperationId, result: Completion, scene: &mut dyn Scene) {
+    /// Delivers a completion. `hash` is that of the bytes that were read, if there are any.
+    #[inline]
+    fn completed(&mut self, n: usize, op: OperationId, result: Completion, hash: u64, scene: &mut dyn Scene) {
         if self.nodes[n].process.is_some() {
-            self.arrive(n, Input::Completed { op, result }, Carried::default(), scene);
+            self.arrive(n, Input::Completed { op, result }, Carried { id: hash, changed: false }, scene);
         }
     }
 }

@@ -88,7 +88,7 @@ impl World {
     }
 
     /// Delivers an input to a running process.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
         if node.is_blocked() || !node.inbox.is_empty() {
@@ -138,7 +138,7 @@ impl World {
     }
 
     /// Runs the turn of one input and decides when its burst ends.
-    #[inline]
+    #[inline(always)]
     fn take(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
         node.harvested += 1;
@@ -176,7 +176,7 @@ impl World {
     }
 
     /// Runs one turn.
-    #[inline]
+    #[inline(always)]
     fn turn(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         self.turns_now += 1;
         if self.turns_now > TURNS_PER_INSTANT {
@@ -328,7 +328,8 @@ impl World {
                 }
             }
         }
-        for output in outputs.drain(..).take(exist) {
+        outputs.truncate(exist);
+        for output in outputs.drain(..) {
             self.carry(n, output, scene);
             if self.nodes[n].halted {
                 break;

@@ -20,7 +20,7 @@ use crate::outcome::{Broken, Outcome};
 use crate::queue::Queue;
 use crate::scene::{ClientId, ClientOutput, Progress, Scene, Violation};
 use crate::schedule::{Disk, Fault, Network, Schedule, Turns};
-use crate::storage::Submission;
+use crate::storage::{LongReads, Submission};
 use crate::trace::{TraceSink, encode::Trace};
 use seedfast_core::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Output, Process, SessionId};
 use std::collections::BTreeMap;
@@ -59,6 +59,7 @@ pub struct World {
     pub(crate) messages: u64,
     pub(crate) submissions: Vec<Submission>,
     pub(crate) free_submissions: Vec<u32>,
+    pub(crate) long_reads: LongReads,
     /// The pending steps of devices that hang, in order, each with its node.
     pub(crate) hanging: Vec<(usize, QueuedEvent)>,
 
@@ -114,6 +115,7 @@ impl World {
             messages: 0,
             submissions: Vec::new(),
             free_submissions: Vec::new(),
+            long_reads: LongReads::default(),
             hanging: Vec::new(),
             network: Network::default(),
             disk: Disk::default(),

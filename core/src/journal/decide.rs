@@ -37,9 +37,11 @@ pub(super) fn overlaps(bad: &[Range], range: Range) -> bool {
 
 /// The input for the decision about the log.
 pub(super) struct LogView<'a> {
-    /// The log area: one lap.
-    pub(super) bytes: &'a [u8],
-    /// Ranges of the device that could not be read; their bytes are zeros in `bytes`.
+    /// The bytes of each segment of the log. They may be left out if all of them are zeros.
+    pub(super) segments: &'a [&'a [u8]],
+    /// As many zeros as a segment has bytes, if any segment is left out.
+    pub(super) blank: &'a [u8],
+    /// Ranges of the device that could not be read; their bytes are zeros in `segments`.
     pub(super) bad: &'a [Range],
     pub(super) identity: &'a Identity,
     pub(super) layout: &'a Layout,
@@ -98,9 +100,14 @@ impl<'v> LogView<'v> {
     /// The bytes from `position` to the end of its segment.
     #[inline]
     pub(super) fn rest(&self, position: u64) -> &'v [u8] {
-        let at = (position % self.layout.lap()) as usize;
-        let room = self.layout.segment - position % self.layout.segment;
-        &self.bytes[at..at + room as usize]
+        &self.segment(position).unwrap_or(self.blank)[(position % self.layout.segment) as usize..]
+    }
+
+    /// The segment in which `position` lies, unless it was left out.
+    #[inline]
+    fn segment(&self, position: u64) -> Option<&'v [u8]> {
+        let index = position / self.layout.segment % u64::from(self.layout.segments);
+        Some(self.segments[index as usize]).filter(|bytes| !bytes.is_empty())
     }
 
     /// The frame at `position`, unless a part of it could not be read.
@@ -332,7 +339,8 @@ impl Scan<'_, '_> {
             // One segment at a time, so that the inner loop is a walk over a slice.
             let rest = self.view.rest(at);
             let rest = &rest[..rest.len().min((to - at) as usize)];
-            let mut skip = 0;
+            let is_blank = self.view.bad.is_empty() && self.view.segment(at).is_none();
+            let mut skip = if is_blank { rest.len() } else { 0 };
             while skip < rest.len() {
                 // Most of a ring holds no further records. Without medium errors, only a magic number matters.
                 if self.view.bad.is_empty() {

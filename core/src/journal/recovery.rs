@@ -26,7 +26,7 @@ use crate::outbox::Outbox;
 use crate::storage::{Completion, Durability, Failure, Geometry, Range, Step};
 use alloc::vec;
 use alloc::vec::Vec;
-use image::{DeviceImage, is_blank};
+use image::DeviceImage;
 use repair::{erase, rewrite_marks};
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ impl Recovery {
             waiting,
             reading: Range::default(),
             pending: Vec::new(),
-            image: DeviceImage::Parts(Vec::new()),
+            image: DeviceImage::default(),
             bad: Vec::new(),
             rows: Rows::default(),
             device: None,
@@ -147,9 +147,9 @@ impl Recovery {
                     let alignment = u64::from(self.setting.geometry.alignment.max(1));
                     let length = self.setting.geometry.capacity.min(CHUNK) / alignment * alignment;
                     if length == 0 {
-                        self.image = DeviceImage::Parts(Vec::new());
                         return self.settle_front(each, out);
                     }
+                    self.image.add(Range { at: 0, length });
                     self.read(Range { at: 0, length }, out);
                     RecoveryStatus::More
                 }
@@ -193,20 +193,17 @@ impl Recovery {
     /// Stores the bytes of the last read.
     fn take(&mut self, bytes: &Buffer) {
         let Range { at, length } = self.reading;
-        let whole = self.stage == Stage::Front && at == 0 && self.pending.is_empty() && self.bad.is_empty();
-        if whole && bytes.len() as u64 == length {
-            self.image = DeviceImage::Whole(bytes.clone());
-            return;
-        }
-        let place = self.image.place(Range { at, length });
         let count = bytes.len().min(length as usize);
-        // The image already consists of zeros, as most of a new log does.
-        if !is_blank(&bytes[..count]) {
-            place[..count].copy_from_slice(&bytes[..count]);
-        }
+        self.image.store(at, &bytes.slice(0, count));
         if count < length as usize {
-            self.bad.push(Range { at: at + count as u64, length: length - count as u64 });
+            self.give_up(Range { at: at + count as u64, length: length - count as u64 });
         }
+    }
+
+    /// Records that a range is unreadable. Zeros take its place.
+    fn give_up(&mut self, range: Range) {
+        self.image.store(range.at, &Buffer::from(vec![0; range.length as usize]));
+        self.bad.push(range);
     }
 
     /// Handles a medium error in the last read: its halves are read separately, and a single unit is given up as
@@ -217,10 +214,8 @@ impl Recovery {
             .device
             .as_ref()
             .map_or(unit_of(&self.setting.geometry), |device| device.metadata.layout.unit);
-        self.image.place(self.reading);
         if length <= unit {
-            self.bad.push(self.reading);
-            return;
+            return self.give_up(self.reading);
         }
         let half = (length / 2).next_multiple_of(unit);
         self.pending.push(Range { at: at + half, length: length - half });
@@ -239,7 +234,8 @@ impl Recovery {
     /// describes.
     fn settle_front(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
         let (geometry, expected) = (&self.setting.geometry, Some(&self.setting.expected));
-        let found = match decide::device(self.image.front(), &self.bad, geometry, expected, &mut self.rows) {
+        let read = self.image.take();
+        let found = match decide::device(&read, &self.bad, geometry, expected, &mut self.rows) {
             Ok(found) => found,
             Err(refusal) => return RecoveryStatus::Refused(refusal),
         };
@@ -247,44 +243,21 @@ impl Recovery {
         let snapshot = found.metadata.snapshot;
         self.device = Some(found);
         self.stage = Stage::Rest;
-        let front = self.image.front().len() as u64;
-        self.inactive = layout.area;
-        if front < layout.end() {
-            let inactive = layout.snapshot(inactive_area(snapshot));
-            self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
-            let read = core::mem::replace(&mut self.image, DeviceImage::Parts(Vec::new()));
-            // The last range comes first, because the stack is emptied from its end.
-            self.need(&read, layout.log_range());
-            if let Some(snapshot) = snapshot {
-                self.need(&read, Range { at: layout.snapshot(snapshot.area.into()), length: snapshot.bytes });
-            }
-            self.need(&read, Range { at: inactive, length: self.inactive });
-            self.need(&read, Range { at: layout.mark(0), length: 2 * layout.unit });
-            if let DeviceImage::Whole(bytes) = read {
-                out.pool().recycle(bytes);
-            }
+        let front = read.len() as u64;
+        let inactive = layout.snapshot(inactive_area(snapshot));
+        self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
+        // The last range comes first, because the stack is emptied from its end.
+        self.image.add_log(&layout);
+        self.want(front, layout.log_range());
+        let active = snapshot
+            .map(|snapshot| Range { at: layout.snapshot(snapshot.area.into()), length: snapshot.bytes });
+        let marks = Range { at: layout.mark(0), length: 2 * layout.unit };
+        for range in active.into_iter().chain([Range { at: inactive, length: self.inactive }, marks]) {
+            self.image.add(range);
+            self.want(front, range);
         }
+        self.image.store(0, &read);
         self.go_on(each, out)
-    }
-
-    /// Makes room for `range`, copies what `read` has of it, the device's first bytes, and schedules reads for the
-    /// rest.
-    fn need(&mut self, read: &DeviceImage, range: Range) {
-        let (front, at) = (read.front(), range.at as usize);
-        let have = front.get(at..).unwrap_or_default();
-        let bytes = match have.get(..range.length as usize) {
-            Some(all) => all.to_vec(),
-            None => {
-                // Zeroed pages take no memory until they are written, and most of a new log never is.
-                let mut bytes = vec![0; range.length as usize];
-                bytes[..have.len()].copy_from_slice(have);
-                bytes
-            }
-        };
-        if let DeviceImage::Parts(parts) = &mut self.image {
-            parts.push((range.at, bytes));
-        }
-        self.want(front.len() as u64, range);
     }
 
     /// Schedules reads for the part of `range` that lies after the first `front` bytes, in chunks.
@@ -315,6 +288,7 @@ impl Recovery {
             // Each time as much again, because all pieces are verified anew.
             let length = self.inactive.max(CHUNK).min(layout.area - self.inactive);
             self.want(0, Range { at: layout.snapshot(area) + self.inactive, length });
+            self.image.extend(layout.snapshot(area), length);
             self.inactive += length;
             return self.go_on(each, out);
         }
@@ -340,7 +314,8 @@ impl Recovery {
             Mark::read(&identity, self.image.range(range.at, range.length))
         });
         let view = LogView {
-            bytes: self.image.range(layout.log(), layout.lap()),
+            segments: &self.image.segments(),
+            blank: &vec![0; layout.segment as usize],
             bad: &self.bad,
             identity: &identity,
             layout: &layout,
@@ -412,10 +387,7 @@ impl Recovery {
         } else {
             out.recycle_chain(chain);
         }
-        if let DeviceImage::Whole(bytes) = core::mem::replace(&mut self.image, DeviceImage::Parts(Vec::new()))
-        {
-            out.pool().recycle(bytes);
-        }
+        self.image = DeviceImage::default();
         let journal = Journal::new(RecoveredState {
             device: self.setting.device,
             incarnation: self.setting.incarnation,
@@ -470,8 +442,7 @@ fn hand_out(view: &LogView<'_>, end: &LogEnd, each: &mut dyn FnMut(Record<'_>)) 
     let (mut at, mut previous) = (view.head.position, view.head.previous);
     for number in view.head.number..=end.tail.last {
         let Some((position, header)) = view.taken(at, number, previous) else { return };
-        let start = (position % view.layout.lap()) as usize;
-        let bytes = &view.bytes[start..start + header.length as usize];
+        let bytes = &view.rest(position)[..header.length as usize];
         let Some(kind) = RecordKind::of(header.kind) else { return };
         each(Record {
             number,

@@ -12,6 +12,7 @@ use super::pieces;
 use super::refusal::Refusal;
 use super::row::Rows;
 use crate::storage::{Geometry, Range};
+use alloc::vec::Vec;
 
 /// How recovery classifies a frame of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +67,8 @@ pub fn records(
     each: &mut dyn FnMut(SurveyedFrame<'_>),
 ) {
     let view = LogView {
-        bytes: log,
+        segments: &log.chunks(metadata.layout.segment as usize).collect::<Vec<_>>(),
+        blank: &[],
         bad,
         identity: &metadata.identity,
         layout: &metadata.layout,

@@ -61,6 +61,13 @@ pub(crate) struct Tasks {
     pub(crate) free_room: bool,
 }
 
+impl Tasks {
+    /// Whether there is nothing to do.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.lost_leadership.is_none() && self.offer_snapshot.is_none() && !self.free_room
+    }
+}
+
 impl Paxos {
     /// Creates the protocol of a replica that follows no leader yet.
     pub(crate) fn new(started: Instant, acceptor: Acceptor, entropy: &[u8; 32]) -> Self {

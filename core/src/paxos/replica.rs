@@ -104,24 +104,14 @@ impl<M: StateMachine> Replica<M> {
         })
     }
 
-    /// Processes one input, and then everything that follows from it.
-    fn step(&mut self, now: Now, input: Input, out: &mut Outbox) -> Result<(), HaltReason> {
-        let ends_burst = matches!(input, Input::EndOfBurst);
+    /// Processes an input of a replica that does not take part in the protocol, or not yet.
+    #[cold]
+    fn start_up(&mut self, now: Now, input: Input, out: &mut Outbox) -> Result<(), HaltReason> {
         match (&mut self.state, input) {
             // The driver stops the process only after the burst, whose remaining inputs still arrive here.
-            (ReplicaState::Halted, _) => return Ok(()),
+            (ReplicaState::Halted, _) => {}
             (_, Input::Start(start)) => {
                 self.state = ReplicaState::Restarting(Box::new(Restart::new(now, start, &self.config, out)));
-            }
-            // A request for another group must not reach the state of this one (I17).
-            (_, Input::Request { group, connection, session, sequence, .. })
-                if group != self.config.group =>
-            {
-                let waiter = Waiter { connection, session, sequence };
-                waiter.respond(Status::Malformed, None, &[], out);
-            }
-            (ReplicaState::Running(running), input) => {
-                running.on_input(&mut self.service, now, input, out)?
             }
             (ReplicaState::Restarting(restart), Input::Completed { op, result }) => {
                 // `finish` consumes the restart, so another state takes its place meanwhile. If `finish` fails, the
@@ -130,27 +120,21 @@ impl<M: StateMachine> Replica<M> {
                     && let ReplicaState::Restarting(restart) =
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
-                    self.state = ReplicaState::Running(Box::new(restart.finish(now, &self.config, out)?));
+                    let mut running = Box::new(restart.finish(now, &self.config, out)?);
+                    // This starts to read the snapshot.
+                    running.follow_up(&mut self.service, now, out);
+                    self.state = ReplicaState::Running(running);
                 }
             }
             // A client should not wait until the journal is read, because another node may be able to serve it.
-            (_, Input::Request { connection, session, sequence, .. }) => {
-                let waiter = Waiter { connection, session, sequence };
-                waiter.respond(Status::NotLeader, None, &[], out);
+            (_, Input::Request { group, connection, session, sequence, .. }) => {
+                let status = if group == self.config.group { Status::NotLeader } else { Status::Malformed };
+                Waiter { connection, session, sequence }.respond(status, None, &[], out);
             }
             (_, Input::Control(command)) => control::refuse(&command, out),
             // Messages of peers are dropped until the journal is read, which has the same effect as a loss on the
             // network. To reply, this replica would have to know what it has promised (I4).
             _ => {}
-        }
-        // This also follows the completion that ended the restart, and then starts to read the snapshot.
-        if let ReplicaState::Running(running) = &mut self.state {
-            running.follow_up(&mut self.service, now, out);
-        }
-        // This comes last, because reads were served in this turn as well, and their responses count towards the burst
-        // that ends now.
-        if ends_burst {
-            self.service.end_burst();
         }
         Ok(())
     }
@@ -158,7 +142,11 @@ impl<M: StateMachine> Replica<M> {
 
 impl<M: StateMachine> Process for Replica<M> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        if let Err(ended) = self.step(now, input, out) {
+        let result = match &mut self.state {
+            ReplicaState::Running(running) => running.turn(&mut self.service, now, &input, out),
+            _ => self.start_up(now, input, out),
+        };
+        if let Err(ended) = result {
             self.state = ReplicaState::Halted;
             ended.report(out);
         }

@@ -33,25 +33,47 @@ pub(crate) struct Running {
 
 /// Inputs.
 impl Running {
-    /// Processes one input. Without an error, the caller then calls [`follow_up`](Self::follow_up), which does what the
-    /// input made possible in the other parts.
+    /// Processes one input, and then everything that follows from it.
     ///
     /// # Errors
     /// Why the replica cannot continue.
-    pub(crate) fn on_input<M: StateMachine>(
+    pub(crate) fn turn<M: StateMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
-        input: Input,
+        input: &Input,
+        out: &mut Outbox,
+    ) -> Result<(), HaltReason> {
+        self.on_input(service, now, input, out)?;
+        self.follow_up(service, now, out);
+        // This comes last, because reads were served in this turn as well, and their responses count towards the burst
+        // that ends now.
+        if matches!(input, Input::EndOfBurst) {
+            service.end_burst();
+        }
+        Ok(())
+    }
+
+    /// Passes an input to the part that it concerns.
+    fn on_input<M: StateMachine>(
+        &mut self,
+        service: &mut Service<M>,
+        now: Now,
+        input: &Input,
         out: &mut Outbox,
     ) -> Result<(), HaltReason> {
         let Running { paxos, storage, snapshots } = self;
         let turn = &mut Turn { now, storage, out };
-        match input {
-            Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
-            Input::Request { connection, session, sequence, bytes, .. } => {
+        match *input {
+            Input::Receive { from, kind, ref frame, .. } => {
+                receive(paxos, snapshots, turn, from, kind, frame)
+            }
+            Input::Request { group, connection, session, sequence, ref bytes } => {
                 let waiter = Waiter { connection, session, sequence };
-                if let Err(status) = request(paxos, service, turn, waiter, &bytes) {
+                // A request for another group must not reach the state of this one (I17).
+                if group != paxos.acceptor.config.group {
+                    waiter.respond(Status::Malformed, None, &[], turn.out);
+                } else if let Err(status) = request(paxos, service, turn, waiter, bytes) {
                     waiter.respond(status, paxos.leader, &[], turn.out);
                 }
             }
@@ -62,31 +84,33 @@ impl Running {
                 Some(timer) => paxos.on_timer(turn, timer),
                 None => {}
             },
-            Input::Completed { op, result } => match turn.storage.completed(turn.now, op, result, turn.out) {
-                JournalEvent::Durable => {
-                    // This is reported before any reply that depends on it, because the simulator then checks on the
-                    // device that these records would survive a power loss (I7).
-                    turn.storage.observe_durable(turn.out);
-                    // One sync may cover the records of many replies.
-                    while let Some(reply) = turn.storage.next_reply() {
-                        paxos.release(turn, reply);
+            Input::Completed { op, ref result } => {
+                match turn.storage.completed(turn.now, op, result.clone(), turn.out) {
+                    JournalEvent::Durable => {
+                        // This is reported before any reply that depends on it, because the simulator then checks on the
+                        // device that these records would survive a power loss (I7).
+                        turn.storage.observe_durable(turn.out);
+                        // One sync may cover the records of many replies.
+                        while let Some(reply) = turn.storage.next_reply() {
+                            paxos.release(turn, reply);
+                        }
                     }
+                    JournalEvent::NoSpace => {
+                        turn.out.sometimes(true, "device-full");
+                        // The write is repeated with the same bytes. That is safe, unlike the repetition of a failed sync:
+                        // a write that finds the device full ends before its sync is tried, so the data of earlier writes
+                        // is unchanged.
+                        let again = now.monotonic + paxos.acceptor.config.retransmit;
+                        turn.out.timer(Timer::Storage.id(), Some(again));
+                    }
+                    // A failed sync is not repeated. The second one could succeed although the device has discarded the
+                    // data, and replies would then report promises and votes that do not survive a crash (I4, I7).
+                    JournalEvent::Dead(_) => return Err(HaltReason::Storage),
+                    happened => snapshots.on_io(paxos, turn, happened),
                 }
-                JournalEvent::NoSpace => {
-                    turn.out.sometimes(true, "device-full");
-                    // The write is repeated with the same bytes. That is safe, unlike the repetition of a failed sync:
-                    // a write that finds the device full ends before its sync is tried, so the data of earlier writes
-                    // is unchanged.
-                    let again = now.monotonic + paxos.acceptor.config.retransmit;
-                    turn.out.timer(Timer::Storage.id(), Some(again));
-                }
-                // A failed sync is not repeated. The second one could succeed although the device has discarded the
-                // data, and replies would then report promises and votes that do not survive a crash (I4, I7).
-                JournalEvent::Dead(_) => return Err(HaltReason::Storage),
-                happened => snapshots.on_io(paxos, turn, happened),
-            },
-            Input::Control(command) => {
-                control::run(&command, paxos, snapshots, service.applied(), turn.out);
+            }
+            Input::Control(ref command) => {
+                control::run(command, paxos, snapshots, service.applied(), turn.out);
             }
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
@@ -222,16 +246,25 @@ impl Running {
     /// The order matters. A leader that lost its leadership first responds to its waiting requests: a slot that is
     /// applied afterwards may hold another leader's batch, whose results belong to other clients. Reads come last,
     /// because they see what was applied.
+    #[inline(always)]
     pub(crate) fn follow_up<M: StateMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
         out: &mut Outbox,
     ) {
-        self.run_tasks(service, now, out);
-        self.apply(service, now, out);
-        self.work_on_snapshot(service, now, out);
-        self.serve_reads(service, now, out);
+        if !self.paxos.tasks.is_empty() {
+            self.run_tasks(service, now, out);
+        }
+        if service.applied() < self.paxos.acceptor.log.decided() {
+            self.apply(service, now, out);
+        }
+        if !self.snapshots.is_idle(&self.paxos, &self.storage) {
+            self.work_on_snapshot(service, now, out);
+        }
+        if service.reads() > 0 || service.is_busy() {
+            self.serve_reads(service, now, out);
+        }
     }
 
     /// Does what the protocol requested of the other parts.

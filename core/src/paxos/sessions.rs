@@ -273,8 +273,15 @@ impl Sessions {
 impl Sessions {
     /// Copies the session at a place that is about to change, if a snapshot has yet to write it. Every method that
     /// changes a session must call this first, or the snapshot would contain a later state than its slot (I21).
-    #[inline]
+    #[inline(always)]
     fn keep(&mut self, index: usize) {
+        if self.frozen.is_some() {
+            self.keep_frozen(index);
+        }
+    }
+
+    #[cold]
+    fn keep_frozen(&mut self, index: usize) {
         if let Some(frozen) = &mut self.frozen
             && frozen.next.unwrap_or(0) <= index
             && index < frozen.count

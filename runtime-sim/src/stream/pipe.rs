@@ -272,7 +272,10 @@ impl Pipe {
         if self.broken {
             return None;
         }
-        [self.resend_at, self.acknowledge_at].into_iter().flatten().min()
+        match (self.resend_at, self.acknowledge_at) {
+            (Some(resend), Some(acknowledge)) => Some(resend.min(acknowledge)),
+            (resend, acknowledge) => resend.or(acknowledge),
+        }
     }
 
     /// Handles expired timeouts. Returns whether the stream broke.

@@ -43,7 +43,8 @@ pub(super) struct NumberedFrame {
 }
 
 fn frame(from: NodeId, to: NodeId, number: u64, length: usize) -> NumberedFrame {
-    let mut bytes = vec![from.0, to.0];
+    let mut bytes = Vec::with_capacity(length.max(HEADER) + 8);
+    bytes.extend([from.0, to.0]);
     bytes.extend_from_slice(&number.to_le_bytes());
     let key = mix(number << 16 | u64::from(from.0) << 8 | u64::from(to.0));
     let words = length.saturating_sub(HEADER).div_ceil(8) as u64;

@@ -1,79 +1,43 @@
-//! Encodes trace records: little-endian fields of fixed size, collected on the stack, appended at once, and hashed in
-//! large pieces.
+//! Encodes trace records: little-endian fields of fixed size, which are hashed in large pieces.
 
 mod clients;
+mod fields;
 
 use super::{MAGIC, TraceSink, tag};
 use crate::disk::SurvivingWrite;
+use fields::{Fields, TraceBuffer};
 use seedfast_core::{
     Completion, Durability, Failure, GroupId, Input, Kind, Media, Now, ObservationKind, OperationId, PeerSet,
     Step,
 };
 use std::ops::ControlFlow;
-use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// The buffer is hashed and handed to the sink when it holds this much.
 const FLUSH: usize = 64 << 10;
 
-/// Fields gathered before they are appended.
-struct Fields<const N: usize> {
-    bytes: [u8; N],
-    length: usize,
-}
-
-impl<const N: usize> Fields<N> {
-    #[inline(always)]
-    fn new(tag: u8) -> Self {
-        let mut fields = Fields { bytes: [0; N], length: 0 };
-        fields.put([tag]);
-        fields
-    }
-
-    #[inline(always)]
-    fn put<const M: usize>(&mut self, bytes: [u8; M]) {
-        self.bytes[self.length..self.length + M].copy_from_slice(&bytes);
-        self.length += M;
-    }
-
-    #[inline(always)]
-    fn u8(&mut self, value: u8) {
-        self.put([value]);
-    }
-
-    #[inline(always)]
-    fn u16(&mut self, value: u16) {
-        self.put(value.to_le_bytes());
-    }
-
-    #[inline(always)]
-    fn u32(&mut self, value: u32) {
-        self.put(value.to_le_bytes());
-    }
-
-    #[inline(always)]
-    fn u64(&mut self, value: u64) {
-        self.put(value.to_le_bytes());
-    }
-
-    #[inline(always)]
-    fn op(&mut self, op: OperationId) {
-        self.u32(op.incarnation.0);
-        self.u32(op.number);
-    }
-}
-
 /// What is recorded of an input besides the input itself.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Carried {
-    /// Identifier of the message that carried the input, 0 if there was none; for a timer its generation.
+    /// Identifier of the message that carried the input, 0 if there was none; for a timer its generation; for a read
+    /// the hash of its bytes.
     pub(crate) id: u64,
     /// Whether the input's bytes differ from those that were sent.
     pub(crate) changed: bool,
 }
 
+/// The fields with which the record of every turn begins.
+#[derive(Clone, Copy)]
+struct TurnHead {
+    at: u64,
+    node: u8,
+    incarnation: u32,
+    now: Now,
+}
+
 /// The trace of the current run.
 pub(crate) struct Trace {
-    buffer: Vec<u8>,
+    buffer: TraceBuffer,
     hasher: Xxh3Default,
     flushed: u64,
     records: u64,
@@ -81,12 +45,7 @@ pub(crate) struct Trace {
 
 impl Trace {
     pub(crate) fn new() -> Self {
-        Trace {
-            buffer: Vec::with_capacity(FLUSH + (4 << 10)),
-            hasher: Xxh3Default::new(),
-            flushed: 0,
-            records: 0,
-        }
+        Trace { buffer: TraceBuffer::default(), hasher: Xxh3Default::new(), flushed: 0, records: 0 }
     }
 
     /// Begins the trace of another run.
@@ -125,10 +84,11 @@ impl Trace {
         (self.hasher.digest128(), self.flushed)
     }
 
+    /// Begins a record whose fields of fixed size have at most `N` bytes.
     #[inline(always)]
-    fn append<const N: usize>(&mut self, fields: &Fields<N>) {
+    fn record<const N: usize>(&mut self, tag: u8) -> Fields<'_, N> {
         self.records += 1;
-        self.buffer.extend_from_slice(&fields.bytes[..fields.length]);
+        self.buffer.fields(tag)
     }
 
     #[inline(always)]
@@ -137,8 +97,19 @@ impl Trace {
         self.buffer.extend_from_slice(bytes);
     }
 
+    #[inline(always)]
+    fn begin_turn(&mut self, tag: u8, head: TurnHead) -> Fields<'_, 64> {
+        let mut fields = self.record(tag);
+        fields.u64(head.at);
+        fields.u8(head.node);
+        fields.u32(head.incarnation);
+        fields.u64(head.now.monotonic.as_nanos());
+        fields.u64(head.now.wall.0 as u64);
+        fields
+    }
+
     /// A process takes a turn.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn turn(
         &mut self,
         at: u64,
@@ -148,53 +119,43 @@ impl Trace {
         input: &Input,
         carried: Carried,
     ) {
-        let head = |tag: u8| {
-            let mut fields = Fields::<56>::new(tag);
-            fields.u64(at);
-            fields.u8(node);
-            fields.u32(incarnation);
-            fields.u64(now.monotonic.as_nanos());
-            fields.u64(now.wall.0 as u64);
-            fields
-        };
+        let head = TurnHead { at, node, incarnation, now };
         match input {
-            Input::EndOfBurst => self.append(&head(tag::END_OF_BURST)),
+            Input::EndOfBurst => self.begin_turn(tag::END_OF_BURST, head).end(),
             Input::Receive { from, kind, group: _, frame } => {
-                let mut fields = head(tag::RECEIVE);
+                let mut fields = self.begin_turn(tag::RECEIVE, head);
                 fields.u64(carried.id);
                 fields.u8(from.0);
                 fields.u8(kind.0);
                 fields.u8(u8::from(carried.changed));
-                self.append(&fields);
+                fields.end();
                 if carried.changed {
                     self.block(frame);
                 }
             }
             Input::Timer { id } => {
-                let mut fields = head(tag::TIMER);
+                let mut fields = self.begin_turn(tag::TIMER, head);
                 fields.u16(id.0);
-                self.append(&fields);
+                fields.end();
             }
             Input::Request { connection, session, sequence, .. } => {
-                let mut fields = head(tag::REQUEST);
+                let mut fields = self.begin_turn(tag::REQUEST, head);
                 fields.u64(carried.id);
                 fields.u64(connection.0);
                 fields.u64(session.0);
                 // The bytes are in the client's record of the same message.
-                self.append(&fields);
+                fields.end();
                 self.buffer.extend_from_slice(&sequence.to_le_bytes());
             }
             Input::Completed { op, result } => {
-                let mut fields = head(tag::COMPLETED);
+                let mut fields = self.begin_turn(tag::COMPLETED, head);
                 fields.op(*op);
                 match result {
                     Completion::Done => fields.u8(0),
                     Completion::Data(bytes) => {
                         fields.u8(1);
                         fields.u32(bytes.len() as u32);
-                        self.append(&fields);
-                        self.buffer.extend_from_slice(&xxh3_64(bytes).to_le_bytes());
-                        return;
+                        fields.u64(carried.id);
                     }
                     Completion::Failed(why) => {
                         fields.u8(2);
@@ -207,15 +168,15 @@ impl Trace {
                     Completion::Unknown => fields.u8(3),
                     Completion::Volatile => fields.u8(4),
                 }
-                self.append(&fields);
+                fields.end();
             }
             Input::Closed { connection } => {
-                let mut fields = head(tag::CLOSED);
+                let mut fields = self.begin_turn(tag::CLOSED, head);
                 fields.u64(connection.0);
-                self.append(&fields);
+                fields.end();
             }
             Input::Start(start) => {
-                self.append(&head(tag::START));
+                self.begin_turn(tag::START, head).end();
                 self.buffer.extend_from_slice(&start.entropy);
                 self.buffer.extend_from_slice(&start.queue_depth.to_le_bytes());
                 self.buffer.extend_from_slice(&start.frame_limit.to_le_bytes());
@@ -232,79 +193,79 @@ impl Trace {
                 }
             }
             Input::Control(command) => {
-                let mut fields = head(tag::CONTROL);
+                let mut fields = self.begin_turn(tag::CONTROL, head);
                 fields.u64(command.connection.0);
-                self.append(&fields);
+                fields.end();
                 self.block(&command.bytes);
             }
             Input::Writable { peer } => {
-                let mut fields = head(tag::WRITABLE);
+                let mut fields = self.begin_turn(tag::WRITABLE, head);
                 fields.u8(peer.0);
-                self.append(&fields);
+                fields.end();
             }
             Input::Landed { from, region, range } => {
-                let mut fields = head(tag::LANDED_REMOTE);
+                let mut fields = self.begin_turn(tag::LANDED_REMOTE, head);
                 fields.u8(from.0);
                 fields.u32(*region);
                 fields.u64(range.at);
                 fields.u64(range.length);
-                self.append(&fields);
+                fields.end();
             }
         }
     }
 
     /// A slow turn ends and its outputs take effect.
     pub(crate) fn slow_turn_ended(&mut self, at: u64, node: u8, incarnation: u32) {
-        let mut fields = Fields::<16>::new(tag::SLOW_TURN_ENDED);
+        let mut fields = self.record::<16>(tag::SLOW_TURN_ENDED);
         fields.u64(at);
         fields.u8(node);
         fields.u32(incarnation);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A process sends a frame; one [`fate`](Self::fate) per destination follows.
     #[inline]
     pub(crate) fn send(&mut self, to: PeerSet, kind: Kind, group: GroupId, first_id: u64, frame: &[u8]) {
-        let mut fields = Fields::<32>::new(tag::SEND);
+        let mut fields = self.record::<32>(tag::SEND);
         fields.u8(kind.0);
         fields.u32(group.0);
         fields.u64(to.0);
         fields.u64(first_id);
         fields.u32(frame.len() as u32);
-        self.append(&fields);
+        fields.end();
         self.buffer.extend_from_slice(frame);
     }
 
     /// The initial fate of one message (or of the bytes on a stream).
     #[inline]
     pub(crate) fn fate(&mut self, fate: u8, at: u64, copy: u64) {
-        let mut fields = Fields::<17>::new(fate);
+        let mut fields = self.buffer.fields::<17>(fate);
         if fate & 0x0f == super::fate::ON_ITS_WAY {
             fields.u64(at);
             if fate & super::fate::DOUBLED != 0 {
                 fields.u64(copy);
             }
         }
-        self.buffer.extend_from_slice(&fields.bytes[..fields.length]);
+        fields.end();
     }
 
     /// A process sets or cancels (`due` = `u64::MAX`) a timer.
     #[inline]
     pub(crate) fn set_timer(&mut self, id: u16, due: u64) {
-        let mut fields = Fields::<16>::new(tag::SET_TIMER);
+        let mut fields = self.record::<16>(tag::SET_TIMER);
         fields.u16(id);
         fields.u64(due);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A process submits a chain.
     pub(crate) fn submit(&mut self, op: OperationId, device: u8, durability: Durability, chain: &[Step]) {
-        let mut fields = Fields::<16>::new(tag::SUBMIT);
+        let mut fields = self.record::<16>(tag::SUBMIT);
         fields.op(op);
         fields.u8(device);
         fields.u8(u8::from(durability == Durability::Durable));
         fields.u16(chain.len() as u16);
-        self.append(&fields);
+        fields.end();
         for step in chain {
             match step {
                 Step::Write { at, buffer } => {
@@ -325,101 +286,101 @@ impl Trace {
 
     /// A process reads from a device.
     pub(crate) fn read(&mut self, op: OperationId, device: u8, at: u64, length: u64) {
-        let mut fields = Fields::<32>::new(tag::READ);
+        let mut fields = self.record::<32>(tag::READ);
         fields.op(op);
         fields.u8(device);
         fields.u64(at);
         fields.u64(length);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A process responds to a client; one fate follows.
     pub(crate) fn respond(&mut self, connection: u64, id: u64, bytes: &[u8]) {
-        let mut fields = Fields::<32>::new(tag::RESPOND);
+        let mut fields = self.record::<32>(tag::RESPOND);
         fields.u64(connection);
         fields.u64(id);
-        self.append(&fields);
+        fields.end();
         self.block(bytes);
     }
 
     /// A process makes an observation.
     #[inline]
     pub(crate) fn observe(&mut self, kind: ObservationKind, bytes: &[u8]) {
-        let mut fields = Fields::<8>::new(tag::OBSERVE);
+        let mut fields = self.record::<8>(tag::OBSERVE);
         fields.u8(kind.0);
         fields.u32(bytes.len() as u32);
-        self.append(&fields);
+        fields.end();
         self.buffer.extend_from_slice(bytes);
     }
 
     /// A process requests an operation that this world does not support.
     pub(crate) fn unsupported(&mut self, op: OperationId) {
-        let mut fields = Fields::<16>::new(tag::UNSUPPORTED);
+        let mut fields = self.record::<16>(tag::UNSUPPORTED);
         fields.op(op);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A process reports the address of a peer.
     pub(crate) fn peer(&mut self, node: u8, address: Option<&[u8]>) {
-        let mut fields = Fields::<8>::new(tag::PEER);
+        let mut fields = self.record::<8>(tag::PEER);
         fields.u8(node);
         fields.u8(u8::from(address.is_some()));
-        self.append(&fields);
+        fields.end();
         self.block(address.unwrap_or_default());
     }
 
     /// A process halts itself.
     pub(crate) fn halt(&mut self, why: &[u8]) {
-        self.append(&Fields::<1>::new(tag::HALT));
+        self.record::<1>(tag::HALT).end();
         self.block(why);
     }
 
     /// A message in transit did not arrive (or waits in a clogged link).
     pub(crate) fn stopped(&mut self, at: u64, id: u64, why: u8) {
-        let mut fields = Fields::<24>::new(tag::STOPPED);
+        let mut fields = self.record::<24>(tag::STOPPED);
         fields.u64(at);
         fields.u64(id);
         fields.u8(why);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A fault strikes; `target` is 255 if it has none.
     pub(crate) fn fault(&mut self, at: u64, number: u32, target: u8, text: &str) {
-        let mut fields = Fields::<24>::new(tag::FAULT);
+        let mut fields = self.record::<24>(tag::FAULT);
         fields.u64(at);
         fields.u32(number);
         fields.u8(target);
-        self.append(&fields);
+        fields.end();
         self.block(text.as_bytes());
     }
 
     /// A fault ends.
     pub(crate) fn fault_ended(&mut self, at: u64, number: u32) {
-        let mut fields = Fields::<16>::new(tag::FAULT_ENDED);
+        let mut fields = self.record::<16>(tag::FAULT_ENDED);
         fields.u64(at);
         fields.u32(number);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A node goes down; the crash prevented `dropped` outputs of its last turn.
     pub(crate) fn down(&mut self, at: u64, node: u8, incarnation: u32, power: bool, dropped: u32) {
-        let mut fields = Fields::<24>::new(tag::DOWN);
+        let mut fields = self.record::<24>(tag::DOWN);
         fields.u64(at);
         fields.u8(node);
         fields.u32(incarnation);
         fields.u8(u8::from(power));
         fields.u32(dropped);
-        self.append(&fields);
+        fields.end();
     }
 
     /// What a power loss left of a device's volatile writes.
     pub(crate) fn image(&mut self, at: u64, node: u8, device: u8, kept: &[SurvivingWrite]) {
-        let mut fields = Fields::<24>::new(tag::IMAGE);
+        let mut fields = self.record::<24>(tag::IMAGE);
         fields.u64(at);
         fields.u8(node);
         fields.u8(device);
         fields.u32(kept.len() as u32);
-        self.append(&fields);
+        fields.end();
         for write in kept {
             self.buffer.extend_from_slice(&write.op.incarnation.0.to_le_bytes());
             self.buffer.extend_from_slice(&write.op.number.to_le_bytes());
@@ -432,20 +393,20 @@ impl Trace {
 
     /// A storage step has its effect: `tag` is `WRITE_LANDED`, `DURABLE` or `VANISHED`.
     pub(crate) fn storage(&mut self, tag: u8, at: u64, node: u8, device: u8, op: OperationId, step: u16) {
-        let mut fields = Fields::<24>::new(tag);
+        let mut fields = self.record::<24>(tag);
         fields.u64(at);
         fields.u8(node);
         fields.u8(device);
         fields.op(op);
         fields.u16(step);
-        self.append(&fields);
+        fields.end();
     }
 
     /// The run is over; both texts are empty if no invariant was violated.
     pub(crate) fn verdict(&mut self, at: u64, invariant: &str, what: &str) {
-        let mut fields = Fields::<16>::new(tag::VERDICT);
+        let mut fields = self.record::<16>(tag::VERDICT);
         fields.u64(at);
-        self.append(&fields);
+        fields.end();
         self.block(invariant.as_bytes());
         self.block(what.as_bytes());
     }

@@ -1,66 +1,138 @@
 //! The bytes of the device that recovery has read.
 
 use crate::buffer::Buffer;
+use crate::journal::layout::Layout;
 use crate::storage::Range;
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// The bytes that were read.
-pub(super) enum DeviceImage {
-    /// The first read held the whole journal.
-    Whole(Buffer),
-    /// Ranges of the device in memory, each with its offset. Snapshot areas can be larger than the memory of the
-    /// machine, so only the parts that recovery needs are held. Bytes that were not read are zeros.
-    Parts(Vec<(u64, Vec<u8>)>),
+/// Ranges of a device in memory. Snapshot areas can be larger than the memory of the machine, so only the ranges that
+/// recovery needs are held. Bytes that were not read are zeros.
+#[derive(Default)]
+pub(super) struct DeviceImage {
+    /// The ranges in ascending order. They do not overlap.
+    parts: Vec<ImagePart>,
 }
 
-impl DeviceImage {
-    /// The device's first bytes, as far as they were read.
-    pub(super) fn front(&self) -> &[u8] {
-        match self {
-            DeviceImage::Whole(bytes) => bytes,
-            DeviceImage::Parts(parts) => parts.first().map_or(&[], |(_, bytes)| bytes),
+struct ImagePart {
+    range: Range,
+    /// Whether this is a segment of the log. Most segments of a new log are blank, and then take no memory.
+    is_segment: bool,
+    bytes: PartBytes,
+}
+
+enum PartBytes {
+    /// Nothing but zeros was stored.
+    Blank,
+    /// One read covered the whole range, and its bytes were not copied.
+    Shared(Buffer),
+    /// The range is assembled from several reads.
+    Copied(Vec<u8>),
+}
+
+impl ImagePart {
+    fn end(&self) -> u64 {
+        self.range.at + self.range.length
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match &self.bytes {
+            PartBytes::Blank => &[],
+            PartBytes::Shared(bytes) => bytes,
+            PartBytes::Copied(bytes) => bytes,
         }
     }
 
+    /// Stores `bytes` at `offset` within this part.
+    fn store(&mut self, offset: usize, bytes: Buffer) {
+        let length = self.range.length as usize;
+        if self.is_segment && is_blank(&bytes) {
+            return;
+        }
+        if bytes.len() == length {
+            self.bytes = PartBytes::Shared(bytes);
+            return;
+        }
+        let mut copy = match core::mem::replace(&mut self.bytes, PartBytes::Blank) {
+            PartBytes::Blank => vec![0; length],
+            PartBytes::Shared(bytes) => bytes.to_vec(),
+            PartBytes::Copied(bytes) => bytes,
+        };
+        copy.resize(length, 0);
+        copy[offset..offset + bytes.len()].copy_from_slice(&bytes);
+        self.bytes = PartBytes::Copied(copy);
+    }
+}
+
+impl DeviceImage {
+    /// Adds a range that is going to be read.
+    pub(super) fn add(&mut self, range: Range) {
+        self.insert(range, false);
+    }
+
+    /// Adds the segments of the log.
+    pub(super) fn add_log(&mut self, layout: &Layout) {
+        for number in 0..u64::from(layout.segments) {
+            self.insert(Range { at: layout.log() + number * layout.segment, length: layout.segment }, true);
+        }
+    }
+
+    fn insert(&mut self, range: Range, is_segment: bool) {
+        if range.length > 0 {
+            self.parts
+                .insert(self.index_of(range.at), ImagePart { range, is_segment, bytes: PartBytes::Blank });
+        }
+    }
+
+    /// Extends the range that begins at `at` by `length` bytes that are going to be read.
+    pub(super) fn extend(&mut self, at: u64, length: u64) {
+        let index = self.index_of(at);
+        self.parts[index].range.length += length;
+    }
+
+    /// Returns the index of the first part that ends after `at`.
+    fn index_of(&self, at: u64) -> usize {
+        self.parts.partition_point(|part| part.end() <= at)
+    }
+
+    /// Stores the bytes that were read at `at`, as far as they lie in the ranges that were added.
+    pub(super) fn store(&mut self, at: u64, bytes: &Buffer) {
+        let (first, end) = (self.index_of(at), at + bytes.len() as u64);
+        for part in self.parts[first..].iter_mut().take_while(|part| part.range.at < end) {
+            let (from, to) = (at.max(part.range.at), end.min(part.end()));
+            part.store(
+                (from - part.range.at) as usize,
+                bytes.slice((from - at) as usize, (to - at) as usize),
+            );
+        }
+    }
+
+    /// Removes the only range and returns its bytes.
+    pub(super) fn take(&mut self) -> Buffer {
+        match self.parts.pop().map(|part| part.bytes) {
+            Some(PartBytes::Shared(bytes)) => bytes,
+            Some(PartBytes::Copied(bytes)) => Buffer::from(bytes),
+            Some(PartBytes::Blank) | None => Buffer::new(),
+        }
+    }
+
+    /// Returns bytes outside the log that were stored.
     pub(super) fn range(&self, at: u64, length: u64) -> &[u8] {
         if length == 0 {
             return &[];
         }
-        let (start, bytes) = match self {
-            DeviceImage::Whole(bytes) => (0, &**bytes),
-            DeviceImage::Parts(parts) => {
-                let holds =
-                    |(start, bytes): &&(u64, Vec<u8>)| (*start..start + bytes.len() as u64).contains(&at);
-                parts.iter().find(holds).map_or((at, &[][..]), |(start, bytes)| (*start, bytes))
-            }
-        };
-        &bytes[(at - start) as usize..(at - start + length) as usize]
+        let part = &self.parts[self.index_of(at)];
+        &part.bytes()[(at - part.range.at) as usize..][..length as usize]
     }
 
-    /// Where the bytes of `range` belong. The part that ends there grows if no part holds them yet.
-    pub(super) fn place(&mut self, Range { at, length }: Range) -> &mut [u8] {
-        if let DeviceImage::Whole(bytes) = self {
-            *self = DeviceImage::Parts(vec![(0, bytes.to_vec())]);
-        }
-        let DeviceImage::Parts(parts) = self else { unreachable!("it consists of parts now") };
-        let end = |(start, bytes): &(u64, Vec<u8>)| start + bytes.len() as u64;
-        let holds = |part: &(u64, Vec<u8>)| (part.0..end(part)).contains(&at);
-        let known = parts.iter().position(holds).or_else(|| parts.iter().position(|part| end(part) == at));
-        let index = known.unwrap_or_else(|| {
-            parts.push((at, Vec::new()));
-            parts.len() - 1
-        });
-        let (start, bytes) = &mut parts[index];
-        let from = (at - *start) as usize;
-        if bytes.len() < from + length as usize {
-            bytes.resize(from + length as usize, 0);
-        }
-        &mut bytes[from..from + length as usize]
+    /// Returns the segments of the log. A blank one has no bytes.
+    pub(super) fn segments(&self) -> Vec<&[u8]> {
+        self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect()
     }
 }
 
-/// Whether all bytes are zero, checked in chunks.
-pub(super) fn is_blank(bytes: &[u8]) -> bool {
-    bytes.chunks(256).all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
+/// Whether all bytes are zero. Comparing slices is several times faster than a loop over their bytes.
+fn is_blank(bytes: &[u8]) -> bool {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    bytes.chunks(ZEROS.len()).all(|chunk| chunk == &ZEROS[..chunk.len()])
 }

@@ -56,14 +56,14 @@ pub(super) fn erase(view: &LogView<'_>, end: &LogEnd, chain: &mut Chain, out: &m
             Some((start, mut bytes)) if start + bytes.len() as u64 >= from => {
                 let reached = start + bytes.len() as u64;
                 if to > reached {
-                    bytes.extend_from_slice(&view.bytes[reached as usize..to as usize]);
+                    bytes.extend_from_slice(&view.rest(reached)[..(to - reached) as usize]);
                 }
                 (start, bytes)
             }
             done => {
                 push_write(view, done, chain);
                 let mut bytes = out.buffer();
-                bytes.extend_from_slice(&view.bytes[from as usize..to as usize]);
+                bytes.extend_from_slice(&view.rest(from)[..(to - from) as usize]);
                 (from, bytes)
             }
         };

@@ -20,6 +20,7 @@ use super::observe::{Observation, observe};
 use super::protocol::Paxos;
 use super::service::Service;
 use super::snapshot::SnapshotHeader;
+use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::Turn;
 use super::wire::SnapshotName;
@@ -87,6 +88,8 @@ pub(crate) struct Snapshots {
     timer: Option<Instant>,
     /// The slot below which the oracles were last informed that the log is discarded.
     trimmed: Slot,
+    /// Whether the last step left nothing that time or another turn could continue, and no slot was applied since.
+    is_settled: bool,
 }
 
 impl Snapshots {
@@ -188,7 +191,20 @@ impl Snapshots {
         self.trim_log(paxos, turn);
         self.set_timer(paxos, turn);
         self.check_progress(turn);
+        self.is_settled = self.timer.is_none() && !self.is_called_for(paxos, turn.storage, service.applied());
         installed
+    }
+
+    /// Whether a [`step`](Self::step) would do nothing, and no snapshot is due. That holds in most turns.
+    #[inline]
+    pub(crate) fn is_idle(&self, paxos: &Paxos, storage: &Storage) -> bool {
+        self.is_settled
+            && matches!(self.work, SnapshotTask::Idle)
+            && self.offer.is_none()
+            && self.wanted.is_none()
+            && !self.soon
+            && self.serving.is_idle()
+            && !storage.is_filled(2, paxos.acceptor.log.bytes(), &paxos.acceptor.config)
     }
 
     /// What must hold after every turn, so that the log always gets room again.

@@ -70,6 +70,11 @@ impl Serving {
         self.impatient.is_none_or(|until| until <= now.monotonic)
     }
 
+    /// Whether no peer waits for a piece, and the log waits for no peer.
+    pub(super) fn is_idle(&self) -> bool {
+        self.asked.is_empty() && self.waits.is_none()
+    }
+
     /// Whether a piece is being read for a peer.
     pub(super) fn is_reading(&self) -> bool {
         self.reading.is_some()

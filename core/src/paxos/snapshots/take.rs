@@ -12,6 +12,7 @@ use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
+use crate::paxos::storage::Storage;
 use crate::paxos::turn::Turn;
 use crate::time::Duration;
 use alloc::vec::Vec;
@@ -67,6 +68,13 @@ impl Snapshots {
         if is_fetched && (self.serving.is_patient(turn.now) || !is_filled(3)) {
             return false;
         }
+        self.is_called_for(paxos, storage, applied)
+    }
+
+    /// Whether there is a reason for a snapshot of the applied state, even if it has to wait.
+    pub(super) fn is_called_for(&self, paxos: &Paxos, storage: &Storage, applied: Slot) -> bool {
+        let config = &paxos.acceptor.config;
+        let is_filled = |quarters| storage.is_filled(quarters, paxos.acceptor.log.bytes(), config);
         // Half of a ring of two segments is always in use. That must not cause a snapshot at every slot.
         let (_, lap) = storage.journal.log_used();
         let worth_it = self.applied_bytes * 8 >= lap.min(config.log_bytes);
@@ -83,6 +91,7 @@ impl Snapshots {
     /// Records that a value of `bytes` bytes was applied.
     pub(crate) fn note_applied(&mut self, bytes: usize) {
         self.applied_bytes += bytes as u64;
+        self.is_settled = false;
     }
 
     /// Freezes the current state and starts to write it. The caller has checked that a snapshot is due, and `head`

@@ -234,7 +234,7 @@ impl<R: Runtime> Mesh<R> {
         self.forget(node);
         let shared = &self.shared;
         let peer = Peer::new(address, shared.limits);
-        shared.state.borrow_mut().peers[usize::from(node.0)] = Some(peer);
+        shared.state.borrow_mut().insert_peer(node, peer);
         let task = shared.runtime.spawn(link::keep(shared.clone(), node));
         if let Some(peer) = shared.state.borrow_mut().peer_mut(node) {
             peer.task = Some(task);

@@ -3,7 +3,7 @@
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
-use crate::id::{MAX_NODES, NodeId, PeerSet};
+use crate::id::{NodeId, PeerSet};
 use crate::input::Input;
 use crate::outbox::Outbox;
 use crate::random::Random;
@@ -92,7 +92,7 @@ impl<R: Runtime> MeshState<R> {
         MeshState {
             records,
             reformatted: None,
-            peers: (0..MAX_NODES).map(|_| None).collect(),
+            peers: Vec::new(),
             arrivals: Vec::new(),
             next_arrival: 0,
             inbox: VecDeque::new(),
@@ -123,6 +123,13 @@ impl<R: Runtime> MeshState<R> {
 
     pub(super) fn forget_arrivals(&mut self, which: impl Fn(&Arrival<R>) -> bool) -> Vec<R::Task> {
         self.arrivals.extract_if(.., |arrival| which(arrival)).filter_map(|arrival| arrival.task).collect()
+    }
+
+    /// Adds a peer. The table ends with the highest node, because every poll visits all of it.
+    pub(super) fn insert_peer(&mut self, node: NodeId, peer: Peer<R>) {
+        let index = usize::from(node.0);
+        self.peers.resize_with(self.peers.len().max(index + 1), || None);
+        self.peers[index] = Some(peer);
     }
 
     /// The peers with an open incoming stream.

@@ -1,43 +1,43 @@
 //! Trace records of clients.
 
-use super::{Fields, Trace, tag};
+use super::{Trace, tag};
 
 impl Trace {
     /// A client starts.
     pub(crate) fn client_start(&mut self, at: u64, client: u8, entropy: &[u8; 32]) {
-        let mut fields = Fields::<48>::new(tag::CLIENT_START);
+        let mut fields = self.record::<48>(tag::CLIENT_START);
         fields.u64(at);
         fields.u8(client);
         fields.put(*entropy);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A client receives a response.
     pub(crate) fn client_response(&mut self, at: u64, client: u8, connection: u64, id: u64) {
-        let mut fields = Fields::<32>::new(tag::CLIENT_RESPONSE);
+        let mut fields = self.record::<32>(tag::CLIENT_RESPONSE);
         fields.u64(at);
         fields.u8(client);
         fields.u64(connection);
         fields.u64(id);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A client is notified that a connection broke.
     pub(crate) fn client_closed(&mut self, at: u64, client: u8, connection: u64) {
-        let mut fields = Fields::<24>::new(tag::CLIENT_CLOSED);
+        let mut fields = self.record::<24>(tag::CLIENT_CLOSED);
         fields.u64(at);
         fields.u8(client);
         fields.u64(connection);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A client's timer is due.
     pub(crate) fn client_timer(&mut self, at: u64, client: u8, id: u16) {
-        let mut fields = Fields::<16>::new(tag::CLIENT_TIMER);
+        let mut fields = self.record::<16>(tag::CLIENT_TIMER);
         fields.u64(at);
         fields.u8(client);
         fields.u16(id);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A client sends a request; one fate follows.
@@ -53,7 +53,7 @@ impl Trace {
         id: u64,
         bytes: &[u8],
     ) {
-        let mut fields = Fields::<48>::new(tag::CLIENT_REQUEST);
+        let mut fields = self.record::<48>(tag::CLIENT_REQUEST);
         fields.u64(at);
         fields.u8(client);
         fields.u8(to);
@@ -61,28 +61,28 @@ impl Trace {
         fields.u64(session);
         fields.u64(sequence);
         fields.u64(id);
-        self.append(&fields);
+        fields.end();
         self.block(bytes);
     }
 
     /// A client drops its connection; one fate follows.
     pub(crate) fn client_close(&mut self, at: u64, client: u8, to: u8, connection: u64, id: u64) {
-        let mut fields = Fields::<32>::new(tag::CLIENT_CLOSE);
+        let mut fields = self.record::<32>(tag::CLIENT_CLOSE);
         fields.u64(at);
         fields.u8(client);
         fields.u8(to);
         fields.u64(connection);
         fields.u64(id);
-        self.append(&fields);
+        fields.end();
     }
 
     /// A client sets or cancels (`due` = `u64::MAX`) a timer.
     pub(crate) fn client_set_timer(&mut self, at: u64, client: u8, id: u16, due: u64) {
-        let mut fields = Fields::<24>::new(tag::CLIENT_SET_TIMER);
+        let mut fields = self.record::<24>(tag::CLIENT_SET_TIMER);
         fields.u64(at);
         fields.u8(client);
         fields.u16(id);
         fields.u64(due);
-        self.append(&fields);
+        fields.end();
     }
 }

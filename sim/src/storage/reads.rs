@@ -1,0 +1,53 @@
+//! Buffers for the results of long reads.
+//!
+//! Every start of a replica reads its whole journal, most of which was never written. Clearing and hashing these bytes
+//! each time, in memory that the allocator has just returned to the kernel, took a fifth of a campaign's time.
+
+use seedfast_core::{Buffer, BufferMut};
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Reads of more than this many bytes are long. The pool of the outbox keeps no buffers of that size.
+pub(super) const LONG: u64 = 64 << 10;
+/// Maximum number of buffers that are kept for reuse.
+const MOST_BUFFERS: usize = 8;
+/// Maximum number of hashes that are kept.
+const MOST_HASHES: usize = 4096;
+
+/// Memory for long reads. It is kept from one run to the next, and affects none.
+#[derive(Default)]
+pub(crate) struct LongReads {
+    /// The results of the last reads. Processes may still hold them.
+    lent: Vec<Buffer>,
+    zeros: Buffer,
+    /// The hash of `zeros` up to each length that was read.
+    hashes: BTreeMap<usize, u64>,
+}
+
+impl LongReads {
+    /// Returns the hash of `length` zeros, and these zeros.
+    pub(super) fn blank(&mut self, length: usize) -> (u64, Buffer) {
+        if self.zeros.len() < length {
+            self.zeros = Buffer::from(vec![0; length]);
+        }
+        if self.hashes.len() == MOST_HASHES {
+            self.hashes.clear();
+        }
+        let zeros = self.zeros.slice(0, length);
+        let hash = *self.hashes.entry(length).or_insert_with(|| xxh3_64(&zeros));
+        (hash, zeros)
+    }
+
+    /// Returns the bytes that `read` appends to an empty buffer.
+    pub(super) fn filled(&mut self, read: impl FnOnce(&mut Vec<u8>)) -> Buffer {
+        // The buffer that was used last is the most likely one to be in the processor's caches.
+        let free = self.lent.iter().rposition(Buffer::is_unique).map(|index| self.lent.remove(index));
+        let mut buffer = free.and_then(|free| BufferMut::try_from(free).ok()).unwrap_or_default();
+        read(&mut buffer);
+        let buffer = buffer.freeze();
+        if self.lent.len() < MOST_BUFFERS {
+            self.lent.push(buffer.clone());
+        }
+        buffer
+    }
+}

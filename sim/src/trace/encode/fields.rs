@@ -1,0 +1,108 @@
+//! The buffer into which trace records are written.
+//!
+//! Fields are written in place, with one check of the bounds for each record. Collecting them on the stack first is
+//! slower: the copy has to wait until all the short stores before it have reached the cache.
+
+use seedfast_core::OperationId;
+use std::ops::Deref;
+
+/// Bytes of a trace, followed by room for more.
+#[derive(Default)]
+pub(super) struct TraceBuffer {
+    bytes: Vec<u8>,
+    length: usize,
+}
+
+impl Deref for TraceBuffer {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+impl TraceBuffer {
+    pub(super) fn clear(&mut self) {
+        self.length = 0;
+    }
+
+    #[inline(always)]
+    fn reserve(&mut self, more: usize) {
+        if self.length + more > self.bytes.len() {
+            self.grow(more);
+        }
+    }
+
+    #[cold]
+    fn grow(&mut self, more: usize) {
+        self.bytes.resize((self.length + more).next_power_of_two(), 0);
+    }
+
+    #[inline(always)]
+    pub(super) fn extend_from_slice(&mut self, bytes: &[u8]) {
+        self.reserve(bytes.len());
+        self.bytes[self.length..self.length + bytes.len()].copy_from_slice(bytes);
+        self.length += bytes.len();
+    }
+
+    pub(super) fn push(&mut self, byte: u8) {
+        self.extend_from_slice(&[byte]);
+    }
+
+    /// Begins fields of at most `N` bytes, the first of which is `tag`.
+    #[inline(always)]
+    pub(super) fn fields<const N: usize>(&mut self, tag: u8) -> Fields<'_, N> {
+        self.reserve(N);
+        let bytes = (&mut self.bytes[self.length..self.length + N]).try_into().expect("these are N bytes");
+        let mut fields = Fields { bytes, length: 0, total: &mut self.length };
+        fields.u8(tag);
+        fields
+    }
+}
+
+/// Fields that are being written. They belong to the trace after [`end`](Self::end).
+#[must_use]
+pub(super) struct Fields<'a, const N: usize> {
+    bytes: &'a mut [u8; N],
+    length: usize,
+    total: &'a mut usize,
+}
+
+impl<const N: usize> Fields<'_, N> {
+    #[inline(always)]
+    pub(super) fn end(self) {
+        *self.total += self.length;
+    }
+
+    #[inline(always)]
+    pub(super) fn put<const M: usize>(&mut self, bytes: [u8; M]) {
+        self.bytes[self.length..self.length + M].copy_from_slice(&bytes);
+        self.length += M;
+    }
+
+    #[inline(always)]
+    pub(super) fn u8(&mut self, value: u8) {
+        self.put(value.to_le_bytes());
+    }
+
+    #[inline(always)]
+    pub(super) fn u16(&mut self, value: u16) {
+        self.put(value.to_le_bytes());
+    }
+
+    #[inline(always)]
+    pub(super) fn u32(&mut self, value: u32) {
+        self.put(value.to_le_bytes());
+    }
+
+    #[inline(always)]
+    pub(super) fn u64(&mut self, value: u64) {
+        self.put(value.to_le_bytes());
+    }
+
+    #[inline(always)]
+    pub(super) fn op(&mut self, op: OperationId) {
+        self.u32(op.incarnation.0);
+        self.u32(op.number);
+    }
+}
