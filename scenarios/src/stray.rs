@@ -7,7 +7,9 @@
 //! sends them.
 
 use crate::paxos_scene::GROUP;
-use seedfast_core::paxos::wire::{Address, Entry, Message};
+use seedfast_core::paxos::wire::{
+    Accept, Address, CatchUp, Entry, Heartbeat, Learn, Message, PreVote, Prepare,
+};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::process::Room;
 use seedfast_core::random::Random;
@@ -83,18 +85,26 @@ impl Straying {
             // Another group decides another value in this group's next slot.
             0..=2 => {
                 let decided = match message {
-                    Message::Heartbeat { commit, .. } | Message::Accept { commit, .. } => commit,
-                    Message::Learn { decided, .. } => decided,
+                    Message::Heartbeat(Heartbeat { commit, .. }) | Message::Accept(Accept { commit, .. }) => {
+                        commit
+                    }
+                    Message::Learn(Learn { decided, .. }) => decided,
                     _ => return,
                 };
                 let other = Address { group: GroupId(GROUP.0 + 1), ..own };
-                (other, Message::Learn { decided: decided.next(), entries: vec![entry(decided, &nothing)] })
+                (
+                    other,
+                    Message::Learn(Learn {
+                        decided: decided.next(),
+                        entries: vec![entry(decided, &nothing)],
+                    }),
+                )
             }
-            3 => (own, Message::PreVote { ballot, decided: Slot(0) }),
-            4 => (own, Message::Prepare { ballot, from: Slot(0) }),
-            5 => (own, Message::Heartbeat { ballot, round: 1, commit: Slot(0) }),
-            6 => (own, Message::Learn { decided: slot, entries: vec![entry(slot, &nothing)] }),
-            _ => (own, Message::CatchUp { from: slot, stateless: false, messages: 1 }),
+            3 => (own, Message::PreVote(PreVote { ballot, decided: Slot(0) })),
+            4 => (own, Message::Prepare(Prepare { ballot, from: Slot(0) })),
+            5 => (own, Message::Heartbeat(Heartbeat { ballot, round: 1, commit: Slot(0) })),
+            6 => (own, Message::Learn(Learn { decided: slot, entries: vec![entry(slot, &nothing)] })),
+            _ => (own, Message::CatchUp(CatchUp { from: slot, stateless: false, messages: 1 })),
         };
         let frame = message.encode(&address, self.me, out);
         out.send(to, message.kind(), address.group, frame);

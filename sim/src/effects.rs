@@ -107,11 +107,11 @@ effects! {
 
 /// The counters.
 #[derive(Clone, Debug)]
-pub(crate) struct Effects([u64; Effect::ALL.len()]);
+pub(crate) struct EffectCounts([u64; Effect::ALL.len()]);
 
-impl Effects {
+impl EffectCounts {
     pub(crate) fn new() -> Self {
-        Effects([0; Effect::ALL.len()])
+        EffectCounts([0; Effect::ALL.len()])
     }
 
     #[inline]

@@ -13,9 +13,9 @@ use super::config::Config;
 use super::leader::FRAME_BYTES;
 use super::log::{Log, Value};
 use super::observe::{Observation, VoteSeen, observe};
-use super::storage::vote_of;
+use super::storage::{AcceptorRecord, vote_of};
 use super::turn::Turn;
-use super::wire::{Address, Entry, Filling, Message};
+use super::wire::{Address, Entry, Filling, Message, Promise};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::input::Start;
@@ -140,7 +140,6 @@ impl Acceptor {
     /// refused vote is not an error: the leader repeats the accept, and this node may have more room by then. Slots are
     /// voted for in any order, so an accept that was lost does not delay those after it.
     pub(crate) fn vote(&mut self, turn: &mut Turn<'_>, ballot: Ballot, entry: &Entry) -> Option<u64> {
-        let Turn { storage, out, .. } = turn;
         requires!("I4", ballot >= self.promised, "a vote under {ballot} while {} is promised", self.promised);
         requires!("I20", !self.amnesiac, "an amnesiac is to vote under {ballot}");
         let slot = entry.slot;
@@ -153,12 +152,12 @@ impl Acceptor {
         // stands. If it is durable, its acknowledgement may have been lost and is sent again. If not, the first one is
         // still pending. This comes before the checks for room, because an existing vote needs none.
         if let Some(cell) = self.log.get(slot).filter(|cell| cell.ballot == ballot) {
-            let is_durable = cell.position <= storage.durable();
+            let is_durable = cell.position <= turn.storage.durable();
             return is_durable.then_some(cell.position);
         }
         // The log holds a cell for every slot up to the highest vote, so one distant slot could use up the memory.
         if slot.0 >= self.log.decided().0 + self.config.votes_ahead() {
-            out.sometimes(true, "vote-refused-far-ahead");
+            turn.out.sometimes(true, "vote-refused-far-ahead");
             return None;
         }
         let before = self.log.vote_for(slot, entry.id).cloned();
@@ -166,26 +165,26 @@ impl Acceptor {
         // Votes may use the journal's reserve if they refer to a value that the journal already holds, or if they are
         // for the first undecided slot: deciding that slot is what frees space.
         let has_room = match again || slot == self.log.decided() {
-            true => storage.has_room_at_all(vote_of((!again).then_some(entry.value.len()))),
-            false => storage.has_room(entry.value.len()),
+            true => turn.has_room_at_all(vote_of((!again).then_some(entry.value.len()))),
+            false => turn.has_room(entry.value.len()),
         };
         if !has_room {
-            out.sometimes(true, "acceptor-without-room");
+            turn.out.sometimes(true, "acceptor-without-room");
             // The same node would propose this value if it led, and every acceptor has to be able to follow.
             ensures!(
                 "I19",
-                !again || !storage.has_room_to_lead(vote_of(None)),
+                !again || !turn.has_room_to_lead(vote_of(None)),
                 "slot {slot} gets no vote for a value that this acceptor holds, and it has room to lead"
             );
             return None;
         }
         // If this node leads later, its batches must have later timestamps than this one.
         self.note_time(&entry.value);
-        out.sometimes(again, "vote-repeated");
+        turn.out.sometimes(again, "vote-repeated");
         // The value is copied, because a slice would keep the whole frame in memory.
         let value = before.unwrap_or_else(|| Value { id: entry.id, bytes: self.log.keep(&entry.value) });
-        let position = storage.vote(slot, ballot, &value, again, out);
-        out.sometimes(slot > self.log.end(), "voted-out-of-order");
+        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again));
+        turn.out.sometimes(slot > self.log.end(), "voted-out-of-order");
         self.log.vote(slot, ballot, value, position);
         ensures!(
             "I4",
@@ -237,7 +236,7 @@ impl Acceptor {
         // votes in between.
         let end = votes.get(held).map_or(Slot::END, |next| next.slot);
         votes.truncate(held);
-        self.send(PeerSet::one(to), &Message::Promise { ballot, from, to: end, votes }, out);
+        self.send(PeerSet::one(to), &Message::Promise(Promise { ballot, from, to: end, votes }), out);
     }
 
     /// Whether a long report of the votes from `from` on may be sent now. The candidate repeats its prepare more often

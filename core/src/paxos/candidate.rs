@@ -7,7 +7,7 @@ use super::observe::{Observation, observe};
 use super::storage::vote_of;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Entry, Message};
+use super::wire::{Entry, Message, Prepare, Promise};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::time::{Duration, Instant, Now};
@@ -87,7 +87,7 @@ impl Candidate {
         if from != self.from || !self.promises.contains(acceptor.me) {
             observe(turn.out, || Observation::Prepare { ballot, from });
         }
-        acceptor.send(to, &Message::Prepare { ballot, from }, turn.out);
+        acceptor.send(to, &Message::Prepare(Prepare { ballot, from }), turn.out);
     }
 
     /// Retransmits the prepare to the peers that have not reported all of their votes. This also shows them that the
@@ -117,11 +117,9 @@ impl Candidate {
         acceptor: &Acceptor,
         turn: &mut Turn<'_>,
         from: NodeId,
-        promise: Message,
+        promise: Promise,
     ) -> PromiseOutcome {
-        let Message::Promise { ballot, from: first, to, votes } = promise else {
-            return PromiseOutcome::Nothing;
-        };
+        let Promise { ballot, from: first, to, votes } = promise;
         // A promise to an earlier campaign under the same ballot counts too. Its sender has voted under no lower ballot
         // since (I4), so the report is still complete.
         if self.ballot != ballot {

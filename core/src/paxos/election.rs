@@ -11,10 +11,10 @@ use super::config::Config;
 use super::leader::{Leader, Resignation};
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
-use super::storage::{PendingReply, vote_of};
+use super::storage::{AcceptorRecord, PendingReply, vote_of};
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::Message;
+use super::wire::{Message, PreVote, PreVoteReply, Promise, Reject};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::outbox::Outbox;
@@ -35,7 +35,7 @@ const LEADERLESS: u64 = 4;
 ///
 /// A node that was isolated would otherwise return with a ballot above all others, and every acceptor that promised it
 /// would reject a healthy leader. A pre-vote changes no promise, so an isolated node can repeat it without harm.
-pub(crate) struct PreVote {
+pub(crate) struct PreCandidate {
     ballot: Ballot,
     granted: PeerSet,
 }
@@ -189,8 +189,8 @@ impl Paxos {
         }
         let ballot = self.next_ballot();
         let acceptor = &self.acceptor;
-        self.role = Role::PreVote(PreVote { ballot, granted: PeerSet::one(acceptor.me) });
-        let message = Message::PreVote { ballot, decided: acceptor.log.decided() };
+        self.role = Role::PreVote(PreCandidate { ballot, granted: PeerSet::one(acceptor.me) });
+        let message = Message::PreVote(PreVote { ballot, decided: acceptor.log.decided() });
         acceptor.send(acceptor.config.voters, &message, turn.out);
         self.campaign_if_granted(turn);
     }
@@ -222,12 +222,12 @@ impl Paxos {
     /// Whether the journal has room for `votes` bytes of votes. If not, leadership is left to another voter, whose
     /// journal may have room.
     fn has_room_to_lead(&mut self, turn: &mut Turn<'_>, votes: u64) -> bool {
-        let has = turn.storage.has_room_to_lead(votes);
+        let has = turn.has_room_to_lead(votes);
         if !has {
             turn.out.sometimes(true, "no-room-to-lead");
             // Without a leader nothing is decided and no space is freed, so release the segments that a snapshot
             // covers now.
-            self.tasks.free_room = true;
+            turn.effects.tasks.free_room = true;
         }
         has
     }
@@ -243,7 +243,8 @@ impl Paxos {
     /// Replies whether this node would promise `ballot`. It refuses while it receives messages from a leader or from
     /// a candidate that it promised. It also refuses a node so far behind that phase 1 would have to transfer a long
     /// log: that node has to catch up first.
-    pub(crate) fn on_pre_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, ballot: Ballot, decided: Slot) {
+    pub(crate) fn on_pre_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, pre_vote: PreVote) {
+        let PreVote { ballot, decided } = pre_vote;
         let acceptor = &self.acceptor;
         let (config, log, promised) = (&acceptor.config, &acceptor.log, acceptor.promised);
         // A leader refuses every pre-vote, because it steps down by itself if it reaches no quorum.
@@ -261,12 +262,12 @@ impl Paxos {
         let again = ballot == promised && self.leader.is_none();
         let granted = !leads && !far_behind && (again || (ballot > promised && !follows));
         // A refusal is sent as well: it reports how far the sender is behind, and whether its ballot is too low.
-        let reply = Message::PreVoteReply { ballot, granted, promised, decided: log.decided() };
+        let reply = Message::PreVoteReply(PreVoteReply { ballot, granted, promised, decided: log.decided() });
         acceptor.send(PeerSet::one(from), &reply, turn.out);
     }
 
-    pub(crate) fn on_pre_vote_reply(&mut self, turn: &mut Turn<'_>, from: NodeId, reply: &Message) {
-        let &Message::PreVoteReply { ballot, granted, promised, decided } = reply else { return };
+    pub(crate) fn on_pre_vote_reply(&mut self, turn: &mut Turn<'_>, from: NodeId, reply: PreVoteReply) {
+        let PreVoteReply { ballot, granted, promised, decided } = reply;
         self.acceptor.highest_seen = self.acceptor.highest_seen.max(promised);
         // A node that is refused because it is far behind can campaign only after it has caught up.
         if decided > self.acceptor.log.decided() {
@@ -310,13 +311,13 @@ impl Paxos {
         requires!("I9", ballot > spent, "{ballot} was led under, or is not above {spent}");
         let position = if ballot > self.acceptor.promised {
             self.promise(turn, ballot);
-            turn.storage.promise(ballot, turn.out)
+            turn.persist(AcceptorRecord::Promise(ballot))
         } else {
             // This ballot was promised in an earlier, failed campaign. Its record is in the journal, durable or being
             // written. Waiting for the last record covers it, and also all votes that this node will report to itself
             // (I7).
             turn.out.sometimes(true, "ballot-reused");
-            turn.storage.position()
+            turn.position()
         };
         self.role = Role::Candidate(Candidate::new(turn.now, ballot, self.acceptor.log.decided()));
         // At least two devices have to make the promise durable within this timeout, after the writes already in
@@ -344,7 +345,7 @@ impl Paxos {
     }
 
     /// Processes a promise (phase 1b): a part of the sender's votes.
-    pub(crate) fn on_promise(&mut self, turn: &mut Turn<'_>, from: NodeId, promise: Message) {
+    pub(crate) fn on_promise(&mut self, turn: &mut Turn<'_>, from: NodeId, promise: Promise) {
         let Role::Candidate(candidate) = &mut self.role else { return };
         let reported = candidate.on_promise(&self.acceptor, turn, from, promise);
         if !matches!(reported, PromiseOutcome::Nothing | PromiseOutcome::Trimmed(_)) {
@@ -415,7 +416,8 @@ impl Paxos {
     }
 
     /// Processes a reject: its sender has promised a higher ballot.
-    pub(crate) fn on_reject(&mut self, turn: &mut Turn<'_>, promised: Ballot) {
+    pub(crate) fn on_reject(&mut self, turn: &mut Turn<'_>, reject: Reject) {
+        let Reject { promised } = reject;
         self.acceptor.highest_seen = self.acceptor.highest_seen.max(promised);
         let now = turn.now.monotonic;
         let (mine, begun) = match &self.role {

@@ -2,13 +2,12 @@
 //! a vote is sent only when it is durable (I7).
 
 use super::protocol::Paxos;
-use super::storage::PendingReply;
+use super::storage::{AcceptorRecord, PendingReply};
 use super::turn::Turn;
-use super::wire::{Entry, Message};
+use super::wire::{Accept, CatchUp, Heartbeat, HeartbeatReply, Message, Prepare, Reject};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::{ensures, requires};
-use alloc::vec::Vec;
 
 /// Consecutive slots whose votes are acknowledged with one message.
 struct SlotRun {
@@ -25,7 +24,8 @@ impl Paxos {
     ///
     /// The promise must be durable before it is sent (I7). If a power loss could undo it, this node might vote for the
     /// former leader again. That leader could then decide a value that no promise has reported to the candidate.
-    pub(crate) fn on_prepare(&mut self, turn: &mut Turn<'_>, from: NodeId, ballot: Ballot, slot: Slot) {
+    pub(crate) fn on_prepare(&mut self, turn: &mut Turn<'_>, from: NodeId, prepare: Prepare) {
+        let Prepare { ballot, from: slot } = prepare;
         if !self.admits(turn, from, ballot) {
             return;
         }
@@ -33,7 +33,7 @@ impl Paxos {
         // candidate whose campaign timed out. The journal already holds this promise, so it costs no write.
         if ballot > self.acceptor.promised {
             self.promise(turn, ballot);
-            turn.storage.promise(ballot, turn.out);
+            turn.persist(AcceptorRecord::Promise(ballot));
         }
         let promised = self.acceptor.promised;
         ensures!("I4", promised == ballot, "a promise for {ballot} while {promised} is promised");
@@ -48,13 +48,13 @@ impl Paxos {
             PendingReply::Promise { ballot: asked, from: at, .. } => (asked, at) == (ballot, slot),
             _ => false,
         };
-        if turn.storage.holds(is_same) {
+        if turn.holds(is_same) {
             turn.out.sometimes(true, "prepare-repeated");
             return;
         }
         // The promise also reports this node's votes, and nothing is reported that a crash could undo (I7). It
         // therefore waits for every record appended so far, and not only for its own.
-        let position = turn.storage.position();
+        let position = turn.position();
         self.reply_when_durable(turn, position, PendingReply::Promise { ballot, from: slot, to: from });
     }
 
@@ -62,14 +62,8 @@ impl Paxos {
     ///
     /// An entry for which this node does not vote is not rejected. The leader sends it again until it is decided, or
     /// receives the decided value if this node has one.
-    pub(crate) fn on_accept(
-        &mut self,
-        turn: &mut Turn<'_>,
-        from: NodeId,
-        ballot: Ballot,
-        commit: Slot,
-        entries: Vec<Entry>,
-    ) {
+    pub(crate) fn on_accept(&mut self, turn: &mut Turn<'_>, from: NodeId, accept: Accept) {
+        let Accept { ballot, commit, entries } = accept;
         if !self.admits(turn, from, ballot) {
             return;
         }
@@ -116,7 +110,7 @@ impl Paxos {
         // decided values after it.
         if let Some(slot) = settled {
             turn.out.sometimes(true, "proposal-for-decided-slot");
-            self.on_catch_up(turn, from, slot, false, 1);
+            self.on_catch_up(turn, from, CatchUp { from: slot, stateless: false, messages: 1 });
         }
     }
 
@@ -134,7 +128,7 @@ impl Paxos {
         };
         requires!(
             "I7",
-            position <= turn.storage.durable() || !turn.storage.holds(is_same),
+            position <= turn.storage.durable() || !turn.holds(is_same),
             "the acknowledgement of slot {first} under {ballot} is pending twice"
         );
         self.reply_when_durable(turn, position, PendingReply::Accepted { ballot, first, count, to });
@@ -149,7 +143,11 @@ impl Paxos {
         let acceptor = &mut self.acceptor;
         acceptor.highest_seen = acceptor.highest_seen.max(ballot);
         if ballot < acceptor.promised {
-            acceptor.send(PeerSet::one(from), &Message::Reject { promised: acceptor.promised }, turn.out);
+            acceptor.send(
+                PeerSet::one(from),
+                &Message::Reject(Reject { promised: acceptor.promised }),
+                turn.out,
+            );
             return false;
         }
         true
@@ -165,7 +163,7 @@ impl Paxos {
         requires!("I4", ballot >= promised, "following {ballot} while {promised} is promised");
         if ballot > promised {
             self.promise(turn, ballot);
-            turn.storage.promise(ballot, turn.out);
+            turn.persist(AcceptorRecord::Promise(ballot));
         } else {
             self.cancel_pre_vote(turn);
         }
@@ -181,19 +179,17 @@ impl Paxos {
     /// would have needed durable promises of a quorum, and each quorum has a member in common with the nodes that
     /// confirm this round. That member would know the higher ballot, even after a restart, and reject the heartbeat.
     /// What this node forgets of the lower ballot in a crash does not matter: the read's index is already fixed.
-    pub(crate) fn on_heartbeat(
-        &mut self,
-        turn: &mut Turn<'_>,
-        from: NodeId,
-        ballot: Ballot,
-        round: u64,
-        commit: Slot,
-    ) {
+    pub(crate) fn on_heartbeat(&mut self, turn: &mut Turn<'_>, from: NodeId, heartbeat: Heartbeat) {
+        let Heartbeat { ballot, round, commit } = heartbeat;
         if !self.admits(turn, from, ballot) {
             return;
         }
         self.follow(turn, from, ballot);
         self.advance_commit(turn, from, ballot, commit);
-        self.acceptor.send(PeerSet::one(from), &Message::HeartbeatReply { ballot, round }, turn.out);
+        self.acceptor.send(
+            PeerSet::one(from),
+            &Message::HeartbeatReply(HeartbeatReply { ballot, round }),
+            turn.out,
+        );
     }
 }

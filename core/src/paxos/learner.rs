@@ -6,9 +6,10 @@
 use super::config::Config;
 use super::log::Value;
 use super::protocol::{Paxos, Role};
+use super::storage::AcceptorRecord;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Entry, Filling, Message};
+use super::wire::{CatchUp, Entry, Filling, Learn, Message};
 use super::{Ballot, Slot, ValueId};
 use crate::id::{NodeId, PeerSet};
 use crate::requires;
@@ -247,7 +248,7 @@ impl Paxos {
     pub(crate) fn catch_up(&self, messages: u8) -> Message {
         let (log, has_state) = (&self.acceptor.log, self.acceptor.has_state);
         let from = if has_state { log.decided() } else { log.first() };
-        Message::CatchUp { from, stateless: !has_state, messages }
+        Message::CatchUp(CatchUp { from, stateless: !has_state, messages })
     }
 
     /// Processes a peer's request for decided values. Every node that has them replies, not only the leader. If the
@@ -256,20 +257,14 @@ impl Paxos {
     /// another value may be decided there.
     ///
     /// The response has at most `messages` messages.
-    pub(crate) fn on_catch_up(
-        &mut self,
-        turn: &mut Turn<'_>,
-        from: NodeId,
-        slot: Slot,
-        stateless: bool,
-        messages: u8,
-    ) {
+    pub(crate) fn on_catch_up(&mut self, turn: &mut Turn<'_>, from: NodeId, request: CatchUp) {
+        let CatchUp { from: slot, stateless, messages } = request;
         let acceptor = &self.acceptor;
         if stateless || slot < acceptor.log.first() {
             // The snapshot has to cover the first missing slot. A peer without a state can use any snapshot that its
             // log continues.
             let least = if stateless { slot } else { slot.next() };
-            self.tasks.offer_snapshot = Some((from, least));
+            turn.effects.tasks.offer_snapshot = Some((from, least));
             return;
         }
         let decided = acceptor.log.decided();
@@ -289,7 +284,7 @@ impl Paxos {
             if entries.is_empty() {
                 return;
             }
-            acceptor.send(PeerSet::one(from), &Message::Learn { decided, entries }, turn.out);
+            acceptor.send(PeerSet::one(from), &Message::Learn(Learn { decided, entries }), turn.out);
         }
     }
 
@@ -298,7 +293,8 @@ impl Paxos {
     /// They are appended to this node's journal although a quorum of others holds them. Every record also stores the
     /// decided prefix, and recovery takes the last vote or learned value of each slot below that prefix for the decided
     /// one (I3). Without the learned value it would find an outvoted vote of this node there, or nothing.
-    pub(crate) fn on_learn(&mut self, turn: &mut Turn<'_>, from: NodeId, decided: Slot, entries: Vec<Entry>) {
+    pub(crate) fn on_learn(&mut self, turn: &mut Turn<'_>, from: NodeId, learn: Learn) {
+        let Learn { decided, entries } = learn;
         let before = self.acceptor.log.decided();
         let mut is_full = false;
         let most =
@@ -329,14 +325,14 @@ impl Paxos {
             let value = match vote {
                 // The value is already in memory and in the journal.
                 Some(value) => value,
-                None if !turn.storage.has_room(entry.value.len()) => {
+                None if !turn.has_room(entry.value.len()) => {
                     turn.out.sometimes(true, "learner-without-room");
                     is_full = true;
                     break;
                 }
                 None => {
                     let value = Value { id: entry.id, bytes: acceptor.log.keep(&entry.value) };
-                    turn.storage.learned(slot, &value, turn.out);
+                    turn.persist(AcceptorRecord::Learned(slot, value.clone()));
                     value
                 }
             };
@@ -351,7 +347,7 @@ impl Paxos {
         // The journal is full of votes for slots whose values this node has to learn first. Installing a snapshot of
         // a later slot frees that space.
         if is_full {
-            let ask = Message::CatchUp { from: reached.next(), stateless: true, messages: 1 };
+            let ask = Message::CatchUp(CatchUp { from: reached.next(), stateless: true, messages: 1 });
             return self.acceptor.send(PeerSet::one(from), &ask, turn.out);
         }
         // The next values are requested at once only after progress. A copy of an earlier reply would otherwise start a

@@ -4,7 +4,10 @@
 
 use super::acceptor::Acceptor;
 use super::batch::BatchCommands;
-use super::wire::{Entry, Message};
+use super::wire::{
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece,
+};
 use super::{Ballot, Slot};
 use crate::id::NodeId;
 
@@ -35,25 +38,27 @@ impl Acceptor {
         let within = |slot: Slot| slot <= SLOTS;
         // The round in a heartbeat reply is not checked here: only the leader can compare it with its latest round.
         match message {
-            Message::PreVote { ballot, decided } => theirs(*ballot) && within(*decided),
-            Message::PreVoteReply { ballot, promised, decided, .. } => {
+            Message::PreVote(PreVote { ballot, decided }) => theirs(*ballot) && within(*decided),
+            Message::PreVoteReply(PreVoteReply { ballot, promised, decided, .. }) => {
                 own(*ballot) && other(*promised) && within(*decided)
             }
-            Message::Prepare { ballot, from } => theirs(*ballot) && within(*from),
-            Message::Promise { ballot, from, votes, .. } => {
+            Message::Prepare(Prepare { ballot, from }) => theirs(*ballot) && within(*from),
+            Message::Promise(Promise { ballot, from, votes, .. }) => {
                 own(*ballot) && within(*from) && votes.iter().all(is_sound)
             }
-            Message::Reject { promised } => other(*promised),
-            Message::Accept { ballot, commit, entries } => {
+            Message::Reject(Reject { promised }) => other(*promised),
+            Message::Accept(Accept { ballot, commit, entries }) => {
                 theirs(*ballot) && within(*commit) && entries.iter().all(is_sound)
             }
-            Message::Accepted { ballot, first, .. } => own(*ballot) && within(*first),
-            Message::Heartbeat { ballot, commit, .. } => theirs(*ballot) && within(*commit),
-            Message::HeartbeatReply { ballot, .. } => own(*ballot),
-            Message::CatchUp { from, .. } => within(*from),
-            Message::Learn { decided, entries } => within(*decided) && entries.iter().all(is_sound),
-            Message::Snapshot { name, decided, .. } => within(name.slot) && within(*decided),
-            Message::Fetch { name, .. } | Message::Piece { name, .. } => within(name.slot),
+            Message::Accepted(Accepted { ballot, first, .. }) => own(*ballot) && within(*first),
+            Message::Heartbeat(Heartbeat { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
+            Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => own(*ballot),
+            Message::CatchUp(CatchUp { from, .. }) => within(*from),
+            Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
+            Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),
+            Message::Fetch(Fetch { name, .. }) | Message::Piece(SnapshotPiece { name, .. }) => {
+                within(name.slot)
+            }
         }
     }
 }
@@ -64,8 +69,10 @@ impl Acceptor {
     /// could never lead it again.
     pub(crate) fn approach(&mut self, from: NodeId, message: &Message) {
         let reported = match message {
-            Message::PreVote { ballot, .. } if ballot.node() == from => *ballot,
-            Message::PreVoteReply { promised, .. } | Message::Reject { promised } => *promised,
+            Message::PreVote(PreVote { ballot, .. }) if ballot.node() == from => *ballot,
+            Message::PreVoteReply(PreVoteReply { promised, .. }) | Message::Reject(Reject { promised }) => {
+                *promised
+            }
             _ => return,
         };
         if self.config.voters.contains(reported.node()) {

@@ -3,7 +3,10 @@
 
 use super::log::{Log, Value};
 use super::sessions::{Admission, Sessions};
-use super::wire::{Address, Entry, Message};
+use super::wire::{
+    Accept, Accepted, Address, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    PreVoteReply, Prepare, Promise, Reject,
+};
 use super::{Ballot, Slot, ValueId};
 use crate::buffer::Buffer;
 use crate::id::{ClusterId, GroupId, NodeId, SessionId};
@@ -174,22 +177,22 @@ proptest! {
             .collect();
         let (ballot, slot) = (Ballot(a), Slot(b));
         let message = match which {
-            0 => Message::PreVote { ballot, decided: slot },
-            1 => Message::PreVoteReply { ballot, granted: c % 2 == 0, promised: Ballot(d), decided: slot },
-            2 => Message::Prepare { ballot, from: slot },
-            3 => Message::Promise {
+            0 => Message::PreVote(PreVote { ballot, decided: slot }),
+            1 => Message::PreVoteReply(PreVoteReply { ballot, granted: c % 2 == 0, promised: Ballot(d), decided: slot }),
+            2 => Message::Prepare(Prepare { ballot, from: slot }),
+            3 => Message::Promise(Promise {
                 ballot,
                 from: Slot(0),
                 to: Slot(1000 + b % 1000),
                 votes: entries.into_iter().map(|vote| Entry { ballot: Ballot(a / 2), ..vote }).collect(),
-            },
-            4 => Message::Reject { promised: ballot },
-            5 => Message::Accept { ballot, commit: slot, entries },
-            6 => Message::Accepted { ballot, first: slot, count: c as u32 },
-            7 => Message::Heartbeat { ballot, round: c, commit: slot },
-            8 => Message::HeartbeatReply { ballot, round: c },
-            9 => Message::CatchUp { from: slot, stateless: d % 2 == 0, messages: 1 + (c % 128) as u8 },
-            _ => Message::Learn { decided: slot, entries },
+            }),
+            4 => Message::Reject(Reject { promised: ballot }),
+            5 => Message::Accept(Accept { ballot, commit: slot, entries }),
+            6 => Message::Accepted(Accepted { ballot, first: slot, count: c as u32 }),
+            7 => Message::Heartbeat(Heartbeat { ballot, round: c, commit: slot }),
+            8 => Message::HeartbeatReply(HeartbeatReply { ballot, round: c }),
+            9 => Message::CatchUp(CatchUp { from: slot, stateless: d % 2 == 0, messages: 1 + (c % 128) as u8 }),
+            _ => Message::Learn(Learn { decided: slot, entries }),
         };
         let address = Address { cluster: ClusterId(u128::from(c) << 64 | u128::from(d)), group: GroupId(7), epoch: 3 };
         let sender = NodeId(5);

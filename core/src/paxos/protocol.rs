@@ -1,17 +1,18 @@
 //! The consensus protocol of one replica. [`Paxos`] owns the role and the state of the acceptor; it knows neither the
-//! state machine nor its clients, and it reaches the journal only through the [`Turn`].
+//! state machine nor its clients, and it writes to no journal. Each event is one step, whose effects are left in its
+//! [`Turn`].
 
+use super::Ballot;
 use super::acceptor::Acceptor;
 use super::candidate::Candidate;
-use super::election::{Election, PreVote};
+use super::election::{Election, PreCandidate};
 use super::leader::Leader;
 use super::learner::Repair;
 use super::observe::{Observation, observe};
 use super::storage::PendingReply;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{FrameError, Message};
-use super::{Ballot, Slot};
+use super::wire::{Accept, Accepted, FrameError, Heartbeat, Message};
 use crate::buffer::Buffer;
 use crate::id::{Kind, NodeId, PeerSet};
 use crate::requires;
@@ -27,15 +28,14 @@ pub(crate) enum Role {
     /// The replica follows a leader, or waits for one.
     Follower,
     /// The replica asks the voters whether they would promise a new ballot.
-    PreVote(PreVote),
+    PreVote(PreCandidate),
     /// The replica runs phase 1: it asks the voters for promises.
     Candidate(Candidate),
     /// The replica is the leader.
     Leader(Box<Leader>),
 }
 
-/// The state of the protocol on one replica. A step changes only this state, and the journal and the outputs in its
-/// [`Turn`]. What it requires of the other parts of the replica is left in `tasks`.
+/// The state of the protocol on one replica. A step changes nothing else.
 pub(crate) struct Paxos {
     pub(crate) acceptor: Acceptor,
     pub(crate) role: Role,
@@ -43,29 +43,6 @@ pub(crate) struct Paxos {
     pub(crate) leader: Option<NodeId>,
     pub(crate) election: Election,
     pub(crate) repair: Repair,
-    pub(crate) tasks: Tasks,
-}
-
-/// What the other parts of the replica have to do after a step of the protocol.
-///
-/// `running.rs` does it before it applies decided slots. A leader that was succeeded must first give up its waiting
-/// requests, or their clients would receive results of another leader's commands (I14).
-#[derive(Default)]
-pub(crate) struct Tasks {
-    /// This node lost its leadership. It had proposed all slots below this one, so another leader may still decide
-    /// them.
-    pub(crate) lost_leadership: Option<Slot>,
-    /// A peer requested slots that are not in the log any more. It needs a snapshot of at least this slot.
-    pub(crate) offer_snapshot: Option<(NodeId, Slot)>,
-    /// The journal is short of room, and a new snapshot would free some.
-    pub(crate) free_room: bool,
-}
-
-impl Tasks {
-    /// Whether there is nothing to do.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.lost_leadership.is_none() && self.offer_snapshot.is_none() && !self.free_room
-    }
 }
 
 impl Paxos {
@@ -73,8 +50,7 @@ impl Paxos {
     pub(crate) fn new(started: Instant, acceptor: Acceptor, entropy: &[u8; 32]) -> Self {
         let election = Election::new(started, acceptor.promised, entropy);
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
-        let (role, tasks) = (Role::Follower, Tasks::default());
-        Paxos { acceptor, role, leader: None, election, repair, tasks }
+        Paxos { acceptor, role: Role::Follower, leader: None, election, repair }
     }
 
     /// The ballot under which this node leads.
@@ -112,30 +88,24 @@ impl Paxos {
             return self.on_message_as_amnesiac(turn, from, message);
         }
         match message {
-            Message::PreVote { ballot, decided } => self.on_pre_vote(turn, from, ballot, decided),
-            Message::PreVoteReply { .. } => self.on_pre_vote_reply(turn, from, &message),
-            Message::Prepare { ballot, from: slot } => self.on_prepare(turn, from, ballot, slot),
-            Message::Promise { .. } => self.on_promise(turn, from, message),
-            Message::Reject { promised } => self.on_reject(turn, promised),
-            Message::Accept { ballot, commit, entries } => {
-                self.on_accept(turn, from, ballot, commit, entries);
-            }
-            Message::Heartbeat { ballot, round, commit } => {
-                self.on_heartbeat(turn, from, ballot, round, commit);
-            }
+            Message::PreVote(pre_vote) => self.on_pre_vote(turn, from, pre_vote),
+            Message::PreVoteReply(reply) => self.on_pre_vote_reply(turn, from, reply),
+            Message::Prepare(prepare) => self.on_prepare(turn, from, prepare),
+            Message::Promise(promise) => self.on_promise(turn, from, promise),
+            Message::Reject(reject) => self.on_reject(turn, reject),
+            Message::Accept(accept) => self.on_accept(turn, from, accept),
+            Message::Heartbeat(heartbeat) => self.on_heartbeat(turn, from, heartbeat),
             // A reply that arrives after this node lost its leadership has no effect: the next leader proposes again
             // what may have been decided.
-            Message::Accepted { .. } | Message::HeartbeatReply { .. } => {
+            Message::Accepted(_) | Message::HeartbeatReply(_) => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.on_reply(&mut self.acceptor, turn, from, &message);
                 }
             }
-            Message::CatchUp { from: slot, stateless, messages } => {
-                self.on_catch_up(turn, from, slot, stateless, messages);
-            }
-            Message::Learn { decided, entries } => self.on_learn(turn, from, decided, entries),
+            Message::CatchUp(request) => self.on_catch_up(turn, from, request),
+            Message::Learn(learn) => self.on_learn(turn, from, learn),
             // `running.rs` passes these to the snapshot task.
-            Message::Snapshot { .. } | Message::Fetch { .. } | Message::Piece { .. } => {}
+            Message::Snapshot(_) | Message::Fetch(_) | Message::Piece(_) => {}
         }
     }
 
@@ -148,7 +118,8 @@ impl Paxos {
     /// voters that reject a leader after they promised a higher ballot, and this node may have lost such a promise.
     fn on_message_as_amnesiac(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Accept { ballot, commit, .. } | Message::Heartbeat { ballot, commit, .. } => {
+            Message::Accept(Accept { ballot, commit, .. })
+            | Message::Heartbeat(Heartbeat { ballot, commit, .. }) => {
                 if ballot >= self.acceptor.highest_seen && ballot.node() == from {
                     self.acceptor.highest_seen = ballot;
                     self.leader = Some(from);
@@ -158,10 +129,8 @@ impl Paxos {
                 // when they are decided.
                 self.note_commit(turn, from, commit);
             }
-            Message::CatchUp { from: slot, stateless, messages } => {
-                self.on_catch_up(turn, from, slot, stateless, messages);
-            }
-            Message::Learn { decided, entries } => self.on_learn(turn, from, decided, entries),
+            Message::CatchUp(request) => self.on_catch_up(turn, from, request),
+            Message::Learn(learn) => self.on_learn(turn, from, learn),
             _ => turn.out.sometimes(true, "amnesiac-silent"),
         }
     }
@@ -210,7 +179,11 @@ impl Paxos {
                 for slot in (0..u64::from(count)).map(|offset| first.plus(offset)) {
                     acceptor.observe_accept(slot, ballot, turn);
                 }
-                acceptor.send(PeerSet::one(to), &Message::Accepted { ballot, first, count }, turn.out);
+                acceptor.send(
+                    PeerSet::one(to),
+                    &Message::Accepted(Accepted { ballot, first, count }),
+                    turn.out,
+                );
             }
             PendingReply::OwnAccept { ballot, slot } if ballot == acceptor.promised => {
                 acceptor.observe_accept(slot, ballot, turn);
@@ -228,7 +201,7 @@ impl Paxos {
         if position <= turn.storage.durable() {
             self.release(turn, reply);
         } else {
-            turn.storage.hold(position, reply);
+            turn.hold(position, reply);
         }
     }
 
@@ -264,7 +237,7 @@ impl Paxos {
                 self.leader = None;
                 // The open batch is discarded with the leader. Its commands are in no log, so their clients may send
                 // them to another node, unlike those whose slots were proposed.
-                self.tasks.lost_leadership = Some(leader.next());
+                turn.effects.tasks.lost_leadership = Some(leader.next());
                 turn.out.sometimes(true, "leader-stepped-down");
                 leader.ballot
             }

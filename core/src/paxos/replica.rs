@@ -87,7 +87,7 @@ impl<M: StateMachine> Replica<M> {
     /// Returns the status of the replica, or `None` before it has read its journal and after it halted.
     pub fn status(&self) -> Option<ReplicaStatus> {
         let ReplicaState::Running(running) = &self.state else { return None };
-        let Running { paxos, storage, snapshots } = &**running;
+        let Running { paxos, storage, snapshots, .. } = &**running;
         let acceptor = &paxos.acceptor;
         let (log_used, log_bytes) = storage.journal.log_used();
         Some(ReplicaStatus {

@@ -12,6 +12,7 @@ use super::protocol::Paxos;
 use super::running::Running;
 use super::snapshots::Snapshots;
 use super::storage::{ID, Storage};
+use super::turn::Effects;
 use super::wire::least_frame_limit;
 use super::{Ballot, Slot, ValueId, batch};
 use crate::buffer::Buffer;
@@ -114,7 +115,7 @@ impl Restart {
             Observation::Restart { promised, first, votes }
         });
         storage.observe_durable(out);
-        Ok(Running { paxos, storage, snapshots })
+        Ok(Running { paxos, storage, snapshots, effects: Effects::default() })
     }
 }
 

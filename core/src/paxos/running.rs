@@ -10,16 +10,17 @@ use super::service::{PendingRead, Service, Waiter};
 use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
-use super::turn::Turn;
+use super::turn::{Effects, StorageTurn, Turn};
 use super::wire::Message;
 use crate::buffer::Buffer;
 use crate::client::{REQUEST_HEADER, Request, Status, Verb};
-use crate::id::{Kind, NodeId};
+use crate::id::{Kind, NodeId, OperationId};
 use crate::input::Input;
 use crate::journal::JournalEvent;
 use crate::machine::StateMachine;
 use crate::outbox::Outbox;
 use crate::process::Room;
+use crate::storage::Completion;
 use crate::time::Now;
 use crate::{ensures, invariant};
 
@@ -29,6 +30,8 @@ pub(crate) struct Running {
     pub(crate) paxos: Paxos,
     pub(crate) storage: Storage,
     pub(crate) snapshots: Snapshots,
+    /// The effects of the protocol's last step. They are kept here so that their memory is reused.
+    pub(crate) effects: Effects,
 }
 
 /// Inputs.
@@ -62,8 +65,8 @@ impl Running {
         input: &Input,
         out: &mut Outbox,
     ) -> Result<(), HaltReason> {
-        let Running { paxos, storage, snapshots } = self;
-        let turn = &mut Turn { now, storage, out };
+        let Running { paxos, storage, snapshots, effects } = self;
+        let turn = &mut StorageTurn { now, storage, effects, out };
         match *input {
             Input::Receive { from, kind, ref frame, .. } => {
                 receive(paxos, snapshots, turn, from, kind, frame)
@@ -73,7 +76,7 @@ impl Running {
                 // A request for another group must not reach the state of this one (I17).
                 if group != paxos.acceptor.config.group {
                     waiter.respond(Status::Malformed, None, &[], turn.out);
-                } else if let Err(status) = request(paxos, service, turn, waiter, bytes) {
+                } else if let Err(status) = turn.step(|turn| request(paxos, service, turn, waiter, bytes)) {
                     waiter.respond(status, paxos.leader, &[], turn.out);
                 }
             }
@@ -81,34 +84,10 @@ impl Running {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
                 Some(Timer::Rest) => turn.storage.on_rest_timer(turn.out),
                 Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
-                Some(timer) => paxos.on_timer(turn, timer),
+                Some(timer) => turn.step(|turn| paxos.on_timer(turn, timer)),
                 None => {}
             },
-            Input::Completed { op, ref result } => {
-                match turn.storage.completed(turn.now, op, result.clone(), turn.out) {
-                    JournalEvent::Durable => {
-                        // This is reported before any reply that depends on it, because the simulator then checks on the
-                        // device that these records would survive a power loss (I7).
-                        turn.storage.observe_durable(turn.out);
-                        // One sync may cover the records of many replies.
-                        while let Some(reply) = turn.storage.next_reply() {
-                            paxos.release(turn, reply);
-                        }
-                    }
-                    JournalEvent::NoSpace => {
-                        turn.out.sometimes(true, "device-full");
-                        // The write is repeated with the same bytes. That is safe, unlike the repetition of a failed sync:
-                        // a write that finds the device full ends before its sync is tried, so the data of earlier writes
-                        // is unchanged.
-                        let again = now.monotonic + paxos.acceptor.config.retransmit;
-                        turn.out.timer(Timer::Storage.id(), Some(again));
-                    }
-                    // A failed sync is not repeated. The second one could succeed although the device has discarded the
-                    // data, and replies would then report promises and votes that do not survive a crash (I4, I7).
-                    JournalEvent::Dead(_) => return Err(HaltReason::Storage),
-                    happened => snapshots.on_io(paxos, turn, happened),
-                }
-            }
+            Input::Completed { op, ref result } => return completed(paxos, snapshots, turn, op, result),
             Input::Control(ref command) => {
                 control::run(command, paxos, snapshots, service.applied(), turn.out);
             }
@@ -116,7 +95,7 @@ impl Running {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
                 // write among the outputs, so that the devices of the followers write at the same time.
                 if let Role::Leader(leader) = &mut paxos.role {
-                    leader.end_burst(&mut paxos.acceptor, turn);
+                    turn.step(|turn| leader.end_burst(&mut paxos.acceptor, turn));
                 }
                 // The group also stores the decided prefix. A slot counts as decided only after its value was appended
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
@@ -144,12 +123,49 @@ impl Running {
     }
 }
 
+/// Processes the completion of a write or a read.
+///
+/// # Errors
+/// The device has failed.
+fn completed(
+    paxos: &mut Paxos,
+    snapshots: &mut Snapshots,
+    turn: &mut StorageTurn<'_>,
+    op: OperationId,
+    result: &Completion,
+) -> Result<(), HaltReason> {
+    match turn.storage.completed(turn.now, op, result.clone(), turn.out) {
+        JournalEvent::Durable => {
+            // This is reported before any reply that depends on it, because the simulator then checks on the
+            // device that these records would survive a power loss (I7).
+            turn.storage.observe_durable(turn.out);
+            // One sync may cover the records of many replies.
+            while let Some(reply) = turn.storage.next_reply() {
+                turn.step(|turn| paxos.release(turn, reply));
+            }
+        }
+        JournalEvent::NoSpace => {
+            turn.out.sometimes(true, "device-full");
+            // The write is repeated with the same bytes. That is safe, unlike the repetition of a failed sync:
+            // a write that finds the device full ends before its sync is tried, so the data of earlier writes
+            // is unchanged.
+            let again = turn.now.monotonic + paxos.acceptor.config.retransmit;
+            turn.out.timer(Timer::Storage.id(), Some(again));
+        }
+        // A failed sync is not repeated. The second one could succeed although the device has discarded the
+        // data, and replies would then report promises and votes that do not survive a crash (I4, I7).
+        JournalEvent::Dead(_) => return Err(HaltReason::Storage),
+        happened => snapshots.on_io(paxos, turn, happened),
+    }
+    Ok(())
+}
+
 /// Processes a frame from another node. The group that the transport reports is not used: the frame contains its own,
 /// protected by its checksum (I17).
 fn receive(
     paxos: &mut Paxos,
     snapshots: &mut Snapshots,
-    turn: &mut Turn<'_>,
+    turn: &mut StorageTurn<'_>,
     from: NodeId,
     kind: Kind,
     frame: &Buffer,
@@ -157,19 +173,15 @@ fn receive(
     match paxos.decode(from, kind, frame) {
         // Snapshots contain only decided values, so these three messages need no ballot. They are processed in every
         // role, and also by a replica that must not vote (I20).
-        Ok(Message::Snapshot { name, digest, decided }) => {
-            snapshots.on_offer(paxos, turn, from, name, digest, decided);
-        }
-        Ok(Message::Fetch { name, offset, until }) => {
-            snapshots.on_fetch(paxos, turn, from, name, offset..until);
-        }
-        Ok(Message::Piece { name, offset, bytes }) => snapshots.on_piece(turn.now, name, offset, &bytes),
+        Ok(Message::Snapshot(offer)) => snapshots.on_offer(paxos, turn, from, offer),
+        Ok(Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
+        Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, piece),
         Ok(message) => {
             // A peer that fetched this node's snapshot now needs the slots after it, so they must not be trimmed yet.
-            if let Message::CatchUp { from: slot, stateless, .. } = message {
-                snapshots.note_catch_up(paxos, turn.now, from, slot, stateless);
+            if let Message::CatchUp(request) = message {
+                snapshots.note_catch_up(paxos, turn.now, from, request);
             }
-            paxos.on_message(turn, from, message);
+            turn.step(|turn| paxos.on_message(turn, from, message));
         }
         // A refused frame gets no reply. Peers treat it like a lost one, and repeat what is still needed.
         Err(refusal) => {
@@ -253,7 +265,7 @@ impl Running {
         now: Now,
         out: &mut Outbox,
     ) {
-        if !self.paxos.tasks.is_empty() {
+        if !self.effects.tasks.is_empty() {
             self.run_tasks(service, now, out);
         }
         if service.applied() < self.paxos.acceptor.log.decided() {
@@ -269,13 +281,19 @@ impl Running {
 
     /// Does what the protocol requested of the other parts.
     fn run_tasks<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots } = self;
-        let tasks = core::mem::take(&mut paxos.tasks);
+        let Running { paxos, storage, snapshots, effects } = self;
+        let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {
             snapshots.want_newest(service.applied());
         }
         if let Some((peer, least)) = tasks.offer_snapshot {
-            snapshots.offer(paxos, &mut Turn { now, storage, out }, peer, least, service.applied());
+            snapshots.offer(
+                paxos,
+                &mut StorageTurn { now, storage, effects, out },
+                peer,
+                least,
+                service.applied(),
+            );
         }
         if let Some(proposed) = tasks.lost_leadership {
             service.lost_leadership(proposed, paxos.leader, out);
@@ -312,8 +330,8 @@ impl Running {
 
     /// Starts a snapshot of the current state if one is due.
     fn take_snapshot<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots } = self;
-        let turn = &mut Turn { now, storage, out };
+        let Running { paxos, storage, snapshots, effects } = self;
+        let turn = &mut StorageTurn { now, storage, effects, out };
         if snapshots.is_due(paxos, turn, service.applied()) {
             let head = service.head();
             snapshots.take(paxos, service, turn, head);
@@ -326,8 +344,8 @@ impl Running {
         // A snapshot can become due without a newly applied slot: because a peer or an operator requested it, or
         // because the delay after one that did not fit has passed.
         self.take_snapshot(service, now, out);
-        let Running { paxos, storage, snapshots } = self;
-        let installed = snapshots.step(paxos, service, &mut Turn { now, storage, out });
+        let Running { paxos, storage, snapshots, effects } = self;
+        let installed = snapshots.step(paxos, service, &mut StorageTurn { now, storage, effects, out });
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.
         self.run_tasks(service, now, out);
@@ -341,14 +359,14 @@ impl Running {
 
     /// Serves the reads that a quorum has confirmed, up to the limit of one burst.
     fn serve_reads<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots } = self;
-        let turn = &mut Turn { now, storage, out };
+        let Running { paxos, storage, snapshots, effects } = self;
+        let turn = &mut StorageTurn { now, storage, effects, out };
         if let Role::Leader(leader) = &paxos.role
             && service.reads() > 0
         {
             let confirmed = leader.confirmed(&paxos.acceptor);
             while let Some(read) = service.next_read(confirmed) {
-                leader.observe_read(&paxos.acceptor, read.point, turn);
+                leader.observe_read(&paxos.acceptor, read.point, turn.out);
                 service.read(read, paxos.acceptor.me, turn.out);
             }
         }

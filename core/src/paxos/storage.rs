@@ -6,6 +6,7 @@ use super::log::Value;
 use super::observe::{Observation, observe};
 use super::timer::Timer;
 use super::{Ballot, Slot};
+use crate::buffer::Buffer;
 use crate::id::{ClusterId, GroupId, NodeId, OperationId};
 use crate::journal::{DeviceOrigin, Full, Identity, Journal, JournalEvent, RecordKind, record_of};
 use crate::outbox::Outbox;
@@ -31,6 +32,34 @@ pub fn founding(cluster: ClusterId, group: GroupId, node: NodeId) -> Identity {
     let name = cluster.0 as u64 ^ mix((cluster.0 >> 64) as u64);
     let serial = mix(name ^ mix(u64::from(group.0) << 8 | u64::from(node.0)));
     Identity { cluster, group, node, serial, standing: DeviceOrigin::Founding }
+}
+
+/// A change of an acceptor's state that has to survive a restart.
+pub(crate) enum AcceptorRecord {
+    Promise(Ballot),
+    Vote(Slot, Ballot, Value),
+    /// A decided value that a peer has sent.
+    Learned(Slot, Value),
+}
+
+impl AcceptorRecord {
+    /// Creates the record of a vote. `again` means that this node voted for the same value in that slot before. The
+    /// record then contains only the value's id, because the record with the value is kept until a snapshot covers the
+    /// slot (I23). The log therefore does not fill up when leaders change repeatedly while nothing is decided.
+    pub(crate) fn vote(slot: Slot, ballot: Ballot, value: &Value, again: bool) -> Self {
+        let bytes = if again { Buffer::new() } else { value.bytes.clone() };
+        AcceptorRecord::Vote(slot, ballot, Value { id: value.id, bytes })
+    }
+
+    /// Number of bytes that the record takes in the journal.
+    pub(crate) fn size(&self) -> u64 {
+        match self {
+            AcceptorRecord::Promise(_) => record_of(0),
+            AcceptorRecord::Vote(_, _, value) | AcceptorRecord::Learned(_, value) => {
+                vote_of(Some(value.bytes.len()))
+            }
+        }
+    }
 }
 
 /// A reply that is sent, or a promise or vote of this node that is counted, when its records are durable.
@@ -90,9 +119,9 @@ impl Storage {
         self.pending.push_back((position, reply));
     }
 
-    /// Whether a reply for which `is_wanted` holds is pending.
-    pub(crate) fn holds(&self, mut is_wanted: impl FnMut(&PendingReply) -> bool) -> bool {
-        self.pending.iter().any(|(_, reply)| is_wanted(reply))
+    /// The pending replies, each with the position that it waits for.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &(u64, PendingReply)> {
+        self.pending.iter()
     }
 
     /// Removes and returns the next pending reply if its records are durable.
@@ -107,30 +136,17 @@ impl Storage {
 
 /// Records.
 impl Storage {
-    /// Appends a promise.
-    pub(crate) fn promise(&mut self, ballot: Ballot, out: &mut Outbox) -> u64 {
-        self.journal.append(RecordKind::Promise, 0, ballot.0, 0, &[], out)
-    }
-
-    /// Appends a vote. `again` means that this node voted for the same value in that slot before. The record then
-    /// contains only the value's id, because the record with the value is kept until a snapshot covers the slot (I23).
-    /// The log therefore does not fill up when leaders change repeatedly while nothing is decided.
-    pub(crate) fn vote(
-        &mut self,
-        slot: Slot,
-        ballot: Ballot,
-        value: &Value,
-        again: bool,
-        out: &mut Outbox,
-    ) -> u64 {
-        let bytes: &[u8] = if again { &[] } else { &value.bytes };
-        self.journal.append(RecordKind::Vote, slot.0, ballot.0, 0, &[&value.id.0.to_le_bytes(), bytes], out)
-    }
-
-    /// Appends a value learned from a peer.
-    pub(crate) fn learned(&mut self, slot: Slot, value: &Value, out: &mut Outbox) -> u64 {
-        let parts: [&[u8]; 2] = [&value.id.0.to_le_bytes(), &value.bytes];
-        self.journal.append(RecordKind::Learned, slot.0, 0, 0, &parts, out)
+    /// Appends a record to the group of this burst.
+    pub(crate) fn append(&mut self, record: &AcceptorRecord, out: &mut Outbox) {
+        let (kind, slot, ballot, value) = match record {
+            AcceptorRecord::Promise(ballot) => {
+                self.journal.append(RecordKind::Promise, 0, ballot.0, 0, &[], out);
+                return;
+            }
+            AcceptorRecord::Vote(slot, ballot, value) => (RecordKind::Vote, slot, *ballot, value),
+            AcceptorRecord::Learned(slot, value) => (RecordKind::Learned, slot, Ballot::ZERO, value),
+        };
+        self.journal.append(kind, slot.0, ballot.0, 0, &[&value.id.0.to_le_bytes(), &value.bytes], out);
     }
 
     /// Submits the records of this burst as one group, and writes the mark of the journal when it is idle. The group
@@ -202,9 +218,10 @@ impl Storage {
 
 /// Room in the log.
 impl Storage {
-    /// Whether the log has room for a value of `bytes` bytes without using the reserve.
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        self.journal.has_room(ID + bytes)
+    /// Whether the log has room for a value of `bytes` bytes without using the reserve, after `staged` bytes of records
+    /// that are not appended yet.
+    pub(crate) fn has_room(&self, staged: u64, bytes: usize) -> bool {
+        self.journal.has_room_after(staged, ID + bytes)
     }
 
     /// Returns how many bytes of commands fit into the log in batches of at most `batch` bytes, if all but two of the
@@ -215,19 +232,12 @@ impl Storage {
         spare.saturating_sub(records * RECORD)
     }
 
-    /// Whether `records` bytes of records fit if they may use the reserve.
-    pub(crate) fn has_room_at_all(&self, records: u64) -> bool {
-        self.journal.has_room_at_all(records)
+    /// Whether `records` bytes of records fit after `staged` bytes of others, if they may use the reserve.
+    pub(crate) fn has_room_at_all(&self, staged: u64, records: u64) -> bool {
+        self.journal.has_room_at_all(staged + records)
     }
 
-    /// Whether `records` bytes of records fit, with a promise and a no-op in addition. They may use the reserve,
-    /// because deciding slots is what frees space.
-    pub(crate) fn has_room_to_lead(&self, records: u64) -> bool {
-        self.journal.has_room_at_all(records + own_slot())
-    }
-
-    /// Returns for how many bytes of votes [`has_room_to_lead`](Self::has_room_to_lead) holds if only one segment of
-    /// the log is in use.
+    /// Returns how many bytes of votes a new leader has room for if only one segment of the log is in use.
     pub(crate) fn most_to_lead(&self) -> u64 {
         self.journal.largest_group().saturating_sub(own_slot())
     }
@@ -249,7 +259,7 @@ impl Storage {
     pub(crate) fn is_full(&self, log_bytes: u64, config: &Config) -> bool {
         let least = config.log_bytes.min(self.journal.layout().lap()) / 4;
         let room = u64::from(config.batch_bytes).min(least);
-        !self.has_room(room as usize) || log_bytes + room > config.log_bytes
+        !self.has_room(0, room as usize) || log_bytes + room > config.log_bytes
     }
 }
 
@@ -260,6 +270,6 @@ pub(crate) fn vote_of(value: Option<usize>) -> u64 {
 }
 
 /// Returns how many bytes of the journal a new leader's promise and its own first slot take.
-fn own_slot() -> u64 {
+pub(crate) fn own_slot() -> u64 {
     vote_of(None) + vote_of(Some(64))
 }

@@ -3,7 +3,7 @@
 
 use crate::cluster::{CLUSTER, Cluster, GROUP, start};
 use seedfast_core::client::{Response, Status, Verb};
-use seedfast_core::paxos::wire::{Address, Entry, Message};
+use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
 use seedfast_core::paxos::{Ballot, Config, Replica, Slot, ValueId};
 use seedfast_core::{Buffer, Input, NodeId, Outbox, PeerSet, SessionId};
 
@@ -45,11 +45,11 @@ fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
     let (old, late) = (Ballot::new(1, NodeId(0)), Ballot::new(2, NodeId(2)));
     let accept = |ballot, payload| {
         let entries = vec![entry(Slot(0), ballot, payload)];
-        Message::Accept { ballot, commit: Slot(0), entries }
+        Message::Accept(Accept { ballot, commit: Slot(0), entries })
     };
     deliver(&mut cluster, 1, 0, &accept(old, 7));
     let entries = vec![entry(Slot(0), Ballot::ZERO, 7)];
-    deliver(&mut cluster, 1, 4, &Message::Learn { decided: Slot(1), entries });
+    deliver(&mut cluster, 1, 4, &Message::Learn(Learn { decided: Slot(1), entries }));
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7);
     deliver(&mut cluster, 1, 2, &accept(late, 9));
     let config = Config::new(GROUP, PeerSet::first(5));
@@ -70,7 +70,7 @@ fn a_leader_never_sends_its_client_the_result_of_another_leaders_decision() {
     cluster.turn(leader, request);
     cluster.turn(leader, Input::EndOfBurst);
     (0..3).filter(|id| *id != leader).for_each(|id| cluster.nodes[id].inbox.clear());
-    let learn = Message::Learn { decided: slot.next(), entries: vec![entry(slot, Ballot::ZERO, 9)] };
+    let learn = Message::Learn(Learn { decided: slot.next(), entries: vec![entry(slot, Ballot::ZERO, 9)] });
     deliver(&mut cluster, leader, (leader as u8 + 1) % 3, &learn);
     let responses = core::mem::take(&mut cluster.responses);
     let statuses: Vec<_> =
@@ -98,12 +98,12 @@ fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarde
         let ballot = Ballot::new(9, NodeId((voter as u8 + 1) % 3));
         let from = ballot.node();
         let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-        let message = Message::PreVote { ballot, decided };
+        let message = Message::PreVote(PreVote { ballot, decided });
         deliver(&mut cluster, voter, from.0, &message);
         let reply = cluster.nodes[usize::from(from.0)].inbox.pop_front().expect("a reply");
         let Input::Receive { from, kind, frame, .. } = reply else { panic!("{reply:?}") };
         match Message::decode(&address, from, kind, &frame) {
-            Ok(Message::PreVoteReply { granted, .. }) => granted,
+            Ok(Message::PreVoteReply(PreVoteReply { granted, .. })) => granted,
             other => panic!("{other:?}"),
         }
     };
@@ -126,15 +126,20 @@ fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
         _ => None,
     });
     let ballot = messages.into_iter().find_map(|message| match message {
-        Message::PreVote { ballot, .. } => Some(ballot),
+        Message::PreVote(PreVote { ballot, .. }) => Some(ballot),
         _ => None,
     });
     let ballot = ballot.expect("node 1 starts a pre-vote");
     cluster.nodes.iter_mut().for_each(|node| node.inbox.clear());
     let (promised, decided) = (Ballot::ZERO, Slot(0));
-    deliver(&mut cluster, 1, 0, &Message::PreVoteReply { ballot, granted: true, promised, decided });
+    deliver(
+        &mut cluster,
+        1,
+        0,
+        &Message::PreVoteReply(PreVoteReply { ballot, granted: true, promised, decided }),
+    );
     // The voter discarded slots 0 to 4 after it had granted the pre-vote.
-    let promise = |from| Message::Promise { ballot, from, to: Slot::END, votes: Vec::new() };
+    let promise = |from| Message::Promise(Promise { ballot, from, to: Slot::END, votes: Vec::new() });
     let leads = |cluster: &Cluster| cluster.nodes[1].replica.status().and_then(|status| status.leads);
     deliver(&mut cluster, 1, 0, &promise(Slot(5)));
     assert_eq!(leads(&cluster), None);
@@ -150,14 +155,14 @@ fn a_candidate_that_learns_of_later_decisions_does_not_lead() {
     cluster.now += 1_000_000_000;
     cluster.fire_timers();
     for voter in [2, 3] {
-        let granted = Message::PreVoteReply { ballot, granted: true, promised, decided };
+        let granted = Message::PreVoteReply(PreVoteReply { ballot, granted: true, promised, decided });
         deliver(&mut cluster, 1, voter, &granted);
     }
     // Another leader was elected by the other voters, and has decided slot 1. The promises to this candidate are older.
     let entries = vec![entry(Slot(1), Ballot::ZERO, 9)];
-    deliver(&mut cluster, 1, 4, &Message::Learn { decided: Slot(2), entries });
+    deliver(&mut cluster, 1, 4, &Message::Learn(Learn { decided: Slot(2), entries }));
     for voter in [2, 3] {
-        let promise = Message::Promise { ballot, from: Slot(0), to: Slot::END, votes: Vec::new() };
+        let promise = Message::Promise(Promise { ballot, from: Slot(0), to: Slot::END, votes: Vec::new() });
         deliver(&mut cluster, 1, voter, &promise);
     }
     let status = cluster.nodes[1].replica.status().expect("the replica runs");

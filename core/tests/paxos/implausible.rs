@@ -3,7 +3,10 @@
 
 use crate::cluster::{CLUSTER, Cluster, GROUP};
 use seedfast_core::client::{Response, Status, Verb};
-use seedfast_core::paxos::wire::{Address, Entry, Message, SnapshotName, kind};
+use seedfast_core::paxos::wire::{
+    Accept, Accepted, Address, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    PreVoteReply, Prepare, Reject, SnapshotName, SnapshotOffer, kind,
+};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Outbox, SessionId};
 
@@ -22,35 +25,48 @@ fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Messag
     let no_op = [0; 12];
     let mut cut_short = no_op;
     cut_short[8] = 1;
-    let accept = |ballot, slot, value: &[u8]| Message::Accept {
-        ballot,
-        commit: Slot(0),
-        entries: vec![entry(slot, value)],
+    let accept = |ballot, slot, value: &[u8]| {
+        Message::Accept(Accept { ballot, commit: Slot(0), entries: vec![entry(slot, value)] })
     };
-    let learn =
-        |slot, value: &[u8]| Message::Learn { decided: Slot(1 << 40), entries: vec![entry(slot, value)] };
+    let learn = |slot, value: &[u8]| {
+        Message::Learn(Learn { decided: Slot(1 << 40), entries: vec![entry(slot, value)] })
+    };
     let round = u64::MAX;
     vec![
-        ("a pre-vote of a distant slot", Message::PreVote { ballot: next, decided: last }),
-        ("a prepare with the highest ballot", Message::Prepare { ballot: highest(peer), from: Slot(0) }),
-        ("a prepare far ahead", Message::Prepare { ballot: far, from: Slot(0) }),
-        ("a prepare with another node's ballot", Message::Prepare { ballot: highest(to), from: Slot(0) }),
+        ("a pre-vote of a distant slot", Message::PreVote(PreVote { ballot: next, decided: last })),
+        (
+            "a prepare with the highest ballot",
+            Message::Prepare(Prepare { ballot: highest(peer), from: Slot(0) }),
+        ),
+        ("a prepare far ahead", Message::Prepare(Prepare { ballot: far, from: Slot(0) })),
+        (
+            "a prepare with another node's ballot",
+            Message::Prepare(Prepare { ballot: highest(to), from: Slot(0) }),
+        ),
         (
             "a heartbeat with another node's ballot",
-            Message::Heartbeat { ballot: highest(to), round: 1, commit: Slot(0) },
+            Message::Heartbeat(Heartbeat { ballot: highest(to), round: 1, commit: Slot(0) }),
         ),
-        ("a heartbeat far ahead", Message::Heartbeat { ballot: far, round: 1, commit: Slot(0) }),
-        ("a rejection with the highest ballot", Message::Reject { promised: highest(peer) }),
+        ("a heartbeat far ahead", Message::Heartbeat(Heartbeat { ballot: far, round: 1, commit: Slot(0) })),
+        ("a rejection with the highest ballot", Message::Reject(Reject { promised: highest(peer) })),
         (
             "a rejection with the ballot of a node that is no member",
-            Message::Reject { promised: Ballot::new(9, NodeId(40)) },
+            Message::Reject(Reject { promised: Ballot::new(9, NodeId(40)) }),
         ),
         (
             "a pre-vote reply with the highest promise",
-            Message::PreVoteReply { ballot, granted: false, promised: highest(peer), decided: Slot(0) },
+            Message::PreVoteReply(PreVoteReply {
+                ballot,
+                granted: false,
+                promised: highest(peer),
+                decided: Slot(0),
+            }),
         ),
-        ("an accepted of distant slots", Message::Accepted { ballot, first: last, count: u32::MAX }),
-        ("a heartbeat reply for a future round", Message::HeartbeatReply { ballot, round }),
+        (
+            "an accepted of distant slots",
+            Message::Accepted(Accepted { ballot, first: last, count: u32::MAX }),
+        ),
+        ("a heartbeat reply for a future round", Message::HeartbeatReply(HeartbeatReply { ballot, round })),
         ("an accept without a value", accept(next, Slot(9), &[])),
         ("an accept of half a batch", accept(next, Slot(9), &cut_short)),
         ("an accept of a distant slot", accept(next, last, &no_op)),
@@ -59,15 +75,15 @@ fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Messag
         ("a decided value that is not a batch", learn(Slot(9), &cut_short)),
         (
             "a catch-up request from the last slot",
-            Message::CatchUp { from: last, stateless: false, messages: 1 },
+            Message::CatchUp(CatchUp { from: last, stateless: false, messages: 1 }),
         ),
         (
             "a snapshot of the last slot",
-            Message::Snapshot {
+            Message::Snapshot(SnapshotOffer {
                 name: SnapshotName { slot: last, bytes: 1, checksum: 1 },
                 digest: 1,
                 decided: last,
-            },
+            }),
         ),
     ]
 }
@@ -121,7 +137,7 @@ fn two_forged_prepares_do_not_separate_a_healthy_majority() {
     let round = cluster.nodes[2].replica.status().map_or(1, |status| status.promised.round());
     for step in [1, 2] {
         let ballot = Ballot::new(round + step * (1 << 40), NodeId(1));
-        let message = Message::Prepare { ballot, from: Slot(0) };
+        let message = Message::Prepare(Prepare { ballot, from: Slot(0) });
         let frame = message.encode(&address, NodeId(1), &mut Outbox::new(false));
         cluster.turn(2, Input::Receive { from: NodeId(1), kind: message.kind(), group: GROUP, frame });
         cluster.turn(2, Input::EndOfBurst);
@@ -150,7 +166,7 @@ fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
     cluster.settle();
     let (victim, peer) = ((leader + 1) % 3, NodeId((leader as u8 + 2) % 3));
     let name = SnapshotName { slot: Slot(1 << 40), bytes: 1 << 10, checksum: 1 };
-    let message = Message::Snapshot { name, digest: 1, decided: Slot(0) };
+    let message = Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(0) });
     let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
     let frame = message.encode(&address, peer, &mut Outbox::new(false));
     let offer = |cluster: &mut Cluster| {

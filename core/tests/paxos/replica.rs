@@ -3,7 +3,7 @@
 use crate::cluster::{CLUSTER, Cluster, DEVICE_BYTES, GROUP, start};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
-use seedfast_core::paxos::wire::{Address, Message, kind};
+use seedfast_core::paxos::wire::{Accepted, Address, Heartbeat, Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, Slot, format, founding};
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, Failure, Geometry, GroupId, Input, NodeId, Outbox, SessionId,
@@ -136,7 +136,7 @@ fn foreign_and_damaged_frames_change_nothing() {
     let (peer, other) = (ids(1), ids(2));
     let before = cluster.nodes[leader].replica.status();
     let valid = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-    let message = Message::Prepare { ballot: Ballot::new(99, peer), from: Slot(0) };
+    let message = Message::Prepare(Prepare { ballot: Ballot::new(99, peer), from: Slot(0) });
     let mut out = Outbox::new(false);
     let foreign = [
         Address { cluster: ClusterId(8), ..valid },
@@ -278,7 +278,7 @@ fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
         round += 1;
         assert!(round < 2000, "it still promises on a full device");
         let candidate = NodeId((leader as u8 + 1) % 3);
-        let message = Message::Prepare { ballot: Ballot::new(round, candidate), from: Slot(0) };
+        let message = Message::Prepare(Prepare { ballot: Ballot::new(round, candidate), from: Slot(0) });
         let frame =
             message.encode(&Address { cluster: CLUSTER, group: GROUP, epoch: 0 }, candidate, &mut out);
         cluster.turn(leader, Input::Receive { from: candidate, kind: kind::PREPARE, group: GROUP, frame });
@@ -311,7 +311,7 @@ fn an_accepted_of_an_earlier_ballot_is_ignored() {
     let own = cluster.nodes[leader].inbox.pop_front().expect("its own write");
     cluster.turn(leader, own);
     let (peer, first) = ((leader as u8 + 1) % 3, standing.decided);
-    let accepted = |ballot| Message::Accepted { ballot, first, count: 1 };
+    let accepted = |ballot| Message::Accepted(Accepted { ballot, first, count: 1 });
     let earlier = Ballot::new(ballot.round() - 1, ballot.node());
     deliver(&mut cluster, leader, peer, &accepted(earlier));
     assert_eq!(cluster.nodes[leader].replica.status().expect("it runs").decided, first);
@@ -333,9 +333,9 @@ fn a_heartbeat_of_a_lower_ballot_of_the_same_round_is_rejected() {
     };
     let others: Vec<u8> = (0..3).filter(|node| usize::from(*node) != follower).collect();
     let (low, high) = (Ballot::new(500, NodeId(others[0])), Ballot::new(500, NodeId(others[1])));
-    deliver(&mut cluster, others[1], &Message::Prepare { ballot: high, from: Slot(0) });
+    deliver(&mut cluster, others[1], &Message::Prepare(Prepare { ballot: high, from: Slot(0) }));
     cluster.nodes.iter_mut().for_each(|node| node.inbox.clear());
-    let beat = |ballot| Message::Heartbeat { ballot, round: 1, commit: Slot(0) };
+    let beat = |ballot| Message::Heartbeat(Heartbeat { ballot, round: 1, commit: Slot(0) });
     deliver(&mut cluster, others[0], &beat(low));
     let answer = cluster.nodes[usize::from(others[0])].inbox.pop_front();
     assert!(matches!(answer, Some(Input::Receive { kind: kind::REJECT, .. })), "{answer:?}");

@@ -7,7 +7,10 @@ use seedfast_core::client::Response;
 use seedfast_core::journal::frame::Header;
 use seedfast_core::journal::{DeviceOrigin, Identity, Options, RecordKind};
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, Entry, Message, SnapshotName, describe};
+use seedfast_core::paxos::wire::{
+    Accept, Accepted, Address, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, describe,
+};
 use seedfast_core::paxos::{Ballot, Config, Replica, Slot, ValueId, format, founding};
 use seedfast_core::{
     Buffer, Completion, Duration, Geometry, Input, Instant, NodeId, Now, Outbox, Output, PeerSet, Process,
@@ -140,7 +143,7 @@ fn in_role(role: &str) -> Node {
     let mut node = Node::new(if index == 4 { DeviceOrigin::Replacement } else { DeviceOrigin::Founding });
     let (old, own) = (Ballot::new(2, NodeId(1)), Ballot::new(3, NodeId(0)));
     let entries = vec![vote(0, old, 0), vote(1, old, 1)];
-    node.receive(1, &Message::Accept { ballot: old, commit: Slot(1), entries });
+    node.receive(1, &Message::Accept(Accept { ballot: old, commit: Slot(1), entries }));
     if index == 4 {
         return node;
     }
@@ -149,12 +152,17 @@ fn in_role(role: &str) -> Node {
         node.effects(Input::Timer { id: Timer::Election.id() });
     }
     if index >= 2 {
-        let reply = Message::PreVoteReply { ballot: own, granted: true, promised: old, decided: Slot(1) };
+        let reply = Message::PreVoteReply(PreVoteReply {
+            ballot: own,
+            granted: true,
+            promised: old,
+            decided: Slot(1),
+        });
         node.receive(2, &reply);
     }
     if index >= 3 {
         let votes = vec![vote(1, old, 1)];
-        node.receive(2, &Message::Promise { ballot: own, from: Slot(1), to: Slot::END, votes });
+        node.receive(2, &Message::Promise(Promise { ballot: own, from: Slot(1), to: Slot::END, votes }));
     }
     node
 }
@@ -166,53 +174,72 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
     let name = SnapshotName { slot: Slot(9), bytes: 100, checksum: 7 };
     let accept = |ballot, slot, number| {
         let entries = vec![vote(slot, ballot, number)];
-        Message::Accept { ballot, commit: Slot(1), entries }
+        Message::Accept(Accept { ballot, commit: Slot(1), entries })
     };
     vec![
-        (2, "", Message::PreVote { ballot: new, decided: Slot(1) }),
+        (2, "", Message::PreVote(PreVote { ballot: new, decided: Slot(1) })),
         (
             1,
             "its own pre-vote is granted",
-            Message::PreVoteReply { ballot: own, granted: true, promised: old, decided: Slot(1) },
+            Message::PreVoteReply(PreVoteReply {
+                ballot: own,
+                granted: true,
+                promised: old,
+                decided: Slot(1),
+            }),
         ),
         (
             1,
             "its pre-vote is refused",
-            Message::PreVoteReply { ballot: own, granted: false, promised: new, decided: Slot(2) },
+            Message::PreVoteReply(PreVoteReply {
+                ballot: own,
+                granted: false,
+                promised: new,
+                decided: Slot(2),
+            }),
         ),
-        (1, "from an earlier ballot", Message::Prepare { ballot: ballot(1, 1), from: Slot(1) }),
-        (2, "from a later ballot", Message::Prepare { ballot: new, from: Slot(1) }),
-        (1, "without votes", Message::Promise { ballot: own, from: Slot(1), to: Slot::END, votes: vec![] }),
+        (1, "from an earlier ballot", Message::Prepare(Prepare { ballot: ballot(1, 1), from: Slot(1) })),
+        (2, "from a later ballot", Message::Prepare(Prepare { ballot: new, from: Slot(1) })),
+        (
+            1,
+            "without votes",
+            Message::Promise(Promise { ballot: own, from: Slot(1), to: Slot::END, votes: vec![] }),
+        ),
         (
             1,
             "with a vote",
-            Message::Promise { ballot: own, from: Slot(1), to: Slot::END, votes: vec![vote(1, old, 1)] },
+            Message::Promise(Promise {
+                ballot: own,
+                from: Slot(1),
+                to: Slot::END,
+                votes: vec![vote(1, old, 1)],
+            }),
         ),
-        (1, "of no higher ballot", Message::Reject { promised: old }),
-        (1, "of a higher ballot", Message::Reject { promised: new }),
+        (1, "of no higher ballot", Message::Reject(Reject { promised: old })),
+        (1, "of a higher ballot", Message::Reject(Reject { promised: new })),
         (1, "from an earlier ballot", accept(ballot(1, 1), 2, 2)),
         (1, "again", accept(old, 1, 1)),
         (2, "with another value than the one it voted for", accept(new, 1, 2)),
         (2, "for a decided slot", accept(new, 0, 3)),
-        (1, "", Message::Accepted { ballot: own, first: Slot(1), count: 2 }),
-        (1, "", Message::Heartbeat { ballot: old, round: 5, commit: Slot(2) }),
-        (2, "from a later ballot", Message::Heartbeat { ballot: new, round: 5, commit: Slot(2) }),
-        (1, "", Message::HeartbeatReply { ballot: own, round: 5 }),
-        (1, "", Message::CatchUp { from: Slot(0), stateless: false, messages: 1 }),
-        (1, "", Message::CatchUp { from: Slot(0), stateless: true, messages: 1 }),
+        (1, "", Message::Accepted(Accepted { ballot: own, first: Slot(1), count: 2 })),
+        (1, "", Message::Heartbeat(Heartbeat { ballot: old, round: 5, commit: Slot(2) })),
+        (2, "from a later ballot", Message::Heartbeat(Heartbeat { ballot: new, round: 5, commit: Slot(2) })),
+        (1, "", Message::HeartbeatReply(HeartbeatReply { ballot: own, round: 5 })),
+        (1, "", Message::CatchUp(CatchUp { from: Slot(0), stateless: false, messages: 1 })),
+        (1, "", Message::CatchUp(CatchUp { from: Slot(0), stateless: true, messages: 1 })),
         (
             1,
             "the value that it voted for",
-            Message::Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 1)] },
+            Message::Learn(Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 1)] }),
         ),
         (
             1,
             "another value than the one it voted for",
-            Message::Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 4)] },
+            Message::Learn(Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 4)] }),
         ),
-        (1, "", Message::Snapshot { name, digest: 1, decided: Slot(9) }),
-        (1, "", Message::Fetch { name, offset: 0, until: 100 }),
-        (1, "", Message::Piece { name, offset: 0, bytes: Buffer::from(vec![0; 100]) }),
+        (1, "", Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(9) })),
+        (1, "", Message::Fetch(Fetch { name, offset: 0, until: 100 })),
+        (1, "", Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 100]) })),
     ]
 }
 

@@ -7,7 +7,9 @@ use seedfast_core::client::Verb;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::observe::Observation;
-use seedfast_core::paxos::wire::{Address, Message, SnapshotName, kind};
+use seedfast_core::paxos::wire::{
+    Address, CatchUp, Fetch, Learn, Message, SnapshotName, SnapshotOffer, SnapshotPiece, kind,
+};
 use seedfast_core::{Buffer, Duration, Geometry, Input, NodeId, Outbox, SessionId};
 
 fn installs(lab: &Lab, id: usize) -> usize {
@@ -134,27 +136,28 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
     while snapshot(&cluster) == Slot(0) {
         pass(&mut cluster);
     }
-    let lagging = Message::CatchUp { from: Slot(1), stateless: false, messages: 1 };
-    let [Message::Snapshot { name, .. }] = replies(&mut cluster, leader, peer, &lagging)[..] else {
+    let lagging = Message::CatchUp(CatchUp { from: Slot(1), stateless: false, messages: 1 });
+    let [Message::Snapshot(SnapshotOffer { name, .. })] = replies(&mut cluster, leader, peer, &lagging)[..]
+    else {
         panic!("the leader offers its snapshot")
     };
-    replies(&mut cluster, leader, peer, &Message::Fetch { name, offset: 0, until: name.bytes });
+    replies(&mut cluster, leader, peer, &Message::Fetch(Fetch { name, offset: 0, until: name.bytes }));
     // The peer has all pieces. It installs them for three seconds, and repeats its request for values meanwhile.
     for _ in 0..30 {
         pass(&mut cluster);
         replies(&mut cluster, leader, peer, &lagging);
     }
-    let installed = Message::CatchUp { from: name.slot, stateless: false, messages: 1 };
+    let installed = Message::CatchUp(CatchUp { from: name.slot, stateless: false, messages: 1 });
     let values = replies(&mut cluster, leader, peer, &installed);
     assert!(
-        matches!(&values[..], [Message::Learn { entries, .. }] if entries[0].slot == name.slot),
+        matches!(&values[..], [Message::Learn(Learn { entries, .. })] if entries[0].slot == name.slot),
         "{values:?}"
     );
     // The leader takes snapshots again, although the peer requests each new value, as a replica does that must not vote.
     for _ in 0..16 {
         pass(&mut cluster);
         let from = cluster.nodes[leader].replica.status().expect("it runs").decided;
-        let newest = Message::CatchUp { from, stateless: false, messages: 1 };
+        let newest = Message::CatchUp(CatchUp { from, stateless: false, messages: 1 });
         replies(&mut cluster, leader, peer, &newest);
     }
     assert!(snapshot(&cluster) > name.slot);
@@ -170,12 +173,12 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
     cluster.down = Some(away);
     let offer = |slot: u64| {
         let name = SnapshotName { slot: Slot(slot), bytes: 256 << 10, checksum: slot };
-        (name, Message::Snapshot { name, digest: 0, decided: Slot(slot) })
+        (name, Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(slot) }))
     };
     let fetched = |replies: &[Message]| {
-        replies
-            .iter()
-            .find_map(|reply| if let Message::Fetch { name, .. } = reply { Some(name.slot) } else { None })
+        replies.iter().find_map(|reply| {
+            if let Message::Fetch(Fetch { name, .. }) = reply { Some(name.slot) } else { None }
+        })
     };
     let (old, first) = offer(100);
     let (_, newer) = offer(200);
@@ -184,7 +187,12 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
     let mut pieces = 0;
     loop {
         let bytes = Buffer::from(vec![0; 1 << 10]);
-        replies(&mut cluster, away, leader, &Message::Piece { name: old, offset: pieces << 10, bytes });
+        replies(
+            &mut cluster,
+            away,
+            leader,
+            &Message::Piece(SnapshotPiece { name: old, offset: pieces << 10, bytes }),
+        );
         cluster.settle();
         cluster.now += Duration::from_millis(100).as_nanos();
         pieces += 1;
@@ -205,9 +213,9 @@ fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
     let small = (leader + 1) % 3;
     let mut is_fetched = |bytes: u64| {
         let name = SnapshotName { slot: Slot(100), bytes, checksum: 1 };
-        let offer = Message::Snapshot { name, digest: 0, decided: Slot(100) };
+        let offer = Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(100) });
         let replies = replies(&mut cluster, small, leader, &offer);
-        replies.iter().any(|reply| matches!(reply, Message::Fetch { .. }))
+        replies.iter().any(|reply| matches!(reply, Message::Fetch(_)))
     };
     assert!(!is_fetched(512 << 10), "the headers of its pieces need room too");
     assert!(is_fetched(500 << 10));

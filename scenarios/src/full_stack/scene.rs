@@ -226,7 +226,7 @@ impl Scene for FullStack {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::paxos::wire::{Address, Message};
+    use seedfast_core::paxos::wire::{Address, Message, Prepare};
     use seedfast_core::paxos::{Ballot, Slot};
     use seedfast_core::transport::Seal;
     use seedfast_core::{ClusterId, GroupId, Outbox};
@@ -237,7 +237,7 @@ mod tests {
         let (mut out, seal) = (Outbox::new(false), Seal::new(cluster, NodeId(0)));
         let mut bytes = Vec::new();
         for round in 1..=2 {
-            let message = Message::Prepare { ballot: Ballot::new(round, NodeId(0)), from: Slot(9) };
+            let message = Message::Prepare(Prepare { ballot: Ballot::new(round, NodeId(0)), from: Slot(9) });
             let frame = message.encode(&Address { cluster, group, epoch: 0 }, NodeId(0), &mut out);
             seal.encode(message.kind(), group, &frame, &mut bytes);
         }

@@ -38,11 +38,16 @@ impl Journal {
     /// Whether the log has room for a record with a payload of `bytes` bytes without using the reserve for promises,
     /// which are appended without this check. While a write waits because the device was full, there is no room.
     pub fn has_room(&self, bytes: usize) -> bool {
+        self.has_room_after(0, bytes)
+    }
+
+    /// Whether [`has_room`](Self::has_room) will hold once `staged` bytes of other records were appended.
+    pub fn has_room_after(&self, staged: u64, bytes: usize) -> bool {
         let record = record_of(bytes);
         if record > self.layout.segment || self.is_stuck() {
             return false;
         }
-        self.end_behind(record) + self.kept_back() <= self.limit
+        self.end_behind(staged + record) + self.kept_back() <= self.limit
     }
 
     /// Whether the log has room for records of `records` bytes in total, each with the size that [`record_of`] returns,

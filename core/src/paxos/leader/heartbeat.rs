@@ -3,12 +3,13 @@
 
 use super::{FIRST_ROUND, Leader, MOST_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
 use crate::ensures;
+use crate::outbox::Outbox;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::election::Election;
 use crate::paxos::observe::{Observation, observe};
 use crate::paxos::timer::Timer;
 use crate::paxos::turn::Turn;
-use crate::paxos::wire::Message;
+use crate::paxos::wire::{Heartbeat, Message};
 use crate::time::{Duration, Now};
 
 /// Heartbeats.
@@ -105,7 +106,11 @@ impl Leader {
             self.pace.begun(turn.now.monotonic, self.round, in_flight);
         }
         let (ballot, round, commit) = (self.ballot, self.round, acceptor.log.decided());
-        acceptor.send(acceptor.config.voters, &Message::Heartbeat { ballot, round, commit }, turn.out);
+        acceptor.send(
+            acceptor.config.voters,
+            &Message::Heartbeat(Heartbeat { ballot, round, commit }),
+            turn.out,
+        );
     }
 
     /// Adapts the number of bytes in flight to the links. The round that a quorum has confirmed counts and not that of
@@ -149,10 +154,10 @@ impl Leader {
     }
 
     /// Reports a read that is served to the oracles.
-    pub(crate) fn observe_read(&self, acceptor: &Acceptor, read: ReadPoint, turn: &mut Turn<'_>) {
+    pub(crate) fn observe_read(&self, acceptor: &Acceptor, read: ReadPoint, out: &mut Outbox) {
         ensures!("I16", read.index > self.barrier, "a read was answered before this leader's first slot");
         let confirmed = |peer: &PeerProgress| (peer.round >= read.round).then_some(peer.node);
-        observe(turn.out, || Observation::Read {
+        observe(out, || Observation::Read {
             index: read.index,
             ballot: self.ballot,
             round: read.round - FIRST_ROUND,

@@ -13,7 +13,7 @@ use super::log::Value;
 use super::pace::Pace;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::Message;
+use super::wire::{Accepted, HeartbeatReply, Message};
 use super::{Ballot, Slot};
 use crate::ensures;
 use crate::id::{NodeId, PeerSet};
@@ -176,7 +176,7 @@ impl Leader {
         // A reply to an earlier term of this node has another ballot. It proves nothing about this term: its votes do
         // not count here (I10), and a higher ballot may have been promised since (I16).
         match *reply {
-            Message::Accepted { ballot, first, count } if ballot == self.ballot => {
+            Message::Accepted(Accepted { ballot, first, count }) if ballot == self.ballot => {
                 if self.note_reply(acceptor, turn.now, from).is_none() {
                     return;
                 }
@@ -189,7 +189,7 @@ impl Leader {
                     slot = slot.next();
                 }
             }
-            Message::HeartbeatReply { ballot, round } if ballot == self.ballot => {
+            Message::HeartbeatReply(HeartbeatReply { ballot, round }) if ballot == self.ballot => {
                 let current = self.round;
                 let Some(peer) = self.note_reply(acceptor, turn.now, from) else { return };
                 // Only a faulty peer confirms a round that has not begun, and it would confirm every later read with

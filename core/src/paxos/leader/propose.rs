@@ -12,10 +12,10 @@ use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch::{self, BatchCommand};
 use crate::paxos::log::Value;
 use crate::paxos::observe::{CommandSeen, Observation, observe};
-use crate::paxos::storage::{PendingReply, Storage, vote_of};
+use crate::paxos::storage::{AcceptorRecord, PendingReply, Storage, vote_of};
 use crate::paxos::timer::Timer;
 use crate::paxos::turn::Turn;
-use crate::paxos::wire::{Entry, Filling, Message};
+use crate::paxos::wire::{Accept, Entry, Filling, Message};
 use crate::process::Room;
 use crate::requires;
 use alloc::vec::Vec;
@@ -36,7 +36,6 @@ impl Leader {
     /// for everything that a new leader proposes at once. A journal that is full when the vote is written stops the
     /// process.
     pub(super) fn propose(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, slot: Slot, value: Value) {
-        let Turn { now, storage, out } = turn;
         let (ballot, quorum) = (self.ballot, self.quorum);
         // Acceptors rely on one value for each slot and ballot (I5): they treat a second accept under the same ballot
         // as a copy of the first, and acknowledge it without comparing the values.
@@ -47,11 +46,11 @@ impl Leader {
         requires!("I3", !acceptor.log.is_chosen(slot), "slot {slot} is decided and was proposed again");
         self.next = slot.next();
         self.unsent.push(slot);
-        self.gather.proposed(now.monotonic);
+        self.gather.proposed(turn.now.monotonic);
         // A value of an earlier leader may have a timestamp ahead of this node's clock. This leader's own batches must
         // have later ones.
         acceptor.note_time(&value.bytes);
-        observe(out, || Observation::Propose {
+        observe(turn.out, || Observation::Propose {
             ballot,
             slot,
             value: value.id,
@@ -59,14 +58,14 @@ impl Leader {
             commands: commands_seen(&value.bytes),
         });
         let again = acceptor.log.vote_for(slot, value.id).is_some();
-        let position = storage.vote(slot, ballot, &value, again, out);
+        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again));
         acceptor.log.vote(slot, ballot, value, position);
         if let Some(cell) = acceptor.log.get_mut(slot) {
-            (cell.proposed, cell.sent) = (now.monotonic, now.monotonic);
+            (cell.proposed, cell.sent) = (turn.now.monotonic, turn.now.monotonic);
             cell.patience = acceptor.config.retransmit;
         }
         // The leader's vote is one like any other: it counts only when it is durable (I7).
-        storage.hold(position, PendingReply::OwnAccept { ballot, slot });
+        turn.hold(position, PendingReply::OwnAccept { ballot, slot });
     }
 
     /// Adds a command to the open batch. Returns the slot in which it will be proposed. A command that is rejected here
@@ -100,7 +99,7 @@ impl Leader {
         let held = self.open.len() + size;
         if still_full
             || acceptor.log.bytes() + held as u64 > acceptor.config.log_bytes
-            || !turn.storage.has_room(held)
+            || !turn.has_room(held)
         {
             turn.out.sometimes(true, "command-refused");
             return Err(Status::Overloaded);
@@ -177,7 +176,7 @@ impl Leader {
         }
         // The room was checked when the commands arrived. Records written since then may have left the end of a segment
         // too short for the batch, which then waits until a snapshot frees space.
-        if !turn.storage.has_room_at_all(vote_of(Some(self.open.len()))) {
+        if !turn.has_room_at_all(vote_of(Some(self.open.len()))) {
             return;
         }
         let (slot, decided) = (self.next, acceptor.log.decided());
@@ -246,7 +245,7 @@ impl Leader {
         let empty = Filling::new(FRAME_BYTES, acceptor.frame_limit);
         let mut frame = empty;
         let mut send = |acceptor: &Acceptor, entries| {
-            let message = Message::Accept { ballot, commit, entries };
+            let message = Message::Accept(Accept { ballot, commit, entries });
             acceptor.send(to, &message, turn.out);
             // The emptied vector is used again.
             message.into_entries()

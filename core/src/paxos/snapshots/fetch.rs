@@ -14,8 +14,8 @@ use crate::machine::StateMachine;
 use crate::paxos::Slot;
 use crate::paxos::protocol::{Paxos, Role};
 use crate::paxos::service::Service;
-use crate::paxos::turn::Turn;
-use crate::paxos::wire::{Message, SnapshotName};
+use crate::paxos::turn::StorageTurn;
+use crate::paxos::wire::{Fetch, Message, SnapshotName, SnapshotOffer, SnapshotPiece};
 use crate::time::{Duration, Instant, Now};
 use crate::{ensures, requires};
 use alloc::collections::BTreeMap;
@@ -214,14 +214,13 @@ impl Snapshots {
     pub(crate) fn on_offer(
         &mut self,
         paxos: &mut Paxos,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         from: NodeId,
-        name: SnapshotName,
-        digest: u64,
-        decided: Slot,
+        offer: SnapshotOffer,
     ) {
+        let SnapshotOffer { name, digest, decided } = offer;
         // Even if the snapshot is of no use, this replica learns how far the log is decided.
-        paxos.note_commit(turn, from, decided);
+        turn.step(|turn| paxos.note_commit(turn, from, decided));
         paxos.repair.offered(turn.now, from, &paxos.acceptor.config);
         if self.is_useful(paxos, name) {
             if let Role::Leader(leader) = &paxos.role {
@@ -231,7 +230,7 @@ impl Snapshots {
                     return;
                 }
                 // If it cannot, this leader decides nothing without the snapshot.
-                paxos.step_down(turn);
+                turn.step(|turn| paxos.step_down(turn));
             }
             // The offer is considered in `step`, which can also cancel the current task.
             self.offer = Some(Offer { from, name, digest });
@@ -254,7 +253,7 @@ impl Snapshots {
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         work: SnapshotTask,
     ) -> SnapshotTask {
         let now = turn.now;
@@ -312,7 +311,8 @@ impl Snapshots {
 /// The transfer.
 impl Snapshots {
     /// Processes received bytes of a snapshot.
-    pub(crate) fn on_piece(&mut self, now: Now, name: SnapshotName, offset: u64, bytes: &Buffer) {
+    pub(crate) fn on_piece(&mut self, now: Now, piece: SnapshotPiece) {
+        let SnapshotPiece { name, offset, ref bytes } = piece;
         let SnapshotTask::Fetching(fetching) = &mut self.work else { return };
         // A correct peer sends nothing beyond what was requested, and that is bounded by the memory for it (I18).
         let within = offset + bytes.len() as u64 <= name.bytes.min(fetching.received + WINDOW);
@@ -331,7 +331,7 @@ impl Snapshots {
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         mut fetching: Fetching,
     ) -> SnapshotTask {
         let name = fetching.name;
@@ -370,7 +370,7 @@ impl Snapshots {
             if fetching.silent == 0 {
                 fetching.active = turn.now.monotonic;
             }
-            let request = Message::Fetch { name, offset, until };
+            let request = Message::Fetch(Fetch { name, offset, until });
             paxos.acceptor.send(PeerSet::one(fetching.source), &request, turn.out);
         }
         ensures!(
@@ -403,7 +403,7 @@ impl Snapshots {
 
     /// Handles a transfer whose deadline has passed. Overdue bytes are requested again. If the source does not respond,
     /// or this replica has no state and fetches none yet, all peers are asked for a snapshot.
-    pub(super) fn fetch_is_late(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    pub(super) fn fetch_is_late(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let (now, retransmit) = (turn.now.monotonic, paxos.acceptor.config.retransmit);
         if let SnapshotTask::Fetching(fetching) = &self.work
             && fetching.silent >= HOPELESS
@@ -437,7 +437,7 @@ impl Snapshots {
 
 /// Reserves the inactive area for a transfer. Returns how many bytes of the snapshot an earlier run has received.
 /// Whether they belong to the very same snapshot is checked when all of it is read back.
-fn begin_fetching(paxos: &Paxos, turn: &mut Turn<'_>, name: SnapshotName) -> Result<u64, NotNow> {
+fn begin_fetching(paxos: &Paxos, turn: &mut StorageTurn<'_>, name: SnapshotName) -> Result<u64, NotNow> {
     let journal = &mut turn.storage.journal;
     // The journal accepts no piece after the one that is marked as the last. So either all bytes of this snapshot are
     // there, or the last piece is missing.
@@ -465,7 +465,7 @@ fn begin_fetching(paxos: &Paxos, turn: &mut Turn<'_>, name: SnapshotName) -> Res
 /// the snapshot does not fit this device.
 ///
 /// Its pieces may be divided differently than those of the peer: a snapshot's name depends only on its bytes.
-fn write_fetched(paxos: &Paxos, turn: &mut Turn<'_>, fetching: &mut Fetching) -> bool {
+fn write_fetched(paxos: &Paxos, turn: &mut StorageTurn<'_>, fetching: &mut Fetching) -> bool {
     let journal = &mut turn.storage.journal;
     let room = journal.piece_room().min(paxos.acceptor.config.piece_bytes as usize);
     let complete = fetching.arrived() == fetching.name.bytes;

@@ -9,7 +9,7 @@ use crate::paxos::observe::{Observation, observe};
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotReader};
-use crate::paxos::turn::Turn;
+use crate::paxos::turn::StorageTurn;
 use crate::paxos::wire::SnapshotName;
 use crate::requires;
 use alloc::vec::Vec;
@@ -99,7 +99,7 @@ impl Snapshots {
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         mut back: ReadingBack,
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
         if let Some(arrived) = back.arrived.take() {
@@ -142,7 +142,7 @@ impl Snapshots {
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         back: ReadingBack,
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
         let checked = back.reading.name().zip(back.reading.check(&service.machine).ok());
@@ -175,7 +175,7 @@ impl Snapshots {
     /// Handles a snapshot on the device that is unreadable or does not match its name. A fetched one is discarded and
     /// fetched again. If it is the current one, this replica has no state and fetches a snapshot from a peer. It
     /// continues to vote, because its promises and votes are in the journal.
-    fn cannot_read(&mut self, turn: &mut Turn<'_>, back: &ReadingBack) -> SnapshotTask {
+    fn cannot_read(&mut self, turn: &mut StorageTurn<'_>, back: &ReadingBack) -> SnapshotTask {
         if back.fetched.is_some() {
             turn.out.sometimes(true, "snapshot-checksum-wrong");
             turn.storage.journal.abandon_snapshot();
@@ -221,7 +221,7 @@ impl Snapshots {
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         mut referring: Referring,
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
         let (slot, digest) = (referring.held.name.slot, referring.held.digest);
@@ -263,7 +263,7 @@ impl Snapshots {
         let installed = referring.reading.filter(|_| is_useful).and_then(|reading| {
             turn.out.sometimes(true, "snapshot-installed");
             // Requests of a leader wait for slots that the snapshot replaces, and would never get a response.
-            paxos.step_down(turn);
+            turn.step(|turn| paxos.step_down(turn));
             self.install(paxos, service, reading)
         });
         (SnapshotTask::Idle, installed)

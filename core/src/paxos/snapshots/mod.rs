@@ -22,7 +22,7 @@ use super::service::Service;
 use super::snapshot::SnapshotHeader;
 use super::storage::Storage;
 use super::timer::Timer;
-use super::turn::Turn;
+use super::turn::StorageTurn;
 use super::wire::SnapshotName;
 use crate::id::NodeId;
 use crate::journal::{Checkpoint, JournalEvent, SnapshotFound};
@@ -127,7 +127,7 @@ impl Snapshots {
     }
 
     /// Processes the completion of a journal operation for a snapshot.
-    pub(crate) fn on_io(&mut self, paxos: &Paxos, turn: &mut Turn<'_>, happened: JournalEvent) {
+    pub(crate) fn on_io(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>, happened: JournalEvent) {
         match (&mut self.work, happened) {
             (SnapshotTask::Taking(taking), JournalEvent::PieceWritten(_)) => taking.written(),
             (SnapshotTask::Fetching(fetching), JournalEvent::PieceWritten(_)) => fetching.written(),
@@ -163,7 +163,7 @@ impl Snapshots {
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
     ) -> Option<SnapshotHeader> {
         self.soon = false;
         if let Some(pieces) = self.state.take() {
@@ -208,7 +208,7 @@ impl Snapshots {
     }
 
     /// What must hold after every turn, so that the log always gets room again.
-    fn check_progress(&self, turn: &Turn<'_>) {
+    fn check_progress(&self, turn: &StorageTurn<'_>) {
         invariant!(
             "I18",
             !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_give_up(self.durable.0),
@@ -224,7 +224,7 @@ impl Snapshots {
 
     /// Releases journal segments that the durable snapshot already covers, once half of the ring is in use. Without a
     /// leader there is no new snapshot to release them, and promises alone would fill the ring.
-    fn give_up_segments(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    fn give_up_segments(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let covered = self.durable.0;
         if !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_give_up(covered) {
             return;
@@ -245,7 +245,7 @@ impl Snapshots {
 
     /// Discards the slots that the durable snapshot covers, except for a tail from which a peer that lags a little can
     /// catch up. If memory is short, the tail is discarded too.
-    fn trim_log(&mut self, paxos: &mut Paxos, turn: &mut Turn<'_>) {
+    fn trim_log(&mut self, paxos: &mut Paxos, turn: &mut StorageTurn<'_>) {
         // `durable` advances only when the pieces of a snapshot and the metadata that refers to them are durable (I22).
         let (durable, config) = (self.durable, &paxos.acceptor.config);
         let log = &mut paxos.acceptor.log;
@@ -267,7 +267,7 @@ impl Snapshots {
         }
     }
 
-    fn set_timer(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    fn set_timer(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let now = turn.now.monotonic;
         let set = self.timer.filter(|at| *at > now);
         // The timer must not be due within the current burst. The driver would run it before it collects other inputs,
@@ -282,14 +282,14 @@ impl Snapshots {
 
     /// Causes another turn soon, even without other inputs. The replica also needs this for reads that exceed the limit
     /// of one burst.
-    pub(crate) fn go_on_soon(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    pub(crate) fn go_on_soon(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         self.soon = true;
         self.set_timer(paxos, turn);
     }
 
     /// Processes the timer. A task that only needed another turn continues in [`step`](Self::step), which follows every
     /// input; a transfer may have to repeat its requests.
-    pub(crate) fn on_timer(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    pub(crate) fn on_timer(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         self.timer = None;
         self.fetch_is_late(paxos, turn);
     }

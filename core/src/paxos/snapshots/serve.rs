@@ -9,8 +9,8 @@ use crate::id::{NodeId, PeerSet};
 use crate::journal::NotNow;
 use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
-use crate::paxos::turn::Turn;
-use crate::paxos::wire::{AROUND_PIECE, Message, SnapshotName};
+use crate::paxos::turn::StorageTurn;
+use crate::paxos::wire::{AROUND_PIECE, CatchUp, Fetch, Message, SnapshotOffer, SnapshotPiece};
 use crate::requires;
 use crate::time::{Duration, Instant, Now};
 use alloc::collections::VecDeque;
@@ -93,7 +93,7 @@ impl Snapshots {
     pub(crate) fn offer(
         &mut self,
         paxos: &Paxos,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         to: NodeId,
         least: Slot,
         applied: Slot,
@@ -111,14 +111,8 @@ impl Snapshots {
     /// Records that `peer` requests the values from `from` on. If it has fetched the snapshot, it may be installing it,
     /// which takes a while without any request for pieces, and then needs the log after it. Once it has reached the end of
     /// the log, the next snapshot need not wait for it any more.
-    pub(crate) fn note_catch_up(
-        &mut self,
-        paxos: &Paxos,
-        now: Now,
-        peer: NodeId,
-        from: Slot,
-        stateless: bool,
-    ) {
+    pub(crate) fn note_catch_up(&mut self, paxos: &Paxos, now: Now, peer: NodeId, request: CatchUp) {
+        let CatchUp { from, stateless, .. } = request;
         let (log, config, serving) = (&paxos.acceptor.log, &paxos.acceptor.config, &mut self.serving);
         if !serving.is_busy(now, config.retransmit) {
             serving.fetching = PeerSet::EMPTY;
@@ -137,14 +131,8 @@ impl Snapshots {
     }
 
     /// Processes a peer's request for a range of a snapshot.
-    pub(crate) fn on_fetch(
-        &mut self,
-        paxos: &Paxos,
-        turn: &mut Turn<'_>,
-        from: NodeId,
-        name: SnapshotName,
-        range: Range<u64>,
-    ) {
+    pub(crate) fn on_fetch(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>, from: NodeId, fetch: Fetch) {
+        let (name, range) = (fetch.name, fetch.offset..fetch.until);
         // After a few requests without a response, the peer requests a snapshot from all replicas.
         let Some(held) = &self.held else { return };
         // The snapshot that the peer is fetching was replaced here. It can continue with the new one.
@@ -164,7 +152,7 @@ impl Snapshots {
     }
 
     /// Starts to read the next piece that a peer requested.
-    pub(super) fn serve(&mut self, paxos: &Paxos, turn: &mut Turn<'_>) {
+    pub(super) fn serve(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let (config, bytes) = (&paxos.acceptor.config, paxos.acceptor.log.bytes());
         let is_filled = turn.storage.is_filled(3, bytes, config);
         self.serving.note_filled(is_filled, turn.now, config.retransmit);
@@ -194,7 +182,7 @@ impl Snapshots {
     pub(super) fn serve_piece(
         &mut self,
         paxos: &Paxos,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         number: u32,
         slot: Slot,
         payload: &Buffer,
@@ -219,7 +207,7 @@ impl Snapshots {
             while asked.range.start < end {
                 let (offset, next) = (asked.range.start, end.min(asked.range.start + most));
                 let bytes = payload.slice((offset - start) as usize, (next - start) as usize);
-                let piece = Message::Piece { name, offset, bytes };
+                let piece = Message::Piece(SnapshotPiece { name, offset, bytes });
                 paxos.acceptor.send(PeerSet::one(asked.peer), &piece, turn.out);
                 asked.range.start = next;
             }
@@ -233,7 +221,7 @@ impl Snapshots {
 
 /// Offers a snapshot to a peer. This replica must be able to read it: while the peer waits for the bytes in vain, it
 /// takes no snapshot of its own and fetches no other one for a while.
-fn send_offer(held: &StoredSnapshot, paxos: &Paxos, turn: &mut Turn<'_>, to: NodeId) {
+fn send_offer(held: &StoredSnapshot, paxos: &Paxos, turn: &mut StorageTurn<'_>, to: NodeId) {
     requires!(
         "I19",
         turn.storage.journal.is_readable(),
@@ -241,5 +229,9 @@ fn send_offer(held: &StoredSnapshot, paxos: &Paxos, turn: &mut Turn<'_>, to: Nod
         held.name.slot
     );
     let (name, digest, decided) = (held.name, held.digest, paxos.acceptor.log.decided());
-    paxos.acceptor.send(PeerSet::one(to), &Message::Snapshot { name, digest, decided }, turn.out);
+    paxos.acceptor.send(
+        PeerSet::one(to),
+        &Message::Snapshot(SnapshotOffer { name, digest, decided }),
+        turn.out,
+    );
 }

@@ -13,7 +13,7 @@ use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
 use crate::paxos::storage::Storage;
-use crate::paxos::turn::Turn;
+use crate::paxos::turn::StorageTurn;
 use crate::time::Duration;
 use alloc::vec::Vec;
 
@@ -52,7 +52,7 @@ impl Taking {
 
 impl Snapshots {
     /// Whether a snapshot of the applied state is to be taken now.
-    pub(crate) fn is_due(&self, paxos: &Paxos, turn: &Turn<'_>, applied: Slot) -> bool {
+    pub(crate) fn is_due(&self, paxos: &Paxos, turn: &StorageTurn<'_>, applied: Slot) -> bool {
         let (acceptor, storage) = (&paxos.acceptor, &turn.storage);
         let config = &acceptor.config;
         let is_filled = |quarters| storage.is_filled(quarters, acceptor.log.bytes(), config);
@@ -100,7 +100,7 @@ impl Snapshots {
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         head: SnapshotHeader,
     ) {
         match turn.storage.journal.begin_snapshot(head.slot.0, paxos.acceptor.address.epoch) {
@@ -119,7 +119,7 @@ impl Snapshots {
 
     /// Delays the next snapshot, because this one did not fit. Clients may reduce the state meanwhile, so attempts
     /// never end.
-    fn back_off(&mut self, turn: &mut Turn<'_>) {
+    fn back_off(&mut self, turn: &mut StorageTurn<'_>) {
         turn.out.sometimes(true, "snapshot-too-large");
         let delay = BACK_OFF.times(1 << self.misfits.min(MOST_DOUBLINGS));
         self.not_before = Some(turn.now.monotonic + delay);
@@ -131,7 +131,7 @@ impl Snapshots {
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
-        turn: &mut Turn<'_>,
+        turn: &mut StorageTurn<'_>,
         mut taking: Taking,
     ) -> SnapshotTask {
         if taking.in_flight {

@@ -1,7 +1,11 @@
 //! Messages as text, for traces and logs.
 
 use super::entries::Entry;
-use super::{HEADER, Message};
+use super::fields::BodyReader;
+use super::{
+    Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece,
+};
 use crate::buffer::Buffer;
 use crate::codec::Reader;
 use crate::id::Kind;
@@ -17,13 +21,15 @@ impl fmt::Display for Message {
             [first, .., last] => write!(f, "{}..={}", first.slot, last.slot),
         };
         match self {
-            Message::PreVote { ballot, decided } => write!(f, "pre-vote ballot={ballot} decided={decided}"),
-            Message::PreVoteReply { ballot, granted, promised, decided } => {
+            Message::PreVote(PreVote { ballot, decided }) => {
+                write!(f, "pre-vote ballot={ballot} decided={decided}")
+            }
+            Message::PreVoteReply(PreVoteReply { ballot, granted, promised, decided }) => {
                 let answer = if *granted { "yes" } else { "no" };
                 write!(f, "pre-vote-reply {answer} ballot={ballot} promised={promised} decided={decided}")
             }
-            Message::Prepare { ballot, from } => write!(f, "prepare ballot={ballot} from={from}"),
-            Message::Promise { ballot, from, to, votes } => {
+            Message::Prepare(Prepare { ballot, from }) => write!(f, "prepare ballot={ballot} from={from}"),
+            Message::Promise(Promise { ballot, from, to, votes }) => {
                 write!(f, "promise ballot={ballot} from={from}")?;
                 if *to < Slot::END {
                     write!(f, " to={to}")?;
@@ -31,33 +37,37 @@ impl fmt::Display for Message {
                 f.write_str(" votes=")?;
                 span(f, votes)
             }
-            Message::Reject { promised } => write!(f, "reject promised={promised}"),
-            Message::Accept { ballot, commit, entries, .. } => {
+            Message::Reject(Reject { promised }) => write!(f, "reject promised={promised}"),
+            Message::Accept(Accept { ballot, commit, entries, .. }) => {
                 write!(f, "accept ballot={ballot} commit={commit} slots=")?;
                 span(f, entries)
             }
-            Message::Accepted { ballot, first, count, .. } => {
+            Message::Accepted(Accepted { ballot, first, count, .. }) => {
                 write!(f, "accepted ballot={ballot} slots={first}+{count}")
             }
-            Message::Heartbeat { ballot, round, commit } => {
+            Message::Heartbeat(Heartbeat { ballot, round, commit }) => {
                 write!(f, "heartbeat ballot={ballot} round={round} commit={commit}")
             }
-            Message::HeartbeatReply { ballot, round } => {
+            Message::HeartbeatReply(HeartbeatReply { ballot, round }) => {
                 write!(f, "heartbeat-reply ballot={ballot} round={round}")
             }
-            Message::CatchUp { from, stateless: true, .. } => write!(f, "catch-up from={from} without state"),
-            Message::CatchUp { from, messages, .. } => write!(f, "catch-up from={from} messages={messages}"),
-            Message::Learn { decided, entries } => {
+            Message::CatchUp(CatchUp { from, stateless: true, .. }) => {
+                write!(f, "catch-up from={from} without state")
+            }
+            Message::CatchUp(CatchUp { from, messages, .. }) => {
+                write!(f, "catch-up from={from} messages={messages}")
+            }
+            Message::Learn(Learn { decided, entries }) => {
                 write!(f, "learn decided={decided} slots=")?;
                 span(f, entries)
             }
-            Message::Snapshot { name, decided, .. } => {
+            Message::Snapshot(SnapshotOffer { name, decided, .. }) => {
                 write!(f, "snapshot below={} bytes={} decided={decided}", name.slot, name.bytes)
             }
-            Message::Fetch { name, offset, until } => {
+            Message::Fetch(Fetch { name, offset, until }) => {
                 write!(f, "fetch below={} bytes={offset}..{until} of {}", name.slot, name.bytes)
             }
-            Message::Piece { name, offset, bytes } => {
+            Message::Piece(SnapshotPiece { name, offset, bytes }) => {
                 let end = offset + bytes.len() as u64;
                 write!(f, "piece below={} bytes={offset}..{end} of {}", name.slot, name.bytes)
             }
@@ -74,6 +84,7 @@ pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
     let buffer = Buffer::copy_from(frame);
     let mut fields = Reader::new(&buffer);
     fields.bytes(HEADER).ok()?;
-    let message = Message::decode_body(as_kind, &mut fields, &buffer, &mut Vec::new()).ok()?;
+    let body = &mut BodyReader { fields, frame: &buffer, spare: &mut Vec::new() };
+    let message = Message::read_body(as_kind, body).ok()?;
     Some(alloc::format!("{message}"))
 }

@@ -2,9 +2,7 @@
 
 use super::HEADER;
 use crate::buffer::Buffer;
-use crate::codec::{Malformed, Reader, Write};
 use crate::paxos::{Ballot, Slot, ValueId};
-use alloc::vec::Vec;
 
 /// A value and its slot, as messages contain them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +18,7 @@ pub struct Entry {
 }
 
 /// The smallest entry: three words and a length.
-const ENTRY: usize = 28;
+pub(super) const ENTRY: usize = 28;
 
 /// Maximum size of a message without its entries: the header and a promise's fields. Of the messages with entries, a
 /// promise has the longest fields.
@@ -63,42 +61,4 @@ impl Filling {
 /// frame can then hold at least one value, so every proposal and every report of votes can be sent.
 pub const fn least_frame_limit(batch: u32) -> u32 {
     (AROUND + ENTRY) as u32 + batch
-}
-
-pub(super) fn entries(out: &mut Vec<u8>, entries: &[Entry]) {
-    out.u32(entries.len() as u32);
-    for entry in entries {
-        out.u64(entry.slot.0);
-        out.u64(entry.ballot.0);
-        out.u64(entry.id.0);
-        out.block(&entry.value);
-    }
-}
-
-/// Decodes entries and reuses the vector `spare` for them. The values are slices of `frame` and not copies: a receiver
-/// that keeps a value has to copy it, or it keeps the whole frame in memory.
-pub(super) fn decode_entries(
-    fields: &mut Reader<'_>,
-    frame: &Buffer,
-    spare: &mut Vec<Entry>,
-) -> Result<Vec<Entry>, Malformed> {
-    let count = fields.u32()? as usize;
-    // The count determines how much memory is reserved below, so it must be checked first (I18).
-    if count > fields.remaining() / ENTRY {
-        return Err(Malformed);
-    }
-    let mut entries = core::mem::take(spare);
-    entries.clear();
-    entries.reserve(count);
-    for _ in 0..count {
-        entries.push(Entry {
-            slot: Slot(fields.u64()?),
-            ballot: Ballot(fields.u64()?),
-            id: ValueId(fields.u64()?),
-            value: fields.block_of(frame)?,
-        });
-    }
-    // Receivers rely on ascending slots: a follower acknowledges consecutive ones together, and a learner stops at the
-    // first one that is too far ahead.
-    if entries.is_sorted_by(|a, b| a.slot < b.slot) { Ok(entries) } else { Err(Malformed) }
 }

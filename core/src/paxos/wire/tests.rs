@@ -1,6 +1,7 @@
 //! Encoding and decoding of messages.
 
 use super::*;
+use crate::paxos::Slot;
 use proptest::prelude::*;
 
 const ADDRESS: Address = Address { cluster: ClusterId(1), group: GroupId(7), epoch: 3 };
@@ -15,9 +16,9 @@ proptest! {
         let bytes = offset + held.len() as u64 + more;
         let name = SnapshotName { slot: Slot(slot), bytes, checksum };
         let message = match which {
-            0 => Message::Snapshot { name, digest: checksum ^ slot, decided: Slot(slot ^ offset) },
-            1 => Message::Fetch { name, offset, until: offset + held.len() as u64 },
-            _ => Message::Piece { name, offset, bytes: Buffer::from(held) },
+            0 => Message::Snapshot(SnapshotOffer { name, digest: checksum ^ slot, decided: Slot(slot ^ offset) }),
+            1 => Message::Fetch(Fetch { name, offset, until: offset + held.len() as u64 }),
+            _ => Message::Piece(SnapshotPiece { name, offset, bytes: Buffer::from(held) }),
         };
         let mut out = Outbox::new(false);
         let (sender, kind) = (NodeId(2), message.kind());
@@ -40,13 +41,15 @@ fn a_piece_outside_its_snapshot_or_without_bytes_is_malformed() {
         let frame = message.encode(&ADDRESS, NodeId(0), &mut out);
         Message::decode(&ADDRESS, NodeId(0), message.kind(), &frame)
     };
-    let piece = |offset, bytes: &[u8]| Message::Piece { name, offset, bytes: Buffer::copy_from(bytes) };
+    let piece = |offset, bytes: &[u8]| {
+        Message::Piece(SnapshotPiece { name, offset, bytes: Buffer::copy_from(bytes) })
+    };
     assert!(read(piece(7, b"abc")).is_ok());
     for wrong in [piece(8, b"abc"), piece(10, b""), piece(3, b""), piece(u64::MAX, b"a")] {
         assert_eq!(read(wrong), Err(FrameError::Damaged));
     }
-    assert!(read(Message::Fetch { name, offset: 9, until: 10 }).is_ok());
+    assert!(read(Message::Fetch(Fetch { name, offset: 9, until: 10 })).is_ok());
     for (offset, until) in [(10, 11), (9, 11), (9, 9), (9, 8)] {
-        assert_eq!(read(Message::Fetch { name, offset, until }), Err(FrameError::Damaged));
+        assert_eq!(read(Message::Fetch(Fetch { name, offset, until })), Err(FrameError::Damaged));
     }
 }

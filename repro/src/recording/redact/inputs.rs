@@ -5,7 +5,10 @@ use super::secret::BLANK;
 use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::control::SNAPSHOT;
-use seedfast_core::paxos::wire::{Address, Entry, HEADER, Message, SnapshotName};
+use seedfast_core::paxos::wire::{
+    Accept, Address, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
+    SnapshotPiece,
+};
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{Buffer, ClusterId, Completion, GroupId, Input, Kind, NodeId, Range};
 use xxhash_rust::xxh3::xxh3_64;
@@ -29,7 +32,7 @@ impl Learned<'_> {
     /// Records the snapshot bytes in an input.
     pub(super) fn note_input(&mut self, input: &Input) {
         let Input::Receive { frame, .. } = input else { return };
-        if let Some((_, _, Message::Piece { name, offset, bytes })) = message(frame) {
+        if let Some((_, _, Message::Piece(SnapshotPiece { name, offset, bytes }))) = message(frame) {
             self.feed(name.slot.0, offset, &bytes);
         }
     }
@@ -88,26 +91,26 @@ impl Learned<'_> {
     fn frame(&mut self, frame: &Buffer) -> Buffer {
         let Some((address, sender, mut message)) = message(frame) else { return blank(frame) };
         match &mut message {
-            Message::Promise { votes: entries, .. }
-            | Message::Accept { entries, .. }
-            | Message::Learn { entries, .. } => entries.iter_mut().for_each(|entry| self.entry(entry)),
-            Message::Snapshot { name, digest, .. } => {
+            Message::Promise(Promise { votes: entries, .. })
+            | Message::Accept(Accept { entries, .. })
+            | Message::Learn(Learn { entries, .. }) => entries.iter_mut().for_each(|entry| self.entry(entry)),
+            Message::Snapshot(SnapshotOffer { name, digest, .. }) => {
                 self.name(name);
                 *digest ^= self.secret.mask();
             }
-            Message::Fetch { name, .. } => self.name(name),
-            Message::Piece { name, offset, bytes } => {
+            Message::Fetch(Fetch { name, .. }) => self.name(name),
+            Message::Piece(SnapshotPiece { name, offset, bytes }) => {
                 *bytes = Buffer::from(self.piece(Some((name.slot.0, *offset)), bytes));
                 self.name(name);
             }
-            Message::PreVote { .. }
-            | Message::PreVoteReply { .. }
-            | Message::Prepare { .. }
-            | Message::Reject { .. }
-            | Message::Accepted { .. }
-            | Message::Heartbeat { .. }
-            | Message::HeartbeatReply { .. }
-            | Message::CatchUp { .. } => {}
+            Message::PreVote(_)
+            | Message::PreVoteReply(_)
+            | Message::Prepare(_)
+            | Message::Reject(_)
+            | Message::Accepted(_)
+            | Message::Heartbeat(_)
+            | Message::HeartbeatReply(_)
+            | Message::CatchUp(_) => {}
         }
         message.encode(&address, sender, &mut self.out)
     }

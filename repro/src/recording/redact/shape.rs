@@ -3,7 +3,9 @@
 use super::inputs::message;
 use seedfast_core::client::{Response, Status};
 use seedfast_core::paxos::ValueId;
-use seedfast_core::paxos::wire::{Entry, Message, SnapshotName};
+use seedfast_core::paxos::wire::{
+    Accept, Entry, Fetch, Learn, Message, Promise, SnapshotName, SnapshotOffer, SnapshotPiece,
+};
 use seedfast_core::{Buffer, NodeId, Output, SessionId, Step};
 
 /// Returns the index of the first output of a turn that differs.
@@ -77,14 +79,16 @@ fn skeleton(mut message: Message) -> Message {
     };
     let name = |name: &mut SnapshotName| name.checksum = 0;
     match &mut message {
-        Message::Promise { votes, .. } => entries(votes),
-        Message::Accept { entries: values, .. } | Message::Learn { entries: values, .. } => entries(values),
-        Message::Snapshot { name: of, digest, .. } => {
+        Message::Promise(Promise { votes, .. }) => entries(votes),
+        Message::Accept(Accept { entries: values, .. }) | Message::Learn(Learn { entries: values, .. }) => {
+            entries(values)
+        }
+        Message::Snapshot(SnapshotOffer { name: of, digest, .. }) => {
             name(of);
             *digest = 0;
         }
-        Message::Fetch { name: of, .. } => name(of),
-        Message::Piece { name: of, bytes, .. } => {
+        Message::Fetch(Fetch { name: of, .. }) => name(of),
+        Message::Piece(SnapshotPiece { name: of, bytes, .. }) => {
             name(of);
             *bytes = blank(bytes);
         }

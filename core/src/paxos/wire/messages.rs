@@ -1,0 +1,259 @@
+//! The messages between replicas.
+//!
+//! A new message needs a struct and a line in the table below. The compiler then asks for its encoding, its checks, its
+//! description and its handler.
+
+use super::entries::Entry;
+use super::fields::{BodyReader, WireField};
+use crate::buffer::Buffer;
+use crate::codec::Malformed;
+use crate::id::Kind;
+use crate::paxos::{Ballot, Slot};
+use alloc::vec::Vec;
+
+/// Defines [`Message`] and the module [`kind`] from a table of numbers, constants, names and variants.
+macro_rules! messages {
+    ($($number:literal, $kind:ident, $name:literal => $variant:ident($body:ident);)*) => {
+        /// A decoded message.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub enum Message {
+            $(#[doc = concat!("See [`", stringify!($body), "`].")] $variant($body),)*
+        }
+
+        /// The kinds of message, as the transport sees them.
+        pub mod kind {
+            use crate::id::Kind;
+
+            $(#[doc = concat!("The kind of `", $name, "` messages.")] pub const $kind: Kind = Kind($number);)*
+
+            /// Every kind and its name.
+            pub const ALL: [(Kind, &str); [$($number),*].len()] = [$(($kind, $name)),*];
+        }
+
+        impl Message {
+            /// Returns the kind of the message.
+            pub fn kind(&self) -> Kind {
+                match self {
+                    $(Message::$variant(_) => kind::$kind,)*
+                }
+            }
+
+            pub(super) fn write_body(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Message::$variant(body) => body.write(out),)*
+                }
+            }
+
+            pub(super) fn read_body(kind: Kind, body: &mut BodyReader<'_>) -> Result<Self, Malformed> {
+                let message = match kind {
+                    $(kind::$kind => Message::$variant($body::read(body)?),)*
+                    _ => return Err(Malformed),
+                };
+                if message.is_consistent() { Ok(message) } else { Err(Malformed) }
+            }
+        }
+    };
+}
+
+messages! {
+    1, PRE_VOTE, "pre-vote" => PreVote(PreVote);
+    2, PRE_VOTE_REPLY, "pre-vote-reply" => PreVoteReply(PreVoteReply);
+    3, PREPARE, "prepare" => Prepare(Prepare);
+    4, PROMISE, "promise" => Promise(Promise);
+    5, REJECT, "reject" => Reject(Reject);
+    6, ACCEPT, "accept" => Accept(Accept);
+    7, ACCEPTED, "accepted" => Accepted(Accepted);
+    8, HEARTBEAT, "heartbeat" => Heartbeat(Heartbeat);
+    9, HEARTBEAT_REPLY, "heartbeat-reply" => HeartbeatReply(HeartbeatReply);
+    10, CATCH_UP, "catch-up" => CatchUp(CatchUp);
+    11, LEARN, "learn" => Learn(Learn);
+    12, SNAPSHOT, "snapshot" => Snapshot(SnapshotOffer);
+    13, FETCH, "fetch" => Fetch(Fetch);
+    14, PIECE, "piece" => Piece(SnapshotPiece);
+}
+
+/// Asks whether the receiver would promise a ballot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreVote {
+    /// The ballot that the sender would use.
+    pub ballot: Ballot,
+    /// Its decided prefix. A voter refuses a node that is far behind.
+    pub decided: Slot,
+}
+
+/// The reply to a pre-vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreVoteReply {
+    /// The ballot of the pre-vote.
+    pub ballot: Ballot,
+    /// Whether the sender would promise it.
+    pub granted: bool,
+    /// The highest ballot that the sender has promised. The next ballot of the receiver must be above it.
+    pub promised: Ballot,
+    /// Its decided prefix. If the receiver is behind, it requests the values.
+    pub decided: Slot,
+}
+
+/// A request to promise a ballot (phase 1a).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Prepare {
+    /// The candidate's ballot.
+    pub ballot: Ballot,
+    /// The first slot for which votes are requested. Those below it are decided at the candidate, or the receiver
+    /// has reported them already.
+    pub from: Slot,
+}
+
+/// A promise with the sender's votes (phase 1b). A report that is longer than a frame is sent in parts: the
+/// candidate requests the next one with a prepare from slot `to` on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Promise {
+    /// The ballot promised.
+    pub ballot: Ballot,
+    /// The first slot whose vote is reported. Slots that the sender has trimmed are left out, so it may be higher
+    /// than requested (I8).
+    pub from: Slot,
+    /// The first slot after this part, or [`Slot::END`] if the report is complete.
+    pub to: Slot,
+    /// All votes of the sender at or above `from` and below `to`, in ascending order of slots.
+    pub votes: Vec<Entry>,
+}
+
+/// The sender has promised a higher ballot. A candidate or leader under a lower ballot gives up when it receives
+/// this message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reject {
+    /// The ballot that the sender has promised.
+    pub promised: Ballot,
+}
+
+/// A request to vote for values (phase 2a).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Accept {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The leader's decided prefix. Below it, a follower's vote under the same ballot is the decided value (I10).
+    pub commit: Slot,
+    /// The values to vote for, in ascending order of slots.
+    pub entries: Vec<Entry>,
+}
+
+/// An acknowledgement of durable votes for `count` slots from `first` on (phase 2b).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Accepted {
+    /// The ballot voted under.
+    pub ballot: Ballot,
+    /// The first slot.
+    pub first: Slot,
+    /// Number of slots.
+    pub count: u32,
+}
+
+/// Sent by the leader at a fixed interval. While no values are proposed, only this message reports new decisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    /// Its ballot.
+    pub ballot: Ballot,
+    /// The read round that a reply confirms.
+    pub round: u64,
+    /// The leader's decided prefix.
+    pub commit: Slot,
+}
+
+/// The reply to a heartbeat. It does not wait for the device of its sender, so it does not show that the sender can
+/// vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeartbeatReply {
+    /// The leader's ballot, which the sender still follows.
+    pub ballot: Ballot,
+    /// The round that it confirms.
+    pub round: u64,
+}
+
+/// A request for the values that were decided from a slot on. Every node that has them may respond, not only the
+/// leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CatchUp {
+    /// The first slot that is requested, or the lowest slot of a useful snapshot.
+    pub from: Slot,
+    /// Whether the sender needs a snapshot instead of values, because it has no state or no room for the values in
+    /// its journal.
+    pub stateless: bool,
+    /// Maximum number of messages with values in the response, from 1 to 128.
+    pub messages: u8,
+}
+
+/// Decided values of consecutive slots. They need no ballot, because a decided value never changes (I3).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Learn {
+    /// The sender's decided prefix.
+    pub decided: Slot,
+    /// The values.
+    pub entries: Vec<Entry>,
+}
+
+/// The offer of a snapshot, because the requested values are no longer in the sender's log, or because the sender
+/// does not have the snapshot that was requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SnapshotOffer {
+    /// The name of the snapshot.
+    pub name: SnapshotName,
+    /// The digest of the state in it. The receiver compares it with that of the decoded state.
+    pub digest: u64,
+    /// The sender's decided prefix.
+    pub decided: Slot,
+}
+
+/// A request for a range of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fetch {
+    /// The name of the snapshot.
+    pub name: SnapshotName,
+    /// The first byte wanted.
+    pub offset: u64,
+    /// The offset after the last byte wanted.
+    pub until: u64,
+}
+
+/// Bytes of a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SnapshotPiece {
+    /// The name of the snapshot.
+    pub name: SnapshotName,
+    /// The offset of the first byte in the snapshot.
+    pub offset: u64,
+    /// The bytes, at least one.
+    pub bytes: Buffer,
+}
+
+/// The name of a snapshot, which follows from its contents: replicas that took a snapshot at the same slot have the
+/// same bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotName {
+    /// The snapshot contains the effects of all slots below this one.
+    pub slot: Slot,
+    /// Its length in bytes.
+    pub bytes: u64,
+    /// The XXH3-64 of these bytes.
+    pub checksum: u64,
+}
+
+impl Message {
+    /// Whether the fields agree with each other, as receivers assume.
+    #[inline]
+    fn is_consistent(&self) -> bool {
+        match *self {
+            // The candidate treats all slots below `to` as reported, and a vote under its own ballot or a higher one
+            // would take precedence over one that may have decided the slot (I6).
+            Message::Promise(Promise { ballot, from, to, ref votes }) => {
+                from <= to && votes.iter().all(|vote| (from..to).contains(&vote.slot) && vote.ballot < ballot)
+            }
+            // Ranges lie within their snapshot and are not empty.
+            Message::Fetch(Fetch { name, offset, until }) => offset < until && until <= name.bytes,
+            Message::Piece(SnapshotPiece { name, offset, ref bytes }) => {
+                (1..=name.bytes.saturating_sub(offset)).contains(&(bytes.len() as u64))
+            }
+            _ => true,
+        }
+    }
+}
