@@ -4,14 +4,10 @@
 //! which are copied to memory, and sessions. It is valid only if all three replicas have applied every command, so the
 //! sums of the payloads are compared. The window is the number of commands without a response at the client.
 
-#[path = "../tests/paxos/cluster.rs"]
-#[allow(dead_code, reason = "each user takes what it needs")]
-mod cluster;
-
-use cluster::Cluster;
 use seedfast_core::SessionId;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
+use seedfast_testkit::cluster::TestCluster;
 
 fn cpu_nanos() -> u64 {
     // Linux accounts CPU time of the process in clock ticks here; fine enough for runs of a second.
@@ -24,7 +20,7 @@ fn measure(payload: usize, in_flight: usize, total: u64) -> f64 {
     // Snapshots are taken and the log is truncated, as in production. Nothing is read from the device, so it may wrap
     // around in a smaller memory.
     let log = Options { copy: 512, area: 384 << 10, segment: 8 << 20, segments: 128 };
-    let mut cluster = Cluster::with_log(3, &log, |config| {
+    let mut cluster = TestCluster::with_log(3, &log, |config| {
         config.window = 64;
         config.sessions = 8192;
     });

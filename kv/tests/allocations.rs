@@ -5,17 +5,13 @@
 //! the log to be truncated as fast as it grows. Only the few allocations of each snapshot remain, regardless of its
 //! size and of the number of commands between two snapshots.
 
-#[path = "../../core/tests/paxos/cluster.rs"]
-#[allow(dead_code, reason = "each user takes what it needs")]
-mod cluster;
-
 use allocation_counter::measure;
-use cluster::Cluster;
 use seedfast_core::SessionId;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::Slot;
 use seedfast_kv::{Command, Condition, Store};
+use seedfast_testkit::cluster::TestCluster;
 
 /// A log of two mebibytes, so that snapshots are frequent.
 const LOG: Options = Options { copy: 512, area: 256 << 10, segment: 512 << 10, segments: 4 };
@@ -28,7 +24,7 @@ struct Client {
 
 /// A cluster, and clients that send requests to its leader in a closed loop.
 struct Load {
-    cluster: Cluster<Store>,
+    cluster: TestCluster<Store>,
     leader: usize,
     verb: Verb,
     clients: Vec<Client>,
@@ -40,7 +36,7 @@ struct Load {
 
 impl Load {
     fn new(in_flight: usize, verb: Verb) -> Load {
-        let mut cluster = Cluster::of(3, &LOG, |config| {
+        let mut cluster = TestCluster::of(3, &LOG, |config| {
             (config.eager, config.tail_slots) = (1, 64);
         });
         let leader = cluster.elect();

@@ -1,26 +1,23 @@
 //! Transactions through the replicas' log: across leader changes, sent twice, and of the maximum size.
 
-#[path = "../../core/tests/paxos/cluster.rs"]
-#[allow(dead_code, reason = "each user takes what it needs")]
-mod cluster;
 mod common;
 
-use cluster::Cluster;
 use common::{Op, When};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::{Input, NodeId, SessionId};
 use seedfast_kv::{Reply, Store, server};
+use seedfast_testkit::cluster::TestCluster;
 
 const LOG: Options = Options { copy: 512, area: 1 << 20, segment: 512 << 10, segments: 4 };
 
-fn three() -> Cluster<Store> {
-    Cluster::of(3, &LOG, |_| {})
+fn three() -> TestCluster<Store> {
+    TestCluster::of(3, &LOG, |_| {})
 }
 
 /// Sends a request to `to` and calls `check` with the response.
 fn ask(
-    cluster: &mut Cluster<Store>,
+    cluster: &mut TestCluster<Store>,
     to: usize,
     (verb, session, sequence): (Verb, SessionId, u64),
     command: &[u8],
@@ -53,7 +50,7 @@ fn replies(expected: Reply<'_>) -> impl FnOnce(Response<'_>) {
 }
 
 /// Partitions `leader` until another node leads, and returns the new leader.
-fn depose(cluster: &mut Cluster<Store>, leader: usize) -> usize {
+fn depose(cluster: &mut TestCluster<Store>, leader: usize) -> usize {
     let gone = NodeId(leader as u8);
     loop {
         cluster.nodes[leader].inbox.clear();

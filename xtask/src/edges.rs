@@ -6,12 +6,13 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Every workspace crate and the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them.
-const ALLOWED: [(&str, &[&str]); 12] = [
+const ALLOWED: [(&str, &[&str]); 13] = [
     ("seedfast-core", &[]),
     ("seedfast-sim", &["seedfast-core"]),
     ("seedfast-runtime-sim", &["seedfast-sim", "seedfast-core"]),
     ("seedfast-runtime-real", &["seedfast-core"]),
     ("seedfast-conformance", &["seedfast-core"]),
+    ("seedfast-testkit", &["seedfast-core"]),
     ("seedfast-kv", &["seedfast-core"]),
     ("seedfast-scenarios", &["seedfast-runtime-sim", "seedfast-sim", "seedfast-core", "seedfast-kv"]),
     ("seedfast", &["seedfast-scenarios", "seedfast-sim", "seedfast-core", "seedfast-macros"]),

@@ -35,13 +35,20 @@ pub(super) fn overlaps(bad: &[Range], range: Range) -> bool {
     bad.iter().any(|bad| bad.at < range.at + range.length && range.at < bad.at + bad.length)
 }
 
+/// The log area: one lap.
+pub(super) enum LogBytes<'a> {
+    Whole(&'a [u8]),
+    /// Each segment by itself. One that holds only zeros is empty here, and `zeros` takes its place.
+    Sparse {
+        segments: Vec<&'a [u8]>,
+        zeros: &'a [u8],
+    },
+}
+
 /// The input for the decision about the log.
 pub(super) struct LogView<'a> {
-    /// The bytes of each segment of the log. They may be left out if all of them are zeros.
-    pub(super) segments: &'a [&'a [u8]],
-    /// As many zeros as a segment has bytes, if any segment is left out.
-    pub(super) blank: &'a [u8],
-    /// Ranges of the device that could not be read; their bytes are zeros in `segments`.
+    pub(super) bytes: LogBytes<'a>,
+    /// Ranges of the device that could not be read; their bytes are zeros in `bytes`.
     pub(super) bad: &'a [Range],
     pub(super) identity: &'a Identity,
     pub(super) layout: &'a Layout,
@@ -100,14 +107,18 @@ impl<'v> LogView<'v> {
     /// The bytes from `position` to the end of its segment.
     #[inline]
     pub(super) fn rest(&self, position: u64) -> &'v [u8] {
-        &self.segment(position).unwrap_or(self.blank)[(position % self.layout.segment) as usize..]
+        let (at, segment) = ((position % self.layout.lap()) as usize, self.layout.segment as usize);
+        match self.bytes {
+            LogBytes::Whole(bytes) => &bytes[at..at + segment - at % segment],
+            LogBytes::Sparse { zeros, .. } if self.is_blank(position) => &zeros[at % segment..],
+            LogBytes::Sparse { ref segments, .. } => &segments[at / segment][at % segment..],
+        }
     }
 
-    /// The segment in which `position` lies, unless it was left out.
-    #[inline]
-    fn segment(&self, position: u64) -> Option<&'v [u8]> {
-        let index = position / self.layout.segment % u64::from(self.layout.segments);
-        Some(self.segments[index as usize]).filter(|bytes| !bytes.is_empty())
+    /// Whether the segment in which `position` lies is known to hold only zeros.
+    fn is_blank(&self, position: u64) -> bool {
+        let LogBytes::Sparse { segments, .. } = &self.bytes else { return false };
+        segments[(position % self.layout.lap() / self.layout.segment) as usize].is_empty()
     }
 
     /// The frame at `position`, unless a part of it could not be read.
@@ -339,7 +350,7 @@ impl Scan<'_, '_> {
             // One segment at a time, so that the inner loop is a walk over a slice.
             let rest = self.view.rest(at);
             let rest = &rest[..rest.len().min((to - at) as usize)];
-            let is_blank = self.view.bad.is_empty() && self.view.segment(at).is_none();
+            let is_blank = self.view.bad.is_empty() && self.view.is_blank(at);
             let mut skip = if is_blank { rest.len() } else { 0 };
             while skip < rest.len() {
                 // Most of a ring holds no further records. Without medium errors, only a magic number matters.

@@ -244,6 +244,10 @@ impl Recovery {
         self.device = Some(found);
         self.stage = Stage::Rest;
         let front = read.len() as u64;
+        if front >= layout.end() {
+            (self.inactive, self.image.whole) = (layout.area, Some(read));
+            return self.settle_rest(each, out);
+        }
         let inactive = layout.snapshot(inactive_area(snapshot));
         self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
         // The last range comes first, because the stack is emptied from its end.
@@ -314,8 +318,7 @@ impl Recovery {
             Mark::read(&identity, self.image.range(range.at, range.length))
         });
         let view = LogView {
-            segments: &self.image.segments(),
-            blank: &vec![0; layout.segment as usize],
+            bytes: self.image.log(&layout),
             bad: &self.bad,
             identity: &identity,
             layout: &layout,
@@ -387,7 +390,9 @@ impl Recovery {
         } else {
             out.recycle_chain(chain);
         }
-        self.image = DeviceImage::default();
+        if let Some(bytes) = core::mem::take(&mut self.image).whole {
+            out.pool().recycle(bytes);
+        }
         let journal = Journal::new(RecoveredState {
             device: self.setting.device,
             incarnation: self.setting.incarnation,

@@ -12,7 +12,6 @@ use super::pieces;
 use super::refusal::Refusal;
 use super::row::Rows;
 use crate::storage::{Geometry, Range};
-use alloc::vec::Vec;
 
 /// How recovery classifies a frame of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,8 +66,7 @@ pub fn records(
     each: &mut dyn FnMut(SurveyedFrame<'_>),
 ) {
     let view = LogView {
-        segments: &log.chunks(metadata.layout.segment as usize).collect::<Vec<_>>(),
-        blank: &[],
+        bytes: decide::LogBytes::Whole(log),
         bad,
         identity: &metadata.identity,
         layout: &metadata.layout,

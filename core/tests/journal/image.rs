@@ -1,8 +1,8 @@
 //! Images written by hand according to `docs/journal.md`. Offsets are literal numbers, and the journal's own encoders
 //! are not used.
 
-use crate::device::{CLUSTER, Device, GROUP, NODE, SERIAL};
 use seedfast_core::Geometry;
+use seedfast_testkit::journal::{CLUSTER, GROUP, JournalHost, NODE, SERIAL};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A disk with 512-byte units: copies at 0 and 512, marks at 1024 and 1536, snapshot areas at 2048 and 2560, the log at
@@ -119,30 +119,38 @@ pub(crate) fn mark(number: u64, record: u64) -> Vec<u8> {
     bytes
 }
 
-impl Device {
+/// Writes the bytes of a journal without the journal's own code.
+pub(crate) trait HandWritten {
     /// Creates a device that contains only the two metadata copies of a newly formatted journal.
-    pub(crate) fn by_hand() -> Self {
-        let mut device = Device::blank(Geometry::disk(CAPACITY));
+    fn by_hand() -> Self;
+    /// Writes a record at its position and returns its checksum.
+    fn record(&mut self, record: &Record) -> u64;
+    /// Writes a record at any position.
+    fn record_at(&mut self, record: &Record, position: u64) -> u64;
+    /// Writes promises 1 to `count`, each in its own unit and with a mark for the one before it. Returns the last
+    /// checksum.
+    fn promises(&mut self, count: u64) -> u64;
+}
+
+impl HandWritten for JournalHost {
+    fn by_hand() -> Self {
+        let mut device = JournalHost::blank(Geometry::disk(CAPACITY));
         put(&mut device.bytes, 0, &metadata(|_| {}));
         put(&mut device.bytes, 512, &metadata(|_| {}));
         device
     }
 
-    /// Writes a record at its position and returns its checksum.
-    pub(crate) fn record(&mut self, record: &Record) -> u64 {
+    fn record(&mut self, record: &Record) -> u64 {
         self.record_at(record, record.position)
     }
 
-    /// Writes a record at any position.
-    pub(crate) fn record_at(&mut self, record: &Record, position: u64) -> u64 {
+    fn record_at(&mut self, record: &Record, position: u64) -> u64 {
         let (bytes, checksum) = record.bytes();
         put(&mut self.bytes, LOG + (position % LAP) as usize, &bytes);
         checksum
     }
 
-    /// Writes promises 1 to `count`, each in its own unit and with a mark for the one before it. Returns the last
-    /// checksum.
-    pub(crate) fn promises(&mut self, count: u64) -> u64 {
+    fn promises(&mut self, count: u64) -> u64 {
         (1..=count).fold(0, |previous, number| {
             self.record(&Record::promise(number, (number - 1) * 512, previous, number - 1))
         })

@@ -1,14 +1,14 @@
 //! The rows of the recovery table that concern the log and its marks.
 
-use crate::device::{Device, SERIAL};
-use crate::image::{LAP, LOG, Record, mark, metadata, put};
+use crate::image::{HandWritten, LAP, LOG, Record, mark, metadata, put};
 use crate::rows::{goes_on, numbers, recovers, refuses};
 use seedfast_core::journal::{RecordKind, Refusal, Row};
 use seedfast_core::storage::Range;
+use seedfast_testkit::journal::{JournalHost, SERIAL};
 
 #[test]
 fn next_record() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     // A group of two votes, then a promise in the next unit.
     let vote = Record {
         kind: 2,
@@ -39,7 +39,7 @@ fn next_record() {
 
 #[test]
 fn next_record_in_the_next_segment() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let first = device.record(&Record::promise(1, 0, 0, 0));
     let large = Record { kind: 2, payload: vec![7; 900], ..Record::promise(2, 1024, first, 1) };
     device.record(&large);
@@ -50,7 +50,7 @@ fn next_record_in_the_next_segment() {
 
 #[test]
 fn clean_end() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.promises(3);
     let recovered = recovers(&mut device, Row::CleanEnd);
     assert_eq!((recovered.restored.last, recovered.restored.mark), (3, 2));
@@ -61,7 +61,7 @@ fn clean_end() {
 #[test]
 fn torn_tail() {
     for zeros in [true, false] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let previous = device.promises(2);
         let torn = Record { kind: 2, payload: vec![1; 900], ..Record::promise(3, 1024, previous, 2) };
         device.record(&torn);
@@ -76,7 +76,7 @@ fn torn_tail() {
 
 #[test]
 fn torn_tail_in_a_shared_unit_does_not_hide_the_next_record() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     // One group of two; the second record begins in the first record's sector, and its other sectors were not written.
     let first = device.record(&Record { flags: 0, ..Record::promise(1, 0, 0, 0) });
     let torn = Record { kind: 2, payload: vec![1; 500], ..Record::promise(2, 128, first, 0) };
@@ -90,7 +90,7 @@ fn torn_tail_in_a_shared_unit_does_not_hide_the_next_record() {
 
 #[test]
 fn next_record_is_the_whole_one_of_two_with_its_number() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let first = device.record(&Record { flags: 0, ..Record::promise(1, 0, 0, 0) });
     device.record(&Record { kind: 2, payload: vec![1; 100], ..Record::promise(2, 128, first, 0) });
     device.bytes[LOG + 128 + 150] ^= 1;
@@ -110,7 +110,7 @@ fn torn_tail_is_not_completed_by_a_later_write() {
         Record::promise(2, 512, first, 1).bytes()
     };
     for word in (0..torn.len()).step_by(8) {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         device.promises(2);
         let missing = LOG + 512 + word..LOG + 512 + word + 8;
         if device.bytes[missing.clone()].iter().all(|byte| *byte == 0) {
@@ -130,7 +130,7 @@ fn torn_tail_is_not_completed_by_a_later_write() {
 
 #[test]
 fn hole_in_tail() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let previous = device.promises(1);
     // One group of three at 512: the first is lost, two are readable behind it.
     let (_, lost) = Record { flags: 0, ..Record::promise(2, 512, previous, 1) }.bytes();
@@ -145,7 +145,7 @@ fn hole_in_tail() {
 
 #[test]
 fn hole_in_tail_is_erased_without_its_neighbours() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let first = device.record(&Record { flags: 0, ..Record::promise(1, 0, 0, 0) });
     let (_, lost) = Record { flags: 0, ..Record::promise(2, 128, first, 0) }.bytes();
     device.record(&Record::promise(3, 256, lost, 0));
@@ -158,7 +158,7 @@ fn hole_in_tail_is_erased_without_its_neighbours() {
 fn damage() {
     // The mark is in a later record, in either mark copy, or in the metadata.
     for holder in 0..4 {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let last = device.promises(3);
         match holder {
             0 => drop(device.record(&Record::promise(4, 1536, last, 3))),
@@ -181,14 +181,14 @@ fn damage() {
 
 #[test]
 fn damage_of_the_record_that_the_mark_names() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     put(&mut device.bytes, 1024, &mark(2, last ^ 1));
     refuses(&mut device, Row::Damage);
 }
 
 /// Creates a log whose head is in its second lap, so that records of the first lap follow its end.
-fn second_lap(device: &mut Device) -> u64 {
+fn second_lap(device: &mut JournalHost) -> u64 {
     // Records 1 to 8 fill the first lap. Record 3 is the head, and record 9 has replaced record 1.
     let last = device.promises(8);
     let (_, second) = {
@@ -207,7 +207,7 @@ fn second_lap(device: &mut Device) -> u64 {
 
 #[test]
 fn earlier_lap() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = second_lap(&mut device);
     device.record(&Record::promise(9, LAP, last, 8));
     let recovered = recovers(&mut device, Row::EarlierLap);
@@ -218,7 +218,7 @@ fn earlier_lap() {
 
 #[test]
 fn earlier_lap_is_not_mistaken_for_this_one() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = second_lap(&mut device);
     // A record of the earlier lap with the expected number and predecessor.
     device.record(&Record::promise(9, 0, last, 8));
@@ -228,14 +228,14 @@ fn earlier_lap_is_not_mistaken_for_this_one() {
 
 #[test]
 fn foreign_record() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     device.record(&Record { group: 8, ..Record::promise(3, 1024, last, 2) });
     let recovered = recovers(&mut device, Row::ForeignRecord);
     assert_eq!(recovered.restored.last, 2);
     goes_on(&mut device, recovered);
     // A record with another serial looks like a torn one.
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     device.record(&Record { serial: SERIAL + 1, ..Record::promise(3, 1024, last, 2) });
     assert_eq!(recovers(&mut device, Row::TornTail).restored.last, 2);
@@ -243,14 +243,14 @@ fn foreign_record() {
 
 #[test]
 fn misplaced_record() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     device.record_at(&Record::promise(3, 1536, last, 2), 1024);
     let recovered = recovers(&mut device, Row::MisplacedRecord);
     assert_eq!(recovered.restored.last, 2);
     goes_on(&mut device, recovered);
     // Its mark is valid wherever the record is.
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     device.record_at(&Record::promise(4, 1536, last, 3), 2048);
     refuses(&mut device, Row::Damage);
@@ -258,7 +258,7 @@ fn misplaced_record() {
 
 #[test]
 fn used_number() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(3);
     device.record(&Record::promise(2, 1536, last, 1));
     let recovered = recovers(&mut device, Row::UsedNumber);
@@ -271,7 +271,7 @@ fn used_number() {
 fn newer_record() {
     // As the next record, and somewhere in the log.
     for position in [1024, 2048] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let last = device.promises(2);
         device.record(&Record { version: 2, ..Record::promise(3, position, last, 2) });
         let offset = LOG as u64 + position;
@@ -281,7 +281,7 @@ fn newer_record() {
 
 #[test]
 fn other_predecessor() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(2);
     device.record(&Record::promise(3, 1024, last ^ 1, 2));
     let recovered = recovers(&mut device, Row::OtherPredecessor);
@@ -292,7 +292,7 @@ fn other_predecessor() {
 
 #[test]
 fn lower_incarnation() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.record(&Record { incarnation: 5, ..Record::promise(1, 0, 0, 0) });
     device.record(&Record { incarnation: 4, ..Record::promise(2, 512, last, 1) });
     let recovered = recovers(&mut device, Row::LowerIncarnation);
@@ -313,7 +313,7 @@ fn malformed() {
         |record| record.flags = 2,
     ];
     for change in malformed {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let last = device.promises(2);
         let mut record = Record::promise(3, 1024, last, 2);
         change(&mut record);
@@ -327,7 +327,7 @@ fn malformed() {
 fn one_mark() {
     for (good, lost) in [(1024, 1536), (1536, 1024)] {
         for how in 0..2 {
-            let mut device = Device::by_hand();
+            let mut device = JournalHost::by_hand();
             let last = device.promises(3);
             put(&mut device.bytes, good, &mark(3, last));
             put(&mut device.bytes, lost, &mark(2, 5));
@@ -348,7 +348,7 @@ fn one_mark() {
 #[test]
 fn a_mark_replaces_the_older_copy_after_the_other_one_was_repaired() {
     for (good, lost) in [(1024, 1536), (1536, 1024)] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let second = device.promises(2);
         device.promises(3);
         put(&mut device.bytes, good, &mark(2, second));

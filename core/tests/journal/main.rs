@@ -1,6 +1,5 @@
 //! Tests of the journal over an in-memory device.
 
-mod device;
 mod image;
 mod log_rows;
 mod properties;

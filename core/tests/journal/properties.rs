@@ -1,11 +1,11 @@
 //! Random sequences of operations on a journal: no durable record is lost.
 
-use crate::device::{Device, Recovered, Seen};
 use crate::writes::{DISK, NVM, TINY_DISK, start, vote};
 use proptest::prelude::*;
 use seedfast_core::Geometry;
 use seedfast_core::journal::{Checkpoint, Options, RecordKind, Refusal, Row};
 use seedfast_core::storage::Step;
+use seedfast_testkit::journal::{JournalHost, OwnedRecord, Recovered};
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -29,14 +29,14 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
 
 /// The result of a run: the device without the last group, that group, and all records in order.
 struct Run {
-    device: Device,
+    device: JournalHost,
     last: Option<(u64, Vec<u8>)>,
-    records: Vec<Seen>,
+    records: Vec<OwnedRecord>,
     durable: u64,
 }
 
 fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
-    let mut device = Device::formatted(geometry, options);
+    let mut device = JournalHost::formatted(geometry, options);
     let mut journal = start(&mut device).journal;
     let (mut records, mut slot) = (Vec::new(), 0_u64);
     for action in actions {
@@ -45,7 +45,7 @@ fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
                 if journal.has_room(8 + size) {
                     let number = vote(&mut journal, slot, *size, &mut device);
                     let payload = [&slot.to_le_bytes()[..], &vec![slot as u8; *size]].concat();
-                    records.push(Seen {
+                    records.push(OwnedRecord {
                         number,
                         kind: RecordKind::Vote,
                         slot,
@@ -60,7 +60,7 @@ fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
                 if journal.has_room(0) {
                     let number = journal.append(RecordKind::Promise, 0, 512, 0, &[], &mut device.out);
                     let payload = Vec::new();
-                    records.push(Seen {
+                    records.push(OwnedRecord {
                         number,
                         kind: RecordKind::Promise,
                         slot: 0,

@@ -1,17 +1,17 @@
 //! One test for each row of the recovery table in `docs/journal.md`, on an image written byte by byte. Those of
 //! the log are in `log_rows.rs`.
 
-use crate::device::{CLUSTER, Device, EXPECTED, GROUP, NODE, Recovered};
-use crate::image::{CAPACITY, LOG, Record, metadata, put};
+use crate::image::{CAPACITY, HandWritten, LOG, Record, metadata, put};
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, RecordKind, Refusal, Row, SnapshotFound,
 };
 use seedfast_core::storage::Range;
 use seedfast_core::{Geometry, NodeId};
+use seedfast_testkit::journal::{CLUSTER, EXPECTED, GROUP, JournalHost, NODE, Recovered};
 
 /// Recovers from the device. Recovery must succeed and report `row`.
 #[track_caller]
-pub(crate) fn recovers(device: &mut Device, row: Row) -> Recovered {
+pub(crate) fn recovers(device: &mut JournalHost, row: Row) -> Recovered {
     let recovered = device.recover().unwrap_or_else(|refusal| panic!("refused: {refusal}"));
     assert!(recovered.rows.contains(row), "{row} was not reported, but {:?}", recovered.rows);
     recovered
@@ -19,7 +19,7 @@ pub(crate) fn recovers(device: &mut Device, row: Row) -> Recovered {
 
 /// Recovers from the device. Recovery must be refused because of `row` and must not change the device.
 #[track_caller]
-pub(crate) fn refuses(device: &mut Device, row: Row) -> Refusal {
+pub(crate) fn refuses(device: &mut JournalHost, row: Row) -> Refusal {
     let before = device.bytes.clone();
     let (rows, result) = device.recover_with_rows(EXPECTED);
     let refusal = result.err().expect("it is refused");
@@ -35,7 +35,7 @@ pub(crate) fn numbers(recovered: &Recovered) -> Vec<u64> {
 
 /// Appends a promise to the recovered journal and recovers again: the log must continue after its last record.
 #[track_caller]
-pub(crate) fn goes_on(device: &mut Device, recovered: Recovered) {
+pub(crate) fn goes_on(device: &mut JournalHost, recovered: Recovered) {
     let mut expected = numbers(&recovered);
     let mut journal = recovered.journal;
     let number = journal.append(RecordKind::Promise, 0, 77, 0, &[], &mut device.out);
@@ -50,26 +50,26 @@ pub(crate) fn goes_on(device: &mut Device, recovered: Recovered) {
 
 #[test]
 fn unformatted() {
-    let mut device = Device::blank(Geometry::disk(CAPACITY));
+    let mut device = JournalHost::blank(Geometry::disk(CAPACITY));
     assert_eq!(refuses(&mut device, Row::Unformatted), Refusal::Unformatted);
 }
 
 #[test]
 fn unfit_device() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.geometry.capacity = 6144;
     device.bytes.truncate(6144);
     assert_eq!(refuses(&mut device, Row::UnfitDevice), Refusal::TooShort { has: 6144, takes: CAPACITY });
-    let mut tiny = Device::blank(Geometry::nvm(128));
+    let mut tiny = JournalHost::blank(Geometry::nvm(128));
     refuses(&mut tiny, Row::UnfitDevice);
-    let mut coarse = Device::by_hand();
+    let mut coarse = JournalHost::by_hand();
     coarse.geometry.alignment = 4096;
     assert_eq!(refuses(&mut coarse, Row::UnfitDevice), Refusal::Alignment { demands: 4096, unit: 512 });
 }
 
 #[test]
 fn not_a_journal() {
-    let mut device = Device::blank(Geometry::disk(CAPACITY));
+    let mut device = JournalHost::blank(Geometry::disk(CAPACITY));
     device.bytes.fill(0x5a);
     assert_eq!(refuses(&mut device, Row::NotAJournal), Refusal::NotAJournal);
 }
@@ -77,15 +77,15 @@ fn not_a_journal() {
 #[test]
 fn newer_format() {
     for at in [0, 512] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         put(&mut device.bytes, at, &metadata(|bytes| bytes[12] = 2));
         assert_eq!(refuses(&mut device, Row::NewerFormat), Refusal::NewerFormat { version: 2 });
     }
     // The checksums of a newer format may differ. Then both copies must have the newer version.
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.bytes[12] = 3;
     assert_eq!(numbers(&recovers(&mut device, Row::OneMetadataCopy)), [0; 0]);
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.bytes[12] = 3;
     device.bytes[512 + 12] = 3;
     assert_eq!(refuses(&mut device, Row::NewerFormat), Refusal::NewerFormat { version: 3 });
@@ -99,7 +99,7 @@ fn foreign_device() {
         ExpectedOwner { node: NodeId(1), ..EXPECTED },
     ];
     for other in others {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         device.promises(2);
         let before = device.bytes.clone();
         let refusal = device.recover_as(other).err().expect("it is refused");
@@ -114,7 +114,7 @@ fn one_metadata_copy() {
     for at in [0, 512] {
         // A flipped bit, zeros, other bytes, a medium error, an older generation.
         for how in 0..5 {
-            let mut device = Device::by_hand();
+            let mut device = JournalHost::by_hand();
             let newer = metadata(|bytes| put(bytes, 56, &7_u64.to_le_bytes()));
             put(&mut device.bytes, 0, &newer);
             put(&mut device.bytes, 512, &newer);
@@ -138,18 +138,18 @@ fn one_metadata_copy() {
 
 #[test]
 fn contradiction() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     put(&mut device.bytes, 512, &metadata(|bytes| put(bytes, 40, &1_u64.to_le_bytes())));
     assert_eq!(refuses(&mut device, Row::Contradiction), Refusal::Contradiction);
     // Two copies of the same generation differ.
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     put(&mut device.bytes, 512, &metadata(|bytes| put(bytes, 104, &1_u64.to_le_bytes())));
     assert_eq!(refuses(&mut device, Row::Contradiction), Refusal::Contradiction);
 }
 
 #[test]
 fn metadata_lost() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.bytes[60] ^= 1;
     device.bytes[512 + 60] ^= 1;
     assert_eq!(refuses(&mut device, Row::MetadataLost), Refusal::MetadataLost);
@@ -159,7 +159,7 @@ fn metadata_lost() {
 fn unreadable() {
     let log = LOG as u64;
     let hide = |at: u64| Range { at, length: 512 };
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.promises(2);
     with_snapshot(&mut device, 0, true);
     for (bad, offset) in [
@@ -179,7 +179,7 @@ fn unreadable() {
         assert_eq!(numbers(&device.recover().expect("it recovers")), [1, 2]);
     }
     // The next record would begin in a readable unit and end in an unreadable one.
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let previous = device.promises(2);
     device.record(&Record { kind: 2, payload: vec![1; 900], ..Record::promise(3, 1024, previous, 2) });
     device.bad = vec![hide(log + 1536)];
@@ -191,7 +191,7 @@ fn unreadable() {
 
 #[test]
 fn replacement() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     for at in [0, 512] {
         put(&mut device.bytes, at, &metadata(|bytes| bytes[13] = 2));
     }
@@ -199,7 +199,7 @@ fn replacement() {
 }
 
 /// A snapshot of two pieces at slot 40 in area A (or B), and metadata that refers to it.
-fn with_snapshot(device: &mut Device, area: usize, refer: bool) -> u64 {
+fn with_snapshot(device: &mut JournalHost, area: usize, refer: bool) -> u64 {
     let at = 2048 + 512 * area;
     let piece = |index: u64, offset: u64, previous: u64, flags: u8, fill: u8| Record {
         kind: 6,
@@ -229,14 +229,14 @@ fn with_snapshot(device: &mut Device, area: usize, refer: bool) -> u64 {
 
 #[test]
 fn no_snapshot() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     assert_eq!(recovers(&mut device, Row::NoSnapshot).restored.snapshot, SnapshotFound::None);
 }
 
 #[test]
 fn whole_snapshot() {
     for area in [0, 1] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         let checksum = with_snapshot(&mut device, area, true);
         device.promises(2);
         let recovered = recovers(&mut device, Row::WholeSnapshot);
@@ -258,7 +258,7 @@ fn whole_snapshot() {
 #[test]
 fn damaged_snapshot() {
     for flipped in [true, false] {
-        let mut device = Device::by_hand();
+        let mut device = JournalHost::by_hand();
         with_snapshot(&mut device, 0, true);
         device.promises(2);
         if flipped {
@@ -276,7 +276,7 @@ fn damaged_snapshot() {
 
 #[test]
 fn partial_snapshot() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     with_snapshot(&mut device, 0, false);
     let recovered = recovers(&mut device, Row::PartialSnapshot);
     let partial = recovered.restored.partial.expect("it is found");

@@ -1,14 +1,14 @@
 //! Inspecting a journal without recovering from it: every state that a frame can have, in an image written by hand.
 
-use crate::device::{CLUSTER, Device, EXPECTED, GROUP, NODE};
-use crate::image::{CAPACITY, LAP, LOG, Record, put};
+use crate::image::{CAPACITY, HandWritten, LAP, LOG, Record, put};
 use seedfast_core::journal::survey::{self, Fate};
 use seedfast_core::journal::{Metadata, Refusal};
 use seedfast_core::storage::Range;
 use seedfast_core::{Geometry, NodeId};
+use seedfast_testkit::journal::{CLUSTER, EXPECTED, GROUP, JournalHost, NODE};
 
 /// Returns the number, the fate and the offset in the log of every frame that a survey finds.
-fn seen(device: &Device, last: Option<u64>) -> Vec<(u64, Fate, u64)> {
+fn seen(device: &JournalHost, last: Option<u64>) -> Vec<(u64, Fate, u64)> {
     let metadata = metadata(device).expect("it has metadata");
     let range = metadata.layout.log_range();
     let log = &device.bytes[range.at as usize..(range.at + range.length) as usize];
@@ -19,26 +19,26 @@ fn seen(device: &Device, last: Option<u64>) -> Vec<(u64, Fate, u64)> {
     found
 }
 
-fn metadata(device: &Device) -> Result<Metadata, Refusal> {
+fn metadata(device: &JournalHost) -> Result<Metadata, Refusal> {
     survey::metadata(&device.bytes, &device.bad, &device.geometry)
 }
 
 #[test]
 fn metadata_of_any_node_is_found_and_damage_is_refused_as_in_recovery() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     put(&mut device.bytes, 0, &crate::image::metadata(|bytes| put(bytes, 48, &5_u32.to_le_bytes())));
     put(&mut device.bytes, 512, &crate::image::metadata(|bytes| put(bytes, 48, &5_u32.to_le_bytes())));
     let found = metadata(&device).expect("it is whole").identity;
     assert_eq!((found.cluster, found.group, found.node), (CLUSTER, GROUP, NodeId(5)));
     assert_ne!(found.node, NODE);
     assert!(matches!(device.recover_as(EXPECTED).err(), Some(Refusal::Foreign { node: NodeId(5), .. })));
-    let blank = Device::blank(Geometry::disk(CAPACITY));
+    let blank = JournalHost::blank(Geometry::disk(CAPACITY));
     assert_eq!(metadata(&blank).err(), Some(Refusal::Unformatted));
 }
 
 #[test]
 fn records_follow_each_other_up_to_the_first_torn_one() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     device.promises(5);
     let counts = |count: u64| (1..=count).map(|number| (number, Fate::Counts, (number - 1) * 512));
     assert_eq!(seen(&device, Some(5)), counts(5).collect::<Vec<_>>());
@@ -58,7 +58,7 @@ fn records_follow_each_other_up_to_the_first_torn_one() {
 
 #[test]
 fn other_frames_in_the_log_are_distinguished() {
-    let mut device = Device::by_hand();
+    let mut device = JournalHost::by_hand();
     let last = device.promises(1);
     let at = |number: u64, position| Record::promise(number, position, last, 0);
     device.record(&Record { group: GROUP.0 + 1, ..at(2, 512) });

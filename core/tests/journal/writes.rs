@@ -1,26 +1,26 @@
 //! Writing to the journal: the number of writes and syncs, recovery after a crash, and that no durable record is lost.
 
-use crate::device::{Device, Recovered};
 use seedfast_core::journal::{
     Checkpoint, Full, Journal, JournalEvent, NotNow, Options, RecordKind, Refusal, SnapshotFound,
 };
 use seedfast_core::storage::{Durability, Failure, Step};
 use seedfast_core::{Completion, Geometry};
+use seedfast_testkit::journal::{JournalHost, Recovered};
 
 pub(crate) const DISK: Options = Options { copy: 512, area: 2048, segment: 2048, segments: 4 };
 pub(crate) const NVM: Options = Options { copy: 256, area: 512, segment: 512, segments: 4 };
 pub(crate) const TINY_DISK: Options = Options { copy: 512, area: 512, segment: 512, segments: 2 };
 
-pub(crate) fn start(device: &mut Device) -> Recovered {
+pub(crate) fn start(device: &mut JournalHost) -> Recovered {
     device.recover().unwrap_or_else(|refusal| panic!("refused: {refusal}"))
 }
 
-pub(crate) fn disk() -> Device {
-    Device::formatted(Geometry::disk(16 << 10), &DISK)
+pub(crate) fn disk() -> JournalHost {
+    JournalHost::formatted(Geometry::disk(16 << 10), &DISK)
 }
 
 /// Appends a vote of `size` bytes of value.
-pub(crate) fn vote(journal: &mut Journal, slot: u64, size: usize, device: &mut Device) -> u64 {
+pub(crate) fn vote(journal: &mut Journal, slot: u64, size: usize, device: &mut JournalHost) -> u64 {
     let value = vec![slot as u8; size];
     journal.append(RecordKind::Vote, slot, 256, 0, &[&slot.to_le_bytes(), &value], &mut device.out)
 }
@@ -29,7 +29,7 @@ pub(crate) fn vote(journal: &mut Journal, slot: u64, size: usize, device: &mut D
 fn a_group_under_load_is_one_write_and_one_sync() {
     for (geometry, options) in [(Geometry::disk(1 << 20), DISK), (Geometry::nvm(1 << 20), NVM)] {
         let options = Options { segment: 16 << 10, segments: 8, ..options };
-        let mut device = Device::formatted(geometry, &options);
+        let mut device = JournalHost::formatted(geometry, &options);
         let mut journal = start(&mut device).journal;
         (device.writes, device.syncs) = (0, 0);
         for group in 1..=20_u64 {
@@ -113,7 +113,7 @@ fn the_idle_mark_proves_that_the_last_record_was_durable() {
 
 #[test]
 fn a_burst_larger_than_a_segment_becomes_several_groups() {
-    let mut device = Device::formatted(Geometry::disk(64 << 10), &Options { segments: 16, ..DISK });
+    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segments: 16, ..DISK });
     let mut journal = start(&mut device).journal;
     for slot in 0..12 {
         vote(&mut journal, slot, 500, &mut device);
@@ -150,7 +150,7 @@ fn a_prefix_of_a_group_does_not_carry_its_decided_slot() {
 
 #[test]
 fn a_full_log_keeps_room_for_promises_and_then_returns_full() {
-    let mut device = Device::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
+    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
     let mut journal = start(&mut device).journal;
     let mut slot = 0;
     while journal.has_room(58) {
@@ -178,7 +178,7 @@ fn a_full_log_keeps_room_for_promises_and_then_returns_full() {
 
 #[test]
 fn votes_that_may_use_the_reserve_leave_room_for_promises() {
-    let mut device = Device::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
+    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
     let mut journal = start(&mut device).journal;
     let mut slot = 0;
     while journal.has_room_at_all(200) {
@@ -230,7 +230,7 @@ fn a_failed_sync_is_fatal() {
 }
 
 /// Commits one vote and waits until it is durable.
-pub(crate) fn commit_vote(journal: &mut Journal, slot: u64, device: &mut Device) {
+pub(crate) fn commit_vote(journal: &mut Journal, slot: u64, device: &mut JournalHost) {
     vote(journal, slot, 300, device);
     journal.commit(slot, false, &mut device.out).expect("there is room");
     device.settle(journal);
@@ -240,7 +240,7 @@ pub(crate) fn commit_vote(journal: &mut Journal, slot: u64, device: &mut Device)
 pub(crate) fn snapshot(
     journal: &mut Journal,
     slot: u64,
-    device: &mut Device,
+    device: &mut JournalHost,
 ) -> seedfast_core::journal::Snapshot {
     journal.begin_snapshot(slot, 0).expect("no snapshot is in progress");
     for piece in 0..3_u64 {
@@ -444,12 +444,12 @@ fn concurrent_writes_never_overlap_or_exceed_the_queue_depth() {
     }
 }
 
-fn recover_with_queue(device: &mut Device, queue_depth: u32) -> Journal {
+fn recover_with_queue(device: &mut JournalHost, queue_depth: u32) -> Journal {
     use seedfast_core::journal::{Recovery, RecoveryOptions, RecoveryStatus};
     use seedfast_core::{Buffer, DeviceId, Incarnation};
     device.incarnation += 1;
     let setting = RecoveryOptions {
-        expected: crate::device::EXPECTED,
+        expected: seedfast_testkit::journal::EXPECTED,
         incarnation: Incarnation(device.incarnation),
         device: DeviceId(0),
         geometry: device.geometry,

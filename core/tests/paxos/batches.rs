@@ -1,27 +1,27 @@
 //! How commands are collected into batches, how much room a replica reports, and when an idle journal writes its mark.
 
-use crate::cluster::Cluster;
 use seedfast_core::client::{REQUEST_HEADER, Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::Config;
 use seedfast_core::process::Room;
 use seedfast_core::{Duration, Input, Process, SessionId};
+use seedfast_testkit::cluster::TestCluster;
 
 /// Creates a cluster that has elected a leader and is idle, and returns its leader, too.
-fn elected(change: impl Fn(&mut Config)) -> (Cluster, usize) {
-    let mut cluster = Cluster::new(3, change);
+fn elected(change: impl Fn(&mut Config)) -> (TestCluster, usize) {
+    let mut cluster = TestCluster::new(3, change);
     let leader = cluster.elect();
     cluster.settle();
     cluster.responses.clear();
     (cluster, leader)
 }
 
-fn decided(cluster: &Cluster, id: usize) -> u64 {
-    cluster.nodes[id].replica.status().expect("it runs").decided.0
+fn decided(cluster: &TestCluster, id: usize) -> u64 {
+    cluster.status(id).decided.0
 }
 
 /// Delivers `count` commands, each in a burst of its own, before any follower responds to the first.
-fn deliver_one_by_one(cluster: &mut Cluster, leader: usize, count: u64) {
+fn deliver_one_by_one(cluster: &mut TestCluster, leader: usize, count: u64) {
     for sequence in 1..=count {
         cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &sequence.to_le_bytes());
         let request = cluster.nodes[leader].inbox.pop_back().expect("it was just queued");
@@ -30,7 +30,7 @@ fn deliver_one_by_one(cluster: &mut Cluster, leader: usize, count: u64) {
     }
 }
 
-fn responses(cluster: &Cluster) -> Vec<(u64, Status)> {
+fn responses(cluster: &TestCluster) -> Vec<(u64, Status)> {
     let responses = cluster.responses.iter().map(|bytes| Response::decode(bytes).expect("a response"));
     responses.map(|answer| (answer.sequence, answer.status)).collect()
 }
@@ -102,7 +102,7 @@ fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
     let (mut cluster, leader) = elected(|config| {
         (config.window, config.batch_commands, config.batch_bytes) = (1, 4, 1024);
     });
-    let room = |cluster: &Cluster, id: usize| cluster.nodes[id].replica.room();
+    let room = |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.room();
     assert_eq!(room(&cluster, (leader + 1) % 3), Room::ANY, "a follower responds to every request at once");
     assert!(room(&cluster, leader).requests >= 2);
     deliver_one_by_one(&mut cluster, leader, 1);
@@ -125,15 +125,15 @@ fn a_journal_writes_its_mark_when_it_has_been_idle_for_a_while() {
         cluster.now += Duration::from_millis(20).as_nanos();
         cluster.fire_timers();
         cluster.settle();
-        let before = cluster.nodes[leader].device.clone();
+        let before = cluster.nodes[leader].device.bytes.clone();
         let marks = 2 * 512..2 * 512 + 2 * 512;
         cluster.request(leader, Verb::Once, SessionId::NONE, 1, &1_u64.to_le_bytes());
         cluster.settle();
-        let at_once = cluster.nodes[leader].device[marks.clone()] != before[marks.clone()];
+        let at_once = cluster.nodes[leader].device.bytes[marks.clone()] != before[marks.clone()];
         cluster.now += Duration::from_millis(10).as_nanos();
         cluster.fire_timers();
         cluster.settle();
-        let later = cluster.nodes[leader].device[marks.clone()] != before[marks];
+        let later = cluster.nodes[leader].device.bytes[marks.clone()] != before[marks];
         (at_once, later)
     };
     assert_eq!(writes(Duration::ZERO), (true, true));
@@ -144,7 +144,7 @@ fn a_journal_writes_its_mark_when_it_has_been_idle_for_a_while() {
 fn the_journal_has_room_for_what_a_leader_reports() {
     for size in [200_usize, 700, 1500] {
         let format = Options { copy: 512, area: 16 << 10, segment: 8 << 10, segments: 16 };
-        let mut cluster = Cluster::with_log(3, &format, |config| config.batch_bytes = 2048);
+        let mut cluster = TestCluster::with_log(3, &format, |config| config.batch_bytes = 2048);
         let leader = cluster.elect();
         let mut taken = 0;
         // The followers do not respond, so nothing is decided and no slot is discarded.

@@ -1,15 +1,15 @@
 //! How a replica that lags behind learns the decided values: with few requests, however many values it lacks, and
 //! without copies of what is already on its way.
 
-use crate::cluster::Cluster;
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::wire::kind;
 use seedfast_core::{Duration, Kind, SessionId};
+use seedfast_testkit::cluster::TestCluster;
 
 /// Executes `commands` commands of 16 KiB while one follower is down. Returns the cluster and this follower.
-fn lagging(commands: u64) -> (Cluster, usize) {
-    let mut cluster = Cluster::new(3, |config| config.eager = config.window);
+fn lagging(commands: u64) -> (TestCluster, usize) {
+    let mut cluster = TestCluster::new(3, |config| config.eager = config.window);
     let leader = cluster.elect();
     cluster.settle();
     let away = (leader + 1) % 3;
@@ -23,16 +23,16 @@ fn lagging(commands: u64) -> (Cluster, usize) {
     (cluster, away)
 }
 
-fn sent(cluster: &Cluster, kind: Kind) -> usize {
+fn sent(cluster: &TestCluster, kind: Kind) -> usize {
     cluster.sent[usize::from(kind.0)]
 }
 
-fn decided(cluster: &Cluster, id: usize) -> Slot {
-    cluster.nodes[id].replica.status().expect("the replica runs").decided
+fn decided(cluster: &TestCluster, id: usize) -> Slot {
+    cluster.status(id).decided
 }
 
 /// Runs the cluster for `time`, or until `done`.
-fn run(cluster: &mut Cluster, time: Duration, done: impl Fn(&Cluster) -> bool) {
+fn run(cluster: &mut TestCluster, time: Duration, done: impl Fn(&TestCluster) -> bool) {
     let until = cluster.now + time.as_nanos();
     while cluster.now < until && !done(cluster) {
         cluster.now += Duration::from_millis(5).as_nanos();
@@ -46,7 +46,7 @@ fn a_request_brings_more_values_the_longer_responses_arrive_in_time() {
     let (mut cluster, away) = lagging(256);
     let other = (away + 1) % 3;
     let (requests, responses) = (sent(&cluster, kind::CATCH_UP), sent(&cluster, kind::LEARN));
-    let has_all = |cluster: &Cluster| decided(cluster, away) == decided(cluster, other);
+    let has_all = |cluster: &TestCluster| decided(cluster, away) == decided(cluster, other);
     run(&mut cluster, Duration::from_secs(2), has_all);
     assert!(has_all(&cluster));
     let requests = sent(&cluster, kind::CATCH_UP) - requests;

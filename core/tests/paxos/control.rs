@@ -14,8 +14,7 @@ fn ask(lab: &mut Lab, id: usize, words: &[u8]) -> Status {
 }
 
 fn snapshot(lab: &Lab, id: usize) -> Slot {
-    let replica = lab.members[id].replica.as_ref().expect("it runs");
-    replica.status().expect("it has read its journal").snapshot
+    lab.cluster.status(id).snapshot
 }
 
 #[test]
@@ -61,8 +60,7 @@ fn a_snapshot_requested_while_another_is_in_progress_is_taken_too() {
         lab.rounds(first);
         lab.control(leader, control::SNAPSHOT);
         lab.rounds(second);
-        let replica = lab.members[leader].replica.as_ref().expect("it runs");
-        let asked = replica.status().expect("it has read its journal").applied;
+        let asked = lab.cluster.status(leader).applied;
         lab.control(leader, control::SNAPSHOT);
         lab.until("the requested snapshot", |lab| snapshot(lab, leader) >= asked);
     }

@@ -1,11 +1,11 @@
 //! A decided value stays decided over later votes and restarts, and a leader that was replaced without noticing never
 //! sends its clients the results of another leader's decisions.
 
-use crate::cluster::{CLUSTER, Cluster, GROUP, start};
 use seedfast_core::client::{Response, Status, Verb};
-use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
-use seedfast_core::paxos::{Ballot, Config, Replica, Slot, ValueId};
-use seedfast_core::{Buffer, Input, NodeId, Outbox, PeerSet, SessionId};
+use seedfast_core::paxos::wire::{Accept, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
+use seedfast_core::paxos::{Ballot, Slot, ValueId};
+use seedfast_core::{Buffer, Input, NodeId, SessionId};
+use seedfast_testkit::cluster::{ADDRESS, TestCluster};
 
 /// A batch of one command outside every session.
 fn batch(payload: u64) -> Buffer {
@@ -23,24 +23,14 @@ fn entry(slot: Slot, ballot: Ballot, payload: u64) -> Entry {
 }
 
 /// Delivers `message` from `from` to `to`, ends the burst and completes the resulting writes.
-fn deliver(cluster: &mut Cluster, to: usize, from: u8, message: &Message) {
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-    let frame = message.encode(&address, NodeId(from), &mut Outbox::new(false));
-    cluster.turn(to, Input::Receive { from: NodeId(from), kind: message.kind(), group: GROUP, frame });
-    finish(cluster, to);
-}
-
-fn finish(cluster: &mut Cluster, id: usize) {
-    cluster.turn(id, Input::EndOfBurst);
-    while let Some(input) = cluster.nodes[id].inbox.pop_front() {
-        cluster.turn(id, input);
-        cluster.turn(id, Input::EndOfBurst);
-    }
+fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
+    cluster.deliver(to, NodeId(from), message);
+    cluster.settle_node(to);
 }
 
 #[test]
 fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
-    let mut cluster = Cluster::new(5, |_| {});
+    let mut cluster = TestCluster::new(5, |_| {});
     cluster.settle();
     let (old, late) = (Ballot::new(1, NodeId(0)), Ballot::new(2, NodeId(2)));
     let accept = |ballot, payload| {
@@ -52,19 +42,18 @@ fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
     deliver(&mut cluster, 1, 4, &Message::Learn(Learn { decided: Slot(1), entries }));
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7);
     deliver(&mut cluster, 1, 2, &accept(late, 9));
-    let config = Config::new(GROUP, PeerSet::first(5));
-    cluster.nodes[1].replica = Replica::new(config, Default::default()).expect("the configuration is valid");
-    cluster.turn(1, Input::Start(start(1, 2)));
-    finish(&mut cluster, 1);
+    cluster.crash(1);
+    cluster.start(1);
+    cluster.settle_node(1);
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7, "9 was never decided");
 }
 
 #[test]
 fn a_leader_never_sends_its_client_the_result_of_another_leaders_decision() {
-    let mut cluster = Cluster::new(3, |_| {});
+    let mut cluster = TestCluster::new(3, |_| {});
     let leader = cluster.elect();
     cluster.settle();
-    let slot = cluster.nodes[leader].replica.status().expect("the replica runs").decided;
+    let slot = cluster.status(leader).decided;
     cluster.request(leader, Verb::Once, SessionId(5), 1, &7_u64.to_le_bytes());
     let request = cluster.nodes[leader].inbox.pop_front().expect("the request");
     cluster.turn(leader, request);
@@ -76,19 +65,19 @@ fn a_leader_never_sends_its_client_the_result_of_another_leaders_decision() {
     let statuses: Vec<_> =
         responses.iter().map(|bytes| Response::decode(bytes).expect("a response").status).collect();
     assert_eq!(statuses, [Status::InDoubt], "7 was proposed and may still be decided");
-    assert_eq!(cluster.nodes[leader].replica.status().expect("the replica runs").leads, None);
+    assert_eq!(cluster.status(leader).leads, None);
 }
 
 #[test]
 fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarded() {
-    let mut cluster = Cluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
+    let mut cluster = TestCluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
     let leader = cluster.elect();
     for number in 1..=40 {
         cluster.request(leader, Verb::Once, SessionId(5), number, &[1; 8]);
         cluster.settle();
     }
     let voter = (leader + 1) % 3;
-    let status = cluster.nodes[voter].replica.status().expect("the replica runs");
+    let status = cluster.status(voter);
     let first = status.first;
     assert!(first > Slot(8), "the log begins at {first}");
     // Long enough for every replica to consider the leader failed.
@@ -97,12 +86,11 @@ fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarde
         cluster.nodes.iter_mut().for_each(|node| node.inbox.clear());
         let ballot = Ballot::new(9, NodeId((voter as u8 + 1) % 3));
         let from = ballot.node();
-        let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
         let message = Message::PreVote(PreVote { ballot, decided });
         deliver(&mut cluster, voter, from.0, &message);
         let reply = cluster.nodes[usize::from(from.0)].inbox.pop_front().expect("a reply");
         let Input::Receive { from, kind, frame, .. } = reply else { panic!("{reply:?}") };
-        match Message::decode(&address, from, kind, &frame) {
+        match Message::decode(&ADDRESS, from, kind, &frame) {
             Ok(Message::PreVoteReply(PreVoteReply { granted, .. })) => granted,
             other => panic!("{other:?}"),
         }
@@ -114,14 +102,13 @@ fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarde
 
 #[test]
 fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
-    let mut cluster = Cluster::new(3, |_| {});
+    let mut cluster = TestCluster::new(3, |_| {});
     cluster.settle();
     cluster.now += 1_000_000_000;
     cluster.fire_timers();
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
     let messages = cluster.nodes[0].inbox.drain(..).filter_map(|input| match input {
         Input::Receive { from: NodeId(1), kind, frame, .. } => {
-            Message::decode(&address, NodeId(1), kind, &frame).ok()
+            Message::decode(&ADDRESS, NodeId(1), kind, &frame).ok()
         }
         _ => None,
     });
@@ -140,7 +127,7 @@ fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
     );
     // The voter discarded slots 0 to 4 after it had granted the pre-vote.
     let promise = |from| Message::Promise(Promise { ballot, from, to: Slot::END, votes: Vec::new() });
-    let leads = |cluster: &Cluster| cluster.nodes[1].replica.status().and_then(|status| status.leads);
+    let leads = |cluster: &TestCluster| cluster.nodes[1].replica.status().and_then(|status| status.leads);
     deliver(&mut cluster, 1, 0, &promise(Slot(5)));
     assert_eq!(leads(&cluster), None);
     deliver(&mut cluster, 1, 0, &promise(Slot(0)));
@@ -149,7 +136,7 @@ fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
 
 #[test]
 fn a_candidate_that_learns_of_later_decisions_does_not_lead() {
-    let mut cluster = Cluster::new(5, |_| {});
+    let mut cluster = TestCluster::new(5, |_| {});
     cluster.settle();
     let (ballot, promised, decided) = (Ballot::new(1, NodeId(1)), Ballot::ZERO, Slot(0));
     cluster.now += 1_000_000_000;
@@ -165,6 +152,6 @@ fn a_candidate_that_learns_of_later_decisions_does_not_lead() {
         let promise = Message::Promise(Promise { ballot, from: Slot(0), to: Slot::END, votes: Vec::new() });
         deliver(&mut cluster, 1, voter, &promise);
     }
-    let status = cluster.nodes[1].replica.status().expect("the replica runs");
+    let status = cluster.status(1);
     assert_eq!((status.promised, status.leads), (ballot, None), "it would propose another value in slot 1");
 }

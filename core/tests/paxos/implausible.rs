@@ -1,14 +1,14 @@
 //! Frames that no correct peer sends, although they are well-formed and their checksum is valid. They must not change
 //! a replica's state, halt it, or prevent a later election.
 
-use crate::cluster::{CLUSTER, Cluster, GROUP};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, Address, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
-    PreVoteReply, Prepare, Reject, SnapshotName, SnapshotOffer, kind,
+    Accept, Accepted, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote, PreVoteReply,
+    Prepare, Reject, SnapshotName, SnapshotOffer, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Outbox, SessionId};
+use seedfast_testkit::cluster::{ADDRESS, GROUP, TestCluster};
 
 /// Messages that a faulty `peer` may send to `to`, which leads under `ballot` or follows its leader.
 fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Message)> {
@@ -90,19 +90,16 @@ fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Messag
 
 #[test]
 fn implausible_frames_change_no_state_and_elections_still_succeed() {
-    let mut cluster = Cluster::new(3, |_| {});
+    let mut cluster = TestCluster::new(3, |_| {});
     let leader = cluster.elect();
     cluster.settle();
     let ballot =
         cluster.nodes[leader].replica.status().and_then(|status| status.leads).expect("the node leads");
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
     for to in 0..3 {
         let peer = NodeId((to as u8 + 1) % 3);
         for (what, message) in frames(peer, NodeId(to as u8), ballot) {
             let before = cluster.nodes[to].replica.status();
-            let frame = message.encode(&address, peer, &mut Outbox::new(false));
-            cluster.turn(to, Input::Receive { from: peer, kind: message.kind(), group: GROUP, frame });
-            cluster.turn(to, Input::EndOfBurst);
+            cluster.deliver(to, peer, &message);
             assert_eq!(cluster.nodes[to].replica.status(), before, "{what}");
             assert_eq!(cluster.nodes[to].halted, None, "{what}");
         }
@@ -110,7 +107,7 @@ fn implausible_frames_change_no_state_and_elections_still_succeed() {
     cluster.settle();
     cluster.down = Some(leader);
     let until = cluster.now + Duration::from_secs(3).as_nanos();
-    let leads = |cluster: &Cluster| {
+    let leads = |cluster: &TestCluster| {
         let leads =
             |id: &usize| cluster.nodes[*id].replica.status().is_some_and(|status| status.leads.is_some());
         (0..3).filter(|id| *id != leader).find(leads)
@@ -130,23 +127,20 @@ fn implausible_frames_change_no_state_and_elections_still_succeed() {
 
 #[test]
 fn two_forged_prepares_do_not_separate_a_healthy_majority() {
-    let mut cluster = Cluster::new(3, |_| {});
+    let mut cluster = TestCluster::new(3, |_| {});
     cluster.elect();
     cluster.settle();
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
     let round = cluster.nodes[2].replica.status().map_or(1, |status| status.promised.round());
     for step in [1, 2] {
         let ballot = Ballot::new(round + step * (1 << 40), NodeId(1));
         let message = Message::Prepare(Prepare { ballot, from: Slot(0) });
-        let frame = message.encode(&address, NodeId(1), &mut Outbox::new(false));
-        cluster.turn(2, Input::Receive { from: NodeId(1), kind: message.kind(), group: GROUP, frame });
-        cluster.turn(2, Input::EndOfBurst);
+        cluster.deliver(2, NodeId(1), &message);
     }
     cluster.down = Some(1);
     let until = cluster.now + Duration::from_secs(10).as_nanos();
     let promised =
-        |cluster: &Cluster, id: usize| cluster.nodes[id].replica.status().map(|status| status.promised);
-    let leads = |cluster: &Cluster| {
+        |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.status().map(|status| status.promised);
+    let leads = |cluster: &TestCluster| {
         let leads =
             |id: &usize| cluster.nodes[*id].replica.status().is_some_and(|status| status.leads.is_some());
         [0, 2].into_iter().find(leads)
@@ -161,15 +155,14 @@ fn two_forged_prepares_do_not_separate_a_healthy_majority() {
 
 #[test]
 fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
-    let mut cluster = Cluster::new(3, |config| config.snapshot_slots = 4);
+    let mut cluster = TestCluster::new(3, |config| config.snapshot_slots = 4);
     let leader = cluster.elect();
     cluster.settle();
     let (victim, peer) = ((leader + 1) % 3, NodeId((leader as u8 + 2) % 3));
     let name = SnapshotName { slot: Slot(1 << 40), bytes: 1 << 10, checksum: 1 };
     let message = Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(0) });
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-    let frame = message.encode(&address, peer, &mut Outbox::new(false));
-    let offer = |cluster: &mut Cluster| {
+    let frame = message.encode(&ADDRESS, peer, &mut Outbox::new(false));
+    let offer = |cluster: &mut TestCluster| {
         let (kind, frame) = (message.kind(), frame.clone());
         cluster.turn(victim, Input::Receive { from: peer, kind, group: GROUP, frame });
         cluster.turn(victim, Input::EndOfBurst);
@@ -179,7 +172,7 @@ fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
     // Commands are decided all the time, and each replica takes a snapshot at every fourth slot if it can.
     let until = cluster.now + Duration::from_secs(90).as_nanos();
     let snapshot =
-        |cluster: &Cluster, id: usize| cluster.nodes[id].replica.status().map(|status| status.snapshot);
+        |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.status().map(|status| status.snapshot);
     for sequence in 1.. {
         cluster.request(leader, Verb::Once, SessionId(3), sequence, &[0; 8]);
         // The offer is repeated every half second.

@@ -2,7 +2,6 @@
 
 mod batches;
 mod catch_up;
-mod cluster;
 mod control;
 mod decided;
 mod implausible;

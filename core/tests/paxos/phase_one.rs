@@ -1,17 +1,17 @@
 //! Leader election under adverse conditions: long reports of votes, slow devices, lossy links, and leaders whose
 //! device hangs.
 
-use crate::cluster::{Cluster, start};
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::wire::kind;
 use seedfast_core::{Duration, Input, Instant, Kind, SessionId};
+use seedfast_testkit::cluster::{TestCluster, start};
 
 const FRAME: u32 = 1 << 20;
 
 /// Creates three replicas over a transport with a frame limit of 1 MiB, like the shipped one.
-fn three() -> Cluster {
+fn three() -> TestCluster {
     // Propose each batch at once, without waiting for more commands.
-    let mut cluster = Cluster::new(3, |config| config.eager = config.window);
+    let mut cluster = TestCluster::new(3, |config| config.eager = config.window);
     for id in 0..3 {
         let mut start = start(id, 1);
         start.frame_limit = FRAME;
@@ -21,7 +21,7 @@ fn three() -> Cluster {
 }
 
 /// Advances time until `done`, and fails after `most`. Returns the time that it took.
-fn within(cluster: &mut Cluster, most: Duration, done: impl Fn(&Cluster) -> bool) -> Duration {
+fn within(cluster: &mut TestCluster, most: Duration, done: impl Fn(&TestCluster) -> bool) -> Duration {
     let begin = cluster.now;
     while !done(cluster) {
         cluster.settle();
@@ -32,13 +32,13 @@ fn within(cluster: &mut Cluster, most: Duration, done: impl Fn(&Cluster) -> bool
     Duration::from_nanos(cluster.now - begin)
 }
 
-fn leads(cluster: &Cluster, id: usize) -> bool {
+fn leads(cluster: &TestCluster, id: usize) -> bool {
     cluster.nodes[id].replica.status().is_some_and(|status| status.leads.is_some())
 }
 
 /// The leader proposes `commands` commands of `bytes` bytes. The other replicas vote for them, but the leader never
 /// receives the votes.
-fn votes_in_flight(cluster: &mut Cluster, leader: usize, commands: u64, bytes: usize) {
+fn votes_in_flight(cluster: &mut TestCluster, leader: usize, commands: u64, bytes: usize) {
     for number in 1..=commands {
         cluster.request(leader, Verb::Once, SessionId(9), number, &vec![1; bytes]);
         let request = cluster.nodes[leader].inbox.pop_back().expect("the request");
@@ -86,7 +86,7 @@ fn a_leader_whose_device_hangs_hands_over_and_does_not_come_back_at_once() {
     cluster.settle();
     cluster.hanging = Some(leader);
     cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
-    let elsewhere = |cluster: &Cluster| (0..3).any(|id| id != leader && leads(cluster, id));
+    let elsewhere = |cluster: &TestCluster| (0..3).any(|id| id != leader && leads(cluster, id));
     within(&mut cluster, Duration::from_secs(3), elsewhere);
     let since = cluster.now;
     while cluster.now < since + Duration::from_secs(5).as_nanos() {
@@ -125,7 +125,7 @@ fn failed_campaigns_do_not_fill_the_journal() {
     // Pre-votes are delivered and promises are lost, so the node campaigns again and again.
     cluster.lost = Some(kind::PROMISE);
     cluster.down = Some(leader);
-    let used = |cluster: &Cluster| cluster.nodes[alone].replica.status().expect("the replica runs").log_used;
+    let used = |cluster: &TestCluster| cluster.status(alone).log_used;
     let before = used(&cluster);
     let until = cluster.now + Duration::from_secs(600).as_nanos();
     while cluster.now < until {
@@ -152,9 +152,9 @@ fn accepts_are_resent_ever_less_often_to_acceptors_with_slow_devices() {
     cluster.settle();
     cluster.write_time = Duration::from_secs(1);
     cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
-    let accepts = |cluster: &Cluster| cluster.sent[usize::from(kind::ACCEPT.0)];
+    let accepts = |cluster: &TestCluster| cluster.sent[usize::from(kind::ACCEPT.0)];
     let before = accepts(&cluster);
-    let done = |cluster: &Cluster| cluster.nodes[leader].replica.machine().count == 1;
+    let done = |cluster: &TestCluster| cluster.nodes[leader].replica.machine().count == 1;
     within(&mut cluster, Duration::from_secs(3), done);
     let sent = accepts(&cluster) - before;
     // Copies of large values would otherwise use up the network and the processors of nodes that are slow already.
@@ -181,7 +181,7 @@ fn a_node_that_was_away_receives_open_proposals_at_once() {
     // Only the node that was away can vote now.
     cluster.lost = None;
     cluster.down = Some(others[1]);
-    let done = |cluster: &Cluster| cluster.nodes[leader].replica.machine().count == 1;
+    let done = |cluster: &TestCluster| cluster.nodes[leader].replica.machine().count == 1;
     within(&mut cluster, Duration::from_millis(150), done);
 }
 
@@ -216,7 +216,7 @@ fn a_long_report_of_votes_is_not_repeated_while_it_may_be_on_its_way() {
     votes_in_flight(&mut cluster, leader, 8, 200 << 10);
     cluster.down = Some(leader);
     cluster.lost = Some(kind::PROMISE);
-    let sent = |cluster: &Cluster, kind: Kind| cluster.sent[usize::from(kind.0)];
+    let sent = |cluster: &TestCluster, kind: Kind| cluster.sent[usize::from(kind.0)];
     let before = [kind::PREPARE, kind::PROMISE].map(|kind| sent(&cluster, kind));
     let until = cluster.now + Duration::from_secs(4).as_nanos();
     while cluster.now < until {

@@ -1,6 +1,5 @@
 //! How a replica handles unfit devices, invalid frames and invalid requests.
 
-use crate::cluster::{CLUSTER, Cluster, DEVICE_BYTES, GROUP, start};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::{Accepted, Address, Heartbeat, Message, Prepare, kind};
@@ -8,17 +7,18 @@ use seedfast_core::paxos::{Ballot, Slot, format, founding};
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, Failure, Geometry, GroupId, Input, NodeId, Outbox, SessionId,
 };
+use seedfast_testkit::cluster::{ADDRESS, CLUSTER, DEVICE_BYTES, GROUP, TestCluster, start};
 
-fn three() -> Cluster {
-    Cluster::new(3, |_| {})
+fn three() -> TestCluster {
+    TestCluster::new(3, |_| {})
 }
 
-fn statuses(cluster: &mut Cluster) -> Vec<Status> {
+fn statuses(cluster: &mut TestCluster) -> Vec<Status> {
     let responses = std::mem::take(&mut cluster.responses);
     responses.iter().map(|bytes| Response::decode(bytes).expect("a response").status).collect()
 }
 
-fn open_session(cluster: &mut Cluster, leader: usize) -> SessionId {
+fn open_session(cluster: &mut TestCluster, leader: usize) -> SessionId {
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
     cluster.settle();
     let bytes = cluster.responses.pop().expect("a response");
@@ -76,7 +76,7 @@ fn a_command_outside_a_session_is_executed_each_time_it_is_sent() {
 #[test]
 fn an_unformatted_device_is_refused() {
     let mut cluster = three();
-    cluster.nodes[0].device.fill(0);
+    cluster.nodes[0].device.bytes.fill(0);
     cluster.settle();
     let why = cluster.nodes[0].halted.clone().expect("it halts");
     assert!(why.contains("the device is empty"), "{why}");
@@ -95,13 +95,13 @@ fn a_device_of_another_cluster_group_or_node_is_refused() {
         let geometry = Geometry::disk(DEVICE_BYTES as u64);
         let contents = format(&identity, &geometry, &Options::of(&geometry)).expect("it fits");
         for (at, bytes) in &contents {
-            cluster.nodes[0].device[*at as usize..*at as usize + bytes.len()].copy_from_slice(bytes);
+            cluster.nodes[0].device.bytes[*at as usize..*at as usize + bytes.len()].copy_from_slice(bytes);
         }
-        let before = cluster.nodes[0].device.clone();
+        let before = cluster.nodes[0].device.bytes.clone();
         cluster.settle();
         let why = cluster.nodes[0].halted.clone().expect("it halts");
         assert!(why.contains("another cluster, group or node"), "{why}");
-        assert_eq!(cluster.nodes[0].device, before, "the device is unchanged");
+        assert_eq!(cluster.nodes[0].device.bytes, before, "the device is unchanged");
     }
 }
 
@@ -199,7 +199,7 @@ fn invalid_requests_are_rejected_with_a_status() {
 
 #[test]
 fn the_size_limit_of_commands_applies_to_reads() {
-    let mut cluster = Cluster::new(3, |config| config.batch_bytes = 1024);
+    let mut cluster = TestCluster::new(3, |config| config.batch_bytes = 1024);
     let leader = cluster.elect();
     cluster.settle();
     let mut status = |verb, size: usize| {
@@ -222,7 +222,7 @@ fn the_size_limit_of_commands_applies_to_reads() {
 fn a_leader_without_responses_refuses_commands_when_it_is_full() {
     // Two slots and an open batch of four: of one command each if nothing waits, else the second slot fills up too.
     for (eager, taken) in [(4096, 1 + 1 + 4), (1, 1 + 4 + 4)] {
-        let mut cluster = Cluster::new(3, |config| {
+        let mut cluster = TestCluster::new(3, |config| {
             config.window = 2;
             config.batch_commands = 4;
             config.eager = eager;
@@ -243,7 +243,7 @@ fn a_leader_without_responses_refuses_commands_when_it_is_full() {
 
 #[test]
 fn a_log_that_is_nearly_full_is_truncated_in_time() {
-    let mut cluster = Cluster::new(3, |config| {
+    let mut cluster = TestCluster::new(3, |config| {
         config.log_bytes = 800;
         config.batch_bytes = 400;
     });
@@ -262,7 +262,7 @@ fn a_log_that_is_nearly_full_is_truncated_in_time() {
 #[test]
 fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
     let small = Options { copy: 512, area: 0, segment: 16 << 10, segments: 4 };
-    let mut cluster = Cluster::with_log(3, &small, |config| config.batch_bytes = 8 << 10);
+    let mut cluster = TestCluster::with_log(3, &small, |config| config.batch_bytes = 8 << 10);
     let leader = cluster.elect();
     let session = open_session(&mut cluster, leader);
     for number in 1..=200 {
@@ -291,9 +291,8 @@ fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
 }
 
 /// Delivers `message` to `to` as a frame of `from`.
-fn deliver(cluster: &mut Cluster, to: usize, from: u8, message: &Message) {
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-    let frame = message.encode(&address, NodeId(from), &mut Outbox::new(false));
+fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
+    let frame = message.encode(&ADDRESS, NodeId(from), &mut Outbox::new(false));
     cluster.turn(to, Input::Receive { from: NodeId(from), kind: message.kind(), group: GROUP, frame });
 }
 
@@ -302,7 +301,7 @@ fn an_accepted_of_an_earlier_ballot_is_ignored() {
     let mut cluster = three();
     let leader = cluster.elect();
     cluster.settle();
-    let standing = cluster.nodes[leader].replica.status().expect("it runs");
+    let standing = cluster.status(leader);
     let ballot = standing.leads.expect("it leads");
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
     let request = cluster.nodes[leader].inbox.pop_front().expect("the request");
@@ -314,9 +313,9 @@ fn an_accepted_of_an_earlier_ballot_is_ignored() {
     let accepted = |ballot| Message::Accepted(Accepted { ballot, first, count: 1 });
     let earlier = Ballot::new(ballot.round() - 1, ballot.node());
     deliver(&mut cluster, leader, peer, &accepted(earlier));
-    assert_eq!(cluster.nodes[leader].replica.status().expect("it runs").decided, first);
+    assert_eq!(cluster.status(leader).decided, first);
     deliver(&mut cluster, leader, peer, &accepted(ballot));
-    assert_eq!(cluster.nodes[leader].replica.status().expect("it runs").decided, first.next());
+    assert_eq!(cluster.status(leader).decided, first.next());
 }
 
 #[test]
@@ -324,7 +323,7 @@ fn a_heartbeat_of_a_lower_ballot_of_the_same_round_is_rejected() {
     let mut cluster = three();
     let leader = cluster.elect();
     let follower = (leader + 1) % 3;
-    let deliver = |cluster: &mut Cluster, from: u8, message: &Message| {
+    let deliver = |cluster: &mut TestCluster, from: u8, message: &Message| {
         deliver(cluster, follower, from, message);
         cluster.turn(follower, Input::EndOfBurst);
         while let Some(input) = cluster.nodes[follower].inbox.pop_front() {

@@ -2,26 +2,19 @@
 //! change of the protocol shows up as a difference that can be read and discussed.
 //! `SEEDFAST_REWRITE=1 cargo test -p seedfast-core --test paxos roles` writes the file.
 
-use crate::cluster::{CLUSTER, GROUP, Sum, start};
-use seedfast_core::client::Response;
 use seedfast_core::journal::frame::Header;
-use seedfast_core::journal::{DeviceOrigin, Identity, Options, RecordKind};
+use seedfast_core::journal::{DeviceOrigin, Identity, RecordKind};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, Address, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
     PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, describe,
 };
-use seedfast_core::paxos::{Ballot, Config, Replica, Slot, ValueId, format, founding};
-use seedfast_core::{
-    Buffer, Completion, Duration, Geometry, Input, Instant, NodeId, Now, Outbox, Output, PeerSet, Process,
-    Step, WallTime,
-};
-use std::collections::VecDeque;
+use seedfast_core::paxos::{Ballot, Slot, ValueId, founding};
+use seedfast_core::{Buffer, Duration, Input, NodeId, Output, Step};
+use seedfast_testkit::cluster::{CLUSTER, GROUP, OPTIONS, TestCluster};
+use seedfast_testkit::device::MemoryDevice;
 use std::fmt::Write;
 use std::path::Path;
-
-const OPTIONS: Options = Options { copy: 512, area: 4096, segment: 1 << 20, segments: 4 };
-const ADDRESS: Address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
 
 const ROLES: [&str; 5] = [
     "follower of n1 under 2.1",
@@ -31,85 +24,49 @@ const ROLES: [&str; 5] = [
     "learner on a device that replaced a lost one",
 ];
 
-/// Replica 0 of three, and its device.
-struct Node {
-    replica: Replica<Sum>,
-    device: Vec<u8>,
-    now: Duration,
-    out: Outbox,
-}
+/// Replica 0 of three. Its peers never run.
+struct Node(TestCluster);
 
 impl Node {
     /// Creates a replica that has read its empty journal.
     fn new(standing: DeviceOrigin) -> Self {
-        let geometry = Geometry::disk(8 << 20);
-        let mut device = vec![0; 8 << 20];
+        let mut cluster = TestCluster::new(3, |_| {});
         let identity = Identity { standing, ..founding(CLUSTER, GROUP, NodeId(0)) };
-        for (at, bytes) in format(&identity, &geometry, &OPTIONS).expect("it fits") {
-            device[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
-        }
-        let config = Config::new(GROUP, PeerSet::first(3));
-        let replica = Replica::new(config, Sum::default()).expect("the configuration is valid");
-        let mut node = Node { replica, device, now: Duration::ZERO, out: Outbox::new(false) };
-        node.effects(Input::Start(start(0, 1)));
-        node
+        let device = &mut cluster.nodes[0].device;
+        *device = MemoryDevice::formatted(&identity, device.geometry, &OPTIONS);
+        cluster.settle_node(0);
+        Node(cluster)
     }
 
-    /// Processes one input and everything that its writes and reads lead to. Returns the effects in order.
-    fn effects(&mut self, input: Input) -> Vec<String> {
-        let now = Now { monotonic: Instant::ZERO + self.now, wall: WallTime(self.now.as_nanos() as i64) };
-        let (mut inputs, mut effects) = (VecDeque::from([input, Input::EndOfBurst]), Vec::new());
-        while let Some(input) = inputs.pop_front() {
-            self.replica.turn(now, input, &mut self.out);
-            let mut outputs = Vec::new();
-            self.out.swap(&mut outputs);
-            for output in outputs {
-                match output {
-                    Output::Send { to, kind, frame, .. } => {
-                        let to: Vec<String> = to.iter().map(|node| node.to_string()).collect();
-                        let message = describe(kind, &frame).expect("it was just encoded");
-                        effects.push(format!("send to {}: {message}", to.join(", ")));
-                    }
-                    Output::Submit { op, chain, .. } => {
-                        for step in &chain {
-                            if let Step::Write { at, buffer } = step {
-                                self.device[*at as usize..*at as usize + buffer.len()]
-                                    .copy_from_slice(buffer);
-                                effects.extend(records(buffer));
-                            }
-                        }
-                        inputs.extend([Input::Completed { op, result: Completion::Done }, Input::EndOfBurst]);
-                    }
-                    Output::Read { op, range, .. } => {
-                        let range = range.at as usize..(range.at + range.length) as usize;
-                        let data = Completion::Data(Buffer::copy_from(&self.device[range]));
-                        inputs.extend([Input::Completed { op, result: data }, Input::EndOfBurst]);
-                    }
-                    Output::Respond { bytes, .. } => {
-                        let response = Response::decode(&bytes).expect("it was just encoded");
-                        effects.push(format!("respond {:?}", response.status));
-                    }
-                    Output::Halt { why } => effects.push(String::from_utf8_lossy(&why).into_owned()),
-                    Output::Timer { id, at: None } => {
-                        effects.push(format!("cancel {:?}", Timer::of(id).expect("a timer")));
-                    }
-                    _ => {}
-                }
-            }
-        }
-        effects
-    }
-
+    /// Processes a message and everything that its writes and reads lead to. Returns the effects in order.
     fn receive(&mut self, from: u8, message: &Message) -> Vec<String> {
-        let from = NodeId(from);
-        let frame = message.encode(&ADDRESS, from, &mut Outbox::new(false));
-        self.effects(Input::Receive { from, kind: message.kind(), group: GROUP, frame })
+        self.0.log = Some(Vec::new());
+        self.0.deliver(0, NodeId(from), message);
+        self.0.settle_node(0);
+        self.0.log.take().into_iter().flatten().flat_map(|(_, output)| effects(output)).collect()
     }
 
     fn role(&self) -> String {
-        let status = self.replica.status().expect("the replica runs");
+        let status = self.0.status(0);
         let role = status.leads.map_or("follows".to_owned(), |ballot| format!("leads under {ballot}"));
         format!("{role}, promised {}, decided {}", status.promised, status.decided)
+    }
+}
+
+/// Describes an output.
+fn effects(output: Output) -> Vec<String> {
+    let written =
+        |step: &Step| if let Step::Write { buffer, .. } = step { records(buffer) } else { Vec::new() };
+    match output {
+        Output::Send { to, kind, frame, .. } => {
+            let to: Vec<String> = to.iter().map(|node| node.to_string()).collect();
+            let message = describe(kind, &frame).expect("it was just encoded");
+            vec![format!("send to {}: {message}", to.join(", "))]
+        }
+        Output::Submit { chain, .. } => chain.iter().flat_map(written).collect(),
+        Output::Halt { why } => vec![String::from_utf8_lossy(&why).into_owned()],
+        Output::Timer { id, at: None } => vec![format!("cancel {:?}", Timer::of(id).expect("a timer"))],
+        _ => Vec::new(),
     }
 }
 
@@ -148,8 +105,8 @@ fn in_role(role: &str) -> Node {
         return node;
     }
     if index >= 1 {
-        node.now = Duration::from_secs(1);
-        node.effects(Input::Timer { id: Timer::Election.id() });
+        node.0.now = Duration::from_secs(1).as_nanos();
+        node.0.turn(0, Input::Timer { id: Timer::Election.id() });
     }
     if index >= 2 {
         let reply = Message::PreVoteReply(PreVoteReply {

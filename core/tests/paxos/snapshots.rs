@@ -1,16 +1,16 @@
 //! Snapshots end to end: they are taken while commands are executed, sent to replicas that lag behind, and read after a
 //! restart; also with a crash between any two effects, and with damaged or replaced devices.
 
-use crate::cluster::{CLUSTER, Cluster, GROUP};
 use crate::lab::{Lab, OPTIONS};
 use seedfast_core::client::Verb;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::wire::{
-    Address, CatchUp, Fetch, Learn, Message, SnapshotName, SnapshotOffer, SnapshotPiece, kind,
+    CatchUp, Fetch, Learn, Message, SnapshotName, SnapshotOffer, SnapshotPiece, kind,
 };
-use seedfast_core::{Buffer, Duration, Geometry, Input, NodeId, Outbox, SessionId};
+use seedfast_core::{Buffer, Duration, Geometry, Input, NodeId, SessionId};
+use seedfast_testkit::cluster::{ADDRESS, TestCluster};
 
 fn installs(lab: &Lab, id: usize) -> usize {
     let observations = lab.members[id].observations.iter();
@@ -42,13 +42,13 @@ fn a_snapshot_is_taken_and_the_slots_it_covers_are_discarded() {
             has_observed(&lab, id, |observation| matches!(observation, Observation::Trim { .. })),
             "n{id}"
         );
-        let status = lab.members[id].replica.as_ref().and_then(|replica| replica.status()).expect("it runs");
+        let status = lab.cluster.status(id);
         assert!(status.snapshot >= Slot(48) && status.first >= Slot(40), "{status:?}");
         assert_eq!(status.snapshot.0 % 8, 0, "replicas take snapshots at the same slots");
     }
     // After a crash of all replicas, only the contents of their devices remain.
-    (0..3).for_each(|id| lab.crash(id));
-    (0..3).for_each(|id| lab.start(id));
+    (0..3).for_each(|id| lab.cluster.crash(id));
+    (0..3).for_each(|id| lab.cluster.start(id));
     lab.commands(session, 61, 71);
     lab.converge(71);
     assert!((0..3).all(|id| installs(&lab, id) == 1), "each replica installed its snapshot");
@@ -59,11 +59,11 @@ fn an_unreachable_voter_does_not_block_others_and_receives_a_snapshot_later() {
     let (mut lab, session) = served(4);
     lab.converge(5);
     let away = (lab.leader().expect("there is a leader") + 1) % 3;
-    lab.members[away].cut = true;
+    lab.cluster.nodes[away].cut = true;
     // Many times the capacity of the journal's log.
     lab.commands(session, 5, 1500);
     assert_eq!(lab.overloaded, 0);
-    lab.members[away].cut = false;
+    lab.cluster.nodes[away].cut = false;
     lab.commands(session, 1500, 1510);
     lab.converge(1510);
     assert!(installs(&lab, away) >= 1);
@@ -75,40 +75,36 @@ fn a_snapshot_transfer_resumes_from_another_peer_after_losses_and_a_restart() {
     lab.converge(5);
     let leader = lab.leader().expect("there is a leader");
     let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    lab.members[away].cut = true;
+    lab.cluster.nodes[away].cut = true;
     lab.commands(session, 5, 41);
     lab.rounds(100);
-    lab.members[away].cut = false;
-    let pieces = |lab: &Lab, id: usize| lab.members[id].frames.get(&kind::PIECE.0).copied().unwrap_or(0);
+    lab.cluster.nodes[away].cut = false;
+    let pieces = |lab: &Lab, id: usize| lab.members[id].pieces;
     lab.until("a piece was sent", |lab| pieces(lab, leader) + pieces(lab, other) >= 2);
     // The peer that sends the snapshot crashes; the one that fetches it restarts with the pieces on its device.
     let source = if pieces(&lab, leader) > 0 { leader } else { other };
-    lab.crash(source);
-    lab.power = false;
-    lab.crash(away);
-    lab.start(away);
-    lab.lose(&[kind::PIECE]);
+    lab.cluster.crash(source);
+    lab.crashes_lose_power(false);
+    lab.cluster.crash(away);
+    lab.cluster.start(away);
+    lab.cluster.lost = Some(kind::PIECE);
     lab.rounds(300);
-    lab.lose(&[]);
+    lab.cluster.lost = None;
     let before = pieces(&lab, 0) + pieces(&lab, 1) + pieces(&lab, 2);
     lab.until("the snapshot is installed", |lab| installs(lab, away) >= 1);
-    lab.start(source);
+    lab.cluster.start(source);
     lab.commands(session, 41, 45);
     lab.converge(45);
     assert!(before >= 2);
 }
 
 /// Delivers a message of `peer` to `to`, and returns the replies.
-fn replies(cluster: &mut Cluster, to: usize, peer: usize, message: &Message) -> Vec<Message> {
-    let address = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
-    let (from, to_node) = (NodeId(peer as u8), NodeId(to as u8));
-    let frame = message.encode(&address, from, &mut Outbox::new(false));
+fn replies(cluster: &mut TestCluster, to: usize, peer: usize, message: &Message) -> Vec<Message> {
     let down = cluster.down.take();
-    cluster.turn(to, Input::Receive { from, kind: message.kind(), group: GROUP, frame });
-    cluster.turn(to, Input::EndOfBurst);
+    cluster.deliver(to, NodeId(peer as u8), message);
     cluster.down = down;
     let decode = |input| match input {
-        Input::Receive { kind, frame, .. } => Message::decode(&address, to_node, kind, &frame).ok(),
+        Input::Receive { kind, frame, .. } => Message::decode(&ADDRESS, NodeId(to as u8), kind, &frame).ok(),
         _ => None,
     };
     cluster.nodes[peer].inbox.drain(..).filter_map(decode).collect()
@@ -116,14 +112,14 @@ fn replies(cluster: &mut Cluster, to: usize, peer: usize, message: &Message) -> 
 
 #[test]
 fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
-    let mut cluster = Cluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
+    let mut cluster = TestCluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
     let leader = cluster.elect();
     cluster.settle();
     // The test sends and receives the messages of this peer.
     let peer = (leader + 1) % 3;
     cluster.down = Some(peer);
     let mut sequence = 0;
-    let mut pass = |cluster: &mut Cluster| {
+    let mut pass = |cluster: &mut TestCluster| {
         sequence += 1;
         cluster.request(leader, Verb::Once, SessionId(3), sequence, &[0; 8]);
         for _ in 0..10 {
@@ -132,7 +128,7 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
             cluster.fire_timers();
         }
     };
-    let snapshot = |cluster: &Cluster| cluster.nodes[leader].replica.status().expect("it runs").snapshot;
+    let snapshot = |cluster: &TestCluster| cluster.status(leader).snapshot;
     while snapshot(&cluster) == Slot(0) {
         pass(&mut cluster);
     }
@@ -156,7 +152,7 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
     // The leader takes snapshots again, although the peer requests each new value, as a replica does that must not vote.
     for _ in 0..16 {
         pass(&mut cluster);
-        let from = cluster.nodes[leader].replica.status().expect("it runs").decided;
+        let from = cluster.status(leader).decided;
         let newest = Message::CatchUp(CatchUp { from, stateless: false, messages: 1 });
         replies(&mut cluster, leader, peer, &newest);
     }
@@ -166,7 +162,7 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
 #[test]
 fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
     let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
-    let mut cluster = Cluster::with_log(3, &options, |_| {});
+    let mut cluster = TestCluster::with_log(3, &options, |_| {});
     let leader = cluster.elect();
     cluster.settle();
     let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -207,7 +203,7 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
 #[test]
 fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
     let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
-    let mut cluster = Cluster::with_log(3, &options, |_| {});
+    let mut cluster = TestCluster::with_log(3, &options, |_| {});
     let leader = cluster.elect();
     cluster.settle();
     let small = (leader + 1) % 3;
@@ -227,23 +223,23 @@ fn a_replica_with_a_damaged_snapshot_still_votes_and_fetches_another() {
     lab.converge(41);
     let victim = (lab.leader().expect("there is a leader") + 1) % 3;
     let other = (victim + 1) % 3;
-    lab.crash(victim);
+    lab.cluster.crash(victim);
     let layout = Layout::new(&Geometry::disk(crate::lab::CAPACITY), &OPTIONS).expect("it fits");
     for area in 0..2 {
         let at = layout.snapshot(area) as usize + 130;
-        lab.members[victim].disk.visible[at] ^= 1;
+        lab.cluster.nodes[victim].device.bytes[at] ^= 1;
     }
     // There is no quorum without this replica: it must vote although it has no state.
-    lab.crash(other);
-    lab.lose(&[kind::PIECE]);
-    lab.start(victim);
+    lab.cluster.crash(other);
+    lab.cluster.lost = Some(kind::PIECE);
+    lab.cluster.start(victim);
     lab.until("a leader", |lab| lab.leader().is_some());
     lab.commands(session, 41, 44);
     assert_eq!(installs(&lab, victim), 0);
-    let status = lab.members[victim].replica.as_ref().and_then(|replica| replica.status()).expect("it runs");
+    let status = lab.cluster.status(victim);
     assert!(status.applied == Slot(0) && !status.amnesiac, "{status:?}");
-    lab.lose(&[]);
-    lab.start(other);
+    lab.cluster.lost = None;
+    lab.cluster.start(other);
     lab.commands(session, 44, 50);
     lab.converge(50);
     assert_eq!(installs(&lab, victim), 1);
@@ -255,19 +251,19 @@ fn a_replica_on_a_new_device_learns_and_never_votes() {
     lab.converge(41);
     let victim = (lab.leader().expect("there is a leader") + 1) % 3;
     lab.replace(victim);
-    lab.start(victim);
+    lab.cluster.start(victim);
     lab.commands(session, 41, 80);
     lab.converge(80);
     assert!(has_observed(&lab, victim, |observation| *observation == Observation::Amnesiac));
     assert!(installs(&lab, victim) >= 1);
     // A later incarnation does not vote either.
-    lab.crash(victim);
-    lab.start(victim);
+    lab.cluster.crash(victim);
+    lab.cluster.start(victim);
     lab.commands(session, 80, 90);
     lab.converge(90);
     // Two voters are left, and both are needed.
     let other = (0..3).find(|id| *id != victim && lab.leader() != Some(*id)).expect("there are three");
-    lab.crash(other);
+    lab.cluster.crash(other);
     lab.until("the leader steps down", |lab| lab.leader().is_none());
     lab.rounds(2000);
     assert_eq!(lab.leader(), None, "an amnesiac does not count towards a quorum");
@@ -283,8 +279,8 @@ fn a_restart_recovers_every_vote_that_no_snapshot_covers() {
         // Slots above the one at which the snapshot stops are voted on while it is written.
         lab.burst(session, next, next + 12);
         lab.rounds(8 + restarts);
-        (0..3).for_each(|id| lab.crash(id));
-        (0..3).for_each(|id| lab.start(id));
+        (0..3).for_each(|id| lab.cluster.crash(id));
+        (0..3).for_each(|id| lab.cluster.start(id));
         lab.commands(session, next, next + 12);
         next += 12;
     }
@@ -297,54 +293,36 @@ fn repeated_leader_changes_without_decisions_do_not_fill_the_journal() {
     let session = lab.open_session();
     lab.commands(session, 1, 3);
     // Votes fill a third of the log, and the leader receives none of them.
-    lab.lose(&[kind::ACCEPTED]);
+    lab.cluster.lost = Some(kind::ACCEPTED);
     lab.burst(session, 3, 15);
     lab.rounds(20);
     for _ in 0..8 {
         let leader = lab.leader().expect("there is a leader");
-        lab.crash(leader);
-        lab.start(leader);
+        lab.cluster.crash(leader);
+        lab.cluster.start(leader);
         lab.until("a leader is elected", |lab| lab.leader().is_some());
         lab.rounds(20);
     }
-    lab.lose(&[]);
+    lab.cluster.lost = None;
     lab.commands(session, 3, 16);
     lab.converge(16);
 }
 
 /// Runs `play` repeatedly, with a crash after the first effect of its victim, then after the second, and so on.
-fn crash_everywhere(
-    power: bool,
-    step: u64,
-    play: impl Fn(&mut Lab, &mut dyn FnMut(&mut Lab)) -> (usize, u64),
-) {
-    let mut after = 0;
-    loop {
+/// `play` receives this number, and returns the victim and the end of the commands.
+fn crash_everywhere(power: bool, play: impl Fn(&mut Lab, u64) -> (usize, u64)) {
+    for after in 0.. {
         let mut lab = Lab::new(3, |_| {});
-        lab.power = power;
-        let (mut began, mut victim_of) = (None, None);
-        let mut arm = |lab: &mut Lab| {
-            let victim = lab.members.iter().position(|member| member.crash_after == Some(u64::MAX));
-            let victim = victim.expect("`play` selects a victim");
-            let member = &mut lab.members[victim];
-            member.crash_after = Some(member.effects + after);
-            (began, victim_of) = (Some(member.effects), Some(victim));
-        };
-        let (victim, to) = play(&mut lab, &mut arm);
-        assert_eq!(victim_of, Some(victim));
-        let crashed = !lab.is_up(victim);
+        lab.crashes_lose_power(power);
+        let (victim, to) = play(&mut lab, after);
+        let crashed = lab.cluster.nodes[victim].crash_after.take().is_none();
         if crashed {
-            lab.start(victim);
-        } else {
-            lab.members[victim].crash_after = None;
+            lab.cluster.start(victim);
         }
         lab.converge(to);
         if !crashed {
-            eprintln!("power {power}: {after} effects of n{victim} from {began:?} on");
-            assert!(after >= 10, "there were only {after} effects of n{victim} from {began:?} on");
-            return;
+            return assert!(after >= 10, "n{victim} had only {after} effects");
         }
-        after += step;
     }
 }
 
@@ -352,13 +330,12 @@ fn crash_everywhere(
 fn a_crash_while_a_snapshot_is_taken_leaves_the_old_or_the_new_one() {
     for power in [true, false] {
         for follower in [false, true] {
-            crash_everywhere(power, 1, |lab, arm| {
+            crash_everywhere(power, |lab, after| {
                 let session = lab.open_session();
                 lab.commands(session, 1, 12);
                 let leader = lab.leader().expect("there is a leader");
                 let victim = if follower { (leader + 1) % 3 } else { leader };
-                lab.members[victim].crash_after = Some(u64::MAX);
-                arm(lab);
+                lab.cluster.nodes[victim].crash_after = Some(after);
                 lab.commands(session, 12, 20);
                 lab.rounds(60);
                 (victim, 20)
@@ -371,18 +348,17 @@ fn a_crash_while_a_snapshot_is_taken_leaves_the_old_or_the_new_one() {
 fn a_crash_during_a_snapshot_transfer_leaves_the_old_or_the_new_state() {
     for power in [true, false] {
         for receives in [true, false] {
-            crash_everywhere(power, 1, |lab, arm| {
+            crash_everywhere(power, |lab, after| {
                 let session = lab.open_session();
                 lab.commands(session, 1, 4);
                 let leader = lab.leader().expect("there is a leader");
                 let away = (leader + 1) % 3;
-                lab.members[away].cut = true;
+                lab.cluster.nodes[away].cut = true;
                 lab.commands(session, 4, 30);
                 lab.rounds(100);
-                lab.members[away].cut = false;
+                lab.cluster.nodes[away].cut = false;
                 let victim = if receives { away } else { leader };
-                lab.members[victim].crash_after = Some(u64::MAX);
-                arm(lab);
+                lab.cluster.nodes[victim].crash_after = Some(after);
                 lab.rounds(400);
                 (victim, 30)
             });

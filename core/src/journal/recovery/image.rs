@@ -1,6 +1,7 @@
 //! The bytes of the device that recovery has read.
 
 use crate::buffer::Buffer;
+use crate::journal::decide::LogBytes;
 use crate::journal::layout::Layout;
 use crate::storage::Range;
 use alloc::vec;
@@ -12,6 +13,10 @@ use alloc::vec::Vec;
 pub(super) struct DeviceImage {
     /// The ranges in ascending order. They do not overlap.
     parts: Vec<ImagePart>,
+    /// The first read, if it held the whole journal. There are no other ranges then.
+    pub(super) whole: Option<Buffer>,
+    /// As many zeros as a segment has bytes.
+    zeros: Vec<u8>,
 }
 
 struct ImagePart {
@@ -72,6 +77,7 @@ impl DeviceImage {
 
     /// Adds the segments of the log.
     pub(super) fn add_log(&mut self, layout: &Layout) {
+        self.zeros = vec![0; layout.segment as usize];
         for number in 0..u64::from(layout.segments) {
             self.insert(Range { at: layout.log() + number * layout.segment, length: layout.segment }, true);
         }
@@ -121,13 +127,20 @@ impl DeviceImage {
         if length == 0 {
             return &[];
         }
+        if let Some(whole) = &self.whole {
+            return &whole[at as usize..][..length as usize];
+        }
         let part = &self.parts[self.index_of(at)];
         &part.bytes()[(at - part.range.at) as usize..][..length as usize]
     }
 
-    /// Returns the segments of the log. A blank one has no bytes.
-    pub(super) fn segments(&self) -> Vec<&[u8]> {
-        self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect()
+    /// Returns the bytes of the log.
+    pub(super) fn log(&self, layout: &Layout) -> LogBytes<'_> {
+        if self.whole.is_some() {
+            return LogBytes::Whole(self.range(layout.log(), layout.lap()));
+        }
+        let segments = self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect();
+        LogBytes::Sparse { segments, zeros: &self.zeros }
     }
 }
 

@@ -1,83 +1,105 @@
-//! An in-memory device for tests of the journal. It executes submissions when the test requests it, counts writes and
-//! syncs, and fails reads of the ranges that the test selects.
+//! A journal over a device in memory. Submissions are executed when the test requests it.
 
+use crate::device::MemoryDevice;
 use seedfast_core::journal::{
     DeviceOrigin, ExpectedOwner, Identity, Journal, JournalEvent, Options, RecordKind, Recovery,
-    RecoveryOptions, RecoveryStatus, Refusal, Restored, Rows, format,
+    RecoveryOptions, RecoveryStatus, Refusal, Restored, Rows,
 };
-use seedfast_core::storage::{Chain, Durability, Failure, Range, Step};
+use seedfast_core::storage::{Chain, Durability, Range, Step};
 use seedfast_core::{
-    Buffer, ClusterId, Completion, DeviceId, Geometry, GroupId, Incarnation, NodeId, OperationId, Outbox,
-    Output,
+    ClusterId, Completion, DeviceId, Geometry, GroupId, Incarnation, NodeId, OperationId, Outbox, Output,
 };
+use std::ops::{Deref, DerefMut};
 
-pub(crate) const CLUSTER: ClusterId = ClusterId(0x1111_2222_3333_4444_5555_6666_7777_8888);
-pub(crate) const GROUP: GroupId = GroupId(9);
-pub(crate) const NODE: NodeId = NodeId(2);
-pub(crate) const SERIAL: u64 = 0xfeed_f00d_dead_beef;
-pub(crate) const EXPECTED: ExpectedOwner = ExpectedOwner { cluster: CLUSTER, group: GROUP, node: NODE };
-pub(crate) const IDENTITY: Identity =
+/// The cluster of the journal.
+pub const CLUSTER: ClusterId = ClusterId(0x1111_2222_3333_4444_5555_6666_7777_8888);
+/// The group of the journal.
+pub const GROUP: GroupId = GroupId(9);
+/// The node that owns the journal.
+pub const NODE: NodeId = NodeId(2);
+/// The serial number of the journal.
+pub const SERIAL: u64 = 0xfeed_f00d_dead_beef;
+/// The owner that recovery expects.
+pub const EXPECTED: ExpectedOwner = ExpectedOwner { cluster: CLUSTER, group: GROUP, node: NODE };
+/// The identity with which devices are formatted.
+pub const IDENTITY: Identity =
     Identity { cluster: CLUSTER, group: GROUP, node: NODE, serial: SERIAL, standing: DeviceOrigin::Founding };
 
 /// A record that recovery returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
-    pub(crate) number: u64,
-    pub(crate) kind: RecordKind,
-    pub(crate) slot: u64,
-    pub(crate) ballot: u64,
-    pub(crate) decided: u64,
-    pub(crate) payload: Vec<u8>,
+#[expect(missing_docs, reason = "the fields are those of `Record`")]
+pub struct OwnedRecord {
+    pub number: u64,
+    pub kind: RecordKind,
+    pub slot: u64,
+    pub ballot: u64,
+    pub decided: u64,
+    pub payload: Vec<u8>,
 }
 
-pub(crate) struct Device {
-    pub(crate) geometry: Geometry,
-    pub(crate) bytes: Vec<u8>,
-    /// Ranges whose reads fail with a medium error until they are written.
-    pub(crate) bad: Vec<Range>,
-    pub(crate) out: Outbox,
+/// A device, and the operations that its journal has submitted.
+pub struct JournalHost {
+    device: MemoryDevice,
+    /// The outbox for all calls of the journal.
+    pub out: Outbox,
     /// Submissions that have not been executed.
-    pub(crate) submitted: Vec<(OperationId, Chain, Durability)>,
-    pub(crate) reads: Vec<(OperationId, Range)>,
-    pub(crate) writes: u64,
-    pub(crate) syncs: u64,
-    pub(crate) incarnation: u32,
+    pub submitted: Vec<(OperationId, Chain, Durability)>,
+    /// Reads that have not been executed.
+    pub reads: Vec<(OperationId, Range)>,
+    /// The incarnation of the last recovery.
+    pub incarnation: u32,
+}
+
+impl Deref for JournalHost {
+    type Target = MemoryDevice;
+
+    fn deref(&self) -> &MemoryDevice {
+        &self.device
+    }
+}
+
+impl DerefMut for JournalHost {
+    fn deref_mut(&mut self) -> &mut MemoryDevice {
+        &mut self.device
+    }
 }
 
 /// The result of a recovery.
-pub(crate) struct Recovered {
-    pub(crate) journal: Journal,
-    pub(crate) restored: Restored,
-    pub(crate) seen: Vec<Seen>,
-    pub(crate) rows: Rows,
+pub struct Recovered {
+    /// The journal, ready for new records.
+    pub journal: Journal,
+    /// What the metadata stores.
+    pub restored: Restored,
+    /// The records in order.
+    pub seen: Vec<OwnedRecord>,
+    /// The cases of recovery that applied.
+    pub rows: Rows,
 }
 
-impl Device {
-    /// Creates a formatted device.
-    pub(crate) fn formatted(geometry: Geometry, options: &Options) -> Self {
-        let mut device = Device::blank(geometry);
-        for (at, bytes) in format(&IDENTITY, &geometry, options).expect("it fits") {
-            device.bytes[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
-        }
-        device
-    }
-
-    pub(crate) fn blank(geometry: Geometry) -> Self {
-        Device {
-            geometry,
-            bytes: vec![0; geometry.capacity as usize],
-            bad: Vec::new(),
+impl JournalHost {
+    /// Creates the host of a device.
+    pub fn new(device: MemoryDevice) -> Self {
+        JournalHost {
+            device,
             out: Outbox::new(false),
             submitted: Vec::new(),
             reads: Vec::new(),
-            writes: 0,
-            syncs: 0,
             incarnation: 0,
         }
     }
 
+    /// Creates the host of a device that is formatted for [`IDENTITY`].
+    pub fn formatted(geometry: Geometry, options: &Options) -> Self {
+        Self::new(MemoryDevice::formatted(&IDENTITY, geometry, options))
+    }
+
+    /// Creates the host of a device that holds only zeros.
+    pub fn blank(geometry: Geometry) -> Self {
+        Self::new(MemoryDevice::blank(geometry))
+    }
+
     /// Collects the submissions and reads of the journal.
-    pub(crate) fn collect(&mut self) {
+    pub fn collect(&mut self) {
         let mut outputs = Vec::new();
         self.out.swap(&mut outputs);
         for output in outputs {
@@ -89,38 +111,8 @@ impl Device {
         }
     }
 
-    /// Executes a chain, and counts its writes and syncs.
-    pub(crate) fn carry_out(&mut self, chain: &Chain, durability: Durability) {
-        for step in chain {
-            match step {
-                Step::Write { at, buffer } => {
-                    self.writes += 1;
-                    self.bytes[*at as usize..*at as usize + buffer.len()].copy_from_slice(buffer);
-                    let end = at + buffer.len() as u64;
-                    self.bad.retain(|bad| bad.at < *at || bad.at + bad.length > end);
-                }
-                Step::Barrier => self.syncs += 1,
-                Step::Drain | Step::Persist(_) => {}
-            }
-        }
-        self.syncs += u64::from(durability == Durability::Durable);
-    }
-
-    fn read(&self, range: Range) -> Completion {
-        assert!(range.at + range.length <= self.geometry.capacity, "a read beyond the device");
-        assert_eq!(range.at % u64::from(self.geometry.alignment), 0, "a misaligned read");
-        assert_eq!(range.length % u64::from(self.geometry.alignment), 0, "a misaligned read");
-        let overlaps = |bad: &Range| bad.at < range.at + range.length && range.at < bad.at + bad.length;
-        if self.bad.iter().any(overlaps) {
-            return Completion::Failed(Failure::Media);
-        }
-        Completion::Data(Buffer::copy_from(
-            &self.bytes[range.at as usize..(range.at + range.length) as usize],
-        ))
-    }
-
     /// Executes and completes all submissions and reads, including those that follow from them.
-    pub(crate) fn settle(&mut self, journal: &mut Journal) -> Vec<JournalEvent> {
+    pub fn settle(&mut self, journal: &mut Journal) -> Vec<JournalEvent> {
         let mut happened = Vec::new();
         loop {
             self.collect();
@@ -139,19 +131,17 @@ impl Device {
     }
 
     /// Recovers from the device with a new incarnation.
-    pub(crate) fn recover(&mut self) -> Result<Recovered, Refusal> {
+    pub fn recover(&mut self) -> Result<Recovered, Refusal> {
         self.recover_as(EXPECTED)
     }
 
-    pub(crate) fn recover_as(&mut self, expected: ExpectedOwner) -> Result<Recovered, Refusal> {
+    /// Recovers on behalf of another owner.
+    pub fn recover_as(&mut self, expected: ExpectedOwner) -> Result<Recovered, Refusal> {
         self.recover_with_rows(expected).1
     }
 
     /// Recovers, and returns the rows even if recovery is refused, which must not change the device.
-    pub(crate) fn recover_with_rows(
-        &mut self,
-        expected: ExpectedOwner,
-    ) -> (Rows, Result<Recovered, Refusal>) {
+    pub fn recover_with_rows(&mut self, expected: ExpectedOwner) -> (Rows, Result<Recovered, Refusal>) {
         self.incarnation += 1;
         self.submitted.clear();
         let mut outputs = Vec::new();
@@ -184,7 +174,7 @@ impl Device {
                 other => panic!("recovery submits one operation at a time, not {other:?}"),
             };
             let mut each = |record: seedfast_core::journal::Record<'_>| {
-                seen.push(Seen {
+                seen.push(OwnedRecord {
                     number: record.number,
                     kind: record.kind,
                     slot: record.slot,

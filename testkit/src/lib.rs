@@ -1,0 +1,10 @@
+//! Journals and replicas over memory, for tests and benchmarks that control every step.
+//!
+//! Nothing here is random: a test states which message is lost and after which effect a node crashes. To search for
+//! bugs with drawn faults, write a scenario for the simulator instead.
+#![forbid(unsafe_code)]
+
+pub mod cluster;
+pub mod device;
+pub mod journal;
+pub mod sum;
