@@ -36,6 +36,7 @@ pub struct AsyncNode {
     /// The return value of the main future: the reason why this incarnation ends.
     ended: Rc<RefCell<Option<String>>>,
     describe: Describe,
+    control: Box<dyn Fn(Buffer)>,
     looks_for_sleepers: bool,
 }
 
@@ -52,6 +53,7 @@ impl AsyncNode {
             begin: Some(Box::new(move |runtime, start| Box::pin(main(runtime, start)))),
             ended: Rc::default(),
             describe: |_, _| None,
+            control: Box::new(drop),
             looks_for_sleepers: false,
         }
     }
@@ -61,6 +63,13 @@ impl AsyncNode {
     #[must_use]
     pub fn described_by(mut self, describe: fn(u16, &[u8]) -> Option<String>) -> Self {
         self.describe = describe;
+        self
+    }
+
+    /// Passes an operator's commands to `control`, which may wake tasks. They are discarded otherwise.
+    #[must_use]
+    pub fn controlled_by(mut self, control: impl Fn(Buffer) + 'static) -> Self {
+        self.control = Box::new(control);
         self
     }
 
@@ -117,7 +126,10 @@ impl Process for AsyncNode {
                 let Some(inner) = self.inner.clone() else { return };
                 inner.begin(now);
                 let end = matches!(input, Input::EndOfBurst);
-                deliver(&inner, input);
+                match input {
+                    Input::Control(command) => (self.control)(command.bytes),
+                    input => deliver(&inner, input),
+                }
                 let run = end || inner.choices.below(EARLY_HARVEST) == 0;
                 (inner, run)
             }

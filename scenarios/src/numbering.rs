@@ -8,6 +8,7 @@
 use crate::workload::Workload;
 use seedfast_core::client::Response;
 use seedfast_core::id::MAX_NODES;
+use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::observe::{Observation, VoteSeen};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::process::Room;
@@ -197,8 +198,12 @@ impl Renumbered {
             | Input::Timer { .. }
             | Input::EndOfBurst
             | Input::Request { .. }
-            | Input::Closed { .. }
-            | Input::Control(_) => {}
+            | Input::Closed { .. } => {}
+            Input::Control(command) => {
+                if let Some(Control::Transfer(Some(to))) = Control::parse(&command.bytes) {
+                    command.bytes = Control::Transfer(Some(numbering.number(to))).encode();
+                }
+            }
         }
     }
 

@@ -22,6 +22,7 @@ use crate::oracles::events::Events;
 use crate::oracles::held::LogSizes;
 use crate::oracles::regular::RegularSnapshots;
 use crate::oracles::replay::ReferenceStore;
+use crate::oracles::transfers::Transfers;
 use crate::oracles::{By, Judge, Oracle, ProtocolStep};
 use crate::rested::IdleMarks;
 use crate::strange;
@@ -81,6 +82,7 @@ pub struct PaxosScene {
     held: LogSizes,
     calm: Option<Calm>,
     regular: Option<RegularSnapshots>,
+    transfers: Option<Transfers>,
     rested: Option<IdleMarks>,
     watch: EffectTracker,
     /// The ballot under which each node leads, according to its observations.
@@ -158,6 +160,7 @@ impl PaxosScene {
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
             calm,
             regular: RegularSnapshots::of(schedule, &config),
+            transfers: Transfers::of(schedule, &config).filter(|_| workload.stray == 0),
             rested: IdleMarks::of(schedule, &config),
             config,
             numbering,
@@ -398,6 +401,7 @@ impl Scene for PaxosScene {
         }
         self.judge.see(by, &step)?;
         self.regular.as_mut().map_or(Ok(()), |regular| regular.see(by, &step))?;
+        self.transfers.as_mut().map_or(Ok(()), |transfers| transfers.see(by, &step))?;
         self.replay.see(by, &step)?;
         let replay = &self.replay;
         self.held.see(by, &step, |command| replay.length(command))
@@ -441,6 +445,9 @@ impl Scene for PaxosScene {
         }
         if let Some(calm) = &self.calm {
             calm.judge(self.ledger.attempts.all())?;
+        }
+        if let Some(transfers) = &self.transfers {
+            transfers.judge(self.ledger.attempts.all(), at)?;
         }
         linearizable::judge(&self.ledger.history, |key| self.sampled(key))
     }

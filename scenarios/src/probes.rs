@@ -64,6 +64,16 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("snapshot-unreadable", "A requested snapshot could not be read."),
     ("transfer-given-up", "A snapshot transfer was given up because no peer continued it."),
     ("transfer-resumed", "A snapshot transfer continued after a restart."),
+    (
+        "take-over-ignored",
+        "A replica did not take over, because the request came too late or it cannot lead.",
+    ),
+    ("took-over", "A replica campaigned at the request of its leader."),
+    (
+        "transfer-given-up",
+        "A leader accepted commands again, because its successor did not take over in time.",
+    ),
+    ("transfer-without-volunteer", "A leader found no successor."),
     ("value-adopted", "A new leader proposed the value of the highest vote that was reported to it."),
     ("value-learned", "A replica learned a decided value for which it had not voted."),
     ("vote-refused-far-ahead", "An acceptor refused to vote too far ahead."),

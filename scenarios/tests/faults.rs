@@ -20,7 +20,7 @@ macro_rules! names {
 
 names!(fault_name, FAULTS, Fault:
     Crash Restart Pause Slow Partition Isolate Sever Flap Clog Degrade Starve Drift Step Freeze DiskDegrade FailSync
-    FailWrite LoseWrite Misdirect DiskFull Unreadable Rot LoseDevices Impair Heal);
+    FailWrite LoseWrite Misdirect DiskFull Unreadable Rot LoseDevices Impair Control Heal);
 names!(impairment_name, IMPAIRMENTS, Impairment:
     Down CannotSend CannotReceive CannotReceiveFrom CutOffFrom DevicesHang DevicesSlow FarAway);
 

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 #[command(name = "seedfast-kv", version, disable_help_subcommand = true)]
 #[command(after_help = "To try it out: `seedfast-kv local`. docs/server.md is the operator's manual.\n\n\
                         Exit codes: 0 done, or terminated on request; 1 the input of `inspect`, `verify`, `backup` \
-                        or `restore` is damaged; \
+                        or `restore` is damaged, or the leader did not move; \
                         2 wrong usage, or this machine or this data directory does not allow it, and nothing was \
                         changed; 3 a running replica could not continue.")]
 pub(crate) struct CommandLine {
@@ -31,6 +31,9 @@ pub(crate) enum ServerCommand {
     Serve(Serve),
     /// Format and run a complete cluster on this machine, for tests
     Local(Local),
+    /// Steer the leadership of a running cluster
+    #[command(subcommand)]
+    Leader(LeaderCommand),
     /// Show the contents of a data directory, and any damage
     Inspect(offline::cli::Inspect),
     /// Check whether a replica can start from a data directory, and show its initial state
@@ -39,6 +42,19 @@ pub(crate) enum ServerCommand {
     Backup(offline::cli::Backup),
     /// Create a data directory from backups, for a new cluster or for a replacement that never votes
     Restore(offline::cli::Restore),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum LeaderCommand {
+    /// Hand the leadership over to another replica, without failing a request
+    Move {
+        /// Client address of any replica
+        #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
+        server: HostPort,
+        /// The replica that is to lead [default: the first one that can]
+        #[arg(long, value_name = "N", value_parser = node)]
+        to: Option<NodeId>,
+    },
 }
 
 /// The replica and its cluster.
@@ -105,6 +121,9 @@ pub(crate) struct Serve {
     /// Listen address for /livez, /readyz and /metrics over HTTP
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) metrics: Option<HostPort>,
+    /// Take over from leaders with a lower priority, 0 to 255
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub(crate) priority: u8,
     /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
     #[arg(long)]
     pub(crate) busy_poll: bool,

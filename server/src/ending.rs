@@ -1,5 +1,6 @@
 //! The end of a running program: on a signal, or at the end of its standard input.
 
+use crate::admin::Admin;
 use crate::listeners::Listeners;
 use seedfast_core::Duration;
 use seedfast_core::runtime::drive::Stop;
@@ -29,11 +30,11 @@ pub(crate) enum AfterRun {
     Restart,
 }
 
-/// Waits for a request to terminate or for `renewal`. Then it closes the listeners, waits a bounded time until pending
-/// replies are sent, and stops the driver. Nothing has to be saved: acknowledged writes are durable, and the others
-/// were promised to no client.
+/// Waits for a request to terminate or for `renewal`. Then it hands the leadership over, closes the listeners, waits a
+/// bounded time until pending replies are sent, and stops the driver. Nothing has to be saved: acknowledged writes are
+/// durable, and the others were promised to no client.
 pub(crate) async fn shut_down(
-    runtime: RealRuntime,
+    admin: Admin,
     with_parent: bool,
     renewal: impl Future<Output = ()>,
     next: Rc<Cell<AfterRun>>,
@@ -41,6 +42,7 @@ pub(crate) async fn shut_down(
     listeners: Listeners,
     stop: Stop,
 ) {
+    let runtime = admin.runtime.clone();
     let connections = listeners.connections();
     let connected = || service.connected() + connections.connected();
     let terminated = async {
@@ -58,6 +60,9 @@ pub(crate) async fn shut_down(
             next.set(AfterRun::Restart);
             info!(clients = connected(), "restarting to begin a new recording");
         }
+    }
+    if service.settings().members.len() > 1 {
+        admin.prepare_shutdown().await;
     }
     listeners.close();
     service.stop();

@@ -11,7 +11,8 @@ pub(crate) struct ExitError {
 }
 
 impl ExitError {
-    /// Creates an error with code 1: the journal or backup to be inspected, saved or restored is damaged.
+    /// Creates an error with code 1: the journal or backup to be inspected, saved or restored is damaged, or the
+    /// leader did not move.
     pub(crate) fn wrong(sentence: impl Into<String>) -> Self {
         ExitError { code: 1, sentence: sentence.into() }
     }

@@ -6,6 +6,7 @@
 //! - [`serve`]: a replica ([`shared`]) with its listeners ([`listeners`]), status and metrics ([`monitor`]), log messages
 //!   ([`log`]), serials of its peers ([`peers`]), operator's commands ([`admin`]), flight recorder ([`record`]) and
 //!   shutdown ([`ending`])
+//! - [`leader`]: moves the leadership of a running cluster
 //! - [`local`]: a whole cluster on this machine, for trying out
 
 /// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo what
@@ -24,6 +25,7 @@ mod ending;
 mod exit_error;
 mod format;
 mod identity;
+mod leader;
 mod listeners;
 mod local;
 mod log;
@@ -45,6 +47,7 @@ fn main() -> ExitCode {
         ServerCommand::Format(options) => format::run(&options),
         ServerCommand::Serve(options) => serve::run(options),
         ServerCommand::Local(options) => local::run(options),
+        ServerCommand::Leader(command) => leader::run(command),
         ServerCommand::Backup(options) => offline::backup(&options),
         ServerCommand::Restore(options) => offline::restore(&options),
         ServerCommand::Inspect(options) => return ended(offline::inspect(&options)),

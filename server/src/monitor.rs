@@ -5,7 +5,7 @@ use crate::peers;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use seedfast_core::journal;
-use seedfast_core::paxos::{ReplicaStatus, Slot};
+use seedfast_core::paxos::ReplicaStatus;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
 use seedfast_core::transport::{MeshCounters, MeshView};
@@ -94,6 +94,8 @@ impl Monitor {
         let _ = writeln!(text, "log: {log_used} of {log_bytes} bytes in use");
         let _ = writeln!(text, "store: {keys} keys, {bytes} of at most {most} bytes");
         let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
+        let drained = if status.steering.is_drained { ", drained" } else { "" };
+        let _ = writeln!(text, "priority: {}{drained}", status.steering.priority);
         if status.amnesiac {
             text.push_str("memory: lost; this replica learns and never votes\n");
         }
@@ -121,6 +123,8 @@ impl Monitor {
         line(text, "paxos_decided", status.decided.0);
         line(text, "paxos_applied", status.applied.0);
         line(text, "paxos_state_digest", format_args!("{:016x}", status.digest));
+        line(text, "paxos_priority", status.steering.priority);
+        line(text, "paxos_drained", u8::from(status.steering.is_drained));
         line(text, "paxos_learns_only", u8::from(status.amnesiac));
     }
 
@@ -161,7 +165,12 @@ impl Monitor {
             );
         };
         if let Some(status) = self.0.shared.status() {
-            let gauges: [(&str, &str, u64); 8] = [
+            let gauges: [(&str, &str, u64); 9] = [
+                (
+                    "drained",
+                    "Whether this replica leads only if no other one can.",
+                    status.steering.is_drained.into(),
+                ),
                 ("ballot_round", "The round of the highest ballot promised.", status.promised.round()),
                 ("decided_slots", "Below this slot, everything is known to be decided.", status.decided.0),
                 ("applied_slots", "Below this slot, everything is applied.", status.applied.0),
@@ -287,11 +296,6 @@ impl Monitor {
         } else if known.leads.is_some() && now.leads.is_none() {
             warn!("lost leadership");
         }
-    }
-
-    /// Returns the slot of the durable snapshot, once the journal was read.
-    pub(crate) fn snapshot(&self) -> Option<Slot> {
-        self.0.shared.status().map(|status| status.snapshot)
     }
 
     /// Logs how the replica is served and which features this machine lacks. Raises the limit of open files as far as

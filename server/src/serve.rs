@@ -3,7 +3,7 @@
 //! Everything runs on one thread: the loop that drives the replica, a task for each connection, one that watches the
 //! leader, one that logs changes, and one that waits for a request to terminate.
 
-use crate::admin;
+use crate::admin::Admin;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::ending::{self, AfterRun};
@@ -156,7 +156,12 @@ async fn node(
     let monitor =
         Monitor::new(runtime.clone(), shared.clone(), endpoint.watch(), device.means(), identity.clone());
     monitor.register(&service);
-    admin::register(&service, &runtime, &clients, &monitor);
+    let admin =
+        Admin { runtime: runtime.clone(), clients: clients.clone(), replica: shared.clone(), me: *id };
+    admin.register(&service);
+    if options.priority > 0 {
+        runtime.spawn(admin.clone().set_priority(options.priority));
+    }
     monitor.introduce(&here.to_string(), &own);
 
     let mut listeners = Listeners::open(&runtime, listener, &service, &clients);
@@ -177,7 +182,7 @@ async fn node(
     let renewal = record.renewal(&options.record, &runtime, *id, cluster.voters(), endpoint.watch());
     let next = Rc::new(Cell::new(AfterRun::Nothing));
     runtime.spawn(ending::shut_down(
-        runtime.clone(),
+        admin,
         options.with_parent,
         renewal,
         next.clone(),

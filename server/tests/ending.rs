@@ -93,3 +93,13 @@ fn a_replica_that_was_started_with_nohup_continues_after_sighup() {
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     assert_eq!(cluster.terminate(0), Some(0));
 }
+
+#[test]
+fn a_leader_that_terminates_has_a_successor_by_then() {
+    let mut cluster = Cluster::start(3);
+    let leader = cluster.leader();
+    cluster.wait_for_peers();
+    assert_eq!(cluster.terminate(leader), Some(0));
+    let leads = |index: usize| cluster.info(index).contains("paxos_leads:1");
+    assert!(leads((leader + 1) % 3) || leads((leader + 2) % 3));
+}

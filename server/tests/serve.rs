@@ -149,6 +149,7 @@ fn push_and_read(port: u16, key: &str) -> bool {
     true
 }
 
+/// I26.
 #[test]
 fn pipelines_of_many_clients_get_their_replies_in_order() {
     let cluster = Cluster::start(3);
@@ -235,4 +236,32 @@ fn clients_leave_file_descriptors_for_the_other_replicas() {
     assert_eq!(cluster.log(0).matches("reserved for other replicas").count(), 1);
     // Monitoring uses a part of them.
     assert_eq!(get(cluster.nodes[0].metrics, "/livez").expect("it runs").0, "HTTP/1.1 200 OK");
+}
+
+#[test]
+fn an_operator_moves_the_leadership() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_for_peers();
+    let (first, port) = (cluster.leader(), |index: usize| cluster.nodes[index].clients);
+    let next = (first + 1) % 3;
+    let move_to = |index: usize| {
+        let server = format!("127.0.0.1:{}", port(next));
+        let output = common::run(&["leader", "move", "--server", &server, "--to", &(index + 1).to_string()]);
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    };
+    // A machine that is busy with other tests can make a transfer miss its deadline.
+    until("a transfer", || {
+        (move_to(next) == (Some(0), format!("replica {} leads\n", next + 1))).then_some(())
+    });
+    assert!(ask(port(first), &["SEEDFAST", "DRAIN"]).expect("a reply").contains("is drained"));
+    for (index, why) in [(first, "did not take over"), (8, "no such replica")] {
+        let (code, text) = move_to(index);
+        assert!(code == Some(1) && text.contains(why), "{text}");
+    }
+    assert!(ask(port(first), &["SEEDFAST", "PRIORITY", "256"]).expect("a reply").contains("0 to 255"));
+    // A restart ends the drain.
+    cluster.kill(first);
+    cluster.more = vec!["--priority".into(), "1".into()];
+    cluster.serve(first);
+    until("the preferred leader", || (cluster.leader() == first).then_some(()));
 }

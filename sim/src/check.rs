@@ -100,6 +100,7 @@ impl Schedule {
             | Fault::Isolate { .. }
             | Fault::Step { .. }
             | Fault::Freeze { .. }
+            | Fault::Control { .. }
             | Fault::FailSync { .. }
             | Fault::FailWrite { .. }
             | Fault::LoseWrite { .. }

@@ -124,6 +124,7 @@ impl fmt::Display for Fault {
             }
             Fault::Drift { target, drift } => write!(f, "drift {target}: {drift:+} ppb"),
             Fault::Step { target, by } => write!(f, "step {target}: wall clock {by:+} ns"),
+            Fault::Control { target, command } => write!(f, "send the command `{command}` to {target}"),
             Fault::Freeze { target, .. } => write!(f, "freeze the clocks of {target}{}", For(self.lasts())),
             Fault::DiskDegrade { target, disk, .. } => {
                 write!(

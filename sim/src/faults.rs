@@ -11,7 +11,7 @@ use crate::node::{PendingCrash, unseen};
 use crate::scene::Scene;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Network, Target};
 use crate::world::World;
-use seedfast_core::{Incarnation, Instant, Kind, NodeId};
+use seedfast_core::{Buffer, Incarnation, Instant, Kind, NodeId};
 
 /// A fault that lasts.
 #[derive(Debug)]
@@ -58,6 +58,7 @@ impl World {
                 self.nodes[n].clock.step(*by);
                 self.nodes[n].unseen |= unseen::STEP;
             }
+            Fault::Control { command, .. } => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
             Fault::Heal => self.heal(scene),
             Fault::Impair { how, .. } => self.impair(number, n, *how, fault, scene),
             Fault::Pause { .. }

@@ -13,6 +13,7 @@ macro_rules! struck {
             | Fault::Drift { target, .. }
             | Fault::Step { target, .. }
             | Fault::Freeze { target, .. }
+            | Fault::Control { target, .. }
             | Fault::DiskDegrade { target, .. }
             | Fault::FailSync { target, .. }
             | Fault::FailWrite { target, .. }
@@ -60,6 +61,7 @@ macro_rules! lasting {
             | Fault::Restart { .. }
             | Fault::Drift { .. }
             | Fault::Step { .. }
+            | Fault::Control { .. }
             | Fault::FailSync { .. }
             | Fault::FailWrite { .. }
             | Fault::LoseWrite { .. }

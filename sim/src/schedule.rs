@@ -423,6 +423,13 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lasts: Option<Nanos>,
     },
+    /// An operator sends a command to the node's process, if one runs. The response is discarded.
+    Control {
+        /// The node that receives the command.
+        target: Target,
+        /// The command, in the language of the process.
+        command: String,
+    },
     /// Ends all faults except `Impair`: partitions, cuts, pauses, degraded links and disks. Crashed nodes start;
     /// clocks run at true speed from their current reading. The schedule's `network` keeps its latencies, but no
     /// longer loses, duplicates or corrupts messages; its `disk` keeps its times and no longer fails. Damage stays.

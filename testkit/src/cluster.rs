@@ -2,7 +2,7 @@
 
 use crate::device::{MemoryDevice, steps};
 use crate::sum::Sum;
-use seedfast_core::client::{Request, Verb};
+use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::machine::StateMachine;
 use seedfast_core::paxos::timer::Timer;
@@ -48,8 +48,6 @@ pub struct TestNode<M> {
 }
 
 /// A group of replicas.
-///
-/// It has many fields because each is a setting or a result that tests access directly.
 pub struct TestCluster<M = Sum> {
     /// The nodes, by their ids.
     pub nodes: Vec<TestNode<M>>,
@@ -329,6 +327,25 @@ impl<M: StateMachine + Default> TestCluster<M> {
         while !self.idle() {
             self.round();
         }
+    }
+
+    /// Advances simulated time by `time`, in steps of 5 ms.
+    pub fn run(&mut self, time: Duration) {
+        let until = self.now + time.as_nanos();
+        self.settle();
+        while self.now < until {
+            self.now += Duration::from_millis(5).as_nanos();
+            self.fire_timers();
+            self.settle();
+        }
+    }
+
+    /// Removes the responses so far, and returns their statuses.
+    pub fn statuses(&mut self) -> Vec<Status> {
+        self.responses
+            .drain(..)
+            .map(|bytes| Response::decode(&bytes).expect("a valid response").status)
+            .collect()
     }
 
     /// Advances simulated time until there is a leader, and returns it.

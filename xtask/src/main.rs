@@ -37,7 +37,7 @@ cargo xtask TASK
                              it; --check only checks that each can be planted; --write-docs writes docs/mutants.md
   torture [--for 60s | --rounds N] [--nodes 3..5] [--clients N] [--seed S] [--out DIR] [--keep] [--release]
           [--binary FILE] [--replay] [--replayer FILE] [--self-test]
-          [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS]]
+          [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
                              kills, stops and disconnects real processes of the server under load (docs/torture.md)
   bench [--only NAME] [--runs N] [--json]
                              runs the benchmarks; a figure is the median of its runs

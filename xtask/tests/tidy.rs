@@ -261,6 +261,56 @@ fn invariants_are_numbered_once_in_one_table() {
     none(unknown, "docs/paxos.md has no invariant with this number");
 }
 
+#[test]
+fn every_invariant_has_a_test_of_its_own() {
+    let table = std::fs::read_to_string(root().join("docs/paxos.md")).expect("docs/paxos.md holds the table");
+    let mut untested = invariants(&table);
+    for (_, text) in rust() {
+        let above = text.lines().zip(text.lines().skip(1)).filter(|(_, next)| *next == "#[test]");
+        above.flat_map(|(comment, _)| invariants(comment)).for_each(|number| _ = untested.remove(&number));
+    }
+    none(untested.iter().map(|number| format!("I{number}")).collect(), "no test names these in its comment");
+}
+
+/// The structs with more than a dozen fields, and why each is not divided.
+const LARGE_TYPES: [(&str, &str); 7] = [
+    ("Header", "mirrors a format on the device, field by field"),
+    (
+        "Config Disk Options RunArgs TortureSettings TestCluster",
+        "independent settings, which users set by name",
+    ),
+    ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
+    ("Judge PaxosScene Machine ServiceState World", "owns parts that have their own types and methods"),
+    ("Link Node Submission", "plain data of the world's event loop, which `World` alone changes"),
+    (
+        "Journal Leader Snapshots Fetching ConnectionState Pipe",
+        "one state machine, whose invariants span its fields",
+    ),
+    (
+        "Auditor Call Explorer ReferenceStore TrialRunner WorkloadClient",
+        "a model or driver, with the state that it checks",
+    ),
+];
+
+#[test]
+fn a_type_with_more_than_a_dozen_fields_has_a_reason() {
+    let mut large = BTreeSet::new();
+    for (_, text) in files(|name| name.contains("/src/") && name.ends_with(".rs")) {
+        for item in syn::parse_file(&text).expect("the file compiles").items {
+            if let syn::Item::Struct(item) = item
+                && item.fields.len() > 12
+            {
+                large.insert(item.ident.to_string());
+            }
+        }
+    }
+    let listed = LARGE_TYPES.iter().flat_map(|(names, _)| names.split(' ')).map(str::to_owned).collect();
+    none(
+        large.symmetric_difference(&listed).cloned().collect(),
+        "divide these types, or correct `LARGE_TYPES`",
+    );
+}
+
 /// Returns the lines in fenced blocks of a document that begin with `cargo`, with or without a prompt.
 fn commands(document: &str) -> Vec<String> {
     let mut fenced = false;

@@ -1,23 +1,77 @@
-//! Commands that an operator can send to a replica as [`Input::Control`](crate::Input::Control).
+//! Commands that an operator can send to a replica as [`Input::Control`](crate::Input::Control), as text.
 //!
-//! | command | effect | payload of the response |
-//! |---|---|---|
-//! | `snapshot` | takes a snapshot unless the durable one is as new | the first slot that is not applied, u64 |
-//!
-//! The [`Response`](crate::client::Response) belongs to no session. An unknown command gets [`Status::Malformed`], and
-//! a replica that has not read its journal yet responds with [`Status::NotLeader`].
+//! The [`Response`](crate::client::Response) is sent at once and belongs to no session; the
+//! [status](super::ReplicaStatus) of the replica shows the progress. Its payload is the first slot that is not applied,
+//! as a u64. An invalid command gets [`Status::Malformed`], and a replica that has not read its journal yet responds with
+//! [`Status::NotLeader`].
 
 use super::Slot;
-use super::protocol::Paxos;
+use super::protocol::{Paxos, Role};
 use super::service::Waiter;
 use super::snapshots::Snapshots;
+use super::turn::Turn;
+use crate::buffer::Buffer;
 use crate::client::Status;
-use crate::id::SessionId;
+use crate::id::{MAX_NODES, NodeId, PeerSet, SessionId};
 use crate::input::ControlCommand;
 use crate::outbox::Outbox;
+use alloc::string::ToString;
+use core::fmt;
 
-/// The command that requests a snapshot.
-pub const SNAPSHOT: &[u8] = b"snapshot";
+/// An operator's command. Its effect ends with the incarnation of the replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Control {
+    /// `snapshot`: takes a snapshot unless the durable one is as new.
+    Snapshot,
+    /// `transfer N`, `transfer`: hands leadership over to this voter, or to any. A follower responds with
+    /// [`Status::NotLeader`], and a leader with another transfer in progress with [`Status::Overloaded`].
+    Transfer(Option<NodeId>),
+    /// `drain`: the replica hands over if it leads, and is elected only if no other one is. It continues to vote.
+    Drain,
+    /// `undrain`: ends the effect of `drain`.
+    Undrain,
+    /// `priority N`: the replica takes over from leaders with a lower priority. The default is 0.
+    Priority(u8),
+}
+
+impl Control {
+    /// Returns the command that `text` contains.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let text = core::str::from_utf8(text).ok()?;
+        let (verb, number) = match text.split_once(' ') {
+            Some((verb, number)) => (verb, Some(number.parse::<u8>().ok()?)),
+            None => (text, None),
+        };
+        Some(match (verb, number) {
+            ("snapshot", None) => Control::Snapshot,
+            ("transfer", to) if to.is_none_or(|to| usize::from(to) < MAX_NODES) => {
+                Control::Transfer(to.map(NodeId))
+            }
+            ("drain", None) => Control::Drain,
+            ("undrain", None) => Control::Undrain,
+            ("priority", Some(priority)) => Control::Priority(priority),
+            _ => return None,
+        })
+    }
+
+    /// Returns the text of the command.
+    pub fn encode(self) -> Buffer {
+        Buffer::from(self.to_string().into_bytes())
+    }
+}
+
+impl fmt::Display for Control {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Control::Snapshot => f.write_str("snapshot"),
+            Control::Transfer(None) => f.write_str("transfer"),
+            Control::Transfer(Some(to)) => write!(f, "transfer {}", to.0),
+            Control::Drain => f.write_str("drain"),
+            Control::Undrain => f.write_str("undrain"),
+            Control::Priority(priority) => write!(f, "priority {priority}"),
+        }
+    }
+}
 
 fn waiter(command: &ControlCommand) -> Waiter {
     Waiter { connection: command.connection, session: SessionId::NONE, sequence: 0 }
@@ -28,17 +82,42 @@ pub(crate) fn refuse(command: &ControlCommand, out: &mut Outbox) {
     waiter(command).respond(Status::NotLeader, None, &[], out);
 }
 
-/// Processes an operator's command. The response is sent immediately; the snapshot is taken later.
+/// Processes an operator's command.
 pub(crate) fn run(
     command: &ControlCommand,
-    paxos: &Paxos,
+    paxos: &mut Paxos,
     snapshots: &mut Snapshots,
     applied: Slot,
-    out: &mut Outbox,
+    turn: &mut Turn<'_>,
 ) {
-    if &command.bytes[..] != SNAPSHOT {
-        return waiter(command).respond(Status::Malformed, paxos.leader, &[], out);
+    let mut status = Status::Done;
+    match Control::parse(&command.bytes) {
+        Some(Control::Snapshot) => snapshots.want_newest(applied),
+        Some(Control::Transfer(to)) => status = transfer(paxos, turn, to),
+        Some(Control::Drain) => {
+            paxos.steering.drained_since.get_or_insert(turn.now.monotonic);
+            // The node is drained even if it has nothing to hand over, or is doing that already.
+            transfer(paxos, turn, None);
+        }
+        Some(Control::Undrain) => paxos.steering.drained_since = None,
+        Some(Control::Priority(priority)) => paxos.steering.set_priority(priority),
+        None => status = Status::Malformed,
     }
-    snapshots.want_newest(applied);
-    waiter(command).respond(Status::Done, paxos.leader, &applied.0.to_le_bytes(), out);
+    waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
+}
+
+fn transfer(paxos: &mut Paxos, turn: &mut Turn<'_>, to: Option<NodeId>) -> Status {
+    let acceptor = &paxos.acceptor;
+    let (me, config) = (acceptor.me, &acceptor.config);
+    let nominees = to.map_or(config.peers(me), PeerSet::one).and(config.voters);
+    match &mut paxos.role {
+        _ if nominees.is_empty() => Status::Malformed,
+        Role::Leader(leader) if leader.is_transferring() => Status::Overloaded,
+        Role::Leader(_) if to == Some(me) => Status::Done,
+        Role::Leader(leader) => {
+            leader.seek_successor(acceptor, turn, nominees);
+            Status::Done
+        }
+        _ => Status::NotLeader,
+    }
 }

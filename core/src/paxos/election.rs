@@ -128,9 +128,13 @@ impl Election {
     /// slow.
     fn abstains(&self, now: Now, config: &Config) -> bool {
         let Some(since) = self.abstains_since else { return false };
-        let contact = self.last_contact.map_or(since, |at| at.max(since));
-        let times = |count| config.election_max.times(count);
-        now.monotonic < (since + times(ABSTENTION)).min(contact + times(LEADERLESS))
+        now.monotonic
+            < (since + config.election_max.times(ABSTENTION)).min(self.leaderless_from(since, config))
+    }
+
+    /// Returns when a node that has left elections to the others since `since` concludes that none of them will lead.
+    fn leaderless_from(&self, since: Instant, config: &Config) -> Instant {
+        self.last_contact.map_or(since, |at| at.max(since)) + config.election_max.times(LEADERLESS)
     }
 }
 
@@ -148,7 +152,7 @@ impl Paxos {
             && turn.now.monotonic < contact + self.election.timeout
         {
             turn.out.timer(Timer::Election.id(), Some(contact + self.election.timeout));
-            return;
+            return self.claim_leadership(turn);
         }
         self.leader = None;
         if matches!(self.role, Role::Candidate(_)) {
@@ -164,7 +168,7 @@ impl Paxos {
     /// campaigns do not grow the journal. Nothing was proposed under such a ballot, so another campaign cannot lead to
     /// two values (I5). After a restart no ballot is reused, because this node may have led under any that it promised
     /// (I9).
-    fn next_ballot(&self) -> Ballot {
+    pub(crate) fn next_ballot(&self) -> Ballot {
         let (me, promised) = (self.acceptor.me, self.acceptor.promised);
         let highest = self.acceptor.highest_seen.max(promised);
         if highest == promised && highest.node() == me && highest > self.election.spent {
@@ -197,7 +201,7 @@ impl Paxos {
 
     /// Whether this node could lead if it were elected. A campaign without this chance would cost each voter a durable
     /// promise, and voters that promised do not campaign themselves for a while.
-    fn may_campaign(&mut self, turn: &mut Turn<'_>) -> bool {
+    pub(crate) fn may_campaign(&mut self, turn: &mut Turn<'_>) -> bool {
         let acceptor = &self.acceptor;
         let config = &acceptor.config;
         // A node without a state could not serve clients, and one that lost its promises must not take part in
@@ -210,6 +214,12 @@ impl Paxos {
         if turn.storage.is_stalled(turn.now, config.election_max) || self.election.abstains(turn.now, config)
         {
             turn.out.sometimes(true, "no-campaign-with-slow-device");
+            return false;
+        }
+        // A drained node leaves elections to the others. If none of them campaigns, it is better than no leader at all.
+        if let Some(since) = self.steering.drained_since
+            && turn.now.monotonic < self.election.leaderless_from(since, config)
+        {
             return false;
         }
         // A node whose journal has no room to propose the undecided slots again does not campaign either.
@@ -276,7 +286,7 @@ impl Paxos {
                 self.ask_to_catch_up(turn, from);
             }
         }
-        let Role::PreVote(pre_vote) = &mut self.role else { return };
+        let Role::PreVote(pre_vote) = &mut self.role else { return self.count_reached(turn, from, reply) };
         if pre_vote.ballot == ballot && granted {
             pre_vote.granted = pre_vote.granted.with(from);
             self.campaign_if_granted(turn);
@@ -304,7 +314,7 @@ impl Paxos {
     /// Starts phase 1. This node first promises the ballot to itself, and sends the prepare only when that promise is
     /// durable, so that no later incarnation can use the ballot again (I9). Otherwise promises to this incarnation
     /// would count for the next one, and acceptors could receive two values for one slot under the same ballot (I5).
-    fn campaign(&mut self, turn: &mut Turn<'_>, ballot: Ballot) {
+    pub(crate) fn campaign(&mut self, turn: &mut Turn<'_>, ballot: Ballot) {
         let (me, spent) = (self.acceptor.me, self.election.spent);
         requires!("I9", ballot.node() == me, "{ballot} is not this node's");
         requires!("I20", !self.acceptor.amnesiac, "an amnesiac campaigns under {ballot}");

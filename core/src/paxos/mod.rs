@@ -33,6 +33,7 @@ mod service;
 mod sessions;
 mod snapshot;
 mod snapshots;
+mod steering;
 mod storage;
 pub mod timer;
 mod turn;
@@ -41,7 +42,7 @@ pub mod wire;
 
 pub use crate::journal::format;
 pub use config::{Config, ConfigError};
-pub use replica::{Replica, ReplicaStatus};
+pub use replica::{Replica, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.

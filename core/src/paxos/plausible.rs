@@ -5,8 +5,8 @@
 use super::acceptor::Acceptor;
 use super::batch::BatchCommands;
 use super::wire::{
-    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece,
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use super::{Ballot, Slot};
 use crate::id::NodeId;
@@ -53,6 +53,9 @@ impl Acceptor {
             Message::Accepted(Accepted { ballot, first, .. }) => own(*ballot) && within(*first),
             Message::Heartbeat(Heartbeat { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
             Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => own(*ballot),
+            Message::Nominate(Nominate { ballot }) => theirs(*ballot),
+            Message::Volunteer(Volunteer { ballot, .. }) => own(*ballot),
+            Message::TakeOver(TakeOver { ballot, commit }) => theirs(*ballot) && within(*commit),
             Message::CatchUp(CatchUp { from, .. }) => within(*from),
             Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
             Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),

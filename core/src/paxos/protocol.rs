@@ -9,6 +9,7 @@ use super::election::{Election, PreCandidate};
 use super::leader::Leader;
 use super::learner::Repair;
 use super::observe::{Observation, observe};
+use super::steering::Steering;
 use super::storage::PendingReply;
 use super::timer::Timer;
 use super::turn::Turn;
@@ -41,6 +42,7 @@ pub(crate) struct Paxos {
     pub(crate) role: Role,
     /// The leader that this replica follows, or this replica itself if it leads.
     pub(crate) leader: Option<NodeId>,
+    pub(crate) steering: Steering,
     pub(crate) election: Election,
     pub(crate) repair: Repair,
 }
@@ -49,8 +51,9 @@ impl Paxos {
     /// Creates the protocol of a replica that follows no leader yet.
     pub(crate) fn new(started: Instant, acceptor: Acceptor, entropy: &[u8; 32]) -> Self {
         let election = Election::new(started, acceptor.promised, entropy);
+        let steering = Steering::default();
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
-        Paxos { acceptor, role: Role::Follower, leader: None, election, repair }
+        Paxos { acceptor, role: Role::Follower, leader: None, steering, election, repair }
     }
 
     /// The ballot under which this node leads.
@@ -104,6 +107,13 @@ impl Paxos {
             }
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),
             Message::Learn(learn) => self.on_learn(turn, from, learn),
+            Message::Nominate(nominate) => self.on_nominate(turn, nominate),
+            Message::Volunteer(volunteer) => {
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.on_volunteer(&self.acceptor, turn, &self.steering, from, volunteer);
+                }
+            }
+            Message::TakeOver(take_over) => self.on_take_over(turn, from, take_over),
             // `running.rs` passes these to the snapshot task.
             Message::Snapshot(_) | Message::Fetch(_) | Message::Piece(_) => {}
         }
@@ -146,8 +156,11 @@ impl Paxos {
                 {
                     self.election.resigned(turn.now, reason);
                     self.step_down(turn);
+                } else if let Role::Leader(leader) = &mut self.role {
+                    leader.continue_transfer(&self.acceptor, turn, &self.steering);
                 }
             }
+            Timer::Transfer => self.steering.expects_leader = false,
             Timer::Retransmit => match &mut self.role {
                 Role::Follower | Role::PreVote(_) => {}
                 Role::Candidate(candidate) => candidate.retransmit(&self.acceptor, turn),
@@ -157,6 +170,14 @@ impl Paxos {
             Timer::Gather => {}
             // `running.rs` processes these.
             Timer::Storage | Timer::Snapshot | Timer::Rest => {}
+        }
+    }
+
+    /// Ends a burst of inputs.
+    pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.end_burst(&mut self.acceptor, turn);
+            leader.hand_over(&self.acceptor, turn, &mut self.steering);
         }
     }
 

@@ -9,13 +9,14 @@
 
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
+use super::protocol::Role;
 use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
 use super::{Ballot, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
-use crate::id::Kind;
+use crate::id::{Kind, NodeId};
 use crate::input::Input;
 use crate::machine::StateMachine;
 use crate::outbox::Outbox;
@@ -46,6 +47,10 @@ enum ReplicaState {
 pub struct ReplicaStatus {
     /// The ballot under which the replica leads, or `None`.
     pub leads: Option<Ballot>,
+    /// The leader that the replica follows, or the replica itself if it leads.
+    pub leader: Option<NodeId>,
+    /// What an operator has set or requested.
+    pub steering: SteeringStatus,
     /// The highest ballot promised.
     pub promised: Ballot,
     /// The first slot that is not known to be decided.
@@ -64,6 +69,17 @@ pub struct ReplicaStatus {
     pub log_used: u64,
     /// Size of the journal's log in bytes.
     pub log_bytes: u64,
+}
+
+/// The effects of an operator's [commands](super::control::Control) on a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SteeringStatus {
+    /// The priority with which it is preferred as leader.
+    pub priority: u8,
+    /// Whether it leads only if no other replica can.
+    pub is_drained: bool,
+    /// Whether it leads and is handing over.
+    pub is_transferring: bool,
 }
 
 impl<M: StateMachine> Replica<M> {
@@ -92,6 +108,12 @@ impl<M: StateMachine> Replica<M> {
         let (log_used, log_bytes) = storage.journal.log_used();
         Some(ReplicaStatus {
             leads: paxos.leads(),
+            leader: paxos.leader,
+            steering: SteeringStatus {
+                priority: paxos.steering.priority,
+                is_drained: paxos.steering.drained_since.is_some(),
+                is_transferring: matches!(&paxos.role, Role::Leader(leader) if leader.is_transferring()),
+            },
             promised: acceptor.promised,
             decided: acceptor.log.decided(),
             applied: self.service.applied(),

@@ -89,14 +89,12 @@ impl Running {
             },
             Input::Completed { op, ref result } => return completed(paxos, snapshots, turn, op, result),
             Input::Control(ref command) => {
-                control::run(command, paxos, snapshots, service.applied(), turn.out);
+                turn.step(|turn| control::run(command, paxos, snapshots, service.applied(), turn));
             }
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
                 // write among the outputs, so that the devices of the followers write at the same time.
-                if let Role::Leader(leader) = &mut paxos.role {
-                    turn.step(|turn| leader.end_burst(&mut paxos.acceptor, turn));
-                }
+                turn.step(|turn| paxos.end_burst(turn));
                 // The group also stores the decided prefix. A slot counts as decided only after its value was appended
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
                 let acceptor = &paxos.acceptor;
@@ -114,6 +112,9 @@ impl Running {
     /// Returns how many more requests this replica accepts now, if `reads` reads are waiting. A node that does not lead
     /// has no limit, because it rejects every command immediately.
     pub(crate) fn room(&self, reads: usize) -> Room {
+        if self.paxos.holds_requests() {
+            return Room { requests: 0, ..Room::ANY };
+        }
         let Role::Leader(leader) = &self.paxos.role else { return Room::ANY };
         let acceptor = &self.paxos.acceptor;
         let room = leader.room(acceptor, &self.storage);

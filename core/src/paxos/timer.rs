@@ -21,11 +21,13 @@ pub enum Timer {
     Rest,
     /// The open batch has waited long enough for more commands.
     Gather,
+    /// Requests have waited long enough for the leader that a transfer should have brought.
+    Transfer,
 }
 
 impl Timer {
     /// All timers.
-    pub const ALL: [Timer; 8] = [
+    pub const ALL: [Timer; 9] = [
         Timer::Election,
         Timer::Heartbeat,
         Timer::Retransmit,
@@ -34,6 +36,7 @@ impl Timer {
         Timer::Snapshot,
         Timer::Rest,
         Timer::Gather,
+        Timer::Transfer,
     ];
 
     /// The id of this timer in inputs and outputs.

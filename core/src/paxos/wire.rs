@@ -15,8 +15,9 @@ pub use describe::describe;
 pub(crate) use entries::Filling;
 pub use entries::{Entry, least_frame_limit};
 pub use messages::{
-    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote, PreVoteReply,
-    Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, kind,
+    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    kind,
 };
 
 use crate::buffer::Buffer;

@@ -2,7 +2,7 @@
 
 use crate::lab::Lab;
 use seedfast_core::client::Status;
-use seedfast_core::paxos::{Slot, control};
+use seedfast_core::paxos::Slot;
 
 /// Sends an operator's command to node `id` and waits for the response.
 fn ask(lab: &mut Lab, id: usize, words: &[u8]) -> Status {
@@ -26,13 +26,13 @@ fn a_snapshot_is_taken_on_request_and_not_before() {
     let leader = lab.leader().expect("there is a leader");
     for id in [leader, (leader + 1) % 3] {
         assert_eq!(snapshot(&lab, id), Slot(0), "n{id}");
-        assert_eq!(ask(&mut lab, id, control::SNAPSHOT), Status::Done);
+        assert_eq!(ask(&mut lab, id, b"snapshot"), Status::Done);
         lab.until("a snapshot", |lab| snapshot(lab, id) >= Slot(6));
     }
     assert_eq!(snapshot(&lab, (leader + 2) % 3), Slot(0), "no snapshot was requested from this node");
     // A repeated request is already satisfied: the next command does not lead to another snapshot.
     let taken = snapshot(&lab, leader);
-    assert_eq!(ask(&mut lab, leader, control::SNAPSHOT), Status::Done);
+    assert_eq!(ask(&mut lab, leader, b"snapshot"), Status::Done);
     lab.commands(session, 6, 9);
     lab.rounds(50);
     assert_eq!(snapshot(&lab, leader), taken);
@@ -58,10 +58,10 @@ fn a_snapshot_requested_while_another_is_in_progress_is_taken_too() {
         let leader = lab.leader().expect("there is a leader");
         lab.burst(session, 6, 7);
         lab.rounds(first);
-        lab.control(leader, control::SNAPSHOT);
+        lab.control(leader, b"snapshot");
         lab.rounds(second);
         let asked = lab.cluster.status(leader).applied;
-        lab.control(leader, control::SNAPSHOT);
+        lab.control(leader, b"snapshot");
         lab.until("the requested snapshot", |lab| snapshot(lab, leader) >= asked);
     }
 }

@@ -28,6 +28,7 @@ fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
     cluster.settle_node(to);
 }
 
+/// I3.
 #[test]
 fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
     let mut cluster = TestCluster::new(5, |_| {});
@@ -48,6 +49,7 @@ fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7, "9 was never decided");
 }
 
+/// I14.
 #[test]
 fn a_leader_never_sends_its_client_the_result_of_another_leaders_decision() {
     let mut cluster = TestCluster::new(3, |_| {});

@@ -9,4 +9,6 @@ mod lab;
 mod phase_one;
 mod replica;
 mod roles;
+mod rules;
 mod snapshots;
+mod steering;

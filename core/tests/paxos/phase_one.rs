@@ -79,6 +79,7 @@ fn a_leader_is_elected_however_slow_the_devices_are() {
     within(&mut cluster, Duration::from_secs(20), |cluster| (0..3).any(|id| leads(cluster, id)));
 }
 
+/// I28.
 #[test]
 fn a_leader_whose_device_hangs_hands_over_and_does_not_come_back_at_once() {
     let mut cluster = three();

@@ -43,6 +43,7 @@ fn every_replica_applies_a_command_and_the_client_gets_one_response() {
     assert!(cluster.nodes.iter().all(|node| node.replica.machine().sum == 55));
 }
 
+/// I13.
 #[test]
 fn a_retry_gets_its_response_from_the_session_table() {
     let mut cluster = three();
@@ -128,6 +129,7 @@ fn a_completion_of_an_earlier_incarnation_is_ignored() {
     assert_eq!(cluster.nodes[leader].halted, None);
 }
 
+/// I17.
 #[test]
 fn foreign_and_damaged_frames_change_nothing() {
     let mut cluster = three();
@@ -218,6 +220,7 @@ fn the_size_limit_of_commands_applies_to_reads() {
     assert_eq!(status(Verb::Query, limit), [Status::Malformed]);
 }
 
+/// I18.
 #[test]
 fn a_leader_without_responses_refuses_commands_when_it_is_full() {
     // Two slots and an open batch of four: of one command each if nothing waits, else the second slot fills up too.

@@ -6,8 +6,9 @@ use seedfast_core::journal::frame::Header;
 use seedfast_core::journal::{DeviceOrigin, Identity, RecordKind};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, describe,
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    describe, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId, founding};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Output, Step};
@@ -16,7 +17,7 @@ use seedfast_testkit::device::MemoryDevice;
 use std::fmt::Write;
 use std::path::Path;
 
-const ROLES: [&str; 5] = [
+pub(crate) const ROLES: [&str; 5] = [
     "follower of n1 under 2.1",
     "pre-vote for 3.0",
     "candidate under 3.0",
@@ -25,7 +26,7 @@ const ROLES: [&str; 5] = [
 ];
 
 /// Replica 0 of three. Its peers never run.
-struct Node(TestCluster);
+pub(crate) struct Node(pub(crate) TestCluster);
 
 impl Node {
     /// Creates a replica that has read its empty journal.
@@ -87,7 +88,7 @@ fn records(mut bytes: &[u8]) -> Vec<String> {
 }
 
 /// The vote for a batch without commands, which differs from those of other numbers.
-fn vote(slot: u64, ballot: Ballot, number: u8) -> Entry {
+pub(crate) fn vote(slot: u64, ballot: Ballot, number: u8) -> Entry {
     let mut batch = vec![0; 12];
     batch[0] = number;
     let id = ValueId(xxhash_rust::xxh3::xxh3_64(&batch));
@@ -95,7 +96,7 @@ fn vote(slot: u64, ballot: Ballot, number: u8) -> Entry {
 }
 
 /// Every role, and how replica 0 gets there: n1 has led under 2.1, decided slot 0, and proposed a value for slot 1.
-fn in_role(role: &str) -> Node {
+pub(crate) fn in_role(role: &str) -> Node {
     let index = ROLES.iter().position(|known| *known == role).expect("the role is known");
     let mut node = Node::new(if index == 4 { DeviceOrigin::Replacement } else { DeviceOrigin::Founding });
     let (old, own) = (Ballot::new(2, NodeId(1)), Ballot::new(3, NodeId(0)));
@@ -197,7 +198,17 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         (1, "", Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(9) })),
         (1, "", Message::Fetch(Fetch { name, offset: 0, until: 100 })),
         (1, "", Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 100]) })),
+        (1, "", Message::Nominate(Nominate { ballot: old })),
+        (1, "with the same priority", Message::Volunteer(Volunteer { ballot: own, priority: 0 })),
+        (1, "although it did not volunteer", Message::TakeOver(TakeOver { ballot: old, commit: Slot(1) })),
     ]
+}
+
+#[test]
+fn the_table_has_every_kind_of_message() {
+    for (kind, name) in kind::ALL {
+        assert!(messages().iter().any(|(.., message)| message.kind() == kind), "{name}");
+    }
 }
 
 #[test]

@@ -29,6 +29,7 @@ fn served(commands: u64) -> (Lab, seedfast_core::SessionId) {
     (lab, session)
 }
 
+/// I21, I32.
 #[test]
 fn a_snapshot_is_taken_and_the_slots_it_covers_are_discarded() {
     let (mut lab, session) = served(60);
@@ -54,6 +55,7 @@ fn a_snapshot_is_taken_and_the_slots_it_covers_are_discarded() {
     assert!((0..3).all(|id| installs(&lab, id) == 1), "each replica installed its snapshot");
 }
 
+/// I27, I30.
 #[test]
 fn an_unreachable_voter_does_not_block_others_and_receives_a_snapshot_later() {
     let (mut lab, session) = served(4);
@@ -245,6 +247,7 @@ fn a_replica_with_a_damaged_snapshot_still_votes_and_fetches_another() {
     assert_eq!(installs(&lab, victim), 1);
 }
 
+/// I20.
 #[test]
 fn a_replica_on_a_new_device_learns_and_never_votes() {
     let (mut lab, session) = served(40);
@@ -326,6 +329,7 @@ fn crash_everywhere(power: bool, play: impl Fn(&mut Lab, u64) -> (usize, u64)) {
     }
 }
 
+/// I22.
 #[test]
 fn a_crash_while_a_snapshot_is_taken_leaves_the_old_or_the_new_one() {
     for power in [true, false] {

@@ -253,6 +253,7 @@ pub(crate) fn rank(fault: &Fault) -> u64 {
         | Fault::Drift { .. }
         | Fault::Step { .. }
         | Fault::Freeze { .. }
+        | Fault::Control { .. }
         | Fault::FailSync { .. }
         | Fault::FailWrite { .. }
         | Fault::LoseWrite { .. }

@@ -13,7 +13,7 @@ use seedfast_runtime_sim::{AsyncClient, AsyncNode};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Plan, Progress, Scene, Seen, Violation,
 };
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -149,10 +149,16 @@ impl Scene for FullStack {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let (process, watch) = (self.inner.borrow_mut().process(node), self.watch.clone());
         let (nodes, limits) = (self.nodes, self.limits);
+        let operator = Rc::new(OnceCell::new());
+        let connection = operator.clone();
         let node = AsyncNode::new(move |runtime, start| {
-            server::serve(runtime, process, start, nodes, limits, watch)
+            server::serve(runtime, process, start, nodes, limits, watch, connection)
         });
-        let node = node.described_by(describe);
+        let node = node.described_by(describe).controlled_by(move |command| {
+            if let Some(connection) = operator.get() {
+                connection.control(command);
+            }
+        });
         // Near a low limit requests wait until other clients hold less, or until the next response at the latest: their
         // tasks are not woken earlier.
         Box::new(if limits.clients.total < ServerLimits::SHIPPED.clients.total {

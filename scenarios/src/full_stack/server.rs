@@ -4,13 +4,14 @@
 
 use super::limits::ServerLimits;
 use crate::paxos_scene::GROUP;
-use seedfast_core::runtime::clients::Clients;
+use seedfast_core::runtime::clients::{Clients, Connection};
 use seedfast_core::runtime::drive::{self, DriveEnd, Ports, Stop, Tap, drive};
 use seedfast_core::runtime::{Listener, Membership, Runtime, accept};
 use seedfast_core::transport::Mesh;
 use seedfast_core::{Input, NodeId, Now, ObservationKind, Output, Process, Start};
 use seedfast_kv::native::{self, Connections};
 use seedfast_kv::server::{self, Limits, Member, RespService, Settings};
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 /// Returns the address on which `node` listens for clients of the native protocol.
@@ -43,7 +44,8 @@ fn settings(start: &Start, nodes: u8, limits: Limits) -> Settings {
 /// Creates the observer of an incarnation from the input that starts it.
 pub type TapFactory = dyn Fn(&Start) -> Box<dyn Tap>;
 
-/// Runs `process` as one of `nodes`, on the device `disk0`, until it halts. Returns the reason.
+/// Runs `process` as one of `nodes`, on the device `disk0`, until it halts. Returns the reason. `operator` receives
+/// the connection for an operator's commands.
 pub async fn serve<R: Runtime<Endpoint = Mesh<R>>>(
     runtime: R,
     mut process: Box<dyn Process>,
@@ -51,6 +53,7 @@ pub async fn serve<R: Runtime<Endpoint = Mesh<R>>>(
     nodes: u8,
     limits: ServerLimits,
     watch: Rc<TapFactory>,
+    operator: Rc<OnceCell<Connection>>,
 ) -> String {
     let limits = limits.of_incarnation(start.frame_limit, |count| runtime.choose(count));
     let members = (0..nodes).map(|node| (NodeId(node), format!("{}:{PEERS}", NodeId(node)))).collect();
@@ -67,6 +70,7 @@ pub async fn serve<R: Runtime<Endpoint = Mesh<R>>>(
         Err(error) => return format!("{} cannot start: {error}", start.node),
     };
     let clients = Clients::with_limits(limits.clients);
+    operator.get_or_init(|| clients.connect());
     let (host, shared) = (runtime.clone(), clients.clone());
     runtime.spawn(accept_all(listener, move |stream| {
         host.spawn(native::serve(host.clone(), stream, shared.connect(), GROUP, Connections::default()));

@@ -5,12 +5,15 @@
 //! meantime). Each of the other families is included or left out at random (Groce and others, "Swarm Testing", 2012):
 //! more crashes, also during recovery; a power loss on all nodes; partitions and bad links; loss, duplication,
 //! reordering and corruption of messages; the loss of all messages of one kind; pauses and slow turns; clock faults;
-//! slow, failing, full, damaged and lost devices; small journals, windows, batches and session tables. In a few runs a
-//! minority stays impaired after all other faults have ended, and clients continue: see `partial-failure`.
+//! slow, failing, full, damaged and lost devices; small journals, windows, batches and session tables; planned changes
+//! of the leader. In a few runs a minority stays impaired after all other faults have ended, and clients continue: see
+//! `partial-failure`.
 
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
-use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media};
+use crate::sampler::{
+    Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator,
+};
 use crate::strange;
 use seedfast_sim::{Nanos, Plan};
 use std::ops::Range;
@@ -69,7 +72,7 @@ fn plan(seed: u64) -> Plan {
 
     // The other families of faults may overlap with the ones above.
     let when = 500 * MILLI..sketch.heal - 400 * MILLI;
-    let families: [(&str, u64, u64, Family); 14] = [
+    let families: [(&str, u64, u64, Family); 15] = [
         ("stray crashes", 50, 3, faults::stray_crash),
         ("crashes mid-write", 50, 3, faults::crash_mid_write),
         ("late ears", 40, 3, faults::delayed_receiver),
@@ -84,6 +87,7 @@ fn plan(seed: u64) -> Plan {
         ("tired disks", 30, 2, faults::slow_device),
         ("failed syncs", 15, 2, media::failed_sync),
         ("full disks", 15, 2, media::full_disk),
+        ("operator", 30, 3, operator::steer),
     ];
     // A node that lost its durable state no longer votes, so the cluster may not tolerate the loss of a leader
     // afterwards. These faults therefore come last.
@@ -97,6 +101,7 @@ fn plan(seed: u64) -> Plan {
             (0..draw.between(1, most)).for_each(|_| family(&mut sketch, &mut draw, when));
         }
     }
+    operator::reset(&mut sketch);
     // These runs take twice as long as others. Slow devices are always combined with an impairment, because elections
     // take long then, and only clients that continue show whether they end.
     let mut draw = draws.of("impaired");

@@ -9,6 +9,7 @@ pub mod partial;
 pub mod partitions;
 pub mod standard;
 pub mod steady;
+pub mod steering;
 pub mod succession;
 
 use crate::paxos_scene::PaxosScene;
@@ -26,6 +27,7 @@ pub use partial::PARTIAL_FAILURE;
 pub use partitions::PARTITIONS;
 pub use standard::STANDARD;
 pub use steady::STEADY;
+pub use steering::STEERING;
 pub use succession::SUCCESSION;
 
 /// A scenario of the replicated store: a name, a description in one line, and the function that draws a plan from a
@@ -63,13 +65,14 @@ impl Scenario for Mix {
 }
 
 /// Every scenario of this library, the default mix first.
-pub const ALL: [&dyn Scenario; 17] = [
+pub const ALL: [&dyn Scenario; 18] = [
     &EVERYTHING,
     &STEADY,
     &PARTITIONS,
     &PARTIAL_FAILURE,
     &CRASHES,
     &SUCCESSION,
+    &STEERING,
     &CLOCKS,
     &LOSSY,
     &TORN_DISK,

@@ -43,6 +43,7 @@ pub mod step;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;
+pub mod transfers;
 pub mod validity;
 pub mod voting;
 

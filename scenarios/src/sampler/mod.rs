@@ -12,6 +12,7 @@ pub mod environment;
 pub mod faults;
 pub mod impaired;
 pub mod media;
+pub mod operator;
 
 use crate::deadlines::Deadlines;
 use crate::paxos_scene;

@@ -37,6 +37,7 @@
 //! | `slow N by 10ms` | every turn of N takes that long |
 //! | `disk N by 50ms for 1s` | each write and each sync of N takes that long |
 //! | `step N by -5s`, `freeze N for 1s`, `drift N by 200000000` | changes clocks (drift in parts per billion) |
+//! | `operator N transfer 2`, `operator N drain`, `operator N priority 1` | sends an operator's command to N |
 //! | `show` | shows the role, the promise and the applied words of every node |
 //! | `events`, `events WORD...` | shows the protocol's steps since the last time that contain all the words |
 //! | `forget` | discards the responses and events so far, so that they are not shown |
@@ -45,6 +46,7 @@
 use super::{FOR_EVER, Story};
 use seedfast_core::Duration;
 use seedfast_core::client::Status;
+use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Disk, Fault, Loss, Target};
 use std::fmt::Write as _;
@@ -283,6 +285,12 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
         ["freeze", who, "for", span] => {
             let target = Target::Node(node(story, who)?);
             story.inject(Fault::Freeze { target, lasts: time(span)?.as_nanos() });
+        }
+        ["operator", who, ref command @ ..] => {
+            let (target, command) = (Target::Node(node(story, who)?), command.join(" "));
+            Control::parse(command.as_bytes())
+                .ok_or_else(|| format!("`{command}` is not an operator's command"))?;
+            story.inject(Fault::Control { target, command });
         }
         ["drift", who, "by", rate] => {
             let target = Target::Node(node(story, who)?);

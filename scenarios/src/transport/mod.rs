@@ -20,11 +20,11 @@ mod node;
 use crate::sampler::{Draw, Draws, MICRO, MILLI, SECOND};
 use ledger::FrameLedger;
 use seedfast_core::transport::REGISTRY;
-use seedfast_core::{Geometry, Instant, NodeId, ObservationKind, Process};
+use seedfast_core::{Geometry, Instant, NodeId, Process};
 use seedfast_runtime_sim::AsyncNode;
 use seedfast_sim::{
-    Cut, Disk, Fault, Formatted, Loss, Nanos, Network, Plan, Progress, Scenario, Scene, Schedule, Seen,
-    Target, Timed, Violation,
+    Cut, Disk, Fault, Formatted, Loss, Nanos, Network, Plan, Progress, Scenario, Scene, Schedule, Target,
+    Timed, Violation,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -219,14 +219,6 @@ impl Scene for Frames {
 
     fn devices(&mut self, _: NodeId) -> Formatted {
         vec![(Geometry::disk(REGISTRY), Vec::new())]
-    }
-
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        if seen.kind != ObservationKind::CONTRACT {
-            return Ok(());
-        }
-        let what = String::from_utf8_lossy(seen.bytes).into_owned();
-        Err(Violation { invariant: "transport".into(), what })
     }
 
     fn progress(&self) -> Progress {

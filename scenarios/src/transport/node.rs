@@ -120,7 +120,7 @@ impl<R: Runtime> TransportNode<R> {
         // The first violation ends the run.
         if !self.violated {
             self.violated = true;
-            self.runtime.observe(ObservationKind::CONTRACT, what.as_bytes());
+            self.runtime.observe(ObservationKind::CONTRACT, format!("transport: {what}").as_bytes());
         }
     }
 

@@ -59,7 +59,7 @@ pub(crate) fn condense(
         }
         let bytes = replica.store().bytes() as u64;
         let snapshot =
-            ControlCommand { connection: ConnectionId(0), bytes: Buffer::copy_from(control::SNAPSHOT) };
+            ControlCommand { connection: ConnectionId(0), bytes: control::Control::Snapshot.encode() };
         let standing = replica.process(Input::Control(snapshot))?;
         if standing.snapshot.0 != history.end {
             return Err(format!("its snapshot is of slots below {}", standing.snapshot.0));

@@ -265,6 +265,19 @@ impl Cluster {
         until("a leader", || self.nodes.iter().position(serves))
     }
 
+    /// Returns the reply of a replica to `INFO`, or nothing if it cannot be reached.
+    pub(crate) fn info(&self, index: usize) -> String {
+        ask(self.nodes[index].clients, &["INFO", "all"]).unwrap_or_default()
+    }
+
+    /// Waits until all replicas are connected to each other.
+    pub(crate) fn wait_for_peers(&self) {
+        let connected = format!("peers_connected:{}", self.nodes.len() - 1);
+        until("all peers", || {
+            (0..self.nodes.len()).all(|index| self.info(index).contains(&connected)).then_some(())
+        });
+    }
+
     /// Sends a command to the leader, repeatedly if the leader changes, and returns the reply.
     #[track_caller]
     pub(crate) fn ask(&self, words: &[&str]) -> String {

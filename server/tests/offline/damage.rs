@@ -104,7 +104,7 @@ fn damage_is_reported_for_each_metadata_copy() {
     let mut both = image.host.bytes.clone();
     (both[100], both[612]) = (1, 1);
     inspect(&both).ended(1).with("MetadataLost").with("neither metadata copy").with("refuses to start");
-    let mut contradicting = Image::new(&Identity { serial: 9, ..IDENTITY }).host.bytes;
+    let mut contradicting = Image::new(&Identity { serial: 9, ..IDENTITY }).host.bytes.clone();
     contradicting[..512].copy_from_slice(&image.host.bytes[..512]);
     inspect(&contradicting).ended(1).with("Contradiction").with("contradict each other");
 }

@@ -1,11 +1,14 @@
 //! Measures how long writes are unavailable when the leader's process is killed and all other replicas are restarted,
 //! as by a supervisor, a deployment or a second failure: at the same time, or later, when the election has begun.
+//! With `--planned` nothing is killed, and the leader is asked to hand over.
 
 use super::cluster::{ClusterSetup, TIMEOUT, TortureCluster};
+use super::resp::RespConnection;
 use super::settings::TortureSettings;
 use super::watch;
 use super::writer::Writers;
 use crate::{TaskError, TaskResult, failed, shell};
+use seedfast_kv::resp::answer::RespValue;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -30,19 +33,18 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
     let mut gaps = Vec::new();
     let measured = wait_until_steady(&mut cluster, &writers).and_then(|mut leader| {
         (1..=kills).try_for_each(|number| {
-            let gap =
-                fail_over(&mut cluster, &writers, &mut leader, settings.restart_after).map_err(|why| {
-                    match why {
-                        TaskError::Failed(why) => {
-                            TaskError::Failed(format!("kill {number} of {kills}: {why}"))
-                        }
-                        cannot => cannot,
-                    }
-                })?;
+            let gap = match settings.planned {
+                true => hand_over(&mut cluster, &writers, &mut leader),
+                false => fail_over(&mut cluster, &writers, &mut leader, settings.restart_after),
+            };
+            let gap = gap.map_err(|why| match why {
+                TaskError::Failed(why) => TaskError::Failed(format!("failover {number} of {kills}: {why}")),
+                cannot => cannot,
+            })?;
             gaps.push(gap);
             if number % 20 == 0 {
                 eprintln!(
-                    "{number} kills, longest time without a write so far {}",
+                    "{number} failovers, longest time without a write so far {}",
                     seconds(gaps.iter().max())
                 );
             }
@@ -53,9 +55,15 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
     gaps.sort_unstable();
     let quantile =
         |percent: usize| seconds(gaps.get((gaps.len() * percent / 100).min(gaps.len().saturating_sub(1))));
+    let what = match settings.planned {
+        true => "transfer of the leadership".to_owned(),
+        false => format!(
+            "kill -9 of the leader, all others restarted {} ms later",
+            settings.restart_after.as_millis()
+        ),
+    };
     println!(
-        "kill -9 of the leader, all others restarted {} ms later: {} times, {} replicas, {WRITERS} writers of {} bytes",
-        settings.restart_after.as_millis(),
+        "{what}: {} times, {} replicas, {WRITERS} writers of {} bytes",
         gaps.len(),
         cluster.len(),
         settings.value_bytes
@@ -85,7 +93,7 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
 }
 
 fn seconds(time: Option<&Duration>) -> String {
-    time.map_or("-".into(), |time| format!("{:.2} s", time.as_secs_f64()))
+    time.map_or("-".into(), |time| format!("{:.3} s", time.as_secs_f64()))
 }
 
 /// Kills the leader and restarts the others. Returns the longest time without a write until writes are steady again;
@@ -106,6 +114,24 @@ fn fail_over(
     (0..cluster.len()).try_for_each(|index| cluster.start(index))?;
     *leader = wait_until_steady(cluster, writers)?;
     Ok(meter.gap())
+}
+
+/// Lets the leader hand over. Returns the longest time without a write until shortly after that.
+fn hand_over(cluster: &mut TortureCluster, writers: &Writers, leader: &mut usize) -> TaskResult<Duration> {
+    let until = Instant::now() + TIMEOUT;
+    let connection = RespConnection::open(cluster.replicas()[*leader].resp, until);
+    writers.meter.reset();
+    match connection.and_then(|mut to| to.words(&[b"SEEDFAST", b"TRANSFER"], until)) {
+        Ok(RespValue::Bytes(_)) => {}
+        other => return failed(format!("the leader replied {other:?}")),
+    }
+    let written = writers.meter.written();
+    while writers.meter.written() < written + 2 * WRITERS as u64 && Instant::now() < until {
+        thread::sleep(POLL_INTERVAL);
+    }
+    let gap = writers.meter.gap();
+    *leader = wait_until_steady(cluster, writers)?;
+    Ok(gap)
 }
 
 /// Waits until writes have been steady for [`STEADY`], and returns the leader's index.

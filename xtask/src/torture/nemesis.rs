@@ -177,6 +177,12 @@ impl Nemesis<'_> {
                 let _ = asked.and_then(|mut to| to.words(&[b"SEEDFAST", b"SNAPSHOT"], soon));
                 self.cluster.kill(target)?;
             }
+            TortureFault::MoveLeader => {
+                // The next fault is to strike during the transfer, so the response does not matter.
+                let soon = Instant::now() + Duration::from_millis(2);
+                let asked = RespConnection::open(self.shared.replicas[target].resp, soon);
+                let _ = asked.and_then(|mut to| to.words(&[b"SEEDFAST", b"TRANSFER"], soon));
+            }
             TortureFault::KillAndRestartOthers => {
                 self.cluster.kill(target)?;
                 thread::sleep(RESTART_DELAY);

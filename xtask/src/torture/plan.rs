@@ -43,6 +43,8 @@ pub(crate) enum TortureFault {
     TinyEntries,
     /// Replicas have to store large replies for sessions that acknowledge none.
     StoredReplies,
+    /// The leader is asked to hand over, without waiting for the result.
+    MoveLeader,
     /// SIGSTOP, and SIGCONT when the round heals.
     Stop(FaultTarget),
     /// SIGSTOP, and `kill -9` when the round heals, which starts the replica again.
@@ -127,6 +129,7 @@ impl fmt::Display for TortureFault {
             TortureFault::Sever(from, to) => write!(f, "cut from replica {} to replica {}", from + 1, to + 1),
             TortureFault::Stall(target) => write!(f, "stall the streams of {target}"),
             TortureFault::Slow(millis) => write!(f, "slow every stream by {millis} ms"),
+            TortureFault::MoveLeader => f.write_str("move the leadership"),
             TortureFault::Break => f.write_str("break every stream"),
             TortureFault::Fill => f.write_str("fill the small disk"),
             TortureFault::CopyJournals => f.write_str("copy the journals of a majority"),
@@ -224,16 +227,18 @@ impl TorturePlan {
         }
     }
 
-    /// Returns the next round. Two fifths of the rounds only kill replicas; some of the others kill as well.
+    /// Returns the next round. Half of the rounds kill replicas, some of them during another fault.
     pub(crate) fn next(&mut self) -> Round {
         self.drawn += 1;
         let faults = match self.random.below(20) {
             // The disk is also filled early, because once every byte of the journal has been written, a full disk makes
             // no write fail.
             _ if self.small_disk && matches!(self.drawn, 2 | 5) => vec![TortureFault::Fill],
-            0..=7 => vec![self.kill()],
+            0..=5 => vec![self.kill()],
+            6..=7 => vec![TortureFault::MoveLeader, self.kill()],
             8..=9 => vec![self.link(), self.kill()],
-            10..=13 => vec![self.link()],
+            10..=12 => vec![self.link()],
+            13 => vec![self.link(), TortureFault::MoveLeader],
             14 if self.small_disk => vec![TortureFault::Fill, self.kill()],
             16..=19 => vec![self.exhaust()],
             _ => vec![TortureFault::Stop(self.target())],

@@ -40,6 +40,8 @@ pub(crate) struct TortureSettings {
     pub(crate) keep: bool,
     /// If set, the number of failovers to measure instead of torturing.
     pub(crate) failover: Option<u64>,
+    /// Whether the leader is asked to hand over during this measurement, and no replica is killed.
+    pub(crate) planned: bool,
     /// Length in bytes of the values that are written during this measurement.
     pub(crate) value_bytes: usize,
     /// Time between the kill of the leader and the restart of all other replicas during this measurement.
@@ -50,7 +52,7 @@ pub(crate) struct TortureSettings {
 const LONGEST_VALUE: u64 = 255 << 10;
 
 /// The flags of the task, for [`Options::only`].
-pub(crate) const FLAGS: [&str; 15] = [
+pub(crate) const FLAGS: [&str; 16] = [
     "nodes",
     "for",
     "rounds",
@@ -64,6 +66,7 @@ pub(crate) const FLAGS: [&str; 15] = [
     "replayer",
     "self-test",
     "failover",
+    "planned",
     "value-bytes",
     "restart-after",
 ];
@@ -113,6 +116,7 @@ impl TortureSettings {
             release: options.has("release"),
             keep: options.has("keep"),
             failover,
+            planned: options.has("planned"),
             value_bytes: value_bytes as usize,
             restart_after: Duration::from_millis(options.number("restart-after", 0)?),
         })

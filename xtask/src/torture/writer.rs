@@ -170,7 +170,7 @@ impl LoadWriter {
         value.resize(bytes.max(value.len()), b'.');
         self.long |= bytes > 0;
         let key = self.key.clone();
-        match self.ask(&[b"SET", &key, &value]) {
+        match self.ask(&[b"SET", &key, &value], meter) {
             WriteOutcome::Answer(RespValue::Line(_)) => {
                 self.possible = BTreeSet::from([self.sent]);
                 self.long = bytes > 0;
@@ -189,7 +189,7 @@ impl LoadWriter {
     /// Reads the key and checks its value. Returns whether there was a response.
     fn check(&mut self, meter: &WriteMeter) -> bool {
         let key = self.key.clone();
-        let found = match self.ask(&[b"GET", &key]) {
+        let found = match self.ask(&[b"GET", &key], meter) {
             WriteOutcome::Answer(RespValue::Null) => 0,
             WriteOutcome::Answer(RespValue::Bytes(value)) => {
                 let digits = value.split(|byte| *byte == b'.').next().unwrap_or_default();
@@ -209,7 +209,7 @@ impl LoadWriter {
         wrong.get_or_insert_with(|| format!("an acknowledged write was lost: {key}: {what}"));
     }
 
-    fn ask(&mut self, words: &[&[u8]]) -> WriteOutcome {
+    fn ask(&mut self, words: &[&[u8]], meter: &WriteMeter) -> WriteOutcome {
         let deadline = Instant::now() + ATTEMPT;
         if self.connection.is_none() {
             self.connection = RespConnection::open(self.ports[self.at], deadline).ok();
@@ -219,7 +219,7 @@ impl LoadWriter {
             return WriteOutcome::Refused;
         };
         match connection.words(words, deadline) {
-            Ok(RespValue::Error(text)) => self.refused(&text),
+            Ok(RespValue::Error(text)) => self.refused(&text, meter),
             Ok(answer) => WriteOutcome::Answer(answer),
             Err(_) => {
                 self.next_replica();
@@ -235,7 +235,7 @@ impl LoadWriter {
         thread::sleep(PAUSE);
     }
 
-    fn refused(&mut self, text: &str) -> WriteOutcome {
+    fn refused(&mut self, text: &str, meter: &WriteMeter) -> WriteOutcome {
         match text.split(' ').next().unwrap_or_default() {
             "MOVED" => {
                 let port = text.rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
@@ -243,7 +243,10 @@ impl LoadWriter {
                 if at != self.at {
                     (self.at, self.connection) = (at, None);
                 }
-                thread::sleep(PAUSE);
+                // A redirection is followed at once, unless replicas have been naming a leader that does not serve.
+                if meter.idle() > PAUSE {
+                    thread::sleep(PAUSE);
+                }
                 WriteOutcome::Refused
             }
             "CLUSTERDOWN" => {

@@ -3,6 +3,7 @@
 
 mod heartbeat;
 mod propose;
+mod transfer;
 
 use super::acceptor::Acceptor;
 use super::batch::BatchBuilder;
@@ -20,6 +21,7 @@ use crate::id::{NodeId, PeerSet};
 use crate::time::{Instant, Now};
 use alloc::vec::Vec;
 pub(crate) use propose::FRAME_BYTES;
+use transfer::LeaderTransfer;
 
 /// The first read round of a term. Its value has no meaning; it starts just below 2^32, so that every longer term
 /// exercises rounds that need more than 32 bits. Each peer counts as having confirmed this round from the beginning,
@@ -57,6 +59,7 @@ pub(crate) struct Leader {
     gather: Gather,
     /// When the open batch stops waiting for more commands, if the timer for that is set.
     gathering: Option<Instant>,
+    transfer: LeaderTransfer,
 }
 
 /// A leader's record of one peer.
@@ -124,6 +127,7 @@ impl Leader {
             progress: (acceptor.log.decided(), now.monotonic),
             gather: Gather::new(now.monotonic),
             gathering: None,
+            transfer: LeaderTransfer::None { not_before: now.monotonic },
         };
         let mut slot = from;
         while slot < end {

@@ -32,6 +32,7 @@ fn commands_of_a_session_may_arrive_in_any_order_within_its_window() {
     );
 }
 
+/// I24.
 #[test]
 fn the_session_unused_for_longest_is_evicted_and_recognised() {
     let mut table = Sessions::new(2, 4, 256);

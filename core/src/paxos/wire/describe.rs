@@ -3,8 +3,8 @@
 use super::entries::Entry;
 use super::fields::BodyReader;
 use super::{
-    Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece,
+    Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
+    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -56,6 +56,13 @@ impl fmt::Display for Message {
             }
             Message::CatchUp(CatchUp { from, messages, .. }) => {
                 write!(f, "catch-up from={from} messages={messages}")
+            }
+            Message::Nominate(Nominate { ballot }) => write!(f, "nominate ballot={ballot}"),
+            Message::Volunteer(Volunteer { ballot, priority }) => {
+                write!(f, "volunteer ballot={ballot} priority={priority}")
+            }
+            Message::TakeOver(TakeOver { ballot, commit }) => {
+                write!(f, "take-over ballot={ballot} commit={commit}")
             }
             Message::Learn(Learn { decided, entries }) => {
                 write!(f, "learn decided={decided} slots=")?;

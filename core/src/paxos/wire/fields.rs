@@ -2,8 +2,8 @@
 
 use super::entries::{ENTRY, Entry};
 use super::messages::{
-    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, PreVote, PreVoteReply, Prepare,
-    Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece,
+    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, Nominate, PreVote, PreVoteReply,
+    Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
@@ -56,6 +56,9 @@ fields!(Learn { decided, entries });
 fields!(SnapshotOffer { name, digest, decided });
 fields!(Fetch { name, offset, until });
 fields!(SnapshotPiece { name, offset, bytes });
+fields!(Nominate { ballot });
+fields!(Volunteer { ballot, priority });
+fields!(TakeOver { ballot, commit });
 fields!(SnapshotName { slot, bytes, checksum });
 fields!(Entry { slot, ballot, id, value });
 fields!(Ballot { 0 });
@@ -126,6 +129,16 @@ impl WireField for u32 {
 
     fn read(body: &mut BodyReader<'_>) -> Result<Self, Malformed> {
         body.fields.u32()
+    }
+}
+
+impl WireField for u8 {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.u8(*self);
+    }
+
+    fn read(body: &mut BodyReader<'_>) -> Result<Self, Malformed> {
+        body.fields.u8()
     }
 }
 

@@ -70,6 +70,9 @@ messages! {
     12, SNAPSHOT, "snapshot" => Snapshot(SnapshotOffer);
     13, FETCH, "fetch" => Fetch(Fetch);
     14, PIECE, "piece" => Piece(SnapshotPiece);
+    15, NOMINATE, "nominate" => Nominate(Nominate);
+    16, VOLUNTEER, "volunteer" => Volunteer(Volunteer);
+    17, TAKE_OVER, "take-over" => TakeOver(TakeOver);
 }
 
 /// Asks whether the receiver would promise a ballot.
@@ -224,6 +227,31 @@ pub struct SnapshotPiece {
     pub offset: u64,
     /// The bytes, at least one.
     pub bytes: Buffer,
+}
+
+/// Asks a follower whether it could lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Nominate {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+}
+
+/// A follower's offer to lead: it reaches a quorum and has caught up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Volunteer {
+    /// The ballot of the leader that it follows.
+    pub ballot: Ballot,
+    /// The follower's priority.
+    pub priority: u8,
+}
+
+/// Lets a volunteer campaign at once. The leader has finished all its requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TakeOver {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The leader's decided prefix.
+    pub commit: Slot,
 }
 
 /// The name of a snapshot, which follows from its contents: replicas that took a snapshot at the same slot have the

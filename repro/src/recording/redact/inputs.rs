@@ -4,7 +4,7 @@ use super::Learned;
 use super::secret::BLANK;
 use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
-use seedfast_core::paxos::control::SNAPSHOT;
+use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{
     Accept, Address, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
     SnapshotPiece,
@@ -63,7 +63,7 @@ impl Learned<'_> {
                 let (group, connection, session, sequence) = (*group, *connection, *session, *sequence);
                 Input::Request { group, connection, session, sequence, bytes: redacted }
             }
-            Input::Control(command) if &command.bytes[..] != SNAPSHOT => {
+            Input::Control(command) if Control::parse(&command.bytes).is_none() => {
                 let mut redacted = command.clone();
                 redacted.bytes = blank(&command.bytes);
                 Input::Control(redacted)
@@ -106,6 +106,9 @@ impl Learned<'_> {
             Message::PreVote(_)
             | Message::PreVoteReply(_)
             | Message::Prepare(_)
+            | Message::Nominate(_)
+            | Message::Volunteer(_)
+            | Message::TakeOver(_)
             | Message::Reject(_)
             | Message::Accepted(_)
             | Message::Heartbeat(_)

@@ -1,0 +1,119 @@
+//! The leader's side of a planned change of the leader; [`steering`](crate::paxos::steering) shows the whole exchange.
+//!
+//! The leader stays in office until its successor's prepare arrives. If that does not happen in time, it serves again
+//! without an election.
+
+use super::Leader;
+use crate::id::{NodeId, PeerSet};
+use crate::paxos::acceptor::Acceptor;
+use crate::paxos::steering::Steering;
+use crate::paxos::turn::Turn;
+use crate::paxos::wire::{Message, Nominate, TakeOver, Volunteer};
+use crate::time::Instant;
+
+/// For how long a leader starts no transfer by itself after one that held up its clients in vain, in multiples of
+/// `election_max`.
+const RETRY_DELAY: u64 = 8;
+
+/// The progress of a transfer of leadership.
+#[derive(Clone, Copy)]
+pub(super) enum LeaderTransfer {
+    /// There is no transfer, and only an operator can start one before `not_before`.
+    None { not_before: Instant },
+    /// The leader waits for one of these peers to volunteer. Clients are served as usual.
+    Seeking { nominees: PeerSet, until: Instant },
+    /// The leader accepts no commands, and finishes the requests that it has. The last read waits for `round`.
+    Finishing { successor: NodeId, round: u64, is_sent: bool, until: Instant },
+}
+
+impl Leader {
+    /// Whether a transfer is in progress.
+    pub(crate) fn is_transferring(&self) -> bool {
+        !matches!(self.transfer, LeaderTransfer::None { .. })
+    }
+
+    /// Whether this leader has a successor, and accepts no more commands.
+    pub(crate) fn is_finishing(&self) -> bool {
+        matches!(self.transfer, LeaderTransfer::Finishing { .. })
+    }
+
+    /// Starts a transfer to the first of `nominees` that volunteers. There must be none in progress: two successors
+    /// would compete with each other.
+    pub(crate) fn seek_successor(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, nominees: PeerSet) {
+        let until = turn.now.monotonic + acceptor.config.election_max;
+        self.transfer = LeaderTransfer::Seeking { nominees, until };
+        acceptor.send(nominees, &Message::Nominate(Nominate { ballot: self.ballot }), turn.out);
+    }
+
+    /// Processes a peer's offer to lead.
+    pub(crate) fn on_volunteer(
+        &mut self,
+        acceptor: &Acceptor,
+        turn: &Turn<'_>,
+        steering: &Steering,
+        from: NodeId,
+        volunteer: Volunteer,
+    ) {
+        let now = turn.now.monotonic;
+        let is_wanted = match self.transfer {
+            // With equal priorities, two nodes would pass the leadership back and forth.
+            LeaderTransfer::None { not_before } => {
+                not_before <= now && volunteer.priority > steering.priority
+            }
+            LeaderTransfer::Seeking { nominees, .. } => nominees.contains(from),
+            LeaderTransfer::Finishing { .. } => false,
+        };
+        if is_wanted && volunteer.ballot == self.ballot {
+            let (round, until) =
+                (self.round + u64::from(self.wants_round), now + acceptor.config.election_max);
+            self.transfer = LeaderTransfer::Finishing { successor: from, round, is_sent: false, until };
+        }
+    }
+
+    /// Lets the successor take over once no request waits here any more. The client of a command that is still in
+    /// flight could not find out whether it was executed.
+    pub(crate) fn hand_over(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, steering: &mut Steering) {
+        let LeaderTransfer::Finishing { successor, round, is_sent: false, until } = self.transfer else {
+            return;
+        };
+        let commit = acceptor.log.decided();
+        if self.open.count() == 0 && commit >= self.next && self.confirmed(acceptor) >= round {
+            self.transfer = LeaderTransfer::Finishing { successor, round, is_sent: true, until };
+            steering.expect_leader(turn, &acceptor.config);
+            let take_over = Message::TakeOver(TakeOver { ballot: self.ballot, commit });
+            acceptor.send(PeerSet::one(successor), &take_over, turn.out);
+        }
+    }
+
+    /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained. This
+    /// is called with every heartbeat.
+    pub(crate) fn continue_transfer(
+        &mut self,
+        acceptor: &Acceptor,
+        turn: &mut Turn<'_>,
+        steering: &Steering,
+    ) {
+        let (now, config) = (turn.now.monotonic, &acceptor.config);
+        match self.transfer {
+            LeaderTransfer::None { not_before } => {
+                if steering.drained_since.is_some() && not_before <= now {
+                    self.seek_successor(acceptor, turn, config.peers(acceptor.me));
+                }
+            }
+            LeaderTransfer::Seeking { until, .. } if until <= now => {
+                turn.out.sometimes(true, "transfer-without-volunteer");
+                self.transfer = LeaderTransfer::None { not_before: now };
+            }
+            LeaderTransfer::Seeking { nominees, .. } => {
+                acceptor.send(nominees, &Message::Nominate(Nominate { ballot: self.ballot }), turn.out);
+            }
+            LeaderTransfer::Finishing { until, .. } if until <= now => {
+                turn.out.sometimes(true, "transfer-given-up");
+                self.transfer =
+                    LeaderTransfer::None { not_before: now + config.election_max.times(RETRY_DELAY) };
+            }
+            // The end of this burst sends the message again.
+            LeaderTransfer::Finishing { ref mut is_sent, .. } => *is_sent = false,
+        }
+    }
+}
