@@ -113,7 +113,14 @@ impl Admin {
                 }
             },
             Control::Drain => {
-                let leads = self.replica.status().is_some_and(|status| status.leads.is_some());
+                let is_elected = |status: &ReplicaStatus| status.leads.is_some();
+                // A candidate may still win, and has to hand over then.
+                let is_known =
+                    |status: &ReplicaStatus| is_elected(status) || !status.steering.is_transferring;
+                let leads = is_elected(&self.wait(TRANSFER_TIMEOUT, is_known).await?);
+                if leads {
+                    self.send(command).await?;
+                }
                 if leads && self.next_leader().await? == Some(self.me) {
                     return Err(format!("this replica is drained but still leads: {NO_SUCCESSOR}"));
                 }

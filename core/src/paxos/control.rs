@@ -96,14 +96,27 @@ pub(crate) fn run(
         Some(Control::Transfer(to)) => status = transfer(paxos, turn, to),
         Some(Control::Drain) => {
             paxos.steering.drained_since.get_or_insert(turn.now.monotonic);
+            paxos.cancel_pre_vote(turn);
+            // Any successor will do now, and the one that an earlier command named may be down.
+            stop_seeking(paxos);
             // The node is drained even if it has nothing to hand over, or is doing that already.
             transfer(paxos, turn, None);
         }
-        Some(Control::Undrain) => paxos.steering.drained_since = None,
+        Some(Control::Undrain) => {
+            if paxos.steering.drained_since.take().is_some() {
+                stop_seeking(paxos);
+            }
+        }
         Some(Control::Priority(priority)) => paxos.steering.set_priority(priority),
         None => status = Status::Malformed,
     }
     waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
+}
+
+fn stop_seeking(paxos: &mut Paxos) {
+    if let Role::Leader(leader) = &mut paxos.role {
+        leader.stop_seeking();
+    }
 }
 
 fn transfer(paxos: &mut Paxos, turn: &mut Turn<'_>, to: Option<NodeId>) -> Status {

@@ -242,7 +242,7 @@ impl Paxos {
         has
     }
 
-    /// Cancels a pre-vote, because this node received a message from a leader.
+    /// Cancels a pre-vote, because this node received a message from a leader or was drained.
     pub(crate) fn cancel_pre_vote(&mut self, turn: &mut Turn<'_>) {
         if matches!(self.role, Role::PreVote(_)) {
             self.role = Role::Follower;

@@ -32,6 +32,7 @@ impl Paxos {
         // An equal ballot is a repeated prepare, a request for the next part of a long report, or another attempt of a
         // candidate whose campaign timed out. The journal already holds this promise, so it costs no write.
         if ballot > self.acceptor.promised {
+            self.notice_take_over(turn);
             self.promise(turn, ballot);
             turn.persist(AcceptorRecord::Promise(ballot));
         }

@@ -55,7 +55,7 @@ impl Acceptor {
             Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => own(*ballot),
             Message::Nominate(Nominate { ballot }) => theirs(*ballot),
             Message::Volunteer(Volunteer { ballot, .. }) => own(*ballot),
-            Message::TakeOver(TakeOver { ballot, commit }) => theirs(*ballot) && within(*commit),
+            Message::TakeOver(TakeOver { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
             Message::CatchUp(CatchUp { from, .. }) => within(*from),
             Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
             Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),

@@ -110,7 +110,7 @@ impl Paxos {
             Message::Nominate(nominate) => self.on_nominate(turn, nominate),
             Message::Volunteer(volunteer) => {
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.on_volunteer(&self.acceptor, turn, &self.steering, from, volunteer);
+                    leader.on_volunteer(turn, &self.steering, from, volunteer);
                 }
             }
             Message::TakeOver(take_over) => self.on_take_over(turn, from, take_over),
@@ -173,11 +173,11 @@ impl Paxos {
         }
     }
 
-    /// Ends a burst of inputs.
-    pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>) {
+    /// Ends a burst of inputs, after which `reads` reads are waiting.
+    pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);
-            leader.hand_over(&self.acceptor, turn, &mut self.steering);
+            leader.hand_over(&self.acceptor, turn, &mut self.steering, reads);
         }
     }
 

@@ -78,7 +78,7 @@ pub struct SteeringStatus {
     pub priority: u8,
     /// Whether it leads only if no other replica can.
     pub is_drained: bool,
-    /// Whether it leads and is handing over.
+    /// Whether it leads and is handing over, or is about to lead.
     pub is_transferring: bool,
 }
 
@@ -112,7 +112,11 @@ impl<M: StateMachine> Replica<M> {
             steering: SteeringStatus {
                 priority: paxos.steering.priority,
                 is_drained: paxos.steering.drained_since.is_some(),
-                is_transferring: matches!(&paxos.role, Role::Leader(leader) if leader.is_transferring()),
+                is_transferring: match &paxos.role {
+                    Role::Leader(leader) => leader.is_transferring(),
+                    Role::Candidate(_) => true,
+                    Role::Follower | Role::PreVote(_) => false,
+                },
             },
             promised: acceptor.promised,
             decided: acceptor.log.decided(),

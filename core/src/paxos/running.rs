@@ -94,7 +94,7 @@ impl Running {
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
                 // write among the outputs, so that the devices of the followers write at the same time.
-                turn.step(|turn| paxos.end_burst(turn));
+                turn.step(|turn| paxos.end_burst(turn, service.reads()));
                 // The group also stores the decided prefix. A slot counts as decided only after its value was appended
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
                 let acceptor = &paxos.acceptor;
@@ -208,6 +208,10 @@ fn request<M: StateMachine>(
     let acceptor = &mut paxos.acceptor;
     // Requests are not forwarded. The response names the leader instead, if it is known.
     let Role::Leader(leader) = &mut paxos.role else { return Err(Status::NotLeader) };
+    // Under load there would otherwise never be a moment without a request in flight at which to hand over.
+    if leader.is_finishing() {
+        return Err(Status::Overloaded);
+    }
     let Waiter { session, sequence, .. } = waiter;
     match request.verb {
         Verb::Query => {

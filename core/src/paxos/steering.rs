@@ -41,7 +41,7 @@ pub(crate) struct Steering {
     takeovers: u32,
     /// This node does not volunteer without a nomination before this time.
     claims_from: Instant,
-    /// Whether this node has just handed over or taken over, so that a leader is expected at any moment.
+    /// Whether a leader has just handed over, so that the next one is expected at any moment.
     pub(crate) expects_leader: bool,
 }
 
@@ -63,7 +63,7 @@ impl Steering {
     /// Lets requests wait for the next leader for a while, so that they can be redirected to it and need not fail.
     pub(crate) fn expect_leader(&mut self, turn: &mut Turn<'_>, config: &Config) {
         self.expects_leader = true;
-        turn.out.timer(Timer::Transfer.id(), Some(turn.now.monotonic + config.election_min));
+        turn.out.timer(Timer::Transfer.id(), Some(turn.now.monotonic + config.election_max));
     }
 
     fn reaches_quorum(&self, now: Now, config: &Config) -> bool {
@@ -125,9 +125,12 @@ impl Paxos {
         }
         check.reached = check.reached.with(from);
         if let Some(leader) = self.leader
+            && steering.drained_since.is_none()
             && steering.reaches_quorum(turn.now, &acceptor.config)
         {
-            let volunteer = Volunteer { ballot: acceptor.promised, priority: steering.priority };
+            // The leader waits for `election_max` at least. The last quarter remains for this node's prepare to arrive.
+            let expires = (turn.now.monotonic + acceptor.config.election_max.over(4).times(3)).as_nanos();
+            let volunteer = Volunteer { ballot: acceptor.promised, priority: steering.priority, expires };
             acceptor.send(PeerSet::one(leader), &Message::Volunteer(volunteer), turn.out);
         }
     }
@@ -136,7 +139,8 @@ impl Paxos {
     /// quorum check has taken its place.
     pub(crate) fn on_take_over(&mut self, turn: &mut Turn<'_>, from: NodeId, take_over: TakeOver) {
         // A late message belongs to a transfer that the leader has given up. It serves clients again by now.
-        if !self.steering.reaches_quorum(turn.now, &self.acceptor.config)
+        if take_over.expires <= turn.now.monotonic.as_nanos()
+            || !self.steering.reaches_quorum(turn.now, &self.acceptor.config)
             || !self.may_succeed(turn, take_over.ballot)
         {
             return turn.out.sometimes(true, "take-over-ignored");
@@ -150,6 +154,16 @@ impl Paxos {
         steering.expect_leader(turn, config);
         turn.out.sometimes(true, "took-over");
         self.campaign(turn, self.next_ballot());
+    }
+
+    /// Lets requests wait if a prepare arrives although the leader is alive. Only its successor campaigns then, and will
+    /// lead in a moment.
+    pub(crate) fn notice_take_over(&mut self, turn: &mut Turn<'_>) {
+        let config = &self.acceptor.config;
+        let is_recent = |at| turn.now.monotonic < at + config.election_min;
+        if self.leader.is_some() && self.election.last_contact.is_some_and(is_recent) {
+            self.steering.expect_leader(turn, config);
+        }
     }
 
     /// Whether new requests should wait outside the replica, because leadership is changing as planned.

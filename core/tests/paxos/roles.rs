@@ -199,8 +199,12 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         (1, "", Message::Fetch(Fetch { name, offset: 0, until: 100 })),
         (1, "", Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 100]) })),
         (1, "", Message::Nominate(Nominate { ballot: old })),
-        (1, "with the same priority", Message::Volunteer(Volunteer { ballot: own, priority: 0 })),
-        (1, "although it did not volunteer", Message::TakeOver(TakeOver { ballot: old, commit: Slot(1) })),
+        (1, "with the same priority", Message::Volunteer(Volunteer { ballot: own, priority: 0, expires: 0 })),
+        (
+            1,
+            "although it did not volunteer",
+            Message::TakeOver(TakeOver { ballot: old, commit: Slot(1), expires: u64::MAX }),
+        ),
     ]
 }
 

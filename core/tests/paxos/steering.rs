@@ -2,8 +2,8 @@
 
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::wire::{Message, TakeOver, kind};
-use seedfast_core::{ConnectionId, ControlCommand, Duration, Input, NodeId, Process, SessionId};
+use seedfast_core::paxos::wire::kind;
+use seedfast_core::{ConnectionId, ControlCommand, Duration, Input, NodeId, Output, Process, SessionId};
 use seedfast_testkit::cluster::TestCluster;
 
 /// Returns a cluster, its leader, and a follower.
@@ -37,12 +37,11 @@ fn a_transfer_needs_no_timer_and_fails_no_request() {
             sent += 2;
         }
         assert!(!cluster.idle() && sent < 100, "the transfer does not end");
-        // The requests arrive before the messages of this burst can take their room away.
-        cluster.nodes[leader]
-            .inbox
-            .make_contiguous()
-            .sort_by_key(|input| !matches!(input, Input::Request { .. }));
         cluster.round();
+        for id in 0..3 {
+            let has_room = cluster.nodes[id].replica.room().requests > 0;
+            assert!(!has_room || cluster.status(id).leader.is_some(), "n{id} could not redirect a request");
+        }
     }
     assert_eq!(cluster.statuses(), vec![Status::Done; sent as usize]);
     assert!(cluster.nodes[leader].replica.room().requests > 0, "waiting requests are redirected now");
@@ -76,13 +75,17 @@ fn a_node_that_reaches_no_quorum_does_not_take_over() {
 fn a_leader_serves_again_if_its_successor_does_not_take_over() {
     let (mut cluster, leader, next) = elected(3);
     let ballot = cluster.status(leader).promised;
-    cluster.lost = Some(kind::TAKE_OVER);
+    (cluster.lost, cluster.log) = (Some(kind::TAKE_OVER), Some(Vec::new()));
     transfer(&mut cluster, leader, next);
     cluster.run(Duration::from_millis(500));
     assert_eq!(cluster.nodes[leader].replica.room().requests, 0);
-    cluster.run(Duration::from_secs(1));
-    let late = Message::TakeOver(TakeOver { ballot, commit: cluster.status(leader).decided });
-    cluster.deliver(next, ballot.node(), &late);
+    cluster.run(Duration::from_millis(200));
+    // The lost messages arrive after all.
+    for (_, output) in cluster.log.take().into_iter().flatten() {
+        if let Output::Send { kind: kind @ kind::TAKE_OVER, group, frame, .. } = output {
+            cluster.turn(next, Input::Receive { from: ballot.node(), kind, group, frame });
+        }
+    }
     cluster.request(leader, Verb::Once, SessionId(1), 1, &[1; 8]);
     cluster.settle();
     assert_eq!((cluster.statuses(), cluster.status(leader).leads), (vec![Status::Done], Some(ballot)));

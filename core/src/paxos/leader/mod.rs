@@ -27,7 +27,7 @@ use transfer::LeaderTransfer;
 /// exercises rounds that need more than 32 bits. Each peer counts as having confirmed this round from the beginning,
 /// which confirms no read: reads wait for a later one.
 const FIRST_ROUND: u64 = u32::MAX as u64 - 8;
-/// Maximum number of times that a leader with narrow links doubles its patience.
+/// Maximum number of times that a leader doubles one of its delays.
 const MOST_DOUBLINGS: u32 = 6;
 
 /// The state of a leader under one ballot.
@@ -60,6 +60,8 @@ pub(crate) struct Leader {
     /// When the open batch stops waiting for more commands, if the timer for that is set.
     gathering: Option<Instant>,
     transfer: LeaderTransfer,
+    /// Number of transfers in this term that held up clients and did not succeed.
+    failed_transfers: u32,
 }
 
 /// A leader's record of one peer.
@@ -127,6 +129,7 @@ impl Leader {
             progress: (acceptor.log.decided(), now.monotonic),
             gather: Gather::new(now.monotonic),
             gathering: None,
+            failed_transfers: 0,
             transfer: LeaderTransfer::None { not_before: now.monotonic },
         };
         let mut slot = from;

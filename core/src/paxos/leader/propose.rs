@@ -78,7 +78,7 @@ impl Leader {
     ///
     /// # Errors
     /// Why the command is rejected: `Malformed` if no batch can hold it, so that a retry would be useless; `Overloaded`
-    /// if the window, the memory for the log or the journal is full (I18), or this leader is handing over.
+    /// if the window, the memory for the log or the journal is full (I18).
     pub(crate) fn submit(
         &mut self,
         acceptor: &mut Acceptor,
@@ -89,10 +89,6 @@ impl Leader {
         let size = batch::COMMAND_HEADER + command.payload.len();
         if command.payload.len() > batch::largest_payload(batch_bytes) {
             return Err(Status::Malformed);
-        }
-        // Under load there would otherwise never be a moment without a command in flight at which to hand over.
-        if self.is_finishing() {
-            return Err(Status::Overloaded);
         }
         let most_bytes = self.pace.limit().min(batch_bytes.into()) as usize;
         let full = self.open.count() >= batch_commands || self.open.len() + size > most_bytes;

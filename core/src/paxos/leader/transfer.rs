@@ -1,9 +1,9 @@
 //! The leader's side of a planned change of the leader; [`steering`](crate::paxos::steering) shows the whole exchange.
 //!
-//! The leader stays in office until its successor's prepare arrives. If that does not happen in time, it serves again
-//! without an election.
+//! The leader stays in office until its successor has promised a higher ballot. If that does not happen in time, it
+//! serves again without an election. A successor that fails later than that costs an ordinary election.
 
-use super::Leader;
+use super::{Leader, MOST_DOUBLINGS};
 use crate::id::{NodeId, PeerSet};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::steering::Steering;
@@ -12,7 +12,7 @@ use crate::paxos::wire::{Message, Nominate, TakeOver, Volunteer};
 use crate::time::Instant;
 
 /// For how long a leader starts no transfer by itself after one that held up its clients in vain, in multiples of
-/// `election_max`.
+/// `election_max`. The time doubles with each such transfer.
 const RETRY_DELAY: u64 = 8;
 
 /// The progress of a transfer of leadership.
@@ -22,8 +22,10 @@ pub(super) enum LeaderTransfer {
     None { not_before: Instant },
     /// The leader waits for one of these peers to volunteer. Clients are served as usual.
     Seeking { nominees: PeerSet, until: Instant },
-    /// The leader accepts no commands, and finishes the requests that it has. The last read waits for `round`.
-    Finishing { successor: NodeId, round: u64, is_sent: bool, until: Instant },
+    /// A peer has volunteered in this burst. The driver has already admitted the burst's other requests.
+    Chosen { successor: NodeId, expires: u64 },
+    /// The leader accepts no requests, and finishes those that it has.
+    Finishing { successor: NodeId, expires: u64, is_sent: bool, until: Instant },
 }
 
 impl Leader {
@@ -32,9 +34,16 @@ impl Leader {
         !matches!(self.transfer, LeaderTransfer::None { .. })
     }
 
-    /// Whether this leader has a successor, and accepts no more commands.
+    /// Whether this leader has a successor, and accepts no more requests.
     pub(crate) fn is_finishing(&self) -> bool {
         matches!(self.transfer, LeaderTransfer::Finishing { .. })
+    }
+
+    /// Ends a transfer for which no peer has volunteered yet.
+    pub(crate) fn stop_seeking(&mut self) {
+        if let LeaderTransfer::Seeking { .. } = self.transfer {
+            self.transfer = LeaderTransfer::None { not_before: Instant::ZERO };
+        }
     }
 
     /// Starts a transfer to the first of `nominees` that volunteers. There must be none in progress: two successors
@@ -48,7 +57,6 @@ impl Leader {
     /// Processes a peer's offer to lead.
     pub(crate) fn on_volunteer(
         &mut self,
-        acceptor: &Acceptor,
         turn: &Turn<'_>,
         steering: &Steering,
         from: NodeId,
@@ -61,26 +69,34 @@ impl Leader {
                 not_before <= now && volunteer.priority > steering.priority
             }
             LeaderTransfer::Seeking { nominees, .. } => nominees.contains(from),
-            LeaderTransfer::Finishing { .. } => false,
+            LeaderTransfer::Chosen { .. } | LeaderTransfer::Finishing { .. } => false,
         };
         if is_wanted && volunteer.ballot == self.ballot {
-            let (round, until) =
-                (self.round + u64::from(self.wants_round), now + acceptor.config.election_max);
-            self.transfer = LeaderTransfer::Finishing { successor: from, round, is_sent: false, until };
+            self.transfer = LeaderTransfer::Chosen { successor: from, expires: volunteer.expires };
         }
     }
 
-    /// Lets the successor take over once no request waits here any more. The client of a command that is still in
-    /// flight could not find out whether it was executed.
-    pub(crate) fn hand_over(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, steering: &mut Steering) {
-        let LeaderTransfer::Finishing { successor, round, is_sent: false, until } = self.transfer else {
+    /// Ends a burst, after which `reads` reads are waiting: lets the successor take over once no request waits here any
+    /// more. The client of a command that is still in flight could not find out whether it was executed.
+    pub(crate) fn hand_over(
+        &mut self,
+        acceptor: &Acceptor,
+        turn: &mut Turn<'_>,
+        steering: &mut Steering,
+        reads: usize,
+    ) {
+        if let LeaderTransfer::Chosen { successor, expires } = self.transfer {
+            let until = turn.now.monotonic + acceptor.config.election_max;
+            self.transfer = LeaderTransfer::Finishing { successor, expires, is_sent: false, until };
+        }
+        let LeaderTransfer::Finishing { successor, expires, is_sent: false, until } = self.transfer else {
             return;
         };
         let commit = acceptor.log.decided();
-        if self.open.count() == 0 && commit >= self.next && self.confirmed(acceptor) >= round {
-            self.transfer = LeaderTransfer::Finishing { successor, round, is_sent: true, until };
+        if self.open.count() == 0 && commit >= self.next && reads == 0 {
+            self.transfer = LeaderTransfer::Finishing { successor, expires, is_sent: true, until };
             steering.expect_leader(turn, &acceptor.config);
-            let take_over = Message::TakeOver(TakeOver { ballot: self.ballot, commit });
+            let take_over = Message::TakeOver(TakeOver { ballot: self.ballot, commit, expires });
             acceptor.send(PeerSet::one(successor), &take_over, turn.out);
         }
     }
@@ -109,9 +125,11 @@ impl Leader {
             }
             LeaderTransfer::Finishing { until, .. } if until <= now => {
                 turn.out.sometimes(true, "transfer-given-up");
-                self.transfer =
-                    LeaderTransfer::None { not_before: now + config.election_max.times(RETRY_DELAY) };
+                let delay = config.election_max.times(RETRY_DELAY << self.failed_transfers);
+                self.failed_transfers = MOST_DOUBLINGS.min(self.failed_transfers + 1);
+                self.transfer = LeaderTransfer::None { not_before: now + delay };
             }
+            LeaderTransfer::Chosen { .. } => {}
             // The end of this burst sends the message again.
             LeaderTransfer::Finishing { ref mut is_sent, .. } => *is_sent = false,
         }

@@ -58,10 +58,10 @@ impl fmt::Display for Message {
                 write!(f, "catch-up from={from} messages={messages}")
             }
             Message::Nominate(Nominate { ballot }) => write!(f, "nominate ballot={ballot}"),
-            Message::Volunteer(Volunteer { ballot, priority }) => {
+            Message::Volunteer(Volunteer { ballot, priority, .. }) => {
                 write!(f, "volunteer ballot={ballot} priority={priority}")
             }
-            Message::TakeOver(TakeOver { ballot, commit }) => {
+            Message::TakeOver(TakeOver { ballot, commit, .. }) => {
                 write!(f, "take-over ballot={ballot} commit={commit}")
             }
             Message::Learn(Learn { decided, entries }) => {

@@ -243,6 +243,8 @@ pub struct Volunteer {
     pub ballot: Ballot,
     /// The follower's priority.
     pub priority: u8,
+    /// When the offer ends, in nanoseconds of the follower's own monotonic clock.
+    pub expires: u64,
 }
 
 /// Lets a volunteer campaign at once. The leader has finished all its requests.
@@ -252,6 +254,8 @@ pub struct TakeOver {
     pub ballot: Ballot,
     /// The leader's decided prefix.
     pub commit: Slot,
+    /// The end of the volunteer's offer, unchanged.
+    pub expires: u64,
 }
 
 /// The name of a snapshot, which follows from its contents: replicas that took a snapshot at the same slot have the

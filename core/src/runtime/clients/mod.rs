@@ -145,7 +145,8 @@ impl Clients {
         let shared = &mut *shared;
         let before = into.len();
         let most = before.saturating_add(room.requests);
-        let news = shared.news.len().min(room.requests);
+        // An operator's command must reach a process that has no room, too.
+        let news = shared.news.len().min(room.requests.max(1));
         into.extend(shared.news.drain(..news));
         let mut left = room.bytes;
         // The connections at the front whose next request finds no room. They keep their places, and from then on only
