@@ -22,10 +22,15 @@
 //! 15 type            key block                          TYPE
 //! 16 revision        nothing                            WATCH
 //! 17 transaction     watched blocks | commands blocks   MULTI, ..., EXEC
+//! 18 expire          flags u8 | key block | [time i64]  EXPIRE, PEXPIREAT, PERSIST, ...
+//! 19 time-to-live    in seconds u8 | key block          TTL, PTTL
 //! ```
 //! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 if equal). The old value
-//! follows if and only if the condition is 3. Bit 2 requests the old value in the reply. All other bits are zero. A
-//! command on several keys or elements has at least one of them; a multi-set has an even number of blocks.
+//! follows if and only if the condition is 3. Bit 2 requests the old value in the reply. Bits 3 and 4 are the
+//! [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command. An expire has the same bits
+//! 3 and 4, and its [`ExpireIf`] below them. All other bits are zero.
+//!
+//! A command on several keys or elements has at least one of them; a multi-set has an even number of blocks.
 //!
 //! # Transactions
 //! A transaction is one command in one slot of the log, so its parts are executed without interleaving. A watched block
@@ -35,6 +40,7 @@
 //! transaction; the list may be empty.
 
 use crate::blocks::Blocks;
+use crate::expiry::{ExpireIf, Expiry};
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
 
@@ -70,6 +76,8 @@ pub enum Command<'a> {
         condition: Condition<'a>,
         /// Whether to reply with the previous value, which must then be a string.
         return_old: bool,
+        /// When the key expires.
+        expiry: Expiry,
     },
     /// Removes keys and returns how many of them existed, as an `Integer`.
     Delete {
@@ -143,6 +151,22 @@ pub enum Command<'a> {
         /// The key.
         key: &'a [u8],
     },
+    /// Changes when `key` expires. Returns the `Integer` 1, or 0 if the key is absent or the condition does not hold.
+    Expire {
+        /// The key.
+        key: &'a [u8],
+        /// When it expires. A time that has come removes it.
+        expiry: Expiry,
+        /// The condition for the change.
+        condition: ExpireIf,
+    },
+    /// Returns the time until `key` expires as an `Integer`: -1 if it does not expire, and -2 if it is absent.
+    TimeToLive {
+        /// The key.
+        key: &'a [u8],
+        /// Whether the unit is a second instead of a millisecond.
+        in_seconds: bool,
+    },
     /// Returns the store's revision, for a later [`Transaction`](Self::Transaction), as an `Integer`.
     Revision,
     /// Executes several commands atomically: `Several` replies, or `Aborted` if a watched key has changed.
@@ -184,18 +208,28 @@ const TAKE: u8 = 14;
 const TYPE: u8 = 15;
 const REVISION: u8 = 16;
 const TRANSACTION: u8 = 17;
+const EXPIRE: u8 = 18;
+const TIME_TO_LIVE: u8 = 19;
 
 const RETURN_OLD: u8 = 1 << 2;
+/// The position of the expiry in a command's flags.
+const EXPIRY_SHIFT: u8 = 3;
 
 impl<'a> Command<'a> {
     /// Returns the compare-and-set of Jepsen's registers, which sets `key` to `new` if it holds `old`.
     pub const fn compare_and_set(key: &'a [u8], old: &'a [u8], new: &'a [u8]) -> Self {
-        Command::Set { key, value: new, condition: Condition::IfEqual(old), return_old: false }
+        Command::Set {
+            key,
+            value: new,
+            condition: Condition::IfEqual(old),
+            return_old: false,
+            expiry: Expiry::Never,
+        }
     }
 
     /// Returns an unconditional set.
     pub const fn set(key: &'a [u8], value: &'a [u8]) -> Self {
-        Command::Set { key, value, condition: Condition::Always, return_old: false }
+        Command::Set { key, value, condition: Condition::Always, return_old: false, expiry: Expiry::Never }
     }
 
     /// Returns whether the command is read-only, so that it may be sent as a query.
@@ -211,10 +245,12 @@ impl<'a> Command<'a> {
             | Command::ListLength { .. }
             | Command::MultiGet { .. }
             | Command::Count
+            | Command::TimeToLive { .. }
             | Command::Type { .. }
             | Command::Revision => true,
             Command::Set { .. }
             | Command::Take { .. }
+            | Command::Expire { .. }
             | Command::Delete { .. }
             | Command::IncrementBy { .. }
             | Command::Append { .. }
@@ -230,7 +266,7 @@ impl<'a> Command<'a> {
     pub fn encode(&self, out: &mut Vec<u8>) {
         match *self {
             Command::Get { key } => one_key(out, GET, key),
-            Command::Set { key, value, condition, return_old } => {
+            Command::Set { key, value, condition, return_old, expiry } => {
                 let (code, old) = match condition {
                     Condition::Always => (0, None),
                     Condition::IfAbsent => (1, None),
@@ -238,12 +274,22 @@ impl<'a> Command<'a> {
                     Condition::IfEqual(old) => (3, Some(old)),
                 };
                 out.u8(SET);
-                out.u8(code | if return_old { RETURN_OLD } else { 0 });
+                out.u8(code | expiry.code() << EXPIRY_SHIFT | if return_old { RETURN_OLD } else { 0 });
                 out.block(key);
                 out.block(value);
                 if let Some(old) = old {
                     out.block(old);
                 }
+                expiry.encode(out);
+            }
+            Command::Expire { key, expiry, condition } => {
+                out.bytes(&[EXPIRE, condition as u8 | expiry.code() << EXPIRY_SHIFT]);
+                out.block(key);
+                expiry.encode(out);
+            }
+            Command::TimeToLive { key, in_seconds } => {
+                out.bytes(&[TIME_TO_LIVE, in_seconds.into()]);
+                out.block(key);
             }
             Command::Delete { keys } => several(out, DELETE, keys),
             Command::Exists { keys } => several(out, EXISTS, keys),
@@ -293,15 +339,28 @@ impl<'a> Command<'a> {
             SET => {
                 let flags = fields.u8()?;
                 let (key, value) = (fields.block()?, fields.block()?);
-                let condition = match flags & !RETURN_OLD {
+                let condition = match flags & 3 {
                     0 => Condition::Always,
                     1 => Condition::IfAbsent,
                     2 => Condition::IfPresent,
-                    3 => Condition::IfEqual(fields.block()?),
-                    _ => return Err(Malformed),
+                    _ => Condition::IfEqual(fields.block()?),
                 };
-                Command::Set { key, value, condition, return_old: flags & RETURN_OLD != 0 }
+                let expiry = Expiry::decode(flags >> EXPIRY_SHIFT, &mut fields)?;
+                Command::Set { key, value, condition, return_old: flags & RETURN_OLD != 0, expiry }
             }
+            EXPIRE => {
+                let (flags, key) = (fields.u8()?, fields.block()?);
+                let condition = *ExpireIf::ALL.get(usize::from(flags & 7)).ok_or(Malformed)?;
+                Command::Expire {
+                    key,
+                    expiry: Expiry::decode(flags >> EXPIRY_SHIFT, &mut fields)?,
+                    condition,
+                }
+            }
+            TIME_TO_LIVE => match fields.u8()? {
+                unit @ 0..=1 => Command::TimeToLive { key: fields.block()?, in_seconds: unit == 1 },
+                _ => return Err(Malformed),
+            },
             DELETE => Command::Delete { keys: some(&mut fields)? },
             EXISTS => Command::Exists { keys: some(&mut fields)? },
             INCREMENT_BY => {

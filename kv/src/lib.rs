@@ -21,6 +21,7 @@ extern crate alloc;
 
 pub mod blocks;
 pub mod command;
+pub mod expiry;
 pub mod integer;
 pub mod limits;
 pub mod native;
@@ -37,6 +38,7 @@ pub mod value;
 
 pub use blocks::Blocks;
 pub use command::{Command, Condition};
+pub use expiry::{ExpireIf, Expiry};
 pub use limits::Limits;
 pub use reply::{Error, Reply};
 pub use store::Store;

@@ -1,12 +1,14 @@
 //! Restores a snapshot from chunks of any size into a new table. It replaces the old table only when it is complete and
 //! valid.
 
+use crate::expiry::NEVER;
 use crate::limits::Limits;
-use crate::snapshot::{HEAD, LIST, REMOVAL, STRING, VERSION};
+use crate::snapshot::{HEAD, LIST, REMOVAL, STRING, VERSION, VERSION_WITH_CLOCK, VOLATILE};
 use crate::table::{GROUPS, Revised, Table, hash_of};
 use crate::value::{List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader};
 
 /// A snapshot that is being restored.
@@ -20,6 +22,8 @@ pub(crate) struct Restoring {
     revision: u64,
     /// The received bytes of an incomplete item, whose size is bounded by the limits.
     bytes: Vec<u8>,
+    /// Whether the snapshot has a clock, so that it must have a key that expires.
+    has_clock: bool,
     last: Option<(u64, Box<[u8]>)>,
 }
 
@@ -33,6 +37,7 @@ enum NextItem {
     Element {
         key: Box<[u8]>,
         revision: u64,
+        deadline: i64,
         list: Box<List>,
         left: u32,
     },
@@ -79,7 +84,7 @@ impl Restoring {
 
     /// Parses the item at the front of `rest` and returns its length, or `None` if it is incomplete.
     fn head(&mut self, rest: &[u8]) -> Result<Option<usize>, Malformed> {
-        require(rest.first().is_none_or(|version| *version == VERSION))?;
+        require(rest.first().is_none_or(|version| [VERSION, VERSION_WITH_CLOCK].contains(version)))?;
         let Some(head) = rest.get(..HEAD) else { return Ok(None) };
         let mut fields = Reader::new(&head[1..]);
         (self.left, self.revision) = (fields.u64()?, fields.u64()?);
@@ -87,6 +92,12 @@ impl Restoring {
         require(removals <= usize::from(GROUPS))?;
         let end = HEAD + REMOVAL * removals;
         let Some(removals) = rest.get(HEAD..end) else { return Ok(None) };
+        self.has_clock = head[0] == VERSION_WITH_CLOCK;
+        let mut after = Reader::new(&rest[end..]);
+        if self.has_clock {
+            let Ok(clock) = after.u64() else { return Ok(None) };
+            self.table.advance(WallTime(clock.cast_signed()));
+        }
         let (mut fields, mut last) = (Reader::new(removals), None);
         while fields.remaining() > 0 {
             let (group, revision) = (fields.u16()?, fields.u64()?);
@@ -95,7 +106,7 @@ impl Restoring {
             last = Some(group);
         }
         self.go_on();
-        Ok(Some(end))
+        Ok(Some(end + after.position()))
     }
 
     fn go_on(&mut self) {
@@ -108,18 +119,26 @@ impl Restoring {
             return Ok(None);
         };
         // A length is checked before its bytes have arrived, so that no large invalid item is buffered.
-        require(kind <= LIST && revision <= self.revision && length as usize <= limits.key)?;
+        require(kind <= LIST | VOLATILE && revision <= self.revision && length as usize <= limits.key)?;
         let (Ok(key), Ok(length)) = (fields.bytes(length as usize), fields.u32()) else { return Ok(None) };
+        let (is_volatile, kind) = (kind & VOLATILE != 0, kind & !VOLATILE);
+        let deadline = if is_volatile { fields.u64().map(u64::cast_signed) } else { Ok(NEVER) };
+        let Ok(deadline) = deadline else { return Ok(None) };
+        require(is_volatile == (deadline != NEVER))?;
         if kind == LIST {
             require(length > 0)?;
             self.expected =
-                NextItem::Element { key: key.into(), revision, list: Box::default(), left: length };
+                NextItem::Element { key: key.into(), revision, deadline, list: Box::default(), left: length };
             return Ok(Some(fields.position()));
         }
         debug_assert_eq!(kind, STRING);
         require(length as usize <= limits.value)?;
         let Ok(bytes) = fields.bytes(length as usize) else { return Ok(None) };
-        self.insert(key, Revised { value: StoredValue::String(Text::new(bytes)), revision }, limits)?;
+        self.insert(
+            key,
+            Revised { value: StoredValue::String(Text::new(bytes)), revision, deadline },
+            limits,
+        )?;
         Ok(Some(fields.position()))
     }
 
@@ -133,9 +152,10 @@ impl Restoring {
         list.push(element);
         *left -= 1;
         if *left == 0
-            && let NextItem::Element { key, revision, list, .. } = core::mem::take(&mut self.expected)
+            && let NextItem::Element { key, revision, deadline, list, .. } =
+                core::mem::take(&mut self.expected)
         {
-            self.insert(&key, Revised { value: StoredValue::List(list), revision }, limits)?;
+            self.insert(&key, Revised { value: StoredValue::List(list), revision, deadline }, limits)?;
         }
         Ok(Some(fields.position()))
     }
@@ -155,6 +175,7 @@ impl Restoring {
         let Some(digest) = rest.get(..8) else { return Ok(None) };
         self.table.set_revision(self.revision);
         require(Reader::new(digest).u64()? == self.table.digest())?;
+        require(self.has_clock == self.table.saved_clock().is_some())?;
         self.expected = NextItem::Nothing;
         Ok(Some(8))
     }

@@ -7,6 +7,9 @@
 //! entry:   0 | revision u64 | key block | string block
 //!          1 | revision u64 | key block | elements u32 | element block ...      (at least one element)
 //! ```
+//! A state with keys that expire has version 4 and its `clock i64` after the removals. The first byte of such a key's
+//! entry is higher by 2, and a `deadline i64` follows the length of its string or the number of its elements.
+//!
 //! [`Store::bytes`](crate::Store::bytes) is the length of all entries, and [`BESIDE`] the maximum length of the rest.
 //! Integers are little-endian; a block is a length in four bytes, followed by that number of bytes. Entries are in
 //! strictly ascending order of the XXH3-64 of their key, then of the key itself; removals are in ascending order of
@@ -19,6 +22,7 @@
 //! never exceed the state at the freeze and the additions since, and each is released as soon as the walk has passed
 //! it.
 
+use crate::expiry::NEVER;
 use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table};
 use crate::value::StoredValue;
 use alloc::boxed::Box;
@@ -30,8 +34,10 @@ use seedfast_core::machine::Chunk;
 
 /// The version of the encoding.
 pub const VERSION: u8 = 3;
+/// The version of a state with keys that expire. Earlier builds can read all other states.
+pub const VERSION_WITH_CLOCK: u8 = 4;
 /// The maximum length of a snapshot without its entries, in bytes.
-pub const BESIDE: usize = HEAD + REMOVAL * GROUPS as usize + 8;
+pub const BESIDE: usize = HEAD + REMOVAL * GROUPS as usize + 16;
 
 /// The length of the fields before the first removal, and of a removal.
 pub(crate) const HEAD: usize = 21;
@@ -39,6 +45,7 @@ pub(crate) const REMOVAL: usize = 10;
 
 pub(crate) const STRING: u8 = 0;
 pub(crate) const LIST: u8 = 1;
+pub(crate) const VOLATILE: u8 = 2;
 /// The number of bytes by which a chunk shrinks for each skipped key that did not exist at the freeze.
 const PASSED_OVER: usize = 16;
 
@@ -113,7 +120,7 @@ impl FrozenStore {
 
     /// Appends the remaining bytes of one entry, at most `room`. Returns whether the entry is complete.
     fn entry(&mut self, place: &KeyPosition, content: &Revised, room: &mut usize, out: &mut Vec<u8>) -> bool {
-        let Revised { value, revision } = content;
+        let Revised { value, revision, deadline } = content;
         let mut head = core::mem::take(&mut self.head);
         head.clear();
         head.reserve(OVERHEAD + place.key.len());
@@ -121,10 +128,13 @@ impl FrozenStore {
             StoredValue::String(text) => (STRING, text.as_bytes().len()),
             StoredValue::List(list) => (LIST, list.len()),
         };
-        head.u8(kind);
+        head.u8(if *deadline == NEVER { kind } else { kind | VOLATILE });
         head.u64(*revision);
         head.block(&place.key);
         head.u32(u32::try_from(count).expect("values are below 4 GiB"));
+        if *deadline != NEVER {
+            head.u64(deadline.cast_unsigned());
+        }
         let behind = self.offset >= head.len() || self.bytes(&head, room, out);
         let length = head.len();
         self.head = head;
@@ -198,13 +208,16 @@ impl FrozenStore {
 pub(crate) fn freeze(table: &mut Table) {
     let removals = table.removals();
     let mut head = Vec::with_capacity(HEAD + REMOVAL * removals.len());
-    head.u8(VERSION);
+    head.u8(if table.saved_clock().is_some() { VERSION_WITH_CLOCK } else { VERSION });
     head.u64(table.len() as u64);
     head.u64(table.revision());
     head.u32(removals.len() as u32);
     for (group, revision) in removals {
         head.u16(*group);
         head.u64(*revision);
+    }
+    if let Some(clock) = table.saved_clock() {
+        head.u64(clock.0.cast_unsigned());
     }
     table.frozen = Some(Box::new(FrozenStore {
         digest: table.digest(),

@@ -4,20 +4,21 @@
 //! is checked before the first change. Decoded commands borrow their bytes, replies are written directly into the
 //! output buffer, and a replaced string keeps its allocation, so a command allocates only for the data that it stores.
 
+mod expire;
+mod machine;
+
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition, watched_key};
+use crate::expiry::{Expiry, NEVER};
 use crate::integer::{self, Decimal};
 use crate::limits::Limits;
 use crate::reply::{self, Error, Reply};
 use crate::restore::Restoring;
-use crate::snapshot;
-use crate::table::{OVERHEAD, Table, hash_of};
+use crate::table::{OVERHEAD, Table, deadline_size, hash_of};
 use crate::value::{self, List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, StateMachine};
 
 /// The complete state of the key-value service.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +45,11 @@ impl Store {
         self.table.len()
     }
 
+    /// Returns the number of keys that expire.
+    pub fn volatile(&self) -> usize {
+        self.table.volatile()
+    }
+
     /// Returns whether there are no keys.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -68,9 +74,10 @@ impl Store {
     /// Executes a decoded command and appends the reply.
     pub fn execute(&mut self, command: &Command<'_>, reply: &mut Vec<u8>) {
         let result = match *command {
-            Command::Set { key, value, condition, return_old } => {
-                self.set(key, value, condition, return_old, reply)
+            Command::Set { key, value, condition, return_old, expiry } => {
+                self.set(key, value, condition, return_old, expiry, reply)
             }
+            Command::Expire { key, expiry, condition } => self.expire(key, expiry, condition, reply),
             Command::Delete { keys } => {
                 let removed = keys.iter().filter(|key| self.table.remove(key)).count();
                 integer(removed, reply)
@@ -116,6 +123,10 @@ impl Store {
                     Some(StoredValue::List(_)) => b"list",
                 };
                 Reply::Bytes(name).encode(reply);
+                Ok(())
+            }
+            Command::TimeToLive { key, in_seconds } => {
+                Reply::Integer(self.time_to_live(key, in_seconds)).encode(reply);
                 Ok(())
             }
             Command::Revision => integer(self.table.revision() as usize, reply),
@@ -245,13 +256,16 @@ impl Store {
         bytes: &[u8],
         condition: Condition<'_>,
         return_old: bool,
+        expiry: Expiry,
         reply: &mut Vec<u8>,
     ) -> Result<(), Error> {
         let limits = self.limits;
         fits(key.len(), limits.key)?;
         fits(bytes.len(), limits.value)?;
-        let (hash, used) = (hash_of(key), self.table.bytes());
+        let (hash, used, now) = (hash_of(key), self.table.bytes(), self.table.now());
         let found = self.table.find(hash, key);
+        let before = found.as_ref().map_or(NEVER, |found| found.deadline());
+        let deadline = expiry.deadline(now, before);
         let old = match found.as_ref().map(|found| found.value()) {
             None => None,
             Some(StoredValue::String(text)) => Some(text.as_bytes()),
@@ -270,6 +284,7 @@ impl Store {
         if holds {
             let added = if found.is_some() { bytes.len() } else { OVERHEAD + key.len() + bytes.len() };
             let gone = found.as_ref().map_or(0, |found| found.value().size());
+            let (gone, added) = (gone + deadline_size(before), added + deadline_size(deadline));
             room(used - gone + added, limits.total)?;
         }
         match (return_old, old, holds) {
@@ -282,6 +297,9 @@ impl Store {
             match found {
                 Some(mut found) => found.put(bytes),
                 None => self.table.insert(hash, key, StoredValue::String(Text::new(bytes))),
+            }
+            if deadline != before {
+                self.table.set_deadline(key, deadline);
             }
         }
         Ok(())
@@ -415,9 +433,6 @@ impl Store {
     }
 }
 
-/// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
-const SMALL: usize = 256;
-
 /// The encoded size of an item in a list reply without its bytes.
 const ITEM: usize = 5;
 
@@ -435,65 +450,4 @@ fn room(size: usize, limit: usize) -> Result<(), Error> {
 fn integer(count: usize, reply: &mut Vec<u8>) -> Result<(), Error> {
     Reply::Integer(count as i64).encode(reply);
     Ok(())
-}
-
-impl StateMachine for Store {
-    fn apply(&mut self, _time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-        match Command::decode(command) {
-            Ok(command) => self.execute(&command, reply),
-            Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
-        }
-    }
-
-    fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
-        match Command::decode(query) {
-            Ok(question) => self.answer(&question, reply),
-            Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
-        }
-    }
-
-    fn reply_size(&self, command: &[u8]) -> usize {
-        // Called for every request: if all values are small, no lookup is needed.
-        if self.table.largest() <= SMALL && command.len() <= SMALL {
-            return 0;
-        }
-        Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
-    }
-
-    fn digest(&self) -> u64 {
-        self.table.digest()
-    }
-
-    fn freeze(&mut self) {
-        snapshot::freeze(&mut self.table);
-    }
-
-    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
-        snapshot::chunk(&mut self.table, most, bytes)
-    }
-
-    fn thaw(&mut self) {
-        self.table.frozen = None;
-    }
-
-    fn restore_begin(&mut self) {
-        self.restoring = Some(Box::default());
-    }
-
-    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
-        let taken = self.restoring.as_mut().ok_or(Malformed)?.take(bytes, &self.limits);
-        if taken.is_err() {
-            self.restoring = None;
-        }
-        taken
-    }
-
-    fn restore_check(&self) -> Result<(), Malformed> {
-        self.restoring.as_ref().ok_or(Malformed)?.check()
-    }
-
-    fn restore_end(&mut self) -> Result<(), Malformed> {
-        self.table = self.restoring.take().ok_or(Malformed)?.end()?;
-        Ok(())
-    }
 }

@@ -15,6 +15,11 @@
 //! set while commands are executed. An entry that the walk has not reached yet is saved before it changes ([`FrozenStore`]),
 //! so that the walk sees every entry as it was at the freeze.
 
+mod deadlines;
+
+pub(crate) use deadlines::millis;
+
+use crate::expiry::NEVER;
 use crate::snapshot::FrozenStore;
 use crate::value::{StoredValue, Text};
 use alloc::boxed::Box;
@@ -24,6 +29,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Bound;
 use hashbrown::HashTable;
+use seedfast_core::WallTime;
 use seedfast_core::random::mix;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -34,6 +40,10 @@ pub(crate) struct Table {
     totals: Totals,
     /// The revision of the last removal from each group of keys that had one.
     removals: BTreeMap<u16, u64>,
+    /// The entries that expire, in the order in which they do.
+    deadlines: BTreeSet<(i64, KeyPosition)>,
+    /// The timestamp of the last slot.
+    clock: WallTime,
     /// The snapshot that is being written, if there is one.
     pub(crate) frozen: Option<Box<FrozenStore>>,
 }
@@ -107,6 +117,22 @@ pub(crate) struct Revised {
     pub(crate) value: StoredValue,
     /// The table's revision after the last change of the value.
     pub(crate) revision: u64,
+    /// When the key expires, or [`NEVER`].
+    pub(crate) deadline: i64,
+}
+
+impl Revised {
+    /// The bytes of the value and the deadline in a snapshot.
+    #[inline]
+    pub(crate) fn size(&self) -> usize {
+        self.value.size() + deadline_size(self.deadline)
+    }
+}
+
+/// The bytes that a deadline takes in a snapshot.
+#[inline]
+pub(crate) fn deadline_size(deadline: i64) -> usize {
+    if deadline == NEVER { 0 } else { 8 }
 }
 
 #[derive(Clone, Debug)]
@@ -161,13 +187,14 @@ pub(crate) fn hash_of(key: &[u8]) -> u64 {
     xxh3_64(key)
 }
 
-/// Both hashes and the revision are mixed together, so that the sum changes if two keys swap their values.
+/// Both hashes, the revision and the deadline are mixed together, so that the sum changes if two keys swap their values.
 #[inline]
 fn share(key_hash: u64, content: &Revised) -> u64 {
-    mix(key_hash.wrapping_add(mix(content.value.hash().wrapping_add(mix(content.revision)))))
+    let version = mix(content.revision) ^ (content.deadline ^ NEVER).cast_unsigned();
+    mix(key_hash.wrapping_add(mix(content.value.hash().wrapping_add(version))))
 }
 
-/// An existing entry. It is changed only through [`change`](Self::change), which updates the totals.
+/// An existing entry. It is changed only through [`revise`](Self::revise), which updates the totals.
 pub(crate) struct OccupiedEntry<'a> {
     entry: &'a mut TableEntry,
     totals: &'a mut Totals,
@@ -181,19 +208,30 @@ impl OccupiedEntry<'_> {
     }
 
     #[inline]
+    pub(crate) fn deadline(&self) -> i64 {
+        self.entry.content.deadline
+    }
+
+    /// Changes the value. The key keeps its deadline.
+    #[inline]
     pub(crate) fn change<R>(&mut self, change: impl FnOnce(&mut StoredValue) -> R) -> R {
+        self.revise(|content| change(&mut content.value))
+    }
+
+    #[inline]
+    fn revise<R>(&mut self, change: impl FnOnce(&mut Revised) -> R) -> R {
         let entry = &mut *self.entry;
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&entry.place, || Some(entry.content.clone()));
         }
         self.totals.sum = self.totals.sum.wrapping_sub(entry.share);
-        self.totals.bytes -= entry.content.value.size();
-        let result = change(&mut entry.content.value);
+        self.totals.bytes -= entry.content.size();
+        let result = change(&mut entry.content);
         self.totals.revision += 1;
         entry.content.revision = self.totals.revision;
         entry.share = share(entry.place.hash, &entry.content);
         self.totals.sum = self.totals.sum.wrapping_add(entry.share);
-        self.totals.count(entry.content.value.size());
+        self.totals.count(entry.content.size());
         result
     }
 
@@ -220,11 +258,16 @@ impl Table {
 
     #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
-        self.entries.find(hash_of(key), key).map(|entry| &entry.content.value)
+        let content = &self.entries.find(hash_of(key), key)?.content;
+        (content.deadline > self.now()).then_some(&content.value)
     }
 
     #[inline]
     pub(crate) fn find(&mut self, hash: u64, key: &[u8]) -> Option<OccupiedEntry<'_>> {
+        // An expired entry has to make way for the one that the caller may insert.
+        if self.first_deadline() <= self.now() && self.get(key).is_none() {
+            self.remove(key);
+        }
         let entry = self.entries.find_mut(hash, key)?;
         Some(OccupiedEntry { entry, totals: &mut self.totals, frozen: self.frozen.as_deref_mut() })
     }
@@ -233,47 +276,59 @@ impl Table {
     #[inline]
     pub(crate) fn insert(&mut self, hash: u64, key: &[u8], value: StoredValue) {
         self.totals.revision += 1;
-        self.insert_revised(hash, key, Revised { value, revision: self.totals.revision });
+        self.insert_revised(hash, key, Revised { value, revision: self.totals.revision, deadline: NEVER });
     }
 
     /// Inserts an entry that already has its revision, as when a snapshot is restored.
     pub(crate) fn insert_revised(&mut self, hash: u64, key: &[u8], content: Revised) {
-        debug_assert!(self.get(key).is_none(), "an entry is inserted once");
+        debug_assert!(self.entries.find(hash, key).is_none(), "an entry is inserted once");
         let share = share(hash, &content);
         self.totals.sum = self.totals.sum.wrapping_add(share);
         self.totals.bytes += OVERHEAD + key.len();
-        self.totals.count(content.value.size());
+        self.totals.count(content.size());
         let place = KeyPosition { hash, key: key.into() };
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&place, || None);
+        }
+        if content.deadline != NEVER {
+            self.deadlines.insert((content.deadline, place.clone()));
         }
         self.order.insert(place.clone());
         self.entries.insert(TableEntry { place, content, share });
     }
 
-    /// Sets a key to a string, whether it exists or not.
+    /// Sets a key to a string that does not expire, whether it exists or not.
     pub(crate) fn put(&mut self, key: &[u8], bytes: &[u8]) {
         let hash = hash_of(key);
         match self.find(hash, key) {
-            Some(mut found) => found.put(bytes),
+            Some(mut found) => {
+                found.put(bytes);
+                if found.deadline() != NEVER {
+                    self.set_deadline(key, NEVER);
+                }
+            }
             None => self.insert(hash, key, StoredValue::String(Text::new(bytes))),
         }
     }
 
-    /// Removes an entry and returns whether it existed.
+    /// Removes an entry and returns whether it existed and had not expired.
     #[inline]
     pub(crate) fn remove(&mut self, key: &[u8]) -> bool {
         let hash = hash_of(key);
         let Some(entry) = self.entries.remove(hash, key) else { return false };
         self.totals.sum = self.totals.sum.wrapping_sub(entry.share);
-        self.totals.bytes -= OVERHEAD + entry.place.key.len() + entry.content.value.size();
+        self.totals.bytes -= OVERHEAD + entry.place.key.len() + entry.content.size();
         self.order.remove(&entry.place);
+        let deadline = entry.content.deadline;
+        if deadline != NEVER {
+            self.deadlines.remove(&(deadline, entry.place.clone()));
+        }
         self.totals.revision += 1;
         self.note_removal(group_of(hash), self.totals.revision);
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&entry.place, || Some(entry.content));
         }
-        true
+        deadline > self.now()
     }
 
     /// Records the revision of the last removal from a group of keys.
@@ -309,6 +364,9 @@ impl Table {
     pub(crate) fn has_changed(&self, key: &[u8], since: u64) -> bool {
         let hash = hash_of(key);
         let found = self.entries.find(hash, key);
+        if found.is_some_and(|entry| entry.content.deadline <= self.now()) {
+            return true;
+        }
         let removed = || self.removals.get(&group_of(hash)).copied().unwrap_or_default();
         found.map_or_else(removed, |entry| entry.content.revision) > since
     }
@@ -316,6 +374,7 @@ impl Table {
     #[inline]
     pub(crate) fn digest(&self) -> u64 {
         let Totals { sum, revision, .. } = self.totals;
+        let sum = sum.wrapping_add(self.saved_clock().map_or(0, |clock| mix(clock.0.cast_unsigned())));
         mix(sum.wrapping_add(mix(self.len() as u64 + 1)).wrapping_add(mix(revision ^ REVISION)))
     }
 
@@ -325,10 +384,9 @@ impl Table {
         let Totals { revision, largest, .. } = self.totals;
         let mut totals = Totals { revision, largest, ..Totals::default() };
         for entry in self.entries.iter() {
-            let Revised { value, revision } = &entry.content;
-            let fresh = Revised { value: rebuilt(value), revision: *revision };
+            let fresh = Revised { value: rebuilt(&entry.content.value), ..entry.content };
             totals.sum = totals.sum.wrapping_add(share(hash_of(&entry.place.key), &fresh));
-            totals.bytes += OVERHEAD + entry.place.key.len() + fresh.value.size();
+            totals.bytes += OVERHEAD + entry.place.key.len() + fresh.size();
         }
         for (group, revision) in &self.removals {
             totals.sum = totals.sum.wrapping_add(removal_share(*group, *revision));
@@ -338,7 +396,14 @@ impl Table {
             StoredValue::String(text) => text.is_compact(),
             StoredValue::List(_) => true,
         });
-        totals == self.totals && ordered && compact && self.order.len() == self.entries.count
+        let volatile = self.entries.iter().filter(|entry| entry.content.deadline != NEVER);
+        let deadlines: BTreeSet<_> =
+            volatile.map(|entry| (entry.content.deadline, entry.place.clone())).collect();
+        deadlines == self.deadlines
+            && totals == self.totals
+            && ordered
+            && compact
+            && self.order.len() == self.entries.count
     }
 
     /// Returns the first entry after `passed` in the order of a walk. Code outside this module may depend on no other

@@ -10,7 +10,7 @@ use seedfast_core::SessionId;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::Slot;
-use seedfast_kv::{Command, Condition, Store};
+use seedfast_kv::{Command, Store};
 use seedfast_testkit::cluster::TestCluster;
 
 /// A log of two mebibytes, so that snapshots are frequent.
@@ -52,7 +52,7 @@ impl Load {
                 let (key, value) = (key.as_bytes(), &value[..]);
                 let asked = match verb {
                     Verb::Query | Verb::QueryInLog => Command::Get { key },
-                    _ => Command::Set { key, value, condition: Condition::Always, return_old: false },
+                    _ => Command::set(key, value),
                 };
                 let mut command = Vec::new();
                 asked.encode(&mut command);

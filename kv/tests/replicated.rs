@@ -1,12 +1,14 @@
-//! Transactions through the replicas' log: across leader changes, sent twice, and of the maximum size.
+//! Transactions through the replicas' log: across leader changes, sent twice, and of the maximum size. And keys that
+//! expire by the time in that log.
 
 mod common;
 
 use common::{Op, When};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
-use seedfast_core::{Input, NodeId, SessionId};
-use seedfast_kv::{Reply, Store, server};
+use seedfast_core::machine::StateMachine;
+use seedfast_core::{Duration, Input, NodeId, SessionId};
+use seedfast_kv::{Command, Condition, ExpireIf, Expiry, Reply, Store, server};
 use seedfast_testkit::cluster::TestCluster;
 
 const LOG: Options = Options { copy: 512, area: 1 << 20, segment: 512 << 10, segments: 4 };
@@ -118,4 +120,79 @@ fn replicas_accept_the_largest_transaction_of_a_connection() {
     ask(&mut cluster, leader, ONCE, &of(256 << 10), |response| {
         assert_eq!(response.status, Status::Malformed)
     });
+}
+
+fn encoded(command: Command<'_>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    command.encode(&mut bytes);
+    bytes
+}
+
+fn expiring(key: &[u8], expiry: Expiry) -> Vec<u8> {
+    encoded(Command::Set { key, value: b"7", condition: Condition::Always, return_old: false, expiry })
+}
+
+/// I35.
+#[test]
+fn a_read_sees_the_expiry_of_its_key_and_other_reads_need_no_slot() {
+    let mut cluster = three();
+    let leader = cluster.elect();
+    cluster.request(leader, Verb::Once, SessionId::NONE, 1, &expiring(b"a", Expiry::After(10)));
+    cluster.settle();
+    let (get, ttl) = (Command::Get { key: b"a" }, Command::TimeToLive { key: b"a", in_seconds: false });
+    let other = Command::Get { key: b"b" };
+    // No timer fires in between, so only the reads themselves can let the time pass.
+    for (after, read, reply, slots) in [
+        (4, ttl, Reply::Integer(6), 1),
+        (5, get, Reply::Bytes(b"7"), 0),
+        (1, other, Reply::Nil, 0),
+        (0, get, Reply::Nil, 1),
+    ] {
+        cluster.now += Duration::from_millis(after).as_nanos();
+        let before = cluster.status(leader).decided;
+        cluster.request(leader, Verb::Query, SessionId::NONE, 2, &encoded(read));
+        cluster.settle();
+        let response = cluster.responses.pop().expect("a response");
+        assert_eq!(Reply::decode(Response::decode(&response).expect("it is valid").payload), Ok(reply));
+        assert_eq!(cluster.status(leader).decided, before.plus(slots));
+    }
+}
+
+#[test]
+fn an_idle_cluster_frees_expired_keys_in_limited_steps_and_hides_the_rest() {
+    let mut cluster = three();
+    let leader = cluster.elect();
+    let keys: Vec<_> = (0..3_000_u64).map(u64::to_le_bytes).collect();
+    for key in &keys {
+        cluster.request(leader, Verb::Once, SessionId::NONE, 1, &expiring(key, Expiry::At(2_000)));
+    }
+    let left = |cluster: &TestCluster<Store>, id: usize| cluster.nodes[id].replica.machine().len();
+    cluster.settle();
+    while left(&cluster, leader) == keys.len() {
+        assert!(cluster.now < Duration::from_secs(3).as_nanos(), "nothing expires");
+        cluster.run(Duration::from_millis(5));
+    }
+    assert_eq!(left(&cluster, leader), 3_000 - 1_024);
+    // The remaining entries survive a snapshot, and no command sees them.
+    let (mut snapshot, mut store) = (Vec::new(), Store::new());
+    cluster.nodes[leader].replica.machine().clone().snapshot(&mut snapshot);
+    store.restore(&snapshot).expect("the snapshot is valid");
+    for (index, key) in keys.iter().enumerate() {
+        let (mut reply, named) = (Vec::new(), [&key[..]]);
+        let commands = [
+            (Command::Get { key }, Reply::Nil),
+            (Command::IncrementBy { key, by: 1 }, Reply::Integer(1)),
+            (Command::Delete { keys: named[..].into() }, Reply::Integer(0)),
+            (Command::Expire { key, expiry: Expiry::Never, condition: ExpireIf::Always }, Reply::Integer(0)),
+        ];
+        let (command, expected) = &commands[index % commands.len()];
+        store.execute(command, &mut reply);
+        assert_eq!(Reply::decode(&reply).as_ref(), Ok(expected));
+    }
+    assert!(store.audit());
+    cluster.run(Duration::from_millis(200));
+    assert_eq!([0, 1, 2].map(|id| left(&cluster, id)), [0; 3]);
+    let decided = cluster.status(leader).decided;
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(cluster.status(leader).decided, decided, "there is nothing more to do");
 }

@@ -198,7 +198,7 @@ impl PaxosScene {
             if probe && sent.verb == Verb::Command {
                 self.judge.fresh(sent.command);
             }
-            if let Err(violation) = self.replay.sent(sent) {
+            if let Err(violation) = self.replay.sent(sent, self.calm.and_then(|calm| calm.wall_time(now))) {
                 self.pending.get_or_insert(violation);
             }
         }

@@ -49,6 +49,7 @@ const PROTOCOL: &[(&str, &str)] = &[
         "An acceptor received a proposal for a slot in which another value is decided.",
     ),
     ("proposals-pipelined", "Two proposals were in flight at the same time."),
+    ("read-waited-for-time", "A read waited for a slot with a later timestamp, because a key expires."),
     ("reply-from-session-table", "A repeated command received the stored reply."),
     (
         "reply-overtaken-by-promise",

@@ -70,6 +70,7 @@ mod tests {
             value: b"\n",
             condition: seedfast_kv::command::Condition::IfAbsent,
             return_old: true,
+            expiry: seedfast_kv::Expiry::Never,
         }
         .encode(&mut encoded);
         assert_eq!(command(&encoded), r#"["SET","a\"b","\u000a","NX","GET"]"#);

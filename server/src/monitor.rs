@@ -142,7 +142,8 @@ impl Monitor {
     fn keyspace(&self, text: &mut String) {
         let (keys, bytes) = self.0.shared.store(|store| (store.len(), store.bytes()));
         if keys > 0 {
-            line(text, "db0", format_args!("keys={keys},expires=0,avg_ttl=0"));
+            let expires = self.0.shared.store(|store| store.volatile());
+            line(text, "db0", format_args!("keys={keys},expires={expires},avg_ttl=0"));
         }
         line(text, "bytes_of_keys_and_values", bytes);
         line(text, "bytes_at_most", crate::format::limits(self.0.identity.size).total);

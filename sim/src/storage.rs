@@ -29,8 +29,7 @@ use crate::trace::tag;
 use crate::world::{QUEUE_DEPTH, World};
 use seedfast_core::nvm::Lowering;
 use seedfast_core::storage::Chain;
-use seedfast_core::{Buffer, Completion, Durability, Failure, Input, OperationId, Range, Step};
-use xxhash_rust::xxh3::xxh3_64;
+use seedfast_core::{Completion, Durability, Failure, Input, OperationId, Range, Step};
 
 /// Effect of a queued storage event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -459,34 +458,6 @@ impl World {
         let result = submission.failed.map_or(Completion::Done, Completion::Failed);
         self.release(s);
         self.completed(n, op, result, 0, scene);
-    }
-
-    fn read_now(&mut self, s: usize, scene: &mut dyn Scene) {
-        let submission = &self.submissions[s];
-        let SubmissionPhase::Reading(range) = submission.phase else { return };
-        let (n, op) = (usize::from(submission.node), submission.op);
-        if self.is_nvm(s) {
-            self.execute_meanwhile(s, range);
-        }
-        if self.fails_to_read(s, range) {
-            self.release(s);
-            return self.completed(n, op, Completion::Failed(Failure::Media), 0, scene);
-        }
-        let draws = self.storage_draws(s, Purpose::Disk, READ_MIX);
-        let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
-        let read = |into: &mut Vec<u8>| device.read(range, |unit| draws.bits(unit) & 1 == 0, into);
-        let hashed = |bytes: Buffer| (xxh3_64(&bytes), bytes);
-        let (hash, bytes) = if range.length <= reads::LONG {
-            let mut buffer = self.out.buffer();
-            read(&mut buffer);
-            hashed(buffer.freeze())
-        } else if device.is_blank(range) {
-            self.long_reads.blank(range.length as usize)
-        } else {
-            hashed(self.long_reads.filled(read))
-        };
-        self.release(s);
-        self.completed(n, op, Completion::Data(bytes), hash, scene);
     }
 
     /// Delivers a completion. `hash` is that of the bytes that were read, if there are any.

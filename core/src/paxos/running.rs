@@ -84,7 +84,7 @@ impl Running {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
                 Some(Timer::Rest) => turn.storage.on_rest_timer(turn.out),
                 Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
-                Some(timer) => turn.step(|turn| paxos.on_timer(turn, timer)),
+                Some(timer) => turn.step(|turn| on_timer(paxos, &service.machine, turn, timer)),
                 None => {}
             },
             Input::Completed { op, ref result } => return completed(paxos, snapshots, turn, op, result),
@@ -121,6 +121,17 @@ impl Running {
         // The driver does not distinguish reads from commands, so the limit of waiting reads applies to all requests.
         let reads_left = (acceptor.config.waiting as usize).saturating_sub(reads);
         Room { requests: room.requests.min(reads_left), ..room }
+    }
+}
+
+/// Processes a timer of the protocol. An idle leader's heartbeats are also the occasion to let time pass in the log.
+fn on_timer(paxos: &mut Paxos, machine: &impl StateMachine, turn: &mut Turn<'_>, timer: Timer) {
+    paxos.on_timer(turn, timer);
+    if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
+        && leader.next() <= paxos.acceptor.log.decided()
+        && machine.is_outdated(turn.now.wall, None)
+    {
+        leader.advance_time(&paxos.acceptor, turn);
     }
 }
 
@@ -225,7 +236,14 @@ fn request<M: StateMachine>(
             }
             // The point is fixed on arrival. Only a heartbeat round that begins later shows that no other leader was
             // elected before the read arrived (I16), and slots that are decided later need not be applied for it.
-            let point = leader.read_point(acceptor, turn);
+            let mut point = leader.read_point(acceptor, turn);
+            // A new leader's state may lack slots of its predecessor, but its own first slot has a recent timestamp.
+            if service.machine.is_outdated(turn.now.wall, Some(&query))
+                && let Some(slot) = leader.advance_time(acceptor, turn)
+            {
+                turn.out.sometimes(true, "read-waited-for-time");
+                point.index = slot.next();
+            }
             service.wait_to_read(PendingRead { waiter, query, point });
         }
         // A reply from the session table needs no proof that this node still leads: the command is decided, and every

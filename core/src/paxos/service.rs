@@ -62,8 +62,7 @@ pub(crate) struct Service<M> {
     time: WallTime,
     /// The requests that wait for each slot, in ascending order of slots. The last slot may not be proposed yet.
     waiting: VecDeque<(Slot, Vec<Waiter>)>,
-    /// The reads that wait, in order of arrival. Neither the round nor the index of a read is lower than that of the
-    /// one before it, so only the first one has to be checked.
+    /// The reads that wait, in order of arrival. They are served in this order, so only the first one is checked.
     reads: VecDeque<PendingRead>,
     spare: Vec<Vec<Waiter>>,
     reply: Vec<u8>,
@@ -182,6 +181,7 @@ impl<M: StateMachine> Service<M> {
         };
         // A new leader may have a slower clock than the one before it.
         self.time = self.time.max(time);
+        self.machine.advance(self.time);
         self.executed.clear();
         for (index, command) in commands.enumerate() {
             let Ok(command) = command else {

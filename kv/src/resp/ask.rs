@@ -1,6 +1,7 @@
 //! Encodes a command as a client's request: the inverse of [`translate`](super::translate).
 
 use crate::command::{Command, Condition};
+use crate::expiry::{ExpireIf, Expiry};
 use crate::integer::Decimal;
 use alloc::vec::Vec;
 
@@ -17,7 +18,7 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
     let number = |value: i64| Decimal::new(value);
     match *command {
         Command::Get { key } => words(&[b"GET", key], out),
-        Command::Set { key, value, condition, return_old } => {
+        Command::Set { key, value, condition, return_old, expiry } => {
             let condition: &[&[u8]] = match condition {
                 Condition::Always => &[],
                 Condition::IfAbsent => &[b"NX"],
@@ -25,8 +26,35 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
                 Condition::IfEqual(old) => &[b"IFEQ", old],
             };
             let get: &[&[u8]] = if return_old { &[b"GET"] } else { &[] };
-            words(&[&[b"SET", key, value], condition, get].concat(), out);
+            let mut set =
+                |expiry: &[&[u8]]| words(&[&[b"SET", key, value], condition, get, expiry].concat(), out);
+            match expiry {
+                Expiry::Never => set(&[]),
+                Expiry::Keep => set(&[b"KEEPTTL"]),
+                Expiry::After(time) => set(&[b"PX", number(time).as_bytes()]),
+                Expiry::At(time) => set(&[b"PXAT", number(time).as_bytes()]),
+            }
         }
+        Command::Expire { key, expiry, condition } => {
+            let condition: &[&[u8]] = match condition {
+                ExpireIf::Always => &[],
+                ExpireIf::Persistent => &[b"NX"],
+                ExpireIf::Volatile => &[b"XX"],
+                ExpireIf::Later => &[b"GT"],
+                ExpireIf::Earlier => &[b"LT"],
+                ExpireIf::VolatileAndEarlier => &[b"XX", b"LT"],
+            };
+            let (name, time): (&[u8], _) = match expiry {
+                // RESP has no conditions for these two.
+                Expiry::Never => return words(&[b"PERSIST", key], out),
+                Expiry::Keep => return words(&[b"EXISTS", key], out),
+                Expiry::After(time) => (b"PEXPIRE", time),
+                Expiry::At(time) => (b"PEXPIREAT", time),
+            };
+            words(&[&[name, key, number(time).as_bytes()], condition].concat(), out);
+        }
+        Command::TimeToLive { key, in_seconds: true } => words(&[b"TTL", key], out),
+        Command::TimeToLive { key, in_seconds: false } => words(&[b"PTTL", key], out),
         Command::Delete { keys } => several(b"DEL", &[], keys.iter(), keys.len(), out),
         Command::Exists { keys } => several(b"EXISTS", &[], keys.iter(), keys.len(), out),
         Command::IncrementBy { key, by } => words(&[b"INCRBY", key, number(by).as_bytes()], out),
@@ -100,7 +128,8 @@ mod tests {
         let (key, value) = (&b"k\r\n$1"[..], &b""[..]);
         let several = [key, value, b"-7", b"x"];
         let blocks = || Blocks::from(&several[..]);
-        let set = |condition, return_old| Command::Set { key, value, condition, return_old };
+        let set =
+            |condition, return_old| Command::Set { key, value, condition, return_old, expiry: Expiry::Never };
         let commands = [
             Command::Get { key },
             set(Condition::Always, false),

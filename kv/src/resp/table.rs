@@ -50,6 +50,15 @@ pub enum CommandName {
     Discard,
     Watch,
     Unwatch,
+    SetEx,
+    PSetEx,
+    Expire,
+    PExpire,
+    ExpireAt,
+    PExpireAt,
+    Persist,
+    Ttl,
+    PTtl,
 }
 
 /// The description of a command.
@@ -116,6 +125,21 @@ const CONDITION: [Argument; 3] = [
     token("xx", "XX"),
     Argument { token: Some("IFEQ"), ..argument("ifeq-value", "string") },
 ];
+const SECONDS: Argument = argument("seconds", "integer");
+const MILLISECONDS: Argument = argument("milliseconds", "integer");
+const UNIX_SECONDS: Argument = argument("unix-time-seconds", "unix-time");
+const UNIX_MILLISECONDS: Argument = argument("unix-time-milliseconds", "unix-time");
+const EXPIRATION: [Argument; 5] = [
+    Argument { token: Some("EX"), ..SECONDS },
+    Argument { token: Some("PX"), ..MILLISECONDS },
+    Argument { token: Some("EXAT"), ..UNIX_SECONDS },
+    Argument { token: Some("PXAT"), ..UNIX_MILLISECONDS },
+    token("keepttl", "KEEPTTL"),
+];
+const EXPIRE_IF: Argument = optional(Argument {
+    inner: &[token("nx", "NX"), token("xx", "XX"), token("gt", "GT"), token("lt", "LT")],
+    ..argument("condition", "oneof")
+});
 const SUBCOMMAND: [Argument; 2] =
     [argument("subcommand", "string"), optional(several(argument("argument", "string")))];
 const HELLO: [Argument; 1] = [optional(Argument {
@@ -162,12 +186,17 @@ const fn transaction(spec: Spec, since: &'static str) -> Spec {
     Spec { flags: &["noscript", "loading", "stale", "fast"], group: "transactions", since, ..spec }
 }
 
+/// A command that changes when a key expires.
+const fn expire(spec: Spec, since: &'static str, arguments: &'static [Argument]) -> Spec {
+    Spec { flags: &["write", "fast"], keys: ONE, group: "generic", since, arguments, ..spec }
+}
+
 const NONE: (i64, i64, i64) = (0, 0, 0);
 const ONE: (i64, i64, i64) = (1, 1, 1);
 const ALL: (i64, i64, i64) = (1, -1, 1);
 
 /// Every command, the most frequent ones first.
-pub const COMMANDS: [Spec; 43] = [
+pub const COMMANDS: [Spec; 52] = [
     read(spec(Get, "get", 2, "Returns the string at a key."), ONE, &[KEY]),
     write(
         spec(Set, "set", -3, "Sets a key to a string, optionally under a condition."),
@@ -177,6 +206,7 @@ pub const COMMANDS: [Spec; 43] = [
             VALUE,
             optional(Argument { inner: &CONDITION, ..argument("condition", "oneof") }),
             optional(token("get", "GET")),
+            optional(Argument { inner: &EXPIRATION, ..argument("expiration", "oneof") }),
         ],
     ),
     write(spec(Incr, "incr", 2, "Adds one to the integer at a key."), ONE, &[KEY]),
@@ -300,6 +330,49 @@ pub const COMMANDS: [Spec; 43] = [
         "generic",
     ),
     group(read(spec(Type, "type", 2, "Returns the type of the value at a key."), ONE, &[KEY]), "generic"),
+    write(
+        since(spec(SetEx, "setex", 4, "Sets a key to a string that expires, in seconds."), "2.0.0"),
+        ONE,
+        &[KEY, SECONDS, VALUE],
+    ),
+    write(
+        since(spec(PSetEx, "psetex", 4, "Sets a key to a string that expires, in milliseconds."), "2.6.0"),
+        ONE,
+        &[KEY, MILLISECONDS, VALUE],
+    ),
+    expire(
+        spec(Expire, "expire", -3, "Lets a key expire after a number of seconds."),
+        "1.0.0",
+        &[KEY, SECONDS, EXPIRE_IF],
+    ),
+    expire(
+        spec(PExpire, "pexpire", -3, "Lets a key expire after a number of milliseconds."),
+        "2.6.0",
+        &[KEY, MILLISECONDS, EXPIRE_IF],
+    ),
+    expire(
+        spec(ExpireAt, "expireat", -3, "Lets a key expire at a time in seconds."),
+        "1.2.0",
+        &[KEY, UNIX_SECONDS, EXPIRE_IF],
+    ),
+    expire(
+        spec(PExpireAt, "pexpireat", -3, "Lets a key expire at a time in milliseconds."),
+        "2.6.0",
+        &[KEY, UNIX_MILLISECONDS, EXPIRE_IF],
+    ),
+    expire(spec(Persist, "persist", 2, "Keeps a key from expiring."), "2.2.0", &[KEY]),
+    group(
+        read(since(spec(Ttl, "ttl", 2, "Returns the seconds until a key expires."), "1.0.0"), ONE, &[KEY]),
+        "generic",
+    ),
+    group(
+        read(
+            since(spec(PTtl, "pttl", 2, "Returns the milliseconds until a key expires."), "2.6.0"),
+            ONE,
+            &[KEY],
+        ),
+        "generic",
+    ),
     transaction(
         spec(Multi, "multi", 1, "Starts a transaction: the commands that follow are queued."),
         "1.2.0",

@@ -5,6 +5,7 @@ use super::slot::slot_of;
 use super::table::CommandName;
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition};
+use crate::expiry::{ExpireIf, Expiry};
 use crate::integer;
 use alloc::vec::Vec;
 use seedfast_core::codec::{Reader, Write};
@@ -37,7 +38,23 @@ pub enum ReplyForm {
 }
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+/// The longest time to live in milliseconds. Its sum with any timestamp fits into a deadline.
+const LONGEST_TTL: i64 = i64::MAX - i64::MAX / 1_000_000;
 const SYNTAX: &str = "ERR syntax error";
+
+/// The error for a time that is out of range.
+macro_rules! invalid_time {
+    ($command:literal) => {
+        concat!("ERR invalid expire time in '", $command, "' command")
+    };
+}
+
+/// How an argument states a time: milliseconds for each unit, and the variant for their number.
+type TimeFormat = (i64, fn(i64) -> Expiry);
+const EX: TimeFormat = (1_000, Expiry::After);
+const PX: TimeFormat = (1, Expiry::After);
+const EXAT: TimeFormat = (1_000, Expiry::At);
+const PXAT: TimeFormat = (1, Expiry::At);
 
 /// Translates a request and appends the encoded command to `out`. `verb` must be that of the request's name, and must
 /// accept its number of arguments. `scratch` is overwritten.
@@ -60,16 +77,25 @@ pub fn translate(
         CommandName::Get => Command::Get { key },
         CommandName::SetNx => {
             let condition = Condition::IfAbsent;
-            Command::Set { key, value: args.get(2), condition, return_old: false }
+            Command::Set { key, value: args.get(2), condition, return_old: false, expiry: Expiry::Never }
         }
         CommandName::GetSet => {
             let condition = Condition::Always;
-            Command::Set { key, value: args.get(2), condition, return_old: true }
+            Command::Set { key, value: args.get(2), condition, return_old: true, expiry: Expiry::Never }
         }
         CommandName::GetDel => Command::Take { key },
         CommandName::Type => Command::Type { key },
         CommandName::Watch => Command::Revision,
         CommandName::Set => set(args)?,
+        CommandName::SetEx => set_expiring(args, EX, invalid_time!("setex"))?,
+        CommandName::PSetEx => set_expiring(args, PX, invalid_time!("psetex"))?,
+        CommandName::Expire => expire(args, EX, invalid_time!("expire"))?,
+        CommandName::PExpire => expire(args, PX, invalid_time!("pexpire"))?,
+        CommandName::ExpireAt => expire(args, EXAT, invalid_time!("expireat"))?,
+        CommandName::PExpireAt => expire(args, PXAT, invalid_time!("pexpireat"))?,
+        CommandName::Persist => Command::Expire { key, expiry: Expiry::Never, condition: ExpireIf::Volatile },
+        CommandName::Ttl => Command::TimeToLive { key, in_seconds: true },
+        CommandName::PTtl => Command::TimeToLive { key, in_seconds: false },
         CommandName::Incr => Command::IncrementBy { key, by: 1 },
         CommandName::Decr => Command::IncrementBy { key, by: -1 },
         CommandName::IncrBy => Command::IncrementBy { key, by: number(args.get(2))? },
@@ -126,9 +152,58 @@ fn number(word: &[u8]) -> Result<i64, &'static str> {
     integer::parse(word).ok_or(NOT_AN_INTEGER)
 }
 
-/// `SET key value [NX | XX | IFEQ old] [GET]`, the options in any order.
+/// Parses a time whose number is at least `least`.
+fn time(
+    word: &[u8],
+    (unit, expiry): TimeFormat,
+    least: i64,
+    invalid: &'static str,
+) -> Result<Expiry, &'static str> {
+    let millis =
+        Some(number(word)?).filter(|number| *number >= least).and_then(|number| number.checked_mul(unit));
+    millis.map(expiry).filter(|expiry| !matches!(expiry, Expiry::After(LONGEST_TTL..))).ok_or(invalid)
+}
+
+/// `SETEX key seconds value`, and `PSETEX`.
+fn set_expiring<'a>(
+    args: Args<'a>,
+    format: TimeFormat,
+    invalid: &'static str,
+) -> Result<Command<'a>, &'static str> {
+    let (key, value, expiry) = (args.get(1), args.get(3), time(args.get(2), format, 1, invalid)?);
+    Ok(Command::Set { key, value, condition: Condition::Always, return_old: false, expiry })
+}
+
+/// `EXPIRE key seconds [NX | XX | GT | LT]`, and the same in other formats.
+fn expire<'a>(
+    args: Args<'a>,
+    format: TimeFormat,
+    invalid: &'static str,
+) -> Result<Command<'a>, &'static str> {
+    let mut given = [false; 4];
+    for option in args.from(3) {
+        let index = [b"NX", b"XX", b"GT", b"LT"].iter().position(|name| option.eq_ignore_ascii_case(*name));
+        given[index.ok_or("ERR Unsupported option: use NX, XX, GT or LT")?] = true;
+    }
+    let condition = match given {
+        [false, false, false, false] => ExpireIf::Always,
+        [true, false, false, false] => ExpireIf::Persistent,
+        [true, ..] => return Err("ERR NX and XX, GT or LT options at the same time are not compatible"),
+        [_, _, true, true] => return Err("ERR GT and LT options at the same time are not compatible"),
+        [_, _, true, false] => ExpireIf::Later,
+        [_, true, _, false] => ExpireIf::Volatile,
+        [_, false, _, true] => ExpireIf::Earlier,
+        [_, true, _, true] => ExpireIf::VolatileAndEarlier,
+    };
+    Ok(Command::Expire { key: args.get(1), expiry: time(args.get(2), format, i64::MIN, invalid)?, condition })
+}
+
+/// `SET key value [NX | XX | IFEQ old] [GET] [EX seconds | ... | KEEPTTL]`, the options in any order.
 fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
     let (mut condition, mut return_old) = (Condition::Always, false);
+    let formats =
+        [("EX", Some(EX)), ("PX", Some(PX)), ("EXAT", Some(EXAT)), ("PXAT", Some(PXAT)), ("KEEPTTL", None)];
+    let (mut named, mut expiry) = (None, Ok(Expiry::Never));
     let mut options = args.from(3);
     while let Some(option) = options.next() {
         let is = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
@@ -141,10 +216,16 @@ fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
         } else if is("GET") {
             return_old = true;
             continue;
-        } else if ["EX", "PX", "EXAT", "PXAT", "KEEPTTL"].into_iter().any(is) {
-            return Err(
-                "ERR SET with EX, PX, EXAT, PXAT or KEEPTTL is not supported: keys do not expire here",
-            );
+        } else if let Some((name, format)) = formats.into_iter().find(|(name, _)| is(name)) {
+            if named.replace(name).is_some_and(|earlier| earlier != name) {
+                return Err(SYNTAX);
+            }
+            // As in Redis, a later error of syntax takes precedence over an invalid time.
+            expiry = match format {
+                Some(format) => time(options.next().ok_or(SYNTAX)?, format, 1, invalid_time!("set")),
+                None => Ok(Expiry::Keep),
+            };
+            continue;
         } else {
             return Err(SYNTAX);
         };
@@ -154,5 +235,5 @@ fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
         }
         condition = wanted;
     }
-    Ok(Command::Set { key: args.get(1), value: args.get(2), condition, return_old })
+    Ok(Command::Set { key: args.get(1), value: args.get(2), condition, return_old, expiry: expiry? })
 }

@@ -68,7 +68,13 @@ impl Op {
                     When::IfPresent => Condition::IfPresent,
                     When::IfEqual(old) => Condition::IfEqual(old),
                 };
-                Command::Set { key, value, condition, return_old: *return_old }
+                Command::Set {
+                    key,
+                    value,
+                    condition,
+                    return_old: *return_old,
+                    expiry: seedfast_kv::Expiry::Never,
+                }
             }
             Op::Delete(_) => Command::Delete { keys: blocks },
             Op::Exists(_) => Command::Exists { keys: blocks },

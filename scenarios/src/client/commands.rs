@@ -5,7 +5,8 @@
 
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};
-use seedfast_kv::{Command, integer::Decimal};
+use seedfast_kv::{Command, ExpireIf, Expiry, integer::Decimal};
+use seedfast_sim::WALL_EPOCH;
 
 /// The bytes that the encoding of an unconditional set has before the key, and between key and value.
 const SET_HEADER: usize = 10;
@@ -24,7 +25,7 @@ pub struct CommandScope<'a> {
     /// The percentage of commands that write a value of the maximum length.
     pub large_percent: u64,
     /// Whether to use keys also with types other than their own, and to draw commands whose replies depend on all
-    /// keys.
+    /// keys or on the time.
     pub wild: bool,
 }
 
@@ -83,9 +84,14 @@ impl CommandScope<'_> {
         let pairs: Vec<&[u8]> = several.iter().flat_map(|key| [*key, value]).collect();
         let (elements, lists) = ([value, &[], value], [list]);
         let return_old = random.below(3) == 0;
-        let set = |condition| Command::Set { key: text, value, condition, return_old };
+        let (expiry, any) = if self.wild {
+            (expiry(random), [text, number, list][random.below(3) as usize])
+        } else {
+            (Expiry::Never, text)
+        };
+        let set = |condition| Command::Set { key: text, value, condition, return_old, expiry };
         let by = random.below(7) as i64 - 3;
-        let command = match random.below(27) {
+        let command = match random.below(if self.wild { 32 } else { 27 }) {
             0..=2 => set(Condition::Always),
             3 => set(Condition::IfAbsent),
             4 => set(Condition::IfPresent),
@@ -105,6 +111,12 @@ impl CommandScope<'_> {
             23 => Command::Take { key: text },
             24 if self.wild => Command::Type { key: number },
             25 if self.wild => Command::Revision,
+            27..=29 => Command::Expire {
+                key: any,
+                expiry,
+                condition: ExpireIf::ALL[random.below(9).saturating_sub(3) as usize],
+            },
+            30..=31 => Command::TimeToLive { key: any, in_seconds: return_old },
             _ if self.wild => Command::Count,
             _ => Command::Delete { keys: lists.as_slice().into() },
         };
@@ -126,9 +138,26 @@ impl CommandScope<'_> {
         let mut value = Decimal::new(fresh as i64).as_bytes().to_vec();
         value.resize(self.longest + usize::from(too_long) - SET_HEADER - key.len(), b'.');
         let return_old = random.below(2) == 0;
-        Command::Set { key: &key, value: &value, condition: Condition::Always, return_old }
-            .encode(&mut payload);
+        Command::Set {
+            key: &key,
+            value: &value,
+            condition: Condition::Always,
+            return_old,
+            expiry: Expiry::Never,
+        }
+        .encode(&mut payload);
         DrawnCommand { payload, is_read: false, too_long }
+    }
+}
+
+/// Draws an expiry. Most deadlines come during the run, and some have passed already.
+fn expiry(random: &mut Random) -> Expiry {
+    match random.below(8) {
+        0..=2 => Expiry::Never,
+        3 => Expiry::Keep,
+        4 => Expiry::At(WALL_EPOCH / 1_000_000 + random.below(8_000) as i64),
+        5 => Expiry::After(random.below(30) as i64),
+        _ => Expiry::After(random.below(3_000) as i64),
     }
 }
 
@@ -153,7 +182,7 @@ mod tests {
             long += usize::from(drawn.payload.len() == SCOPE.longest);
             too_long += usize::from(drawn.too_long);
         }
-        assert_eq!(verbs, (1..=17).collect(), "every command of the store must be drawn here");
+        assert_eq!(verbs, (1..=19).collect(), "every command of the store must be drawn here");
         assert!(long > 100 && too_long > 20, "{long} {too_long}");
     }
 }

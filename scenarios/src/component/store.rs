@@ -9,7 +9,7 @@ use seedfast_core::WallTime;
 use seedfast_core::machine::{Chunk, StateMachine};
 use seedfast_core::random::{Random, mix};
 use seedfast_kv::{Command, Limits, Store};
-use seedfast_sim::Violation;
+use seedfast_sim::{Violation, WALL_EPOCH};
 
 /// The name of the invariant in a verdict.
 const STORE: &str = "store";
@@ -42,6 +42,7 @@ struct OpenSnapshot {
 
 struct Test {
     random: Random,
+    time: WallTime,
     limits: Limits,
     store: Store,
     model: StoreModel,
@@ -59,6 +60,7 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
         CommandScope { prefix: "k", keys: numbers["keys"].max(1), longest, large_percent: 5, wild: true };
     let mut test = Test {
         random: Random::new(&entropy),
+        time: WallTime(WALL_EPOCH),
         limits,
         store: Store::with_limits(limits),
         model: StoreModel::default(),
@@ -99,7 +101,10 @@ impl Test {
 
     fn execute(&mut self, command: &[u8]) -> std::result::Result<(), Violation> {
         let (before, mut reply) = (self.store.bytes(), Vec::new());
-        self.store.apply(WallTime(0), command, &mut reply);
+        // Commands of one slot have the same timestamp.
+        self.time.0 += (self.random.below(2) * self.random.below(40_000_000)) as i64;
+        self.model.advance(self.time);
+        self.store.apply(self.time, command, &mut reply);
         let (after, named) = (self.store.bytes(), || Command::decode(command));
         self.refused += u64::from(reply.first() == Some(&6));
         if let Err(right) = self.model.execute(command, &reply) {

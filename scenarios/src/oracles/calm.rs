@@ -8,8 +8,8 @@ use super::{Verdict, broken};
 use crate::client::attempts::{Attempt, AttemptOutcome};
 use seedfast_core::client::Status;
 use seedfast_core::paxos::Config;
-use seedfast_core::{Duration, Instant};
-use seedfast_sim::{Fault, Schedule};
+use seedfast_core::{Duration, Instant, WallTime};
+use seedfast_sim::{Fault, Schedule, WALL_EPOCH};
 
 /// The time by which the first leader is elected.
 const ELECTED: Duration = Duration::from_millis(1_500);
@@ -19,6 +19,8 @@ const ELECTED: Duration = Duration::from_millis(1_500);
 pub struct Calm {
     /// The maximum time until a response; none if the schedule has occasional delays of messages or devices.
     longest: Option<Duration>,
+    /// Whether every clock shows the true time.
+    has_exact_clocks: bool,
 }
 
 impl Calm {
@@ -37,7 +39,14 @@ impl Calm {
         let is_even = network.tail == 0 && disk.stall == 0;
         let slack = Duration::from_millis(5);
         let longest = is_even.then_some(Duration::from_nanos(way) + config.gather + slack);
-        Some(Calm { longest })
+        Some(Calm { longest, has_exact_clocks: schedule.clocks.is_empty() })
+    }
+
+    /// What the leader's wall clock shows at `now`, if that is certain. Long delays can cause a change of the leader, and
+    /// the new one checks deadlines only against its own first slot.
+    pub fn wall_time(&self, now: Instant) -> Option<WallTime> {
+        let is_certain = self.has_exact_clocks && self.longest.is_some() && now >= Instant::ZERO + ELECTED;
+        is_certain.then_some(WallTime(WALL_EPOCH + now.as_nanos() as i64))
     }
 
     /// Judges all attempts of the run.

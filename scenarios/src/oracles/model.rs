@@ -4,7 +4,9 @@
 //! of a command. This model shares only the decoder of commands. It has no limits: a command that a store refuses
 //! because of its size changes nothing here either. Every change of a key counts as one revision.
 
+use seedfast_core::WallTime;
 use seedfast_kv::command::{Command, Condition};
+use seedfast_kv::{ExpireIf, Expiry};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +22,9 @@ pub(crate) struct StoreModel {
     /// The number of changes so far. `changed` holds, for each key that was ever set, the number of its last change.
     pub(crate) revision: u64,
     changed: BTreeMap<Vec<u8>, u64>,
+    /// The time, and when keys expire, in milliseconds.
+    now: i64,
+    deadlines: BTreeMap<Vec<u8>, i64>,
 }
 
 const NIL: &[u8] = &[0];
@@ -117,11 +122,75 @@ impl StoreModel {
     }
 
     fn remove(&mut self, key: &[u8]) -> bool {
+        self.deadlines.remove(key);
         let was_there = self.values.remove(key).is_some();
         if was_there {
             self.note_change(key);
         }
         was_there
+    }
+
+    /// Sets the time and removes the keys that have expired. The store may remove them in another order, so each counts
+    /// as changed by the first of these revisions.
+    pub(crate) fn advance(&mut self, time: WallTime) {
+        self.now = time.0.div_euclid(1_000_000);
+        let first = self.revision + 1;
+        for (key, _) in self.deadlines.extract_if(.., |_, deadline| *deadline <= self.now) {
+            self.values.remove(&key);
+            self.changed.insert(key, first);
+            self.revision += 1;
+        }
+    }
+
+    /// Whether a read that was sent at `time` must not be served from this state, because it would show a key that has
+    /// expired by then, or more time to live than is left.
+    pub(crate) fn is_stale(&self, time: WallTime, read: &[u8]) -> bool {
+        let now = time.0.div_euclid(1_000_000);
+        let has_expired = |key: &[u8]| self.deadlines.get(key).is_some_and(|deadline| *deadline <= now);
+        match Command::decode(read) {
+            Ok(Command::TimeToLive { key, .. }) => self.now < now && self.deadlines.contains_key(key),
+            Ok(Command::Get { key } | Command::StringLength { key } | Command::Type { key }) => {
+                has_expired(key)
+            }
+            Ok(Command::ListLength { key } | Command::ListRange { key, .. }) => has_expired(key),
+            Ok(Command::Exists { keys } | Command::MultiGet { keys }) => keys.iter().any(has_expired),
+            Ok(Command::Transaction { commands, .. }) => {
+                commands.iter().any(|part| self.is_stale(time, part))
+            }
+            _ => false,
+        }
+    }
+
+    /// The deadline of a key before and after `expiry`.
+    fn deadlines_of(&self, key: &[u8], expiry: Expiry) -> (Option<i64>, Option<i64>) {
+        let old = self.deadlines.get(key).copied();
+        match expiry {
+            Expiry::Never => (old, None),
+            Expiry::Keep => (old, old),
+            Expiry::After(millis) => (old, Some(self.now + millis)),
+            Expiry::At(deadline) => (old, Some(deadline)),
+        }
+    }
+
+    fn set_deadline(&mut self, key: &[u8], deadline: Option<i64>) {
+        match deadline {
+            Some(deadline) if deadline <= self.now => {
+                self.remove(key);
+                return;
+            }
+            Some(deadline) => self.deadlines.insert(key.to_vec(), deadline),
+            None => self.deadlines.remove(key),
+        };
+        self.note_change(key);
+    }
+
+    /// Replaces a value. Another deadline is a second change.
+    fn set(&mut self, key: &[u8], value: &[u8], expiry: Expiry) {
+        self.put(key, ModelValue::Text(value.to_vec()));
+        let (old, new) = self.deadlines_of(key, expiry);
+        if new != old {
+            self.set_deadline(key, new);
+        }
     }
 
     fn note_change(&mut self, key: &[u8]) {
@@ -130,13 +199,14 @@ impl StoreModel {
     }
 
     /// The size of all entries in a snapshot: for each entry its key, its value and 17 bytes, and 4 bytes for each
-    /// element of a list.
+    /// element of a list and 8 for a deadline.
     pub(crate) fn bytes(&self) -> usize {
         let size = |value: &ModelValue| match value {
             ModelValue::Text(text) => text.len(),
             ModelValue::List(list) => list.iter().map(|item| item.len() + 4).sum(),
         };
-        self.values.iter().map(|(key, value)| 17 + key.len() + size(value)).sum()
+        self.values.iter().map(|(key, value)| 17 + key.len() + size(value)).sum::<usize>()
+            + 8 * self.deadlines.len()
     }
 
     fn reply(&mut self, command: &Command<'_>) -> Vec<u8> {
@@ -152,7 +222,7 @@ impl StoreModel {
                 self.remove(key);
                 old
             }
-            Command::Set { key, value, condition, return_old } => {
+            Command::Set { key, value, condition, return_old, expiry } => {
                 let looks = return_old || matches!(condition, Condition::IfEqual(_));
                 let old = if looks { self.text(key)?.cloned() } else { None };
                 let is_set = match condition {
@@ -162,7 +232,7 @@ impl StoreModel {
                     Condition::IfEqual(expected) => old.as_deref() == Some(expected),
                 };
                 if is_set {
-                    self.put(key, ModelValue::Text(value.to_vec()));
+                    self.set(key, value, expiry);
                 }
                 match (return_old, is_set) {
                     (true, _) => or_nil(old.as_ref()),
@@ -222,9 +292,32 @@ impl StoreModel {
             }
             Command::MultiSet { pairs } => {
                 let all: Vec<&[u8]> = pairs.iter().collect();
-                all.chunks(2).for_each(|pair| self.put(pair[0], ModelValue::Text(pair[1].to_vec())));
+                all.chunks(2).for_each(|pair| self.set(pair[0], pair[1], Expiry::Never));
                 OK.into()
             }
+            Command::Expire { key, expiry, condition } => {
+                let (old, new) = self.deadlines_of(key, expiry);
+                let order = new.unwrap_or(i64::MAX).cmp(&old.unwrap_or(i64::MAX));
+                let holds = match condition {
+                    ExpireIf::Always => true,
+                    ExpireIf::Persistent => old.is_none(),
+                    ExpireIf::Volatile => old.is_some(),
+                    ExpireIf::Later => order.is_gt(),
+                    ExpireIf::Earlier => order.is_lt(),
+                    ExpireIf::VolatileAndEarlier => old.is_some() && order.is_lt(),
+                };
+                let is_set = holds && self.values.contains_key(key);
+                if is_set {
+                    self.set_deadline(key, new);
+                }
+                integer(is_set.into())
+            }
+            Command::TimeToLive { key, in_seconds } => integer(match self.deadlines.get(key) {
+                Some(deadline) if in_seconds => (deadline - self.now + 500) / 1_000,
+                Some(deadline) => deadline - self.now,
+                None if self.values.contains_key(key) => -1,
+                None => -2,
+            }),
             Command::Count => count(self.values.len()),
             Command::Type { key } => text(match self.values.get(key) {
                 None => b"none",
@@ -262,7 +355,6 @@ fn parts(reply: &[u8]) -> Option<Vec<&[u8]>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::WallTime;
     use seedfast_core::machine::StateMachine;
     use seedfast_core::random::Random;
     use seedfast_kv::Store;

@@ -8,6 +8,7 @@
 //!
 //! - I24, sessions: [`table`](super::table)
 //! - I25, time: the time passed to the state machine never steps back, even when the leader changes
+//! - I35, expiry: without faults and with exact clocks, no read shows a key that had expired when it was sent
 
 use super::by_slot::BySlot;
 use super::model::StoreModel;
@@ -35,6 +36,8 @@ struct TrackedRequest {
     opened: Vec<SessionId>,
     /// Whether a slot of the log contains the command although its session was not in the table at that slot.
     unknown: bool,
+    /// When the request was sent, if the leader's clock is known to be exact.
+    time: Option<WallTime>,
 }
 
 /// The reference copy of the store and of the session table.
@@ -85,13 +88,14 @@ impl ReferenceStore {
         }
     }
 
-    /// Records a request that a client sends for the first time.
+    /// Records a request that a client sends for the first time. `time` is given in runs that I35 applies to.
     ///
     /// # Errors
     /// I14 if the store's reply to a read differs from the model's.
-    pub fn sent(&mut self, sent: SentRequest) -> Verdict {
+    pub fn sent(&mut self, sent: SentRequest, time: Option<WallTime>) -> Verdict {
         let (command, is_read) = (sent.command, sent.verb == Verb::Query);
-        let mut request = TrackedRequest { sent, replies: Vec::new(), opened: Vec::new(), unknown: false };
+        let mut request =
+            TrackedRequest { sent, replies: Vec::new(), opened: Vec::new(), unknown: false, time };
         if is_read {
             request.look(&self.store, &mut self.model)?;
             self.reads.push(command);
@@ -146,6 +150,10 @@ impl ReferenceStore {
             },
             Status::Done if !self.is_whole && !request.sent.is_exclusive => Some(Ok(())),
             Status::Done if request.replies.contains(reply) => Some(Ok(())),
+            Status::Done if verb == Verb::Query && request.replies.is_empty() => {
+                let read = short(&words::command(&request.sent.payload));
+                Some(broken("I35", format!("{read} was served at a time in the log from before it was sent")))
+            }
             Status::Done if request.replies.is_empty() || self.is_to_come(command) => None,
             Status::Done => Some(broken(
                 if verb == Verb::Query { "I16" } else { "I14" },
@@ -209,6 +217,8 @@ impl ReferenceStore {
                     );
                 }
                 self.time = time;
+                self.store.advance(time);
+                self.model.advance(time);
                 self.next = slot.next();
                 let batches = std::mem::take(self.batches.at(slot));
                 let batch = batches.into_iter().find(|(known, _)| *known == value);
@@ -292,6 +302,10 @@ impl ReferenceStore {
 impl TrackedRequest {
     /// Adds the store's current reply to the correct ones.
     fn look(&mut self, store: &Store, model: &mut StoreModel) -> Verdict {
+        // Later states are allowed in any case: their deadlines come from writes that were concurrent with this read.
+        if self.replies.is_empty() && self.time.is_some_and(|time| model.is_stale(time, &self.sent.payload)) {
+            return Ok(());
+        }
         let mut reply = Vec::new();
         store.query(&self.sent.payload, &mut reply);
         if self.replies.last() != Some(&reply) {
@@ -355,9 +369,9 @@ mod tests {
     /// lists the commands that took effect.
     fn evicted(executed: &[(u64, u64)]) -> (ReferenceStore, Result<(), (usize, String)>) {
         let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        replay.sent(sent(0, 1, Verb::OpenSession)).expect("the store matches the model");
-        replay.sent(sent(0, 2, Verb::OpenSession)).expect("the store matches the model");
-        replay.sent(sent(FIRST, 1, Verb::Command)).expect("the store matches the model");
+        replay.sent(sent(0, 1, Verb::OpenSession), None).expect("the store matches the model");
+        replay.sent(sent(0, 2, Verb::OpenSession), None).expect("the store matches the model");
+        replay.sent(sent(FIRST, 1, Verb::Command), None).expect("the store matches the model");
         let story = [
             at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (0, 2)]),
             at(0).apply(0, 7, 1, &[]),
@@ -371,10 +385,10 @@ mod tests {
     #[test]
     fn replies_are_those_of_one_copy_that_executes_the_log() {
         let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        replay.sent(sent(0, 1, Verb::OpenSession)).expect("the store matches the model");
-        replay.sent(sent(FIRST, 1, Verb::Command)).expect("the store matches the model");
-        replay.sent(sent(FIRST, 2, Verb::Command)).expect("the store matches the model");
-        replay.sent(sent(9, 1, Verb::Query)).expect("the store matches the model");
+        replay.sent(sent(0, 1, Verb::OpenSession), None).expect("the store matches the model");
+        replay.sent(sent(FIRST, 1, Verb::Command), None).expect("the store matches the model");
+        replay.sent(sent(FIRST, 2, Verb::Command), None).expect("the store matches the model");
+        replay.sent(sent(9, 1, Verb::Query), None).expect("the store matches the model");
         let story = [
             at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (FIRST, 2), (FIRST, 1)]),
             at(0).apply(0, 7, 1, &[(FIRST, 2), (FIRST, 1)]),
@@ -405,7 +419,7 @@ mod tests {
         assert_eq!(replay.finish(), Ok(()));
         assert_eq!(evicted(&[(FIRST, 1)]).1, Err((3, "I24".into())));
 
-        replay.sent(sent(2 * FIRST, 1, Verb::Command)).expect("the store matches the model");
+        replay.sent(sent(2 * FIRST, 1, Verb::Command), None).expect("the store matches the model");
         assert_eq!(replay.answered(unknown(2 * FIRST)), Ok(()), "its slot may not have been observed yet");
         assert_eq!(replay.finish().unwrap_err().invariant, "I24");
     }

@@ -17,7 +17,7 @@ use seedfast_core::{
 };
 use seedfast_kv::native::{self, frame::put_request};
 use seedfast_kv::server::{self, Limits, Member, RespService, Settings};
-use seedfast_kv::{Command, Condition, Store, resp};
+use seedfast_kv::{Command, Store, resp};
 use seedfast_runtime_real::device::create;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region};
@@ -166,7 +166,7 @@ impl Client {
         stream.set_nodelay(true).expect("it can be set");
         let (key, value) = (format!("key:{number:05}"), [number as u8; 64]);
         let (key, value) = (key.as_bytes(), &value[..]);
-        let command = Command::Set { key, value, condition: Condition::Always, return_old: false };
+        let command = Command::set(key, value);
         let mut request = Vec::new();
         match protocol {
             Protocol::Resp => resp::ask::request(&command, &mut request),

@@ -45,6 +45,8 @@ pub(crate) struct Leader {
     barrier: Slot,
     /// The batch that is proposed next.
     open: BatchBuilder,
+    /// Whether the open batch is proposed even without commands, because its timestamp is needed.
+    wants_time: bool,
     /// The slots that were proposed in this burst and not sent yet.
     unsent: Vec<Slot>,
     /// The latest heartbeat round that was started.
@@ -119,6 +121,7 @@ impl Leader {
             next: from,
             barrier: end,
             open: BatchBuilder::new(),
+            wants_time: false,
             unsent: Vec::new(),
             round: FIRST_ROUND,
             wants_round: false,

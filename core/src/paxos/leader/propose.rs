@@ -109,6 +109,15 @@ impl Leader {
         Ok(self.next)
     }
 
+    /// Makes sure that another slot is proposed, whose timestamp is at least the current time, and returns it. Without
+    /// room there is none: reads then continue with the time of the last slot.
+    pub(crate) fn advance_time(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Slot> {
+        let bytes = self.open.len();
+        let fits = acceptor.log.bytes() + bytes as u64 <= acceptor.config.log_bytes && turn.has_room(bytes);
+        self.wants_time |= fits;
+        fits.then_some(self.next)
+    }
+
     /// Returns how many more requests this leader accepts now. The driver passes on no more requests than that, so that
     /// clients wait instead of being refused. The sizes of the next commands are unknown, so this is an estimate.
     pub(crate) fn room(&self, acceptor: &Acceptor, storage: &Storage) -> Room {
@@ -165,7 +174,7 @@ impl Leader {
     /// Proposes the open batch if the window has room for it. Otherwise the batch stays open. Its commands keep the
     /// slot that `submit` returned for them, because no other batch can be proposed before this one.
     fn close_batch(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
-        if self.open.count() == 0 {
+        if self.open.count() == 0 && !self.wants_time {
             return;
         }
         if self.window_left(acceptor, turn.storage) == 0 {
@@ -187,6 +196,7 @@ impl Leader {
             slot.0 - decided.0 < u64::from(acceptor.config.window),
             "slot {slot} lies outside the window"
         );
+        self.wants_time = false;
         let time = acceptor.tick(turn.now);
         let (id, bytes) = self.open.seal(time, |bytes| acceptor.log.keep(bytes));
         self.propose(acceptor, turn, slot, Value { id, bytes });

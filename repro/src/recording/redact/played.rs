@@ -1,8 +1,8 @@
 //! A state machine of which only the lengths of its replies are left.
 //!
-//! A replica's behaviour depends on its state machine's replies only through their lengths, and on whether a snapshot
-//! was valid. A redacted recording holds these in the order of the replica's calls, in the place of the machine's
-//! settings, so that it needs neither the commands nor the machine.
+//! A replica's behaviour depends on its state machine's replies only through their lengths, on whether a snapshot
+//! was valid, and on whether the state is outdated. A redacted recording holds these in the order of the replica's calls,
+//! in the place of the machine's settings, so that it needs neither the commands nor the machine.
 
 use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader, Write};
@@ -17,12 +17,11 @@ pub(in crate::recording) const MACHINE: &str = "redacted kv";
 /// Maximum length of a reply.
 const LONGEST: u64 = 1 << 31;
 
-/// The result of a call: the lower two bits of a number are its kind, the others a length, or whether the call
-/// succeeded.
+/// The result of a call: the lower two bits of a number are its kind, the others a length, or a yes or no.
 const REPLY: u64 = 0;
 const CHUNK: u64 = 1;
 const LAST_CHUNK: u64 = 2;
-const RESTORE: u64 = 3;
+const FLAG: u64 = 3;
 
 /// The results of a machine's calls, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -105,7 +104,7 @@ impl<M> ResultRecorder<M> {
     }
 
     fn restored(&self, result: Result<(), Malformed>) -> Result<(), Malformed> {
-        self.note(RESTORE, u64::from(result.is_ok()));
+        self.note(FLAG, u64::from(result.is_ok()));
         result
     }
 }
@@ -121,6 +120,18 @@ impl<M: StateMachine> StateMachine for ResultRecorder<M> {
         let before = reply.len();
         self.machine.query(query, reply);
         self.note(REPLY, (reply.len() - before) as u64);
+    }
+
+    fn advance(&mut self, time: WallTime) {
+        self.machine.advance(time);
+        // This call has no result, but it counts because it can change the digest.
+        self.note(FLAG, 0);
+    }
+
+    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
+        let is_outdated = self.machine.is_outdated(now, query);
+        self.note(FLAG, is_outdated.into());
+        is_outdated
     }
 
     fn digest(&self) -> u64 {
@@ -204,7 +215,7 @@ impl ReplayedMachine {
     }
 
     fn restored(&self) -> Result<(), Malformed> {
-        if self.next(&[RESTORE]).1 == 1 { Ok(()) } else { Err(Malformed) }
+        if self.next(&[FLAG]).1 == 1 { Ok(()) } else { Err(Malformed) }
     }
 }
 
@@ -215,6 +226,14 @@ impl StateMachine for ReplayedMachine {
 
     fn query(&self, _: &[u8], reply: &mut Vec<u8>) {
         self.reply(reply);
+    }
+
+    fn advance(&mut self, _: WallTime) {
+        self.next(&[FLAG]);
+    }
+
+    fn is_outdated(&self, _: WallTime, _: Option<&[u8]>) -> bool {
+        self.next(&[FLAG]).1 == 1
     }
 
     /// Returns 0 if the replica did not read the digest here when it was recorded.

@@ -1,0 +1,91 @@
+//! The store as the state machine of a replica.
+
+use super::Store;
+use crate::command::Command;
+use crate::reply::{Error, Reply};
+use crate::snapshot;
+use crate::table::millis;
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use seedfast_core::WallTime;
+use seedfast_core::codec::Malformed;
+use seedfast_core::machine::{Chunk, StateMachine};
+
+/// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
+const SMALL: usize = 256;
+
+impl StateMachine for Store {
+    fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        self.advance(time);
+        match Command::decode(command) {
+            Ok(command) => self.execute(&command, reply),
+            Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
+        }
+    }
+
+    fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        match Command::decode(query) {
+            Ok(question) => self.answer(&question, reply),
+            Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
+        }
+    }
+
+    fn advance(&mut self, time: WallTime) {
+        self.table.advance(time);
+    }
+
+    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
+        // The leader's clock may be behind that of its predecessor, and expired entries are still to be removed then.
+        let now = millis(now).max(self.table.now());
+        match query {
+            _ if self.table.volatile() == 0 => false,
+            Some(query) => Command::decode(query).is_ok_and(|query| self.changes_by(now, &query)),
+            None => self.table.first_deadline() <= now,
+        }
+    }
+
+    fn reply_size(&self, command: &[u8]) -> usize {
+        // Called for every request: if all values are small, no lookup is needed.
+        if self.table.largest() <= SMALL && command.len() <= SMALL {
+            return 0;
+        }
+        Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
+    }
+
+    fn digest(&self) -> u64 {
+        self.table.digest()
+    }
+
+    fn freeze(&mut self) {
+        snapshot::freeze(&mut self.table);
+    }
+
+    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
+        snapshot::chunk(&mut self.table, most, bytes)
+    }
+
+    fn thaw(&mut self) {
+        self.table.frozen = None;
+    }
+
+    fn restore_begin(&mut self) {
+        self.restoring = Some(Box::default());
+    }
+
+    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        let taken = self.restoring.as_mut().ok_or(Malformed)?.take(bytes, &self.limits);
+        if taken.is_err() {
+            self.restoring = None;
+        }
+        taken
+    }
+
+    fn restore_check(&self) -> Result<(), Malformed> {
+        self.restoring.as_ref().ok_or(Malformed)?.check()
+    }
+
+    fn restore_end(&mut self) -> Result<(), Malformed> {
+        self.table = self.restoring.take().ok_or(Malformed)?.end()?;
+        Ok(())
+    }
+}
