@@ -1,7 +1,7 @@
 //! The table's clock, and the keys that expire.
 //!
-//! A key whose deadline has come is absent for every command, although its entry may remain for a while: each advance of
-//! the clock removes a limited number, so that a million keys with the same deadline do not hold up a replica.
+//! A key whose deadline has come is absent for every command, although its entry may remain for a while: each advance
+//! of the clock removes a limited number, so that a million keys with the same deadline do not hold up a replica.
 
 use super::{Table, hash_of};
 use crate::expiry::NEVER;
@@ -29,13 +29,17 @@ impl Table {
         (!self.deadlines.is_empty()).then_some(self.clock)
     }
 
-    /// Sets the clock, and removes the entries that have been expired for longest.
+    /// Sets the clock, and removes expired entries.
     #[inline]
     pub(crate) fn advance(&mut self, time: WallTime) {
-        if core::mem::replace(&mut self.clock, time) == time {
-            return;
+        if core::mem::replace(&mut self.clock, time) != time {
+            self.remove_expired(SWEEP);
         }
-        for _ in 0..SWEEP {
+    }
+
+    /// Removes up to `most` entries, those that have been expired for longest.
+    fn remove_expired(&mut self, most: usize) {
+        for _ in 0..most {
             let first = self.deadlines.first().filter(|(deadline, _)| *deadline <= self.now());
             let Some((_, place)) = first.cloned() else { return };
             self.remove(&place.key);
@@ -71,6 +75,8 @@ impl Table {
             self.deadlines.remove(&(old, place.clone()));
             if deadline != NEVER {
                 self.deadlines.insert((deadline, place));
+                // The transactions of one slot can add more than `SWEEP` keys, which would fill the store in the end.
+                self.remove_expired(1);
             }
         }
     }
