@@ -37,14 +37,14 @@ pub trait StateMachine {
     /// Evaluates a query without changing the state, and appends the reply to `reply`.
     fn query(&self, query: &[u8], reply: &mut Vec<u8>);
 
-    /// Receives the timestamp of a slot before its commands, even if it has none. Only a machine whose state changes with
-    /// time alone needs this and [`is_outdated`](Self::is_outdated).
+    /// Receives the timestamp of a slot before its commands, even if it has none. Only a machine whose state changes
+    /// with time alone needs this and [`is_outdated`](Self::is_outdated).
     fn advance(&mut self, _time: WallTime) {}
 
-    /// Returns whether an [`advance`](Self::advance) to `now` would change the reply to `query` or, without a query, has
-    /// work to do. The leader asks with its own clock, for each query and each heartbeat. If so, it proposes a slot, and
-    /// the query waits for it. A reply that depended on the leader's clock directly could be contradicted by the next
-    /// leader, whose clock may be behind.
+    /// Returns whether an [`advance`](Self::advance) to `now` would change the reply to `query` or, without a query,
+    /// has work to do. The leader asks with its own clock, for each query and each heartbeat. If so, it proposes a
+    /// slot, and the query waits for it. A reply that depended on the leader's clock directly could be contradicted by
+    /// the next leader, whose clock may be behind.
     fn is_outdated(&self, _now: WallTime, _query: Option<&[u8]>) -> bool {
         false
     }

@@ -27,7 +27,8 @@
 //! ```
 //! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 if equal). The old value
 //! follows if and only if the condition is 3. Bit 2 requests the old value in the reply. Bits 3 and 4 are the
-//! [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command. An expire has the same bits
+//! [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command. An expire has the same
+//! bits
 //! 3 and 4, and its [`ExpireIf`] below them. All other bits are zero.
 //!
 //! A command on several keys or elements has at least one of them; a multi-set has an even number of blocks.

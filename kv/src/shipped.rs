@@ -35,13 +35,13 @@ pub fn limits(size: u64) -> Limits {
 /// Returns the configuration of a replica on a journal of `size` bytes.
 pub fn config(size: u64, group: GroupId, voters: PeerSet) -> Config {
     let mut config = Config::new(group, voters);
-    // Clients go on writing while a snapshot is taken, which takes longer for a larger store. The log in memory may be as
-    // long as on the device, which reports by itself when it is full.
+    // Clients go on writing while a snapshot is taken, which takes longer for a larger store. The log in memory may be
+    // as long as on the device, which reports by itself when it is full.
     let log = config.log_bytes.max(limits(size).total as u64 / 8);
     config.log_bytes = log.min(log_of(size));
     config.snapshot_bytes = config.snapshot_bytes.min(log_of(size) / 4);
-    // Segments are released only from the oldest one on, and that may need a decision in a slot far ahead. The values in
-    // flight must therefore fit into the segments between the oldest one and the one that is being written.
+    // Segments are released only from the oldest one on, and that may need a decision in a slot far ahead. The values
+    // in flight must therefore fit into the segments between the oldest one and the one that is being written.
     let Options { segment, segments, .. } = layout(&Geometry::disk(size));
     let batches = segment / (u64::from(config.batch_bytes) + RECORD) * u64::from(segments - 2);
     config.window = config.window.min(batches as u32).max(1);

@@ -12,8 +12,8 @@
 //! absent key can therefore appear changed because another key of its group was removed, but no change is missed.
 //!
 //! An ordered set contains all keys by their hash. Only inserting and removing a key changes it. A snapshot walks this
-//! set while commands are executed. An entry that the walk has not reached yet is saved before it changes ([`FrozenStore`]),
-//! so that the walk sees every entry as it was at the freeze.
+//! set while commands are executed. An entry that the walk has not reached yet is saved before it changes
+//! ([`FrozenStore`]), so that the walk sees every entry as it was at the freeze.
 
 mod deadlines;
 
@@ -51,9 +51,9 @@ pub(crate) struct Table {
 /// The number of hash tables that hold the entries.
 const PARTS: usize = 256;
 
-/// All entries. A hash table that is full moves all its entries to a larger one, which takes a second for ten million keys:
-/// longer than an election timeout, so that one leader after another would be replaced. Many tables, of which one grows at a
-/// time, bound that to milliseconds.
+/// All entries. A hash table that is full moves all its entries to a larger one, which takes a second for ten million
+/// keys: longer than an election timeout, so that one leader after another would be replaced. Many tables, of which one
+/// grows at a time, bound that to milliseconds.
 #[derive(Clone, Debug)]
 struct Entries {
     parts: Vec<HashTable<TableEntry>>,
@@ -187,7 +187,8 @@ pub(crate) fn hash_of(key: &[u8]) -> u64 {
     xxh3_64(key)
 }
 
-/// Both hashes, the revision and the deadline are mixed together, so that the sum changes if two keys swap their values.
+/// Both hashes, the revision and the deadline are mixed together, so that the sum changes if two keys swap their
+/// values.
 #[inline]
 fn share(key_hash: u64, content: &Revised) -> u64 {
     let version = mix(content.revision) ^ (content.deadline ^ NEVER).cast_unsigned();

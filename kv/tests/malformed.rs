@@ -145,7 +145,7 @@ fn commands_with_lists_of_arguments_need_at_least_one() {
     refused(&mut store, &transaction(&[&[0; 7]], &[&[13]]));
     assert!(Command::decode(&transaction(&[&[0; 8]], &[&[13]])).is_ok());
     // A set with an undefined flag.
-    refused(&mut store, &[2, 8, 0, 0, 0, 0, 0, 0, 0, 0]);
+    refused(&mut store, &[2, 32, 0, 0, 0, 0, 0, 0, 0, 0]);
 }
 
 #[test]

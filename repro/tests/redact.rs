@@ -222,7 +222,7 @@ fn a_turn_that_panicked_panics_in_the_redacted_recording_too() {
             recorder.burst();
         }
     });
-    // A replica is started again without a device: only a bug in the code that drives it can do that.
+    // A replica is started a second time: only a bug in the code that drives it can do that.
     let start = Start {
         incarnation: header.incarnation,
         entropy: [0; 32],
@@ -236,7 +236,7 @@ fn a_turn_that_panicked_panics_in_the_redacted_recording_too() {
     drop(recorder);
     let path = put(&scratch, "n1.rec", &recordings.take()[0]);
     let (plain, to) = (seedfast(&["replay", &path]), scratch.file("redacted.rec"));
-    assert!(plain.out.contains("PANICKED") && plain.out.contains("out of bounds"), "{plain:?}");
+    assert!(plain.out.contains("PANICKED") && plain.out.contains("already running"), "{plain:?}");
     assert_eq!(plain.code, 0, "{plain:?}");
     // All turns before the panic are printed.
     let verbose = |path: &str, verdict: &str| {

@@ -2,8 +2,8 @@
 //! this example checks a kernel, as root, with a compressed RAM disk of very small capacity:
 //!
 //! ```text
-//! id=$(cat /sys/class/zram-control/hot_add); echo 64M > /sys/block/zram$id/disksize; echo 64K > /sys/block/zram$id/mem_limit
-//! cargo run -p seedfast-runtime-real --example failing_device /dev/zram$id
+//! id=$(cat /sys/class/zram-control/hot_add); echo 64M > /sys/block/zram$id/disksize; echo 64K >
+//! /sys/block/zram$id/mem_limit cargo run -p seedfast-runtime-real --example failing_device /dev/zram$id
 //! ```
 
 use seedfast_core::buffer::Buffer;

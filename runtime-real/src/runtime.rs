@@ -74,8 +74,8 @@ impl RealRuntime {
     }
 
     /// Waits until termination of this process is requested: by SIGTERM, by SIGINT from a keyboard, or by SIGHUP from a
-    /// terminal that closes, unless the process ignores that. From the first call on, the first such signal has no other
-    /// effect; a second SIGTERM or SIGINT ends the process.
+    /// terminal that closes, unless the process ignores that. From the first call on, the first such signal has no
+    /// other effect; a second SIGTERM or SIGINT ends the process.
     ///
     /// # Errors
     /// The signal handlers cannot be installed.

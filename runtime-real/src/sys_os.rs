@@ -83,8 +83,8 @@ pub fn open_more_files() -> io::Result<u64> {
     Ok(limit.rlim_cur)
 }
 
-/// Longer allocations than this are separate mappings, which are returned to the kernel at once. It is the largest value
-/// that glibc accepts.
+/// Longer allocations than this are separate mappings, which are returned to the kernel at once. It is the largest
+/// value that glibc accepts.
 #[cfg(target_env = "gnu")]
 const LONGEST_IN_HEAP: libc::c_int = 32 << 20;
 /// Maximum number of unused bytes at the end of the heap that the process keeps.

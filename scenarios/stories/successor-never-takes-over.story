@@ -2,6 +2,7 @@
 # again under its old ballot.
 cluster 3
 until leader 0
+propose w to 0
 advance 100ms
 forget
 starve take-over for 100ms
@@ -13,5 +14,10 @@ advance 700ms
 propose y to 0
 advance 100ms
 answers
+  x from n0: overloaded
+  y from n0: done
 show
-reached transfer-given-up
+  n0 leads 1.0  promised 1.0   applied: w y
+  n1 follows    promised 1.0   applied: w y
+  n2 down
+reached handover-given-up

@@ -1,6 +1,6 @@
 //! Every bound that a server ships with is varied by `everything` or, for connections, by `full-stack`: each one has
-//! the server's default in some runs, and another value in others. A new bound does not compile here until it is listed,
-//! and fails the test until it is drawn.
+//! the server's default in some runs, and another value in others. A new bound does not compile here until it is
+//! listed, and fails the test until it is drawn.
 
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::Config;

@@ -1,5 +1,5 @@
-//! The plans of `everything` and `partial-failure` contain every kind of fault and impairment. A new kind does not compile
-//! here until it is listed, and fails the test until it is drawn.
+//! The plans of `everything` and `partial-failure` contain every kind of fault and impairment. A new kind does not
+//! compile here until it is listed, and fails the test until it is drawn.
 
 use seedfast_scenarios::library::{EVERYTHING, PARTIAL_FAILURE};
 use seedfast_sim::{Fault, Impairment, Scenario};

@@ -2,9 +2,9 @@
 //!
 //! Nothing is logged per command. Frequent events are counted instead (`INFO`, `/metrics`).
 //!
-//! A thread of its own writes the lines. Writing to standard error blocks while a terminal is stopped or a log collector
-//! hangs, and the replica's only thread must continue: otherwise its peers would elect another leader, and log that to the
-//! same place.
+//! A thread of its own writes the lines. Writing to standard error blocks while a terminal is stopped or a log
+//! collector hangs, and the replica's only thread must continue: otherwise its peers would elect another leader, and
+//! log that to the same place.
 
 use clap::{Args, ValueEnum};
 use std::io::{self, Write};

@@ -9,8 +9,8 @@
 //! - [`leader`]: moves the leadership of a running cluster
 //! - [`local`]: a whole cluster on this machine, for trying out
 
-/// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo what
-/// the command has done.
+/// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
+/// what the command has done.
 macro_rules! print_line {
     ($($what:tt)*) => {{
         use std::io::Write as _;

@@ -107,11 +107,11 @@ effects! {
 
 /// The counters.
 #[derive(Clone, Debug)]
-pub(crate) struct EffectCounts([u64; Effect::ALL.len()]);
+pub(crate) struct EffectCounters([u64; Effect::ALL.len()]);
 
-impl EffectCounts {
+impl EffectCounters {
     pub(crate) fn new() -> Self {
-        EffectCounts([0; Effect::ALL.len()])
+        EffectCounters([0; Effect::ALL.len()])
     }
 
     #[inline]

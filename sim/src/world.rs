@@ -11,7 +11,7 @@
 
 use crate::clients::{ClientConnection, ClientEndpoint};
 use crate::draw::{Purpose, SeedKeys};
-use crate::effects::EffectCounts;
+use crate::effects::EffectCounters;
 use crate::event::QueuedEvent;
 use crate::faults::Active;
 use crate::network::Link;
@@ -41,7 +41,7 @@ pub struct World {
     pub(crate) queue: Queue<QueuedEvent>,
     pub(crate) draw: SeedKeys,
     pub(crate) trace: Trace,
-    pub(crate) effects: EffectCounts,
+    pub(crate) effects: EffectCounters,
     pub(crate) out: Outbox,
     pub(crate) spare: Vec<Output>,
     pub(crate) client_spare: Vec<ClientOutput>,
@@ -101,7 +101,7 @@ impl World {
             queue: Queue::new(),
             draw: SeedKeys::new(0),
             trace: Trace::new(),
-            effects: EffectCounts::new(),
+            effects: EffectCounters::new(),
             out: Outbox::new(true),
             spare: Vec::new(),
             client_spare: Vec::new(),
@@ -213,7 +213,7 @@ impl World {
     fn forget(&mut self) {
         self.now = 0;
         self.queue.clear();
-        self.effects = EffectCounts::new();
+        self.effects = EffectCounters::new();
         // A panic can have left outputs behind.
         self.spare.clear();
         self.out.swap(&mut self.spare);

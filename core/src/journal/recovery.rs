@@ -128,8 +128,8 @@ impl Recovery {
     }
 
     /// Processes a completion. `each` receives every record, in order, in the step that makes the decision. The replica
-    /// may rely on the records and send messages only after [`RecoveryStatus::Recovered`] was returned, because the repairs are
-    /// durable only then.
+    /// may rely on the records and send messages only after [`RecoveryStatus::Recovered`] was returned, because the
+    /// repairs are durable only then.
     pub fn step(
         &mut self,
         op: OperationId,
@@ -285,8 +285,8 @@ impl Recovery {
         let read = self.image.range(layout.snapshot(area), self.inactive);
         let (draft, more) = pieces::chain(&metadata.identity, &layout, area as u8, read, &self.bad);
         let later = metadata.snapshot.is_none_or(|snapshot| draft.slot() > snapshot.slot);
-        // A transfer can continue after any piece. Its first ones are sufficient, because all that is read stays in memory
-        // until recovery ends.
+        // A transfer can continue after any piece. Its first ones are sufficient, because all that is read stays in
+        // memory until recovery ends.
         let is_wanted = later && self.inactive < layout.lap().max(LEAST_PARTIAL);
         if more && (is_wanted || draft.is_empty()) {
             // Each time as much again, because all pieces are verified anew.

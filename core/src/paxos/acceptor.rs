@@ -240,8 +240,8 @@ impl Acceptor {
     }
 
     /// Whether a long report of the votes from `from` on may be sent now. The candidate repeats its prepare more often
-    /// than a slow link can carry the response, and each copy would delay the next part. The link's speed is unknown, so
-    /// the wait doubles with each copy, and halves with each new part.
+    /// than a slow link can carry the response, and each copy would delay the next part. The link's speed is unknown,
+    /// so the wait doubles with each copy, and halves with each new part.
     fn may_report(&mut self, now: Now, ballot: Ballot, from: Slot) -> bool {
         let (now, config) = (now.monotonic, &self.config);
         let wait = match self.reported {

@@ -6,8 +6,8 @@ use crate::journal::frame::HEADER;
 use crate::time::Duration;
 use core::fmt;
 
-/// Maximum length of a snapshot's pieces: half of what a transfer has in flight, which would otherwise stop when a part of a
-/// piece is lost.
+/// Maximum length of a snapshot's pieces: half of what a transfer has in flight, which would otherwise stop when a part
+/// of a piece is lost.
 const LONGEST_PIECE: u64 = 512 << 10;
 
 /// The settings of one replica. [`Config::new`] returns the server's defaults. Every field may be changed afterwards,

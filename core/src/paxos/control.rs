@@ -2,8 +2,8 @@
 //!
 //! The [`Response`](crate::client::Response) is sent at once and belongs to no session; the
 //! [status](super::ReplicaStatus) of the replica shows the progress. Its payload is the first slot that is not applied,
-//! as a u64. An invalid command gets [`Status::Malformed`], and a replica that has not read its journal yet responds with
-//! [`Status::NotLeader`].
+//! as a u64. An invalid command gets [`Status::Malformed`], and a replica that has not read its journal yet responds
+//! with [`Status::NotLeader`].
 
 use super::Slot;
 use super::protocol::{Paxos, Role};

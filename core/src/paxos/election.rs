@@ -442,7 +442,8 @@ impl Paxos {
             // Both would otherwise reject each other again and again.
             let election = &mut self.election;
             let pause = Duration::from_nanos(election.random.below(now.since(begun).as_nanos() * 2 + 1));
-            // The timeout itself stays as it is: with a longer one, this node would notice a later leader's failure late.
+            // The timeout itself stays as it is: with a longer one, this node would notice a later leader's failure
+            // late.
             turn.out.timer(Timer::Election.id(), Some(now + election.timeout + pause));
         }
     }

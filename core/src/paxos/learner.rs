@@ -26,9 +26,9 @@ const MOST_MESSAGES: u8 = 8;
 
 /// The requests for decided values that this replica lacks.
 ///
-/// A response that is overdue may be lost or only late, and copies of late values would make a slow link slower. So each
-/// peer is asked less and less often while it does not respond. The others are asked meanwhile: the wait for a peer that
-/// is down or cut off must not delay the request to one that can be reached (I30).
+/// A response that is overdue may be lost or only late, and copies of late values would make a slow link slower. So
+/// each peer is asked less and less often while it does not respond. The others are asked meanwhile: the wait for a
+/// peer that is down or cut off must not delay the request to one that can be reached (I30).
 pub(crate) struct Repair {
     /// The highest decided prefix that a peer has reported.
     reported: Slot,

@@ -88,6 +88,7 @@ impl Running {
                 None => {}
             },
             Input::Completed { op, ref result } => return completed(paxos, snapshots, turn, op, result),
+            Input::Start(_) => panic!("the driver started a replica that is already running"),
             Input::Control(ref command) => {
                 turn.step(|turn| control::run(command, paxos, snapshots, service.applied(), turn));
             }

@@ -209,8 +209,8 @@ impl<M: StateMachine> Service<M> {
                 // and is never in a batch.
                 // Only the node that responds computes the reply.
                 Verb::QueryInLog | Verb::Query if waiter.is_none() => {}
-                // Many queries may be in the log for a value that was small when they were accepted. Their responses could
-                // together exceed the memory of this node, so the client has to send the rest again.
+                // Many queries may be in the log for a value that was small when they were accepted. Their responses
+                // could together exceed the memory of this node, so the client has to send the rest again.
                 Verb::QueryInLog | Verb::Query if self.answered >= MOST_ANSWERED => {
                     answer(Status::Overloaded, &[]);
                 }

@@ -23,8 +23,8 @@ use crate::id::{NodeId, PeerSet};
 use crate::time::{Instant, Now};
 
 /// For how long a node does not claim leadership because of its priority after it took over, in multiples of
-/// `election_max`. The time doubles with each takeover: a preferred node that loses its leadership again and again has a
-/// bad device or bad links.
+/// `election_max`. The time doubles with each takeover: a preferred node that loses its leadership again and again has
+/// a bad device or bad links.
 const CLAIM_DELAY: u64 = 8;
 /// Maximum number of times that this delay doubles.
 const MOST_DOUBLINGS: u32 = 8;
@@ -156,8 +156,8 @@ impl Paxos {
         self.campaign(turn, self.next_ballot());
     }
 
-    /// Lets requests wait if a prepare arrives although the leader is alive. Only its successor campaigns then, and will
-    /// lead in a moment.
+    /// Lets requests wait if a prepare arrives although the leader is alive. Only its successor campaigns then, and
+    /// will lead in a moment.
     pub(crate) fn notice_take_over(&mut self, turn: &mut Turn<'_>) {
         let config = &self.acceptor.config;
         let is_recent = |at| turn.now.monotonic < at + config.election_min;

@@ -234,8 +234,8 @@ pub trait Stream: 'static {
     /// Closes this half after everything written so far; reading is still possible.
     fn close(&mut self);
 
-    /// Breaks the stream and releases what was written but not sent. Without this call, a dropped stream may hold it for a
-    /// while, until it is sent.
+    /// Breaks the stream and releases what was written but not sent. Without this call, a dropped stream may hold it
+    /// for a while, until it is sent.
     fn abort(&mut self) {}
 
     /// Returns the addresses of both ends, if the runtime has addresses.

@@ -151,7 +151,8 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
         matches!(&values[..], [Message::Learn(Learn { entries, .. })] if entries[0].slot == name.slot),
         "{values:?}"
     );
-    // The leader takes snapshots again, although the peer requests each new value, as a replica does that must not vote.
+    // The leader takes snapshots again, although the peer requests each new value, as a replica does that must not
+    // vote.
     for _ in 0..16 {
         pass(&mut cluster);
         let from = cluster.status(leader).decided;

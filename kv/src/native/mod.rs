@@ -2,8 +2,9 @@
 //!
 //! Unlike RESP it has sessions: a command that is retransmitted, to any node, is executed once. [`frame`] defines the
 //! framing of requests and responses. [`serve`](serve()) is a node's side of one stream, over any runtime, and
-//! [`Connections`] the set of all these streams. [`client`] is the client side without I/O, and [`Client`] a client over any
-//! runtime. There is no handshake, and responses arrive in any order: each has its session and sequence number.
+//! [`Connections`] the set of all these streams. [`client`] is the client side without I/O, and [`Client`] a client
+//! over any runtime. There is no handshake, and responses arrive in any order: each has its session and sequence
+//! number.
 
 mod call;
 pub mod client;

@@ -12,8 +12,8 @@ use seedfast_core::runtime::Stream;
 use seedfast_core::runtime::clients::{BufferedBytes, Connection, Evicted};
 
 /// Serves one client until either end closes: after `QUIT`, after an invalid request, once the client has closed its
-/// half and has all its replies, when the service [stops](RespService::stop), or when the connection is [evicted](Evicted).
-/// Dropping the future closes the connection at once.
+/// half and has all its replies, when the service [stops](RespService::stop), or when the connection is
+/// [evicted](Evicted). Dropping the future closes the connection at once.
 pub async fn serve<S: Stream>(service: RespService, stream: S, connection: Connection) {
     let parser = Parser::new(service.settings().limits.requests);
     let handler = RequestHandler::new(service);

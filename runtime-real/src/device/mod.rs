@@ -118,8 +118,8 @@ fn explain(name: &str, why: &io::Error) -> Error {
     }
 }
 
-/// Writes the cached pages of a file and removes them from the cache. After a failed sync, Linux keeps them there but does
-/// not write them again, and recovery has to read what is on the medium.
+/// Writes the cached pages of a file and removes them from the cache. After a failed sync, Linux keeps them there but
+/// does not write them again, and recovery has to read what is on the medium.
 fn empty_cache(file: &File, name: &str) -> Result<(), Error> {
     file.sync_all().and_then(|()| sys_os::discard_cache(file)).map_err(|why| explain(name, &why))
 }

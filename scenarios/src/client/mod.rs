@@ -340,8 +340,8 @@ impl WorkloadClient {
         self.attempt(self.calls.len() - 1, now, ledger, out);
     }
 
-    /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would be
-    /// within the window once other commands of the session were acknowledged.
+    /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would
+    /// be within the window once other commands of the session were acknowledged.
     fn exceed_window(
         &mut self,
         session: SessionId,

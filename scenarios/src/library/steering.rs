@@ -1,8 +1,8 @@
 //! An operator moves the leadership, drains nodes and sets priorities while clients are busy.
 //!
-//! In half of the runs nothing else happens, and each change has to be fast and unnoticed (I34). In the others, commands
-//! overlap, faults strike in the middle of transfers, and old messages arrive again. Drains and priorities last beyond
-//! the heal, even if every node is drained.
+//! In half of the runs nothing else happens, and each change has to be fast and unnoticed (I34). In the others,
+//! commands overlap, faults strike in the middle of transfers, and old messages arrive again. Drains and priorities
+//! last beyond the heal, even if every node is drained.
 
 use super::Mix;
 use crate::sampler::clients::clients;

@@ -1,8 +1,8 @@
 //! The general checker: Wing and Gong's search ("Testing and Verifying Concurrent Objects", 1993) with Lowe's cache of
 //! visited configurations ("Testing for Linearizability", 2017).
 //!
-//! It supports any sequential [`SequentialModel`], lets operations in doubt take effect at any time after their invocation or
-//! never, and has a budget: a search that would take longer is [`Finding::Undecided`], never a pass.
+//! It supports any sequential [`SequentialModel`], lets operations in doubt take effect at any time after their
+//! invocation or never, and has a budget: a search that would take longer is [`Finding::Undecided`], never a pass.
 
 use std::collections::BTreeSet;
 

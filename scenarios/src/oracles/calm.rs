@@ -42,8 +42,8 @@ impl Calm {
         Some(Calm { longest, has_exact_clocks: schedule.clocks.is_empty() })
     }
 
-    /// What the leader's wall clock shows at `now`, if that is certain. Long delays can cause a change of the leader, and
-    /// the new one checks deadlines only against its own first slot.
+    /// What the leader's wall clock shows at `now`, if that is certain. Long delays can cause a change of the leader,
+    /// and the new one checks deadlines only against its own first slot.
     pub fn wall_time(&self, now: Instant) -> Option<WallTime> {
         let is_certain = self.has_exact_clocks && self.longest.is_some() && now >= Instant::ZERO + ELECTED;
         is_certain.then_some(WallTime(WALL_EPOCH + now.as_nanos() as i64))

@@ -1,5 +1,5 @@
-//! I34, planned changes: in a run whose only faults are an operator's commands, the leadership moves where it should, in
-//! much less than an election timeout, and no client is left in doubt.
+//! I34, planned changes: in a run whose only faults are an operator's commands, the leadership moves where it should,
+//! in much less than an election timeout, and no client is left in doubt.
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::client::attempts::{Attempt, AttemptOutcome};
@@ -32,7 +32,8 @@ impl Transfers {
         let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
         let commands: Vec<_> = faults.map(command).collect::<Option<_>>()?;
         let (network, disk) = (schedule.network, schedule.disk);
-        // Seven messages and two promises, and before these two slots that are in flight. Each write may wait for another.
+        // Seven messages and two promises, and before these two slots that are in flight. Each write may wait for
+        // another.
         let steps =
             11 * (network.latency_max + schedule.turns.burst_max) + 8 * (disk.write_max + disk.sync_max);
         // A successor that lacks a few slots needs one more request.

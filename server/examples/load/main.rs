@@ -1,7 +1,8 @@
 //! A load generator for a server, on one thread: a number of clients, each with one or a few requests in flight.
 //!
 //! ```text
-//! load --to HOST:PORT [--protocol resp|etcd] [--get] [--clients N] [--connections N] [--depth N] [--value BYTES] [--keys N]
+//! load --to HOST:PORT [--protocol resp|etcd] [--get] [--clients N] [--connections N] [--depth N] [--value BYTES]
+//! [--keys N]
 //!      [--millis N] [--busy]
 //! ```
 //! Each client has its own connection. If there are fewer connections than clients, the clients share them, like the

@@ -1,8 +1,8 @@
 //! The flight recorder of a replica (`docs/recording.md`): writes the replica's inputs to files without ever blocking
 //! the replica.
 //!
-//! [`recordings`] is the directory and its size limit, [`tape`] the thread that writes one recording, [`pages`] how its file
-//! grows, and [`renew`] the restart that begins the next recording.
+//! [`recordings`] is the directory and its size limit, [`tape`] the thread that writes one recording, [`pages`] how its
+//! file grows, and [`renew`] the restart that begins the next recording.
 
 mod pages;
 mod recordings;

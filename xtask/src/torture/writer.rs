@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// Timeout of one request.
 const ATTEMPT: Duration = Duration::from_secs(2);
-/// Delay before a request is retried. Client libraries wait as well: with less, fifty clients that repeat large values would
-/// take the processors that the replicas need to start.
+/// Delay before a request is retried. Client libraries wait as well: with less, fifty clients that repeat large values
+/// would take the processors that the replicas need to start.
 const PAUSE: Duration = Duration::from_millis(25);
 
 /// The writers' shared counters and controls, with the longest time in which no write was acknowledged.

@@ -117,14 +117,14 @@ impl Leader {
                 }
             }
             LeaderTransfer::Seeking { until, .. } if until <= now => {
-                turn.out.sometimes(true, "transfer-without-volunteer");
+                turn.out.sometimes(true, "handover-without-volunteer");
                 self.transfer = LeaderTransfer::None { not_before: now };
             }
             LeaderTransfer::Seeking { nominees, .. } => {
                 acceptor.send(nominees, &Message::Nominate(Nominate { ballot: self.ballot }), turn.out);
             }
             LeaderTransfer::Finishing { until, .. } if until <= now => {
-                turn.out.sometimes(true, "transfer-given-up");
+                turn.out.sometimes(true, "handover-given-up");
                 let delay = config.election_max.times(RETRY_DELAY << self.failed_transfers);
                 self.failed_transfers = MOST_DOUBLINGS.min(self.failed_transfers + 1);
                 self.transfer = LeaderTransfer::None { not_before: now + delay };

@@ -42,9 +42,9 @@ const SLOW: Duration = Duration::from_secs(2);
 const SLOW_RATE: u64 = 1 << 20;
 /// Snapshots of up to this many bytes are requested ever faster until the end.
 const FAST: u64 = 1 << 20;
-/// The longest time between responses that postpones the deadline of the next ones. A longer one means that the peer was
-/// unreachable, and not that its link is slow: after two seconds of isolation, a lost request would otherwise be repeated
-/// only after eight.
+/// The longest time between responses that postpones the deadline of the next ones. A longer one means that the peer
+/// was unreachable, and not that its link is slow: after two seconds of isolation, a lost request would otherwise be
+/// repeated only after eight.
 const LONGEST_GAP: Duration = Duration::from_millis(500);
 /// Maximum number of bytes that the first request of a transfer asks for.
 const FIRST_WINDOW: u64 = 64 << 10;

@@ -109,8 +109,8 @@ impl Snapshots {
     }
 
     /// Records that `peer` requests the values from `from` on. If it has fetched the snapshot, it may be installing it,
-    /// which takes a while without any request for pieces, and then needs the log after it. Once it has reached the end of
-    /// the log, the next snapshot need not wait for it any more.
+    /// which takes a while without any request for pieces, and then needs the log after it. Once it has reached the end
+    /// of the log, the next snapshot need not wait for it any more.
     pub(crate) fn note_catch_up(&mut self, paxos: &Paxos, now: Now, peer: NodeId, request: CatchUp) {
         let CatchUp { from, stateless, .. } = request;
         let (log, config, serving) = (&paxos.acceptor.log, &paxos.acceptor.config, &mut self.serving);

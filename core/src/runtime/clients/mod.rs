@@ -132,8 +132,8 @@ impl Clients {
 
     /// Like [`poll_requests`](Self::poll_requests), but only as far as there is room in the process and for the
     /// responses, whose sizes `response_size` estimates. Pending also if there is room for none. A request larger
-    /// than `room.largest` is passed on at once, to be refused: it would otherwise block everything behind it. Queries need
-    /// no bytes of the room, so that reads continue while the log is full.
+    /// than `room.largest` is passed on at once, to be refused: it would otherwise block everything behind it. Queries
+    /// need no bytes of the room, so that reads continue while the log is full.
     pub fn poll_within(
         &self,
         cx: &mut Context<'_>,

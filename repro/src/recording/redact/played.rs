@@ -1,8 +1,8 @@
 //! A state machine of which only the lengths of its replies are left.
 //!
 //! A replica's behaviour depends on its state machine's replies only through their lengths, on whether a snapshot
-//! was valid, and on whether the state is outdated. A redacted recording holds these in the order of the replica's calls,
-//! in the place of the machine's settings, so that it needs neither the commands nor the machine.
+//! was valid, and on whether the state is outdated. A redacted recording holds these in the order of the replica's
+//! calls, in the place of the machine's settings, so that it needs neither the commands nor the machine.
 
 use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader, Write};
