@@ -6,7 +6,7 @@ use crate::events::{self, Descriptions};
 use crate::execute::execute;
 use crate::names::{self, Name};
 use crate::user_error::UserError;
-use seedfast_sim::trace::{Compare, Memory, TraceSink};
+use seedfast_sim::trace::{Compare, Memory, NoTrace, TraceSink};
 use seedfast_sim::{Outcome, Plan, Scenario, World};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
@@ -91,11 +91,13 @@ pub(crate) fn compare(
         let difference = against(world, subject, bytes)?;
         return if difference.is_some() { mismatch(between.to_owned(), difference) } else { Ok(None) };
     }
-    let (outcome, bytes) = subject.record(world)?;
+    // This trace was too long to keep and may have gigabytes, so it is recorded only if the hashes differ.
+    let outcome = subject.run(world, &mut NoTrace)?;
     if outcome.trace_hash == reference.hash {
         return Ok(None);
     }
     // The bytes of the first run were not kept, but runs that differ once usually differ again.
+    let (_, bytes) = subject.record(world)?;
     for _ in 0..3 {
         if let Some(difference) = against(world, subject, &bytes)? {
             return mismatch(format!("{between}; shown by two further runs"), Some(difference));
