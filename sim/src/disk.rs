@@ -378,6 +378,7 @@ impl DeviceModel {
 
     fn read_landed(&self, range: Range, into: &mut Vec<u8>) {
         let (begin, first, length) = (into.len(), range.at as usize, range.length as usize);
+        into.reserve(length);
         // Writing zeros is faster than copying them from pages that no cache holds.
         for place in written_in(&self.written, first, (first + length).min(self.extent as usize).max(first)) {
             if !place.is_empty() {

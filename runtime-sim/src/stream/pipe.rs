@@ -294,6 +294,12 @@ impl Pipe {
         false
     }
 
+    /// Whether the stream is open, has nothing to send, and waits for no timeout.
+    #[inline]
+    pub(crate) fn is_idle(&self) -> bool {
+        !(self.broken || self.closed || self.probe) && self.backlog() == 0 && self.deadline().is_none()
+    }
+
     /// Writes the next chunk that is to be sent now, if there is one. `cut` shortens a chunk: it receives the number
     /// of bytes that could be sent and returns how many are, at least one.
     pub(crate) fn emit(&mut self, now: Instant, cut: impl Fn(usize) -> usize, out: &mut Vec<u8>) -> bool {

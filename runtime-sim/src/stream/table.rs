@@ -248,7 +248,7 @@ impl Streams {
         let (mut done, mut due) = (false, None::<Instant>);
         let payload =
             self.longest.map_or(usize::MAX, |longest| (longest as usize).saturating_sub(HEADER).max(1));
-        for ((path, _), entry) in &mut self.entries {
+        for ((path, _), entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.pipe.is_idle()) {
             let cuts = entry.cuts;
             let cut = |most: usize| {
                 let most = most.min(payload);

@@ -67,8 +67,10 @@ impl PlannedOperation {
             // Commands of this kind are not encoded here, but by the code that draws them.
             (Function::Command { .. }, _) | (Function::Read, Key::Store) => {}
             (Function::Append { value }, _) => {
-                let mut element = text(value).as_bytes().to_vec();
-                element.resize(element.len() + padding as usize, FILLER);
+                let text = text(value);
+                let digits = text.as_bytes();
+                let mut element = vec![FILLER; digits.len() + padding as usize];
+                element[..digits.len()].copy_from_slice(digits);
                 let elements = [element.as_slice()];
                 Command::PushRight { key, elements: elements.as_slice().into() }.encode(out);
             }

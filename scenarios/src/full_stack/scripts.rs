@@ -16,6 +16,7 @@ use seedfast_core::runtime::{Runtime, Stream};
 use seedfast_core::{Duration, Instant, NodeId};
 use seedfast_kv::resp::answer::RespValue;
 use seedfast_kv::resp::ask;
+use std::rc::Rc;
 
 /// The maximum number of commands that are sent at once.
 const MOST: usize = 16;
@@ -117,7 +118,7 @@ struct Script<'a, R> {
     prefix: String,
     sizes: Sizes,
     text: Option<Vec<u8>>,
-    list: Vec<Vec<u8>>,
+    list: Vec<Rc<[u8]>>,
     out: Vec<u8>,
     expected: Vec<ExpectedReply>,
 }
@@ -139,8 +140,9 @@ impl<R: Runtime> Script<'_, R> {
         self.command(&[b"GET", text.as_bytes()], bytes(self.text.as_ref()));
     }
 
-    /// Appends a command that is not a transaction, and returns its reply if it is executed.
-    fn simple(&mut self, in_transaction: bool) -> ExpectedReply {
+    /// Appends a command that is not a transaction, and returns its reply if it is executed. The caller adds the reply
+    /// that is expected at once.
+    fn simple(&mut self) -> ExpectedReply {
         let (text, list) = (format!("{}text", self.prefix), format!("{}list", self.prefix));
         let (text, list) = (text.as_bytes(), list.as_bytes());
         let value = self.value();
@@ -163,13 +165,13 @@ impl<R: Runtime> Script<'_, R> {
             7 => {
                 let count = 1 + self.runtime.choose(elements);
                 let element = &value[..value.len().min(SHORT)];
-                self.list.extend(std::iter::repeat_n(element.to_vec(), count));
+                self.list.extend(std::iter::repeat_n(Rc::from(element), count));
                 let words =
                     [b"RPUSH".as_slice(), list].into_iter().chain(std::iter::repeat_n(element, count));
                 (words.collect(), integer(self.list.len()))
             }
             8 => {
-                let items = self.list.iter().cloned().map(RespValue::Bytes).collect();
+                let items = self.list.iter().map(|element| RespValue::Bytes(element.to_vec())).collect();
                 (vec![b"LRANGE", list, b"0", b"-1"], ExpectedReply::Reply(RespValue::Row(items)))
             }
             _ => {
@@ -178,8 +180,14 @@ impl<R: Runtime> Script<'_, R> {
                 (vec![b"DEL", text, list], integer(were_there))
             }
         };
-        self.command(&words, if in_transaction { queued() } else { reply.clone() });
+        ask::words(&words, &mut self.out);
         reply
+    }
+
+    /// Appends a command to the open transaction, and returns its part of the reply to `EXEC`.
+    fn queue(&mut self) -> ExpectedReply {
+        self.expected.push(queued());
+        self.simple()
     }
 
     /// Appends a transaction: one that succeeds, one that contains an error, one whose watched key changes, or one that
@@ -203,10 +211,10 @@ impl<R: Runtime> Script<'_, R> {
         let before = (self.text.clone(), self.list.clone());
         self.command(&[b"MULTI"], ok());
         let count = self.runtime.choose(4);
-        let mut parts: Vec<ExpectedReply> = (0..count).map(|_| self.simple(true)).collect();
+        let mut parts: Vec<ExpectedReply> = (0..count).map(|_| self.queue()).collect();
         if kind == 1 {
             self.command(&[b"GET"], ExpectedReply::Error("ERR"));
-            parts.push(self.simple(true));
+            parts.push(self.queue());
         }
         // A transaction without commands needs no replica, and no key can have changed.
         let end = match kind {
@@ -301,7 +309,12 @@ async fn exchange<R: Runtime>(
             pause(runtime).await;
         }
         for _ in 0..1 + runtime.choose(MOST) {
-            if runtime.choose(8) == 0 { script.transaction() } else { _ = script.simple(false) }
+            if runtime.choose(8) == 0 {
+                script.transaction();
+            } else {
+                let reply = script.simple();
+                script.expected.push(reply);
+            }
         }
         let (mut out, expected) = (std::mem::take(&mut script.out), std::mem::take(&mut script.expected));
         let is_slow = runtime.choose(3) == 0;
