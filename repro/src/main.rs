@@ -2,6 +2,10 @@
 
 use std::process::ExitCode;
 
+/// Every seed builds and drops a whole cluster. With glibc's allocator, that took an eighth of a campaign's time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     seedfast::cli::main(&seedfast_scenarios::all())
 }
