@@ -88,7 +88,8 @@ fn the_standard_schedule_matches_its_description() {
 /// These plans found: a sync that failed before the heal and was reported after it; a leader that proposed for a slot
 /// that all others had trimmed; a candidate that lost, after a snapshot, votes that it was about to report; a leader
 /// without room; a header cut in two by an unreadable line; a ring that was full of the same values under one ballot
-/// after the other; a replica that waited long for each unreachable peer before it asked the leader for values.
+/// after the other; a replica that waited long for each unreachable peer before it asked the leader for values; one
+/// that stayed with a slow source for the second half of a snapshot; candidates that repeated their prepares too seldom.
 ///
 /// The plans are saved, because samplers change; settings added since then are missing in them.
 #[test]
@@ -103,6 +104,9 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 5_030_566, include_str!("plans/everything-5030566.json")),
         (&EVERYTHING, 5_035_444, include_str!("plans/everything-5035444.json")),
         (&EVERYTHING, 5_037_927, include_str!("plans/everything-5037927.json")),
+        (&EVERYTHING, 53_797, include_str!("plans/everything-53797.json")),
+        (&EVERYTHING, 82_024, include_str!("plans/everything-82024.json")),
+        (&EVERYTHING, 198_796, include_str!("plans/everything-198796.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),
         (&NO_GOOD_COPY, 188, include_str!("plans/no-good-copy-188.json")),

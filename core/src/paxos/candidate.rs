@@ -2,6 +2,7 @@
 //! new leader has to respect. Afterwards each slot needs only phase 2 ("Paxos Made Simple", section 3).
 
 use super::acceptor::Acceptor;
+use super::config::Config;
 use super::log::{Log, Value};
 use super::observe::{Observation, observe};
 use super::storage::vote_of;
@@ -54,6 +55,12 @@ pub(crate) enum PromiseOutcome {
     All,
 }
 
+/// Returns the shortest time after which a prepare is repeated. A peer whose device is slow must receive the next one
+/// before its election timeout, or it campaigns against the candidate that it is about to support (I29).
+fn prepare_interval(config: &Config) -> Duration {
+    config.retransmit.min(config.election_min.over(2))
+}
+
 impl Candidate {
     /// Creates a candidate that has not sent a prepare yet.
     pub(crate) fn new(now: Now, ballot: Ballot, from: Slot) -> Self {
@@ -69,7 +76,7 @@ impl Candidate {
 
     /// Sends the first prepare (phase 1a; "Paxos Made Simple", section 2.2) to all voters.
     pub(crate) fn send_prepare(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
-        let (asked, patience) = (turn.now.monotonic, acceptor.config.retransmit);
+        let (asked, patience) = (turn.now.monotonic, prepare_interval(&acceptor.config));
         // Slots that were decided and discarded while this promise became durable are not open any more, and their
         // votes could not be reported.
         self.from = self.from.max(acceptor.log.first());
@@ -108,7 +115,7 @@ impl Candidate {
         for (node, from) in late {
             self.prepare(acceptor, PeerSet::one(node), from, turn);
         }
-        turn.out.timer(Timer::Retransmit.id(), Some(now + config.retransmit));
+        turn.out.timer(Timer::Retransmit.id(), Some(now + prepare_interval(config)));
     }
 
     /// Processes a promise (phase 1b): the votes of `from` in a range of slots.
@@ -138,7 +145,8 @@ impl Candidate {
         if to <= report.to {
             return PromiseOutcome::Nothing;
         }
-        (report.to, report.asked, report.patience) = (to, turn.now.monotonic, acceptor.config.retransmit);
+        (report.to, report.asked, report.patience) =
+            (to, turn.now.monotonic, prepare_interval(&acceptor.config));
         self.count_votes(votes);
         if to < Slot::END {
             turn.out.sometimes(true, "promise-in-parts");

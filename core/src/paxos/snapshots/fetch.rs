@@ -38,7 +38,7 @@ const WINDOW: u64 = 1 << 20;
 /// How long a transfer has at first to show that its source is not slow. After that, a newer snapshot of another peer
 /// is fetched instead.
 const SLOW: Duration = Duration::from_secs(2);
-/// A source is slow if it sent less than half of the snapshot, and less than this many bytes per second.
+/// A source is slow if it needs that long for each half of the snapshot, and sends fewer bytes per second than this.
 const SLOW_RATE: u64 = 1 << 20;
 /// Snapshots of up to this many bytes are requested ever faster until the end.
 const FAST: u64 = 1 << 20;
@@ -132,7 +132,10 @@ impl Fetching {
     /// Whether the source is so slow that the snapshot of another peer is likely to arrive earlier.
     fn is_slow(&self, now: Now) -> bool {
         let expected = SLOW_RATE * (now.monotonic.since(self.since).as_nanos() / 1_000_000_000);
-        self.since + self.patience <= now.monotonic && self.arrived() < expected.min(self.name.bytes / 2)
+        // The second half has its own deadline, because a source can become slow at any time.
+        let halves = if self.arrived() < self.name.bytes / 2 { 1 } else { 2 };
+        self.since + self.patience.times(halves) <= now.monotonic
+            && self.arrived() < expected.min(self.name.bytes)
     }
 
     /// Records that the piece was written.
