@@ -58,8 +58,8 @@ pub async fn run<R: Runtime>(runtime: R, nodes: u8, until: Instant) -> Result<()
     }
 }
 
-/// Opens so many connections with an incomplete request each that they exceed `total`, the number of bytes that all
-/// clients of a node may hold. The node has to close some of them (I18).
+/// Opens connections whose incomplete requests together exceed `total`, the number of bytes that all clients of a node
+/// may hold. The node has to close some of them (I18).
 pub async fn crowd<R: Runtime>(runtime: R, nodes: u8, total: usize) {
     pause(&runtime, Duration::from_secs(1)).await;
     let address = resp_address(NodeId(runtime.choose(nodes.into()) as u8));

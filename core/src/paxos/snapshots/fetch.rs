@@ -38,7 +38,7 @@ const WINDOW: u64 = 1 << 20;
 /// How long a transfer has at first to show that its source is not slow. After that, a newer snapshot of another peer
 /// is fetched instead.
 const SLOW: Duration = Duration::from_secs(2);
-/// A source is slow if it needs that long for each half of the snapshot, and sends fewer bytes per second than this.
+/// A source that sends at least this many bytes per second is never slow, however long its snapshot takes.
 const SLOW_RATE: u64 = 1 << 20;
 /// Snapshots of up to this many bytes are requested ever faster until the end.
 const FAST: u64 = 1 << 20;
