@@ -105,6 +105,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 5_035_444, include_str!("plans/everything-5035444.json")),
         (&EVERYTHING, 5_037_927, include_str!("plans/everything-5037927.json")),
         (&EVERYTHING, 53_797, include_str!("plans/everything-53797.json")),
+        (&EVERYTHING, 81_000, include_str!("plans/everything-81000.json")),
         (&EVERYTHING, 82_024, include_str!("plans/everything-82024.json")),
         (&EVERYTHING, 198_796, include_str!("plans/everything-198796.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),

@@ -19,7 +19,7 @@ use core::ops::Range;
 /// How long a snapshot is kept for a peer after the last request or piece, in multiples of the retransmission interval.
 const KEPT: u64 = 8;
 /// How long a snapshot that a peer is fetching is kept although the log is full and a new snapshot would free space.
-/// Clients may be refused meanwhile.
+/// Clients may be refused meanwhile. The time in which the new snapshot is written is a part of it.
 const WAIT: Duration = Duration::from_secs(2);
 /// After a transfer that exceeded [`WAIT`], a full log does not wait for any transfer for this time.
 const IMPATIENCE: Duration = Duration::from_secs(60);
@@ -45,6 +45,8 @@ pub(super) struct Serving {
     waits: Option<Instant>,
     /// The log does not wait for transfers before this time.
     impatient: Option<Instant>,
+    /// How long it took to write this replica's last snapshot.
+    pub(super) write_time: Duration,
 }
 
 impl Serving {
@@ -58,16 +60,22 @@ impl Serving {
     /// would block all writes. There is a wait at all because otherwise a replica that is slightly too slow would
     /// start over with each new snapshot and never complete.
     fn note_filled(&mut self, is_filled: bool, now: Now, retransmit: Duration) {
-        if !is_filled || !self.is_patient(now) || !self.is_busy(now, retransmit) {
+        if !is_filled || !self.may_wait(now) || !self.is_busy(now, retransmit) {
             self.waits = None;
         } else if *self.waits.get_or_insert(now.monotonic) + WAIT <= now.monotonic {
             (self.waits, self.impatient) = (None, Some(now.monotonic + IMPATIENCE));
         }
     }
 
-    /// Whether a full log waits for a transfer.
-    pub(super) fn is_patient(&self, now: Now) -> bool {
+    fn may_wait(&self, now: Now) -> bool {
         self.impatient.is_none_or(|until| until <= now.monotonic)
+    }
+
+    /// Whether the snapshot that a full log needs is put off for a transfer. The current snapshot is served until the
+    /// next one is written, so writing starts early enough to end with the wait. Clients would otherwise be refused
+    /// for the sum of both times.
+    pub(super) fn is_patient(&self, now: Now) -> bool {
+        self.may_wait(now) && self.waits.is_none_or(|since| now.monotonic + self.write_time < since + WAIT)
     }
 
     /// Whether no peer waits for a piece, and the log waits for no peer.

@@ -14,7 +14,7 @@ use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
 use crate::paxos::storage::Storage;
 use crate::paxos::turn::StorageTurn;
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 use alloc::vec::Vec;
 
 /// Delay before the next attempt after a snapshot that did not fit. It doubles with each failure, because each
@@ -32,6 +32,7 @@ pub(super) struct Taking {
     ends: Vec<u64>,
     /// Whether a piece is being written. The next one is encoded only afterwards.
     in_flight: bool,
+    begun: Instant,
 }
 
 impl Taking {
@@ -114,7 +115,9 @@ impl Snapshots {
         let writing = SnapshotWriter::begin(head, &mut service.machine, &mut service.sessions, &mut staged);
         // Values that are applied while the snapshot is written are not in it, so they count towards the next one.
         self.applied_bytes = 0;
-        self.work = SnapshotTask::Taking(Taking { writing, staged, ends: Vec::new(), in_flight: false });
+        let begun = turn.now.monotonic;
+        self.work =
+            SnapshotTask::Taking(Taking { writing, staged, ends: Vec::new(), in_flight: false, begun });
     }
 
     /// Delays the next snapshot, because this one did not fit. Clients may reduce the state meanwhile, so attempts
@@ -139,6 +142,7 @@ impl Snapshots {
         }
         if taking.is_written() {
             self.staged = taking.staged;
+            self.serving.write_time = turn.now.monotonic.since(taking.begun);
             let held = StoredSnapshot {
                 name: taking.writing.name(),
                 digest: taking.writing.head.digest,
