@@ -27,13 +27,17 @@ pub enum Verb {
     OpenSession = 1,
     /// A command for the state machine, applied exactly once however often it is sent.
     Command = 2,
-    /// A linearizable query of the state machine by read-index, without a log entry and without a clock.
+    /// A linearizable query of the state machine at the leader, without a log entry.
     Query = 3,
     /// A query that is evaluated in the order of the log, like a command.
     QueryInLog = 4,
     /// A command outside any session: applied at most once for each request, and again if the request is sent again.
     /// The response repeats the request's session id, which need not be open.
     Once = 5,
+    /// A query that a follower may serve, if the group uses leases. The field `acknowledged_below` has the staleness in
+    /// nanoseconds that the result may have; at 0 the query is linearizable. The response's payload begins with an
+    /// upper bound of the real staleness, as a u64 in nanoseconds.
+    QueryAnywhere = 6,
 }
 
 /// A decoded request.
@@ -69,6 +73,7 @@ impl<'a> Request<'a> {
             3 => Verb::Query,
             4 => Verb::QueryInLog,
             5 => Verb::Once,
+            6 => Verb::QueryAnywhere,
             _ => return Err(Malformed),
         };
         fields.u16()?;
@@ -80,10 +85,10 @@ impl<'a> Request<'a> {
 /// Position of the verb in a request's frame, after the checksum and the version.
 const VERB_AT: usize = 9;
 
-/// Whether a request's frame contains a [`Verb::Query`], which needs no room in the log. The frame is not checked.
+/// Whether a request's frame contains a query that needs no room in the log. The frame is not checked.
 #[inline]
 pub fn is_query(frame: &[u8]) -> bool {
-    frame.get(VERB_AT) == Some(&(Verb::Query as u8))
+    frame.get(VERB_AT).is_some_and(|verb| *verb == Verb::Query as u8 || *verb == Verb::QueryAnywhere as u8)
 }
 
 /// The result of a request.

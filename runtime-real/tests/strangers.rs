@@ -25,7 +25,7 @@ fn encoded(hello: &Hello) -> Vec<u8> {
     // A hello of version 1 ends here.
     if hello.versions.0 > 1 {
         let own = JournalId { serial: 7, standing: DeviceOrigin::Founding };
-        Journals { own, recorded: None }.encode(&mut bytes);
+        Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
     }
     bytes
 }

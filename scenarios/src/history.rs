@@ -134,6 +134,8 @@ pub enum Cause {
     NoAnswer,
     /// The client gave up.
     OutOfPatience,
+    /// A follower served the read from an older state, as the client allowed.
+    StaleRead,
 }
 
 impl Cause {
@@ -149,6 +151,7 @@ impl Cause {
             Cause::Disconnected => "disconnected",
             Cause::NoAnswer => "no-answer",
             Cause::OutOfPatience => "out-of-patience",
+            Cause::StaleRead => "stale-read",
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::workload::Workload;
 use seedfast_core::client::Response;
 use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::observe::{Observation, VoteSeen};
-use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::paxos::observe::{MembersSeen, Observation, VoteSeen};
+use seedfast_core::paxos::{Ballot, MemberChange, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::random::{Random, mix};
 use seedfast_core::{Incarnation, Input, Kind, NodeId, Now, OperationId, Outbox, Output, PeerSet, Process};
@@ -95,6 +95,15 @@ impl Numbering {
         VoteSeen { slot: self.slot(vote.slot), ballot: self.ballot(vote.ballot), value: vote.value }
     }
 
+    fn configuration(&self, seen: MembersSeen) -> MembersSeen {
+        MembersSeen {
+            first: self.slot(seen.first),
+            voters: self.indices(seen.voters),
+            all: self.indices(seen.all),
+            ..seen
+        }
+    }
+
     fn votes(&self, votes: Vec<VoteSeen>) -> Vec<VoteSeen> {
         votes.into_iter().map(|vote| self.vote(vote)).collect()
     }
@@ -148,6 +157,8 @@ impl Numbering {
             Observation::Snapshot { slot: s, digest } => Observation::Snapshot { slot: slot(s), digest },
             Observation::Install { slot: s, digest } => Observation::Install { slot: slot(s), digest },
             Observation::Trim { below } => Observation::Trim { below: slot(below) },
+            Observation::StopSign(value, next) => Observation::StopSign(value, self.configuration(next)),
+            Observation::Configure(members) => Observation::Configure(self.configuration(members)),
             same @ (Observation::Halt { .. } | Observation::Amnesiac | Observation::Durable { .. }) => same,
         })
     }
@@ -202,6 +213,15 @@ impl Renumbered {
             Input::Control(command) => {
                 if let Some(Control::Transfer(Some(to))) = Control::parse(&command.bytes) {
                     command.bytes = Control::Transfer(Some(numbering.number(to))).encode();
+                } else if let Some(change) = MemberChange::parse(&command.bytes) {
+                    let number = |node| numbering.number(node);
+                    let change = match change {
+                        MemberChange::Remove(node) => MemberChange::Remove(number(node)),
+                        MemberChange::Add { node, address, replaces } => {
+                            MemberChange::Add { node: number(node), address, replaces: replaces.map(number) }
+                        }
+                    };
+                    command.bytes = change.to_string().into_bytes().into();
                 }
             }
         }

@@ -143,13 +143,18 @@ impl PaxosScene {
         let each =
             if workload.large_percent > 0 { config.batch_bytes.into() } else { workload.padding + 512 };
         let is_roomy = 4 * at_once * each <= config.log_bytes.min(workload.journal_kib << 10);
-        let calm = if is_roomy { Calm::of(schedule, &config, at_once) } else { None };
+        let calm = if is_roomy && workload.anywhere_percent == 0 {
+            Calm::of(schedule, &config, at_once)
+        } else {
+            None
+        };
         let longest = (config.batch_bytes - BATCH_AND_COMMAND_HEADERS) as usize;
         let clients = (0..clients).map(|number| {
             WorkloadClient::new(number, clients, nodes, part(number).unwrap_or(nothing), workload, longest)
         });
         let nodes = usize::from(nodes);
         let mut judge = Judge::new(nodes, Deadlines::of(&config, schedule, &workload), workload.commands);
+        judge.plan_changes(nodes, PeerSet::first(config.voters.len()), workload.configurations as u32);
         judge.busy_until(Instant::from_nanos(until));
         if schedule.disk.atlas != Atlas::Minority {
             judge.damage_may_affect_every_node();
@@ -479,6 +484,6 @@ impl Scene for PaxosScene {
     }
 
     fn collect_events(&mut self) {
-        self.events = Some(Events::new(GROUP, PeerSet::first(self.leads.len())));
+        self.events = Some(Events::new(GROUP, PeerSet::first(self.config.voters.len())));
     }
 }

@@ -104,7 +104,12 @@ settings! {
     stray, "stray", 0..=3, before 0, "The stray messages that replicas send: 1 copies of old ones, 2 ones that must be refused, 3 both.";
     after_heal_millis, "after-heal-millis", 0..=3_600_000, before 0, "The time for which clients continue after faults have ended.";
     whole, "whole", 0..=1, "1: the run continues to its end even if there is nothing left to check.";
+    spares, "spares", 0..=14, before 0, "The number of nodes, the last ones, that are not members until they are added.";
+    configurations, "configurations", 0..=64, before 0, "The number of stop-signs that must be decided in the run.";
+    anywhere_percent, "anywhere-percent", 0..=100, before 0, "The percentage of reads outside the log that are sent to any node, and that a follower may serve.";
+    staleness_millis, "staleness-millis", 0..=60_000, before 0, "The staleness that such reads of lists allow.";
 
+    clock_drift, "clock-drift", 0..=250_000, before 0, "The bound of the clocks' drift that leases rely on, in parts per million; 0: no leases.";
     heartbeat_millis, "heartbeat-millis", 1..=60_000, before 50, "The interval between a leader's heartbeats.";
     election_min_millis, "election-min-millis", 2..=60_000, before 300, "The shortest election timeout.";
     election_max_millis, "election-max-millis", 3..=60_000, before 600, "The longest election timeout.";
@@ -211,6 +216,11 @@ pub const fn calm() -> Workload {
         stray: 0,
         after_heal_millis: 0,
         whole: 0,
+        spares: 0,
+        configurations: 0,
+        anywhere_percent: 0,
+        staleness_millis: 0,
+        clock_drift: shipped.clock_drift as u64,
         node_numbers: 0,
         uncounted: 0,
         first_slot: 0,

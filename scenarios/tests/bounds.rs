@@ -71,6 +71,7 @@ impl Bounds {
             sessions,
             session_window,
             session_bytes,
+            clock_drift,
         } = self.replica;
         let Options { copy, area, segment, segments } = self.journal;
         let Geometry { media, atomic, alignment, capacity } = self.device;
@@ -96,6 +97,7 @@ impl Bounds {
             ("sessions", sessions.into()),
             ("session_window", session_window.into()),
             ("session_bytes", session_bytes.into()),
+            ("clock_drift", clock_drift.into()),
             ("copy", copy),
             ("area", area),
             ("segment", segment),

@@ -137,3 +137,21 @@ fn an_invalid_plan_is_refused_with_a_reason() {
     );
     assert!(refused(|plan| plan.workload.clear()).starts_with("the workload lacks `commands`"));
 }
+
+#[test]
+fn stale_reads_are_caught_when_a_clock_breaks_the_bound_of_leases() {
+    use seedfast_scenarios::library::leases::{LEASES, beyond_the_bound};
+    let mut world = World::new();
+    let run = |seed| {
+        let plan = beyond_the_bound(seed);
+        let mut scene = LEASES.scene(&plan, seed).expect("a drawn plan is valid");
+        world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace).broken
+    };
+    let violations: Vec<_> = (0..30).filter_map(run).collect();
+    assert!(violations.len() >= 10, "{violations:?}");
+    // Only reads depend on clocks.
+    assert!(
+        violations.iter().all(|found| ["I14", "I16", "I37"].contains(&found.violation.invariant.as_str())),
+        "{violations:?}"
+    );
+}

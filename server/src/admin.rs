@@ -1,16 +1,20 @@
-//! Operator's commands for a running replica: `SEEDFAST SNAPSHOT`, `TRANSFER`, `DRAIN`, `UNDRAIN` and `PRIORITY`.
-//! (`SEEDFAST STATUS` is part of the service.)
+//! Operator's commands for a running replica: `SEEDFAST SNAPSHOT`, `TRANSFER`, `DRAIN`, `UNDRAIN`, `PRIORITY` and
+//! `MEMBER`. (`SEEDFAST STATUS` is part of the service.)
 
+use crate::cluster;
+use crate::roster::{self, Roster};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::client::{Response, Status};
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::{ReplicaStatus, Slot};
+use seedfast_core::paxos::{MemberChange, Members, ReplicaStatus, Slot};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
-use seedfast_core::{Duration, NodeId};
+use seedfast_core::transport::{MeshView, WITH_RECONFIGURATION};
+use seedfast_core::{Buffer, Duration, NodeId};
 use seedfast_kv::server::RespService;
 use seedfast_runtime_real::RealRuntime;
 use std::future::poll_fn;
+use std::rc::Rc;
 use tracing::{info, warn};
 
 /// The interval at which the progress of a command is checked.
@@ -19,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time to wait for another leader. The replica gives up a transfer sooner.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time to wait until a change of the members is decided and the new configuration has a leader.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Each command with the arguments that it takes, and its summary.
 const COMMANDS: [(&str, &str, &str); 5] = [
@@ -48,6 +54,8 @@ pub(crate) struct Admin {
     pub(crate) clients: Clients,
     pub(crate) replica: SharedReplica,
     pub(crate) me: NodeId,
+    pub(crate) roster: Roster,
+    pub(crate) mesh: Rc<MeshView<RealRuntime>>,
 }
 
 impl Admin {
@@ -65,6 +73,89 @@ impl Admin {
                 })
             });
         }
+        let admin = self.clone();
+        service.add_operation(
+            "MEMBER",
+            "Changes the members; `seedfast-kv member` sends it.",
+            move |words| Box::pin(admin.clone().change_members(words)),
+        );
+    }
+
+    /// Returns the change that the arguments of `SEEDFAST MEMBER` request.
+    fn requested_change(&self, words: &[Vec<u8>], members: &Members) -> Result<MemberChange, String> {
+        let mut words: Vec<String> =
+            words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
+        words.iter_mut().take(1).for_each(|verb| verb.make_ascii_lowercase());
+        let new =
+            words.pop_if(|last| last.contains('=')).map(|entry| cluster::replica(&entry)).transpose()?;
+        words.extend(new.iter().flat_map(|new| [new.node.0.to_string(), roster::stored(new)]));
+        match (MemberChange::parse(words.join(" ").as_bytes()), new) {
+            (Some(change @ MemberChange::Remove(_)), None) => Ok(change),
+            (Some(change @ MemberChange::Add { node, replaces, .. }), Some(new)) => {
+                let mut staying = self.roster.list(members).into_iter().filter(|old| old.node != node && Some(old.node) != replaces);
+                match staying.find(|old| old.shares_address(&new)) {
+                    Some(old) => Err(format!("replica {} has this address: choose another one, or replace it", old.node.0)),
+                    None => Ok(change),
+                }
+            }
+            _ => Err("wrong arguments for 'seedfast|member' command: it takes ADD id=host:port, REPLACE id id=host:port \
+                      or REMOVE id".into()),
+        }
+    }
+
+    /// Requests a change, and waits until the new configuration has a leader. A removed replica may be stopped then.
+    async fn change_members(self, words: Vec<Vec<u8>>) -> Result<String, String> {
+        let members = self.replica.members().ok_or(STARTING)?;
+        let change = self.requested_change(&words, &members)?;
+        // Such a replica refuses the stop-sign, and nothing can be decided after that without a quorum for it.
+        let is_old =
+            |node: &NodeId| self.mesh.version_of(*node).is_some_and(|version| version < WITH_RECONFIGURATION);
+        if let Some(NodeId(old)) = members.all().and(self.mesh.connected_peers()).iter().find(is_old) {
+            return Err(format!("replica {old} runs a build that cannot change members: upgrade it first"));
+        }
+        let until = self.runtime.now().monotonic + TRANSFER_TIMEOUT;
+        loop {
+            let answer = self.exchange(change.to_string().into_bytes().into()).await;
+            let (response, now) = (
+                Response::decode(&answer).expect("the replica encodes valid responses"),
+                self.runtime.now().monotonic,
+            );
+            match (response.status, response.leader) {
+                (Status::Done, _) => break,
+                // The election after the last change may not be over.
+                (Status::Overloaded, _) | (Status::NotLeader, None) if now < until => {
+                    self.runtime.sleep(now + POLL_INTERVAL).await
+                }
+                (Status::NotLeader, leader) => return Err(not_leader(leader)),
+                _ => return Err(String::from_utf8_lossy(response.payload).into_owned()),
+            }
+        }
+        info!(%change, "a change of the members was accepted");
+        let is_made = |members: Members| match change {
+            MemberChange::Add { node, .. } => members.all().contains(node),
+            MemberChange::Remove(node) => members.retired.contains(node),
+        };
+        let is_done =
+            |status: &ReplicaStatus| status.leader.is_some() && self.replica.members().is_some_and(is_made);
+        if !is_done(&self.wait(CHANGE_TIMEOUT, is_done).await?) {
+            return Err(
+                "the change is not complete, and may or may not take effect: check `member list`".into()
+            );
+        }
+        Ok(match change {
+            MemberChange::Add { node, .. } => {
+                format!("replica {} was added, and votes once it has caught up", node.0)
+            }
+            MemberChange::Remove(node) => format!("replica {} was removed, and may be stopped", node.0),
+        })
+    }
+
+    async fn exchange(&self, command: Buffer) -> Buffer {
+        let connection = self.clients.connect();
+        connection.control(command);
+        let mut answers = Vec::new();
+        poll_fn(|cx| connection.poll_answers(cx, &mut answers)).await;
+        answers.swap_remove(0)
     }
 
     /// Sets the priority as soon as the replica has read its journal.
@@ -133,18 +224,12 @@ impl Admin {
 
     /// Sends a command to the replica. Returns the first slot that it has not applied.
     async fn send(&self, command: Control) -> Result<Slot, String> {
-        let connection = self.clients.connect();
-        connection.control(command.encode());
-        let mut answers = Vec::new();
-        poll_fn(|cx| connection.poll_answers(cx, &mut answers)).await;
-        let response = Response::decode(&answers[0]).expect("the replica encodes valid responses");
+        let answer = self.exchange(command.encode()).await;
+        let response = Response::decode(&answer).expect("the replica encodes valid responses");
         Err(match (response.status, response.leader, response.payload.try_into()) {
-            (.., Err(_)) => "the replica is still reading its journal: try again when it is ready".into(),
+            (.., Err(_)) => STARTING.into(),
             (Status::Done, _, Ok(applied)) => return Ok(Slot(u64::from_le_bytes(applied))),
-            (Status::NotLeader, Some(leader), _) => {
-                format!("this replica does not lead: send the command to replica {}", leader.0)
-            }
-            (Status::NotLeader, None, _) => "no leader is known to this replica: try again".into(),
+            (Status::NotLeader, leader, _) => not_leader(leader),
             (Status::Overloaded, ..) => "another transfer is in progress: try again in a second".into(),
             _ => "the cluster has no such replica to hand over to: CLUSTER NODES lists them".into(),
         })
@@ -174,4 +259,12 @@ impl Admin {
     }
 }
 
+fn not_leader(leader: Option<NodeId>) -> String {
+    match leader {
+        Some(leader) => format!("this replica does not lead: send the command to replica {}", leader.0),
+        None => "no leader is known to this replica: try again".into(),
+    }
+}
+
+pub(crate) const STARTING: &str = "the replica is still reading its journal: try again when it is ready";
 const NO_SUCCESSOR: &str = "no other one runs, reaches a majority, has caught up, votes and is not drained";

@@ -1,6 +1,6 @@
 //! The command line.
 
-use crate::cluster::{Cluster, ClusterMember, HostPort};
+use crate::cluster::{self, Cluster, ClusterMember, HostPort};
 use crate::exit_error::ExitError;
 use crate::log::LogOptions;
 use crate::offline;
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 #[command(name = "seedfast-kv", version, disable_help_subcommand = true)]
 #[command(after_help = "To try it out: `seedfast-kv local`. docs/server.md is the operator's manual.\n\n\
                         Exit codes: 0 done, or terminated on request; 1 the input of `inspect`, `verify`, `backup` \
-                        or `restore` is damaged, or the leader did not move; \
+                        or `restore` is damaged, or the cluster did not make the requested change; \
                         2 wrong usage, or this machine or this data directory does not allow it, and nothing was \
                         changed; 3 a running replica could not continue.")]
 pub(crate) struct CommandLine {
@@ -34,6 +34,11 @@ pub(crate) enum ServerCommand {
     /// Steer the leadership of a running cluster
     #[command(subcommand)]
     Leader(LeaderCommand),
+    /// Add, remove, replace or list the members of a running cluster
+    #[command(subcommand)]
+    Member(MemberCommand),
+    /// Print the status of a running replica as one JSON document
+    Status(AnyReplica),
     /// Show the contents of a data directory, and any damage
     Inspect(offline::cli::Inspect),
     /// Check whether a replica can start from a data directory, and show its initial state
@@ -48,13 +53,60 @@ pub(crate) enum ServerCommand {
 pub(crate) enum LeaderCommand {
     /// Hand the leadership over to another replica, without failing a request
     Move {
-        /// Client address of any replica
-        #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
-        server: HostPort,
+        #[command(flatten)]
+        at: AnyReplica,
         /// The replica that is to lead [default: the first one that can]
         #[arg(long, value_name = "N", value_parser = node)]
         to: Option<NodeId>,
     },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum MemberCommand {
+    /// Create the data directory of a new replica and add it; it votes once it runs and has caught up
+    Add(Join),
+    /// Like add, and remove another replica in the step in which the new one begins to vote
+    Replace {
+        /// The id of the replica to remove
+        #[arg(value_parser = node)]
+        old: NodeId,
+        #[command(flatten)]
+        join: Join,
+    },
+    /// Remove a replica for good
+    Remove {
+        /// The id of the replica
+        #[arg(value_parser = node)]
+        id: NodeId,
+        #[command(flatten)]
+        at: AnyReplica,
+    },
+    /// List the members
+    List(AnyReplica),
+}
+
+/// Where a running cluster is reached.
+#[derive(Args)]
+pub(crate) struct AnyReplica {
+    /// Client address of any replica
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
+    pub(crate) server: HostPort,
+}
+
+/// A replica that joins a running cluster.
+#[derive(Args)]
+pub(crate) struct Join {
+    /// The new replica, written as in --cluster; its id must never have been used in this cluster
+    #[arg(value_name = "ID=HOST:PORT", value_parser = cluster::replica)]
+    pub(crate) new: ClusterMember,
+    /// The data directory to create on this machine
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: PathBuf,
+    /// The journal is on persistent memory
+    #[arg(long)]
+    pub(crate) nvm: bool,
+    #[command(flatten)]
+    pub(crate) at: AnyReplica,
 }
 
 /// The replica and its cluster.
@@ -104,8 +156,19 @@ pub(crate) struct FormatArgs {
 /// The arguments of `serve`.
 #[derive(Args)]
 pub(crate) struct Serve {
-    #[command(flatten)]
-    pub(crate) who: MemberArgs,
+    /// The number of this replica [default: the one of the data directory]
+    #[arg(long, value_name = "N", value_parser = node)]
+    pub(crate) id: Option<NodeId>,
+    /// The replicas with which the data directory was created, whatever changed since [default: those]
+    #[arg(long, value_name = "LIST")]
+    pub(crate) cluster: Option<Cluster>,
+    /// The present addresses of a replica that has moved, written as in --cluster; may be repeated
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = cluster::replica)]
+    pub(crate) peer: Vec<ClusterMember>,
+    /// Serve reads under leases and at followers; no replica's clock may run faster or slower than true time by more
+    /// than this many parts per million
+    #[arg(long, value_name = "PPM", value_parser = clap::value_parser!(u32).range(1..=250_000))]
+    pub(crate) clock_drift: Option<u32>,
     /// The data directory
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,

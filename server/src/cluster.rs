@@ -66,6 +66,15 @@ pub(crate) struct ClusterMember {
     pub(crate) clients: HostPort,
 }
 
+impl ClusterMember {
+    /// Whether the two replicas cannot run at the same time.
+    pub(crate) fn shares_address(&self, other: &ClusterMember) -> bool {
+        [&self.peers, &self.clients]
+            .into_iter()
+            .any(|address| [&other.peers, &other.clients].contains(&address))
+    }
+}
+
 /// All replicas of a cluster, in ascending order of their numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cluster {
@@ -136,7 +145,8 @@ impl FromStr for Cluster {
     }
 }
 
-fn replica(entry: &str) -> Result<ClusterMember, String> {
+/// Parses one entry of the list.
+pub(crate) fn replica(entry: &str) -> Result<ClusterMember, String> {
     let form = || {
         format!(
             "{entry:?} is not a valid replica: write id=host:port, or id=host:port/clientport, as in 1=127.0.0.1:7101"

@@ -61,7 +61,7 @@ pub(crate) async fn shut_down(
             info!(clients = connected(), "restarting to begin a new recording");
         }
     }
-    if service.settings().members.len() > 1 {
+    if service.members().len() > 1 {
         admin.prepare_shutdown().await;
     }
     listeners.close();

@@ -44,6 +44,7 @@ pub(crate) fn run(options: &cli::FormatArgs) -> Result<(), ExitError> {
         members: cluster.clone(),
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },
         size: *size,
+        joined: false,
         standing: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
     };
     make(&identity, data)?;
@@ -214,7 +215,16 @@ mod tests {
             let members: crate::cluster::Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
             let (cluster, standing) = (members.id(None, SMALLEST), DeviceOrigin::Founding);
             let (media, size) = (StorageKind::Disk, SMALLEST);
-            DirectoryIdentity { cluster, name: None, node: NodeId(node), members, media, size, standing }
+            DirectoryIdentity {
+                cluster,
+                name: None,
+                node: NodeId(node),
+                members,
+                media,
+                size,
+                standing,
+                joined: false,
+            }
         };
         let second = |directory: &Path| {
             let before = fs::read(journal(directory)).expect("the first one made it");

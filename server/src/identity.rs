@@ -14,7 +14,8 @@
 //! standing: founding
 //! checksum: 8d1c3a3f8f0e1b52
 //! ```
-//! `name` is missing if the cluster has none. The checksum is the XXH3-64 of everything before its line.
+//! `name` is missing if the cluster has none. A replica that was added later has `joined: yes`. The checksum is the
+//! XXH3-64 of everything before its line.
 
 use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
@@ -59,6 +60,8 @@ pub(crate) struct DirectoryIdentity {
     /// The size of the journal in bytes.
     pub(crate) size: u64,
     pub(crate) standing: DeviceOrigin,
+    /// Whether the replica was added to a running cluster, so that only the log can make it a voter.
+    pub(crate) joined: bool,
 }
 
 /// Returns the path of the journal in a data directory.
@@ -95,6 +98,9 @@ impl DirectoryIdentity {
             "node: {}\nmembers: {members}\nmedia: {media}\nsize: {size}\nstanding: {standing}\n",
             node.0
         );
+        if self.joined {
+            text.push_str("joined: yes\n");
+        }
         let _ = writeln!(text, "checksum: {:016x}", xxh3_64(text.as_bytes()));
         text
     }
@@ -176,6 +182,7 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
             "nvm" => StorageKind::Nvm,
             _ => return None,
         },
+        joined: field("joined").is_some(),
         size: field("size")?.parse().ok()?,
         standing: match field("standing")? {
             "founding" => DeviceOrigin::Founding,
@@ -197,8 +204,16 @@ mod tests {
         ] {
             let members: Cluster = "1=a:1,2=b:1/6379".parse().expect("it is well written");
             let (cluster, name) = (members.id(name, 77), name.map(str::to_owned));
-            let identity =
-                DirectoryIdentity { cluster, name, node: NodeId(2), members, media, size: 77, standing };
+            let identity = DirectoryIdentity {
+                cluster,
+                name,
+                node: NodeId(2),
+                members,
+                media,
+                size: 77,
+                standing,
+                joined: media == StorageKind::Disk,
+            };
             let text = identity.encode();
             let (body, _) = text.rsplit_once("checksum").expect("it has one");
             assert_eq!(decode(body), Some(identity));

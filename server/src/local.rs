@@ -104,6 +104,7 @@ fn identity(cluster: &Cluster, size: u64, node: NodeId) -> DirectoryIdentity {
         name: Some(NAME.into()),
         node,
         members: cluster.clone(),
+        joined: false,
         media: StorageKind::Disk,
         size,
         standing: DeviceOrigin::Founding,

@@ -6,7 +6,7 @@
 //! - [`serve`]: a replica ([`shared`]) with its listeners ([`listeners`]), status and metrics ([`monitor`]), log messages
 //!   ([`log`]), serials of its peers ([`peers`]), operator's commands ([`admin`]), flight recorder ([`record`]) and
 //!   shutdown ([`ending`])
-//! - [`leader`]: moves the leadership of a running cluster
+//! - [`remote`], [`member`]: commands for a running cluster; [`roster`]: its members and its status document
 //! - [`local`]: a whole cluster on this machine, for trying out
 
 /// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
@@ -25,14 +25,16 @@ mod ending;
 mod exit_error;
 mod format;
 mod identity;
-mod leader;
 mod listeners;
 mod local;
 mod log;
+mod member;
 mod monitor;
 mod offline;
 mod peers;
 mod record;
+mod remote;
+mod roster;
 mod serve;
 mod shared_replica;
 mod size;
@@ -47,7 +49,9 @@ fn main() -> ExitCode {
         ServerCommand::Format(options) => format::run(&options),
         ServerCommand::Serve(options) => serve::run(options),
         ServerCommand::Local(options) => local::run(options),
-        ServerCommand::Leader(command) => leader::run(command),
+        ServerCommand::Leader(command) => remote::move_leader(command),
+        ServerCommand::Member(command) => member::run(command),
+        ServerCommand::Status(at) => remote::print_status(&at),
         ServerCommand::Backup(options) => offline::backup(&options),
         ServerCommand::Restore(options) => offline::restore(&options),
         ServerCommand::Inspect(options) => return ended(offline::inspect(&options)),

@@ -1,14 +1,17 @@
 //! Status of a running replica: sections of `INFO`, metrics, readiness, and log messages about changes.
 
+mod document;
+
 use crate::identity::DirectoryIdentity;
 use crate::peers;
+use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use seedfast_core::journal;
 use seedfast_core::paxos::ReplicaStatus;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
-use seedfast_core::transport::{MeshCounters, MeshView};
+use seedfast_core::transport::{MeshCounters, MeshView, Refused};
 use seedfast_core::{Duration, NodeId, PeerSet};
 use seedfast_kv::server::RespService;
 use seedfast_runtime_real::device::WriteStrategy;
@@ -36,6 +39,7 @@ struct MonitorState {
     mesh: MeshView<RealRuntime>,
     means: WriteStrategy,
     identity: DirectoryIdentity,
+    roster: Roster,
 }
 
 impl Monitor {
@@ -45,8 +49,9 @@ impl Monitor {
         mesh: MeshView<RealRuntime>,
         means: WriteStrategy,
         identity: DirectoryIdentity,
+        roster: Roster,
     ) -> Self {
-        Monitor(Rc::new(MonitorState { runtime, shared, mesh, means, identity }))
+        Monitor(Rc::new(MonitorState { runtime, shared, mesh, means, identity, roster }))
     }
 
     /// Adds this status to the sections, metrics and readiness of `service`.
@@ -68,12 +73,39 @@ impl Monitor {
         service.add_status(move |text| monitor.status(text));
         let monitor = self.clone();
         service.set_ready(move || monitor.ready());
+        let monitor = self.clone();
+        service.add_operation(
+            "JSON",
+            "Returns the status of this replica as one JSON document.",
+            move |_| Box::pin(std::future::ready(monitor.document())),
+        );
     }
 
-    /// Checks the condition for readiness beyond a known leader: the journal was read.
+    fn is_removed(&self) -> bool {
+        let MonitorState { shared, mesh, identity, .. } = &*self.0;
+        mesh.is_removed() || shared.members().is_some_and(|members| members.retired.contains(identity.node))
+    }
+
+    /// Whether a refused connection is a normal part of a change of the members: peers still try to reach a replaced
+    /// replica at the address of its successor.
+    fn is_expected(&self, why: Refused) -> bool {
+        let is_gone = |node| {
+            self.0
+                .shared
+                .members()
+                .is_some_and(|members| [members.leaving, members.replaced].contains(&Some(node)))
+        };
+        match why {
+            Refused::Node { expected, found } => is_gone(expected) || is_gone(found),
+            why => matches!(why, Refused::SelfRemoved(_)),
+        }
+    }
+
+    /// Checks the condition for readiness beyond a known leader: the journal was read, and this is a member.
     fn ready(&self) -> Result<(), String> {
         match self.0.shared.status() {
             None => Err("the replica is reading its journal".into()),
+            Some(_) if self.is_removed() => Err("the replica was removed from the cluster".into()),
             Some(_) => Ok(()),
         }
     }
@@ -218,7 +250,7 @@ impl Monitor {
         let MonitorState { runtime, shared, mesh, identity, .. } = &*self.0;
         let (mut leader, mut connected, mut refused, mut oversized) = (None, PeerSet::EMPTY, 0, 0);
         let mut known: Option<ReplicaStatus> = None;
-        let mut checks_left = LEADERLESS;
+        let (mut checks_left, mut was_removed) = (LEADERLESS, false);
         loop {
             runtime.sleep(runtime.now().monotonic + GLANCE).await;
             let status = shared.status();
@@ -226,6 +258,12 @@ impl Monitor {
                 self.compare(known, now);
             }
             known = status;
+            if self.is_removed() && !std::mem::replace(&mut was_removed, true) {
+                checks_left = 0;
+                warn!(
+                    "this replica was removed from the cluster and will never vote again: stop it, and delete its data"
+                );
+            }
             if service.leader() != leader {
                 leader = service.leader();
                 lead(leader, service.settings().node);
@@ -248,7 +286,7 @@ impl Monitor {
             connected = peers;
             let counts = mesh.counts();
             if counts.refused > refused
-                && let Some(why) = counts.last_refused
+                && let Some(why) = counts.last_refused.filter(|why| !self.is_expected(*why))
             {
                 refused = counts.refused;
                 warn!(
@@ -278,7 +316,7 @@ impl Monitor {
             if now.amnesiac {
                 warn!(
                     "this replica took the place of one that lost its journal: it learns and never votes, so the \
-                     cluster has one vote less"
+                     cluster has one vote less until `seedfast-kv member replace` is run"
                 );
             }
             // A replica can win its first election before this is called for the first time.

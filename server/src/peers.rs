@@ -72,6 +72,13 @@ pub(crate) fn replacement(
     node: NodeId,
     data: &str,
 ) -> String {
+    // `format` derives the cluster's ID from its first members, so it works only for them and with their list.
+    if identity.joined || cluster.replica(node).is_err() {
+        return format!(
+            "seedfast-kv member replace {} NEW-ID=HOST:PORT --server HOST:PORT --data {data}",
+            node.0
+        );
+    }
     let name = identity.name.as_ref().map_or(String::new(), |name| format!(" --name {name}"));
     let media = if identity.media == StorageKind::Nvm { " --nvm" } else { "" };
     format!(
@@ -137,6 +144,7 @@ mod tests {
             members: members.clone(),
             media: StorageKind::Disk,
             size,
+            joined: false,
             standing: DeviceOrigin::Founding,
         };
         let message = refused(Refused::Cluster(identity(1 << 30).cluster), &identity(1 << 25));

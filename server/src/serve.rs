@@ -14,8 +14,9 @@ use crate::listeners::{self, Listeners};
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordingTap};
+use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
-use seedfast_core::paxos::Replica;
+use seedfast_core::paxos::{Config, Members, Replica};
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Error, Membership, Runtime};
@@ -35,13 +36,16 @@ use tracing::{error_span, info};
 /// The replica cannot start, or cannot continue.
 pub(crate) fn run(options: cli::Serve) -> Result<(), ExitError> {
     options.log.begin();
-    // All work of the replica runs on this thread, so that this span marks every line of its log.
-    let _span = error_span!("replica", node = options.who.id.0).entered();
     let identity = DirectoryIdentity::read(&options.data)?;
-    check(&options, &identity)?;
+    // All work of the replica runs on this thread, so that this span marks every line of its log.
+    let _span = error_span!("replica", node = identity.node.0).entered();
+    let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
+    let who = cli::MemberArgs { id: options.id.unwrap_or(identity.node), cluster };
+    check(&who, &options.data, &identity)?;
     seedfast_runtime_real::keep_freed_memory();
     let runtime = Options::new().busy_poll(options.busy_poll);
-    let ended = seedfast_runtime_real::run(runtime, move |runtime| node(runtime, options, identity));
+    let ended =
+        seedfast_runtime_real::run(runtime, move |runtime| node(runtime, options, who.cluster, identity));
     match ended.map_err(|why| ExitError::usage(why.to_string()))?? {
         AfterRun::Nothing => Ok(()),
         AfterRun::Restart => record::again(),
@@ -49,12 +53,16 @@ pub(crate) fn run(options: cli::Serve) -> Result<(), ExitError> {
 }
 
 /// Checks that the data directory belongs to the requested replica, and that its journal has its full length.
-fn check(options: &cli::Serve, identity: &DirectoryIdentity) -> Result<(), ExitError> {
-    let cli::Serve { who, data, .. } = options;
+fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Result<(), ExitError> {
     let at = data.display();
     who.replica()?;
     let cli::MemberArgs { id, cluster } = who;
-    if identity.cluster != cluster.id(identity.name.as_deref(), identity.size) {
+    // The cluster's ID follows from its first members, which a replica that joined later does not list.
+    let is_same = match identity.joined {
+        true => same_members(cluster, identity),
+        false => identity.cluster == cluster.id(identity.name.as_deref(), identity.size),
+    };
+    if !is_same {
         let why = match same_members(cluster, identity) {
             true => "which follows from other addresses",
             false => "of other replicas",
@@ -113,11 +121,14 @@ async fn device(
 async fn node(
     runtime: RealRuntime,
     options: cli::Serve,
+    cluster: Cluster,
     identity: DirectoryIdentity,
 ) -> Result<AfterRun, ExitError> {
-    let cli::Serve { who, data, .. } = &options;
-    let me = who.replica()?;
-    let cli::MemberArgs { id, cluster } = who;
+    let (id, data) = (&identity.node, &options.data);
+    let mut roster = Roster(options.peer.iter().chain(&cluster.replicas).cloned().collect());
+    roster.0.sort_by_key(|member| member.node);
+    roster.0.dedup_by_key(|member| member.node);
+    let me = roster.0.iter().find(|member| member.node == *id).expect("the list was checked");
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
     let identification = peers::identification(data, &mut device).await?;
@@ -135,29 +146,53 @@ async fn node(
     let place = |peer: &ClusterMember| {
         (peer.node, if peer.node == *id { own.clone() } else { peer.peers.to_string() })
     };
-    let members = cluster.replicas.iter().map(place).collect();
+    let members = roster.0.iter().map(place).collect();
     let membership = Membership { cluster: identity.cluster, me: *id, members };
     let endpoint = listeners::patiently(&runtime, || {
         Mesh::open_identified(&runtime, membership.clone(), Limits::DEFAULT, identification.clone())
     });
     let endpoint = endpoint.await;
-    let endpoint = endpoint.map_err(|why| match why {
+    let mut endpoint = endpoint.map_err(|why| match why {
         // This error concerns the recorded serials of the peers, not the address.
         Error::Invalid(what) => ExitError::usage(what),
         why => listeners::listen_error("the other replicas", &own, &why),
     })?;
+    endpoint.pin(roster.0.iter().map(|member| member.node).collect());
 
     let clients = Clients::with_limits(clients::Limits::SHIPPED);
     let clock = runtime.clone();
-    let service = RespService::new(settings(&options, &identity), move || clock.now());
-    let (config, limits) = (config(identity.size, cluster.voters()), limits(identity.size));
+    let service = RespService::new(settings(&roster, &identity), move || clock.now());
+    let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
+    let config = Config { clock_drift: options.clock_drift.unwrap_or(0), ..config(identity.size, founders) };
+    let limits = limits(identity.size);
+    let (addresses, listed) = (roster.clone(), service.clone());
+    let on_members = move |members: &Members| {
+        listed.set_members(addresses.list(members).iter().map(member).collect());
+        if members.epoch > 0 {
+            let (configuration, learner) = (members.epoch, members.learner.map(|node| node.0));
+            info!(configuration, voters = ?members.voters, learner, "the members changed");
+        }
+    };
     let replica = Replica::new(config.clone(), Store::with_limits(limits));
-    let mut shared = SharedReplica::new(replica.map_err(|why| ExitError::usage(why.to_string()))?);
-    let monitor =
-        Monitor::new(runtime.clone(), shared.clone(), endpoint.watch(), device.means(), identity.clone());
+    let mut shared =
+        SharedReplica::new(replica.map_err(|why| ExitError::usage(why.to_string()))?, on_members);
+    let monitor = Monitor::new(
+        runtime.clone(),
+        shared.clone(),
+        endpoint.watch(),
+        device.means(),
+        identity.clone(),
+        roster.clone(),
+    );
     monitor.register(&service);
-    let admin =
-        Admin { runtime: runtime.clone(), clients: clients.clone(), replica: shared.clone(), me: *id };
+    let admin = Admin {
+        runtime: runtime.clone(),
+        clients: clients.clone(),
+        replica: shared.clone(),
+        me: *id,
+        roster: roster.clone(),
+        mesh: Rc::new(endpoint.watch()),
+    };
     admin.register(&service);
     if options.priority > 0 {
         runtime.spawn(admin.clone().set_priority(options.priority));
@@ -179,7 +214,7 @@ async fn node(
     let start = start(&runtime, identity.cluster, *id, &endpoint, &devices);
     let mut record =
         RecordingTap::begin(&options.record, &config, limits, &start, shared.clone(), runtime.now())?;
-    let renewal = record.renewal(&options.record, &runtime, *id, cluster.voters(), endpoint.watch());
+    let renewal = record.renewal(&options.record, &runtime, *id, endpoint.watch());
     let next = Rc::new(Cell::new(AfterRun::Nothing));
     runtime.spawn(ending::shut_down(
         admin,
@@ -196,7 +231,7 @@ async fn node(
     record.end(&ended);
     let path = journal(data);
     if let Some(why) = mesh.reformatted() {
-        return Err(peers::unrecognised(why, &identity, cluster, data));
+        return Err(peers::unrecognised(why, &identity, &cluster, data));
     }
     match ended {
         DriveEnd::Stopped => {
@@ -213,18 +248,21 @@ async fn node(
     }
 }
 
-fn settings(options: &cli::Serve, identity: &DirectoryIdentity) -> Settings {
-    let member = |replica: &ClusterMember| server::Member {
+fn member(replica: &ClusterMember) -> server::Member {
+    server::Member {
         node: replica.node,
         host: replica.clients.host.clone(),
         port: replica.clients.port,
         peer_port: replica.peers.port,
-    };
+    }
+}
+
+fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {
     Settings {
         cluster: identity.cluster,
-        node: options.who.id,
+        node: identity.node,
         group: GROUP,
-        members: options.who.cluster.replicas.iter().map(member).collect(),
+        members: roster.0.iter().map(member).collect(),
         version: env!("CARGO_PKG_VERSION"),
         limits: server::Limits::DEFAULT,
     }

@@ -49,7 +49,8 @@ fn invalid_flags_are_refused_before_any_file_is_created() {
     format("1", THREE, &["--name", "a b"], &["letters"]);
     format("1", THREE, &["--frobnicate"], &["--frobnicate"]);
     refused(&directory.0, &["format", "--id", "1", "--cluster", THREE], &["--data"]);
-    refused(&directory.0, &["serve", "--id", "1", "--data", &data], &["--cluster"]);
+    refused(&directory.0, &["format", "--id", "1", "--data", &data], &["--cluster"]);
+    refused(&directory.0, &["serve", "--clock-drift", "250001", "--data", &data], &["--clock-drift"]);
     refused(
         &directory.0,
         &["serve", "--id", "1", "--cluster", THREE, "--data", &data, "--log", "loud"],

@@ -38,6 +38,7 @@ cargo xtask TASK
   torture [--for 60s | --rounds N] [--nodes 3..5] [--clients N] [--seed S] [--out DIR] [--keep] [--release]
           [--binary FILE] [--replay] [--replayer FILE] [--self-test]
           [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
+          [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases]
                              kills, stops and disconnects real processes of the server under load (docs/torture.md)
   bench [--only NAME] [--runs N] [--json]
                              runs the benchmarks; a figure is the median of its runs

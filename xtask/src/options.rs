@@ -3,7 +3,7 @@
 use crate::{TaskResult, cannot};
 
 /// Flags that are followed by a value.
-const WITH_VALUE: [&str; 18] = [
+const WITH_VALUE: [&str; 20] = [
     "seeds",
     "ranges",
     "only",
@@ -19,6 +19,8 @@ const WITH_VALUE: [&str; 18] = [
     "binary",
     "replayer",
     "failover",
+    "members",
+    "other-binary",
     "restart-after",
     "value-bytes",
     "jobs",

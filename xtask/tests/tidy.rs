@@ -276,11 +276,14 @@ fn every_invariant_has_a_test_of_its_own() {
 const LARGE_TYPES: [(&str, &str); 7] = [
     ("Header", "mirrors a format on the device, field by field"),
     (
-        "Config Disk Options RunArgs TortureSettings TestCluster",
+        "Config Disk Options RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
-    ("Judge PaxosScene Machine ServiceState World", "owns parts that have their own types and methods"),
+    (
+        "Judge PaxosScene Machine MeshState ServiceState World",
+        "owns parts that have their own types and methods",
+    ),
     ("Link Node Submission", "plain data of the world's event loop, which `World` alone changes"),
     (
         "Journal Leader Snapshots Fetching ConnectionState Pipe",

@@ -12,6 +12,7 @@ use super::batch;
 use super::config::Config;
 use super::leader::FRAME_BYTES;
 use super::log::{Log, Value};
+use super::members::Members;
 use super::observe::{Observation, VoteSeen, observe};
 use super::storage::{AcceptorRecord, vote_of};
 use super::turn::Turn;
@@ -39,9 +40,10 @@ struct SentPromise {
 
 /// The part of the protocol's state that does not depend on the role, with the parameters that all roles use.
 pub(crate) struct Acceptor {
+    /// The settings, with the voters of the current configuration.
     pub(crate) config: Config,
+    pub(crate) members: Members,
     pub(crate) me: NodeId,
-    pub(crate) address: Address,
     /// Maximum frame size of the transport in bytes.
     pub(crate) frame_limit: u32,
     /// This node's votes and the decided values, from the first slot that no snapshot covers.
@@ -69,7 +71,7 @@ impl Acceptor {
     pub(crate) fn new(config: Config, start: &Start, log: Log, promised: Ballot) -> Self {
         Acceptor {
             me: start.node,
-            address: Address { cluster: start.cluster, group: config.group, epoch: 0 },
+            members: Members::initial(start.cluster, config.voters),
             frame_limit: start.frame_limit,
             log,
             promised,
@@ -83,12 +85,35 @@ impl Acceptor {
         }
     }
 
+    /// The cluster, group and configuration that this node's frames name.
+    pub(crate) fn address(&self) -> Address {
+        Address { cluster: self.members.cluster, group: self.config.group, epoch: self.members.epoch }
+    }
+
+    /// Whether `members` are a later configuration of this cluster than the current one.
+    pub(crate) fn is_later(&self, members: &Members) -> bool {
+        members.cluster == self.members.cluster && members.epoch > self.members.epoch
+    }
+
+    /// Makes `members` the current configuration.
+    pub(crate) fn set_members(&mut self, members: Members) {
+        (self.config.voters, self.log.epoch) = (members.voters, members.epoch);
+        // Other ballots that this node has only seen do not bind the next leader, whose ballot may be lower.
+        self.highest_seen = self.promised.max(members.ballot);
+        self.members = members;
+    }
+
+    /// Whether this node is a voter that has all of its promises and votes (I20).
+    pub(crate) fn may_vote(&self) -> bool {
+        !self.amnesiac && self.config.voters.contains(self.me)
+    }
+
     /// Sends `message` to every member of `to`. This node is left out: its own promises and votes are counted when they
     /// are durable, without a message. The frame names no receiver, so it is encoded once for all.
     pub(crate) fn send(&self, to: PeerSet, message: &Message, out: &mut Outbox) {
         let to = to.without(self.me);
         if !to.is_empty() {
-            let frame = message.encode(&self.address, self.me, out);
+            let frame = message.encode(&self.address(), self.me, out);
             out.send(to, message.kind(), self.config.group, frame);
         }
     }
@@ -155,6 +180,11 @@ impl Acceptor {
             let is_durable = cell.position <= turn.storage.durable();
             return is_durable.then_some(cell.position);
         }
+        // A restart lost the decision of a stop-sign, but not this vote of the next configuration. It may have decided
+        // its slot, and the new one would be void.
+        if self.log.get(slot).is_some_and(|cell| cell.epoch > self.members.epoch) {
+            return None;
+        }
         // The log holds a cell for every slot up to the highest vote, so one distant slot could use up the memory.
         if slot.0 >= self.log.decided().0 + self.config.votes_ahead() {
             turn.out.sometimes(true, "vote-refused-far-ahead");
@@ -200,6 +230,7 @@ impl Acceptor {
     pub(crate) fn votes_from(&self, from: Slot) -> Vec<Entry> {
         self.log
             .votes_from(from)
+            .filter(|(_, cell)| cell.epoch == self.members.epoch)
             .map(|(slot, cell)| Entry {
                 slot,
                 ballot: cell.ballot,

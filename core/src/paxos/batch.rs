@@ -3,6 +3,7 @@
 //! ```text
 //! batch:   time i64 | count u32 | command ...
 //! command: session u64 | sequence u64 | acknowledged_below u64 | verb u8 | length u32 | payload
+//! stop-sign: time i64 | u32::MAX | members
 //! ```
 //! A batch without commands is a no-op. `time` is the hybrid timestamp that its commands carry. Acceptors, learners and
 //! the journal store and pass on these bytes as they are, and compare values only by their ids.
@@ -19,6 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 const HEADER: usize = 12;
 /// Offset in bytes of the number of commands.
 const COUNT_AT: usize = 8;
+/// What a stop-sign has in place of the number of commands. Builds without reconfiguration refuse it as malformed.
+const STOP_SIGN: u32 = u32::MAX;
 /// Length in bytes of a command's fields before its payload.
 pub(crate) const COMMAND_HEADER: usize = 29;
 
@@ -86,6 +89,18 @@ impl BatchBuilder {
     }
 }
 
+/// Returns the id and the bytes of the value that ends a configuration. `members` are those of the next one.
+pub(crate) fn seal_stop_sign(time: WallTime, members: &[u8]) -> (ValueId, Vec<u8>) {
+    let bytes = [&time.0.to_le_bytes()[..], &STOP_SIGN.to_le_bytes(), members].concat();
+    (ValueId(xxh3_64(&bytes)), bytes)
+}
+
+/// The encoded members in a value, if it is a stop-sign.
+#[inline]
+pub(crate) fn stop_sign(value: &[u8]) -> Option<&[u8]> {
+    value.get(COUNT_AT..)?.strip_prefix(&STOP_SIGN.to_le_bytes())
+}
+
 /// The timestamp of an encoded batch.
 ///
 /// # Errors
@@ -107,7 +122,8 @@ impl<'a> BatchCommands<'a> {
     pub(crate) fn of(batch: &'a [u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(batch);
         fields.u64()?;
-        let left = fields.u32()?;
+        let count = fields.u32()?;
+        let left = if count == STOP_SIGN { 0 } else { count };
         Ok(BatchCommands { fields, left })
     }
 

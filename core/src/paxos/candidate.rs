@@ -2,6 +2,7 @@
 //! new leader has to respect. Afterwards each slot needs only phase 2 ("Paxos Made Simple", section 3).
 
 use super::acceptor::Acceptor;
+use super::batch::stop_sign;
 use super::config::Config;
 use super::log::{Log, Value};
 use super::observe::{Observation, observe};
@@ -169,6 +170,29 @@ impl Candidate {
             if vote.ballot > best.0 {
                 *best = (vote.ballot, Value { id: vote.id, bytes: vote.value });
             }
+        }
+    }
+
+    /// Drops reported votes, so that a stop-sign can only be the last of them (C1; "Stoppable Paxos", section 3).
+    ///
+    /// A stop-sign with a vote of a higher ballot above it was not decided: the leader of that ballot would have found
+    /// it and stopped. The later vote may be decided, so the stop-sign is dropped. Any other one may be decided. Then
+    /// the votes above it are dropped, which are older: if one had been decided, the stop-sign's leader would have
+    /// found it and gone on.
+    pub(crate) fn respect_stop_sign(&mut self, log: &Log, turn: &mut Turn<'_>) {
+        let stop_signs = self.best.iter().filter(|(_, (_, value))| stop_sign(&value.bytes).is_some());
+        let stop_signs: Vec<_> =
+            stop_signs.map(|(slot, (ballot, value))| (*slot, *ballot, value.id)).collect();
+        for (slot, ballot, id) in stop_signs {
+            let is_overtaken = self.best.range(slot.next()..).any(|(_, (later, _))| *later > ballot);
+            let has_lost = log.is_chosen(slot) && log.chosen(slot).is_none_or(|value| value.id != id);
+            if !is_overtaken && !has_lost {
+                let void = self.best.split_off(&slot.next());
+                turn.out.sometimes(!void.is_empty(), "votes-above-stop-sign");
+                return turn.out.sometimes(true, "stop-sign-adopted");
+            }
+            turn.out.sometimes(true, "stop-sign-dropped");
+            self.best.remove(&slot);
         }
     }
 

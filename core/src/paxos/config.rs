@@ -9,6 +9,8 @@ use core::fmt;
 /// Maximum length of a snapshot's pieces: half of what a transfer has in flight, which would otherwise stop when a part
 /// of a piece is lost.
 const LONGEST_PIECE: u64 = 512 << 10;
+/// Maximum of [`Config::clock_drift`]. With more, little of a lease would remain.
+const MOST_DRIFT: u32 = 250_000;
 
 /// The settings of one replica. [`Config::new`] returns the server's defaults. Every field may be changed afterwards,
 /// because [`validate`](Config::validate) checks them before the replica starts.
@@ -16,7 +18,8 @@ const LONGEST_PIECE: u64 = 512 << 10;
 pub struct Config {
     /// The replicated group.
     pub group: GroupId,
-    /// The members of configuration 0; each has one vote.
+    /// The members of configuration 0; each has one vote. A node that is added later lists the peers that it may ask
+    /// for the log instead, and never itself.
     pub voters: PeerSet,
     /// Interval at which a leader sends heartbeats.
     pub heartbeat: Duration,
@@ -65,6 +68,9 @@ pub struct Config {
     pub session_window: u32,
     /// Maximum total size in bytes of the replies that all sessions keep for clients that retransmit a command.
     pub session_bytes: u32,
+    /// The most by which the rate of any replica's monotonic clock deviates from true time, in parts per million. With
+    /// such a bound, leaders hold leases and followers serve reads. At zero no guarantee depends on a clock.
+    pub clock_drift: u32,
 }
 
 /// Why a [`Config`] is invalid.
@@ -127,6 +133,7 @@ impl Config {
             sessions: 1024,
             session_window: 64,
             session_bytes: 1 << 20,
+            clock_drift: 0,
         }
     }
 
@@ -162,6 +169,7 @@ impl Config {
             Some((name, ..)) => Err(ConfigError::Limit(name)),
             // A snapshot is due when half of the log is in use, and until then every batch must fit.
             None if self.log_bytes / 2 < self.batch_bytes.into() => Err(ConfigError::Limit("log_bytes")),
+            None if self.clock_drift > MOST_DRIFT => Err(ConfigError::Limit("clock_drift")),
             None => Ok(()),
         }
     }
@@ -176,6 +184,27 @@ impl Config {
     /// acceptor may not have learned the latest decisions yet.
     pub(crate) fn votes_ahead(&self) -> u64 {
         u64::from(self.window) * 4
+    }
+
+    /// Whether leases are granted and used.
+    pub(crate) fn has_leases(&self) -> bool {
+        self.clock_drift > 0
+    }
+
+    /// The least time that passes on any clock while `time` passes on another one.
+    pub(crate) fn on_other_clock(&self, time: Duration) -> Duration {
+        let (slowest, fastest) = self.clock_rates();
+        Duration::from_nanos((u128::from(time.as_nanos()) * slowest / fastest) as u64)
+    }
+
+    /// The most time that passes on any clock while `time` passes on another one.
+    pub(crate) fn at_most(&self, time: Duration) -> Duration {
+        let (slowest, fastest) = self.clock_rates();
+        Duration::from_nanos((u128::from(time.as_nanos()) * fastest / slowest) as u64)
+    }
+
+    fn clock_rates(&self) -> (u128, u128) {
+        (1_000_000 - u128::from(self.clock_drift), 1_000_000 + u128::from(self.clock_drift))
     }
 
     /// The voters other than `me`.

@@ -4,8 +4,12 @@
 //! [status](super::ReplicaStatus) of the replica shows the progress. Its payload is the first slot that is not applied,
 //! as a u64. An invalid command gets [`Status::Malformed`], and a replica that has not read its journal yet responds
 //! with [`Status::NotLeader`].
+//!
+//! A [`MemberChange`] is sent in the same way. The payload of its response is empty, or the reason for a refusal as a
+//! sentence; the status is [`Status::Overloaded`] if the same request may succeed in a moment.
 
 use super::Slot;
+use super::members::{ChangeRefused, MemberChange};
 use super::protocol::{Paxos, Role};
 use super::service::Waiter;
 use super::snapshots::Snapshots;
@@ -90,6 +94,9 @@ pub(crate) fn run(
     applied: Slot,
     turn: &mut Turn<'_>,
 ) {
+    if let Some(change) = MemberChange::parse(&command.bytes) {
+        return change_members(command, paxos, turn, change);
+    }
     let mut status = Status::Done;
     match Control::parse(&command.bytes) {
         Some(Control::Snapshot) => snapshots.want_newest(applied),
@@ -111,6 +118,21 @@ pub(crate) fn run(
         None => status = Status::Malformed,
     }
     waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
+}
+
+fn change_members(command: &ControlCommand, paxos: &mut Paxos, turn: &mut Turn<'_>, change: MemberChange) {
+    let Role::Leader(leader) = &mut paxos.role else {
+        return waiter(command).respond(Status::NotLeader, paxos.leader, &[], turn.out);
+    };
+    let next = paxos.acceptor.members.changed(change);
+    let refused = next.and_then(|next| leader.change_members(&paxos.acceptor, turn.now, next)).err();
+    let status = match refused {
+        None => Status::Done,
+        Some(ChangeRefused::Busy) => Status::Overloaded,
+        Some(_) => Status::Malformed,
+    };
+    let reason = refused.map(|why| why.to_string()).unwrap_or_default();
+    waiter(command).respond(status, paxos.leader, reason.as_bytes(), turn.out);
 }
 
 fn stop_seeking(paxos: &mut Paxos) {

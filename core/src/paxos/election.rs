@@ -5,7 +5,7 @@
 //! the same ballot again, acceptors wait for a candidate that they promised its ballot, and a candidate that is
 //! rejected waits for about as long as the other one may need.
 
-use super::acceptor::observe_promise;
+use super::acceptor::{Acceptor, observe_promise};
 use super::candidate::{Candidate, PromiseOutcome};
 use super::config::Config;
 use super::leader::{Leader, Resignation};
@@ -106,6 +106,12 @@ impl Election {
         out.timer(Timer::Election.id(), Some(now.monotonic + self.timeout));
     }
 
+    /// Begins the elections of a new configuration. A ballot belongs to one configuration, so none is reused.
+    pub(crate) fn restart(&mut self, turn: &mut Turn<'_>, acceptor: &Acceptor) {
+        (self.spent, self.last_contact) = (acceptor.promised, None);
+        self.arm(turn.now, &acceptor.config, turn.out);
+    }
+
     /// Records that there is a leader: another node, or this one under the ballot `led`. A campaign has succeeded, so
     /// the next one begins with the usual timeout again.
     pub(crate) fn leader_found(&mut self, led: Option<Ballot>) {
@@ -178,8 +184,11 @@ impl Paxos {
     }
 
     /// Asks every voter whether it would promise a new ballot.
-    fn start_pre_vote(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn start_pre_vote(&mut self, turn: &mut Turn<'_>) {
         self.election.arm(turn.now, &self.acceptor.config, turn.out);
+        if self.acceptor.members.retired.contains(self.acceptor.me) {
+            return;
+        }
         if !self.may_campaign(turn) {
             // Replies to pre-votes also report the sender's decided prefix. This node sends no pre-vote, so it asks one
             // random peer for decided values. Otherwise it would stay behind for as long as it receives nothing from
@@ -319,6 +328,11 @@ impl Paxos {
         requires!("I9", ballot.node() == me, "{ballot} is not this node's");
         requires!("I20", !self.acceptor.amnesiac, "an amnesiac campaigns under {ballot}");
         requires!("I9", ballot > spent, "{ballot} was led under, or is not above {spent}");
+        // A lease binds this node's own promise like any other (I36). The election timer causes the next attempt.
+        if self.grantor.is_bound(turn.now, &self.acceptor.config) {
+            self.role = Role::Follower;
+            return;
+        }
         let position = if ballot > self.acceptor.promised {
             self.promise(turn, ballot);
             turn.persist(AcceptorRecord::Promise(ballot))
@@ -381,6 +395,7 @@ impl Paxos {
         if candidate.promises.len() < config.voters.majority() {
             return;
         }
+        candidate.respect_stop_sign(log, turn);
         // An acceptor votes at most `votes_ahead` slots above its decided prefix, and some member of the quorum
         // reported every decided slot. More holes than that mean that a report was wrong.
         if candidate.holes(log.decided()) > 2 * config.votes_ahead() {

@@ -29,6 +29,10 @@ impl Paxos {
         if !self.admits(turn, from, ballot) {
             return;
         }
+        // The leader may be serving reads with this node's lease (I36). The candidate repeats its prepare.
+        if ballot > self.acceptor.promised && self.grantor.is_bound(turn.now, &self.acceptor.config) {
+            return turn.out.sometimes(true, "prepare-during-lease");
+        }
         // An equal ballot is a repeated prepare, a request for the next part of a long report, or another attempt of a
         // candidate whose campaign timed out. The journal already holds this promise, so it costs no write.
         if ballot > self.acceptor.promised {
@@ -187,10 +191,17 @@ impl Paxos {
         }
         self.follow(turn, from, ballot);
         self.advance_commit(turn, from, ballot, commit);
-        self.acceptor.send(
-            PeerSet::one(from),
-            &Message::HeartbeatReply(HeartbeatReply { ballot, round }),
-            turn.out,
-        );
+        if self.acceptor.config.has_leases() {
+            let grant = self.grantor.grant(turn.now, heartbeat, &self.acceptor.config);
+            self.acceptor.send(PeerSet::one(from), &Message::LeaseGrant(grant), turn.out);
+        }
+        // A grant is also a reply, but not to a leader whose build is older than leases.
+        if self.grantor.understood != ballot {
+            self.acceptor.send(
+                PeerSet::one(from),
+                &Message::HeartbeatReply(HeartbeatReply { ballot, round }),
+                turn.out,
+            );
+        }
     }
 }

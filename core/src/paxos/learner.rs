@@ -208,6 +208,9 @@ impl Paxos {
         let (repair, acceptor) = (&mut self.repair, &self.acceptor);
         repair.is_armed = false;
         let (decided, config) = (acceptor.log.decided(), &acceptor.config);
+        if acceptor.members.retired.contains(acceptor.me) {
+            return;
+        }
         if decided >= repair.reported {
             return;
         }

@@ -1,5 +1,6 @@
 //! The log in memory: for each slot, this replica's own vote and the decided value.
 
+use super::members::Members;
 use super::value_buffers::ValueBuffers;
 use super::{Ballot, Slot, ValueId};
 use crate::buffer::Buffer;
@@ -23,6 +24,9 @@ pub(crate) struct Value {
 pub(crate) struct Cell {
     /// The ballot of this acceptor's vote; zero if it has not voted.
     pub(crate) ballot: Ballot,
+    /// The configuration in which the vote was cast. It is void in every other one (C1), but stays here, because later
+    /// records of the journal may refer to its value (I23).
+    pub(crate) epoch: u32,
     /// The value that this acceptor voted for.
     pub(crate) vote: Value,
     /// The journal position up to which records must be durable for the vote to be durable. It shows whether a repeated
@@ -64,6 +68,10 @@ pub(crate) struct Log {
     cells: VecDeque<Cell>,
     bytes: u64,
     buffers: ValueBuffers,
+    /// The configuration in which votes are cast from now on.
+    pub(crate) epoch: u32,
+    /// The latest configuration that the decided prefix has reached, until the replica has entered it.
+    pub(crate) reached: Option<Members>,
 }
 
 impl Log {
@@ -151,6 +159,7 @@ impl Log {
     /// proves nothing about those after it.
     pub(crate) fn vote(&mut self, slot: Slot, ballot: Ballot, value: Value, position: u64) {
         requires!("I4", slot >= self.first, "slot {slot} is forgotten and cannot be voted in");
+        let epoch = self.epoch;
         let cell = self.cell(slot);
         requires!("I4", cell.ballot <= ballot, "slot {slot}: vote {ballot} after {}", cell.ballot);
         requires!(
@@ -162,6 +171,7 @@ impl Log {
         cell.ballot = ballot;
         cell.vote = value;
         cell.position = position;
+        cell.epoch = epoch;
         // The votes of other acceptors were cast under the earlier ballot. They do not count under this one, even if
         // the value is the same (I10).
         cell.acks = PeerSet::EMPTY;
@@ -185,10 +195,18 @@ impl Log {
                 self.bytes = self.bytes + after - bytes;
             }
         }
-        while self.get(self.decided).is_some_and(|cell| cell.chosen.is_some()) {
+        self.extend_prefix();
+        ensures!("I3", self.decided >= before, "the decided prefix shrank from {before} to {}", self.decided);
+    }
+
+    /// Moves the decided prefix over the slots whose values are known.
+    fn extend_prefix(&mut self) {
+        while let Some(value) = self.chosen(self.decided) {
+            if let Some(members) = Members::of_value(&value.bytes) {
+                self.reached = Some(members);
+            }
             self.decided = self.decided.next();
         }
-        ensures!("I3", self.decided >= before, "the decided prefix shrank from {before} to {}", self.decided);
     }
 
     /// Whether `slot` is known to be decided.
@@ -216,9 +234,7 @@ impl Log {
         while self.first < slot && self.forget() {}
         self.first = self.first.max(slot);
         self.decided = self.decided.max(slot);
-        while self.get(self.decided).is_some_and(|cell| cell.chosen.is_some()) {
-            self.decided = self.decided.next();
-        }
+        self.extend_prefix();
         ensures!("I3", self.first <= self.decided, "an undecided slot was forgotten");
     }
 

@@ -16,16 +16,20 @@ mod device_check;
 mod election;
 mod ended;
 mod follower;
+mod follower_reads;
 mod gather;
+mod grantor;
 mod leader;
 mod learner;
 mod log;
+mod members;
 pub mod observe;
 mod pace;
 mod plausible;
 #[cfg(test)]
 mod properties;
 mod protocol;
+mod reconfigure;
 mod replica;
 mod restart;
 mod running;
@@ -42,6 +46,7 @@ pub mod wire;
 
 pub use crate::journal::format;
 pub use config::{Config, ConfigError};
+pub use members::{MemberChange, Members};
 pub use replica::{Replica, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
 

@@ -4,7 +4,7 @@
 //! A step is reported when it becomes visible: a promise or an accept when its reply is sent (a node's own when it is
 //! durable), a restart when recovery is complete. A retransmitted reply repeats its observation.
 
-use super::{Ballot, Slot, ValueId};
+use super::{Ballot, Members, Slot, ValueId};
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{NodeId, ObservationKind, PeerSet, SessionId};
 use crate::outbox::Outbox;
@@ -29,6 +29,41 @@ pub struct CommandSeen {
     pub session: SessionId,
     /// The command's sequence number in the session.
     pub sequence: u64,
+}
+
+/// A configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MembersSeen {
+    /// The number of configurations before it.
+    pub epoch: u32,
+    /// Its first slot.
+    pub first: Slot,
+    /// Its voters.
+    pub voters: PeerSet,
+    /// Its voters and its learner.
+    pub all: PeerSet,
+}
+
+impl From<&Members> for MembersSeen {
+    fn from(members: &Members) -> Self {
+        MembersSeen { epoch: members.epoch, first: members.first, voters: members.voters, all: members.all() }
+    }
+}
+
+impl MembersSeen {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.u32(self.epoch);
+        [self.first.0, self.voters.0, self.all.0].into_iter().for_each(|word| out.u64(word));
+    }
+
+    /// Decodes the fields.
+    ///
+    /// # Errors
+    /// [`Malformed`] if they are incomplete.
+    pub fn decode(fields: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (epoch, first) = (fields.u32()?, Slot(fields.u64()?));
+        Ok(MembersSeen { epoch, first, voters: PeerSet(fields.u64()?), all: PeerSet(fields.u64()?) })
+    }
 }
 
 /// One step of the protocol on one node.
@@ -114,7 +149,7 @@ pub enum Observation {
         /// The leader's ballot.
         ballot: Ballot,
         /// The heartbeat round that confirms the read, counted from 1 under this ballot. It begins after the read
-        /// arrived.
+        /// arrived. It is 0 if the leader holds a lease.
         round: u64,
     },
     /// A linearizable read was served.
@@ -164,6 +199,10 @@ pub enum Observation {
     },
     /// This node has lost its earlier promises and votes. It only learns, in this run and after every restart (I20).
     Amnesiac,
+    /// The value that is proposed next is a stop-sign, which names this configuration.
+    StopSign(ValueId, MembersSeen),
+    /// This node entered a configuration after the first one, or restarted in it.
+    Configure(MembersSeen),
     /// Every record of this node's journal up to `last` is durable.
     Durable {
         /// The number of the last durable record.
@@ -206,7 +245,7 @@ macro_rules! kinds {
 kinds! {
     PREPARE = 1, PROMISE = 2, PROPOSE = 3, ACCEPT = 4, DECIDE = 5, LEADER = 6, STEP_DOWN = 7, RESTART = 8, APPLY = 9,
     READ = 10, REFUSED = 11, HALT = 12, SNAPSHOT = 13, INSTALL = 14, TRIM = 15, AMNESIAC = 16,
-    DURABLE = 17, ASK = 18,
+    DURABLE = 17, ASK = 18, STOP_SIGN = 19, CONFIGURE = 20,
 }
 
 /// Reports `what` to the oracles, if observations are recorded.
@@ -238,6 +277,8 @@ impl Observation {
             Observation::Install { .. } => INSTALL,
             Observation::Trim { .. } => TRIM,
             Observation::Amnesiac => AMNESIAC,
+            Observation::StopSign(..) => STOP_SIGN,
+            Observation::Configure(_) => CONFIGURE,
             Observation::Durable { .. } => DURABLE,
         }
     }
@@ -300,6 +341,11 @@ impl Observation {
             }
             Observation::Trim { below } => out.u64(below.0),
             Observation::Amnesiac => {}
+            Observation::StopSign(value, next) => {
+                out.u64(value.0);
+                next.encode(out);
+            }
+            Observation::Configure(members) => members.encode(out),
             Observation::Durable { last, at, length } => {
                 out.u64(*last);
                 out.u64(*at);
@@ -365,6 +411,8 @@ impl Observation {
             INSTALL => Observation::Install { slot: Slot(fields.u64()?), digest: fields.u64()? },
             TRIM => Observation::Trim { below: Slot(fields.u64()?) },
             AMNESIAC => Observation::Amnesiac,
+            STOP_SIGN => Observation::StopSign(ValueId(fields.u64()?), MembersSeen::decode(&mut fields)?),
+            CONFIGURE => Observation::Configure(MembersSeen::decode(&mut fields)?),
             DURABLE => Observation::Durable { last: fields.u64()?, at: fields.u64()?, length: fields.u64()? },
             _ => return Ok(None),
         };

@@ -3,10 +3,12 @@
 //! distant slot, or use up the ballots so that no leader can be elected again.
 
 use super::acceptor::Acceptor;
-use super::batch::BatchCommands;
+use super::batch::{BatchCommands, stop_sign};
+use super::members::Members;
 use super::wire::{
-    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotOffer,
+    SnapshotPiece, TakeOver, Volunteer,
 };
 use super::{Ballot, Slot};
 use crate::id::NodeId;
@@ -27,14 +29,16 @@ impl Acceptor {
     pub(crate) fn is_plausible(&self, from: NodeId, message: &Message) -> bool {
         let is_new = self.amnesiac || self.highest_seen == Ballot::ZERO;
         let highest = self.highest_seen.round().max(if is_new { FIRST } else { 0 });
-        let known = |ballot: Ballot| ballot.round() <= highest + ROUNDS;
+        // A learner misses elections, and no ballot harms it: it promises none, and starts again from that of the
+        // stop-sign when it becomes a voter.
+        let known =
+            |ballot: Ballot| ballot.round() <= highest + ROUNDS || !self.config.voters.contains(self.me);
         let theirs = |ballot: Ballot| ballot.node() == from && known(ballot);
         // A reply carries the ballot of its request, which is this node's own.
         let own = |ballot: Ballot| ballot.node() == self.me && known(ballot);
-        // The promise that a peer reports may be to any voter, or there may be none yet.
-        let other = |ballot: Ballot| {
-            ballot == Ballot::ZERO || (self.config.voters.contains(ballot.node()) && known(ballot))
-        };
+        // The promise that a peer reports may be to any present or former voter, or there may be none yet.
+        let other =
+            |ballot: Ballot| ballot == Ballot::ZERO || (self.members.has_had(ballot.node()) && known(ballot));
         let within = |slot: Slot| slot <= SLOTS;
         // The round in a heartbeat reply is not checked here: only the leader can compare it with its latest round.
         match message {
@@ -56,6 +60,9 @@ impl Acceptor {
             Message::Nominate(Nominate { ballot }) => theirs(*ballot),
             Message::Volunteer(Volunteer { ballot, .. }) => own(*ballot),
             Message::TakeOver(TakeOver { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
+            Message::LeaseGrant(LeaseGrant { ballot, .. }) => own(*ballot),
+            Message::LeaseRelease(LeaseRelease { ballot, .. }) => theirs(*ballot),
+            Message::ReadIndex(ReadIndex { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
             Message::CatchUp(CatchUp { from, .. }) => within(*from),
             Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
             Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),
@@ -89,6 +96,8 @@ impl Acceptor {
 /// to be refused before any vote for it. Once it is decided, every replica would stop at its slot, and again after each
 /// restart.
 fn is_sound(entry: &Entry) -> bool {
+    let begins_after = |members| Members::decode(members).is_ok_and(|next| next.first == entry.slot.next());
     entry.slot <= SLOTS
+        && stop_sign(&entry.value).is_none_or(begins_after)
         && BatchCommands::of(&entry.value).is_ok_and(|mut commands| commands.all(|command| command.is_ok()))
 }

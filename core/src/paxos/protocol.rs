@@ -2,10 +2,10 @@
 //! state machine nor its clients, and it writes to no journal. Each event is one step, whose effects are left in its
 //! [`Turn`].
 
-use super::Ballot;
 use super::acceptor::Acceptor;
 use super::candidate::Candidate;
 use super::election::{Election, PreCandidate};
+use super::grantor::Grantor;
 use super::leader::Leader;
 use super::learner::Repair;
 use super::observe::{Observation, observe};
@@ -13,9 +13,10 @@ use super::steering::Steering;
 use super::storage::PendingReply;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Accept, Accepted, FrameError, Heartbeat, Message};
+use super::wire::{Accept, Accepted, Address, FrameError, Heartbeat, Message, epoch_of};
+use super::{Ballot, Slot};
 use crate::buffer::Buffer;
-use crate::id::{Kind, NodeId, PeerSet};
+use crate::id::{Kind, MAX_NODES, NodeId, PeerSet};
 use crate::requires;
 use crate::time::Instant;
 use alloc::boxed::Box;
@@ -45,6 +46,9 @@ pub(crate) struct Paxos {
     pub(crate) steering: Steering,
     pub(crate) election: Election,
     pub(crate) repair: Repair,
+    pub(crate) grantor: Grantor,
+    /// The decided prefix that a learner has to reach to become a voter, and by when.
+    pub(crate) catch_up_goal: (Slot, Instant),
 }
 
 impl Paxos {
@@ -53,7 +57,17 @@ impl Paxos {
         let election = Election::new(started, acceptor.promised, entropy);
         let steering = Steering::default();
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
-        Paxos { acceptor, role: Role::Follower, leader: None, steering, election, repair }
+        let (grantor, catch_up_goal) = (Grantor::new(started, entropy), (Slot::END, Instant::ZERO));
+        Paxos {
+            acceptor,
+            role: Role::Follower,
+            leader: None,
+            steering,
+            election,
+            repair,
+            grantor,
+            catch_up_goal,
+        }
     }
 
     /// The ballot under which this node leads.
@@ -72,11 +86,24 @@ impl Paxos {
     /// Why the frame is ignored.
     pub(crate) fn decode(&mut self, from: NodeId, kind: Kind, frame: &Buffer) -> Result<Message, FrameError> {
         let acceptor = &mut self.acceptor;
-        // Quorums are counted by sender, so only voters may be counted, and this node counts its own votes itself.
-        if !acceptor.config.voters.contains(from) || from == acceptor.me {
+        let (members, epoch) = (&acceptor.members, epoch_of(frame));
+        // A node that is behind may have to catch up from a member that was added since.
+        let is_newcomer = epoch > members.epoch && usize::from(from.0) < MAX_NODES;
+        if !(members.has_had(from) || is_newcomer) || from == acceptor.me {
             return Err(FrameError::Sender);
         }
-        let message = Message::decode_with(&acceptor.address, from, kind, frame, &mut acceptor.entries)?;
+        let address = Address { epoch, ..acceptor.address() };
+        let message = Message::decode_with(&address, from, kind, frame, &mut acceptor.entries)?;
+        if !message.is_about_decisions() {
+            if epoch != members.epoch {
+                return Err(FrameError::Epoch);
+            }
+            // Quorums are counted by sender, so only voters may take part. The learner only reports its progress.
+            let is_progress = members.learner == Some(from) && matches!(message, Message::HeartbeatReply(_));
+            if !members.voters.contains(from) && !is_progress {
+                return Err(FrameError::Sender);
+            }
+        }
         if !acceptor.is_plausible(from, &message) {
             // The ballot in it may be real all the same.
             acceptor.approach(from, &message);
@@ -87,8 +114,8 @@ impl Paxos {
 
     /// Processes a message of another voter.
     pub(crate) fn on_message(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
-        if self.acceptor.amnesiac {
-            return self.on_message_as_amnesiac(turn, from, message);
+        if !self.acceptor.may_vote() {
+            return self.on_message_without_vote(turn, from, message);
         }
         match message {
             Message::PreVote(pre_vote) => self.on_pre_vote(turn, from, pre_vote),
@@ -100,7 +127,7 @@ impl Paxos {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(turn, from, heartbeat),
             // A reply that arrives after this node lost its leadership has no effect: the next leader proposes again
             // what may have been decided.
-            Message::Accepted(_) | Message::HeartbeatReply(_) => {
+            Message::Accepted(_) | Message::HeartbeatReply(_) | Message::LeaseGrant(_) => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.on_reply(&mut self.acceptor, turn, from, &message);
                 }
@@ -114,19 +141,21 @@ impl Paxos {
                 }
             }
             Message::TakeOver(take_over) => self.on_take_over(turn, from, take_over),
+            Message::LeaseRelease(release) => self.grantor.on_release(release),
+            Message::ReadIndex(index) => self.on_read_index(turn, from, index),
             // `running.rs` passes these to the snapshot task.
             Message::Snapshot(_) | Message::Fetch(_) | Message::Piece(_) => {}
         }
     }
 
-    /// Processes a message on a replica that lost its promises and votes. It learns how far the log is decided, and the
-    /// decided values. It sends no reply that depends on earlier promises or votes, and does not even confirm that it
-    /// follows a leader (I20).
+    /// Processes a message on a replica that is no voter, or that lost its promises and votes. It learns how far the
+    /// log is decided, and the decided values. It sends no reply that depends on earlier promises or votes, and does
+    /// not even confirm that it follows a leader (I20).
     ///
     /// A vote that this node lost may have been one of those that decided a slot. A promise of this node would not
     /// report it, and the next leader could decide another value there. Heartbeats need the same care: reads rely on
     /// voters that reject a leader after they promised a higher ballot, and this node may have lost such a promise.
-    fn on_message_as_amnesiac(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
+    fn on_message_without_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
         match message {
             Message::Accept(Accept { ballot, commit, .. })
             | Message::Heartbeat(Heartbeat { ballot, commit, .. }) => {
@@ -137,7 +166,12 @@ impl Paxos {
                 }
                 // The values of an accept are not decided yet, and this node does not vote for them. It requests them
                 // when they are decided.
-                self.note_commit(turn, from, commit);
+                if !self.acceptor.members.retired.contains(self.acceptor.me) {
+                    self.note_commit(turn, from, commit);
+                }
+                if let Message::Heartbeat(heartbeat) = message {
+                    self.report_progress(turn, from, heartbeat);
+                }
             }
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),
             Message::Learn(learn) => self.on_learn(turn, from, learn),
@@ -177,6 +211,7 @@ impl Paxos {
     pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);
+            leader.close(&mut self.acceptor, turn, reads);
             leader.hand_over(&self.acceptor, turn, &mut self.steering, reads);
         }
     }
@@ -251,7 +286,8 @@ impl Paxos {
             // A pre-vote has changed no promise, and its election timer is set.
             Role::Follower | Role::PreVote(_) => return,
             Role::Candidate(candidate) => candidate.ballot,
-            Role::Leader(leader) => {
+            Role::Leader(mut leader) => {
+                leader.release_lease(&self.acceptor, turn);
                 turn.out.timer(Timer::Heartbeat.id(), None);
                 turn.out.timer(Timer::Gather.id(), None);
                 // This node is not the leader any more, so responses must not redirect clients to it.

@@ -14,7 +14,7 @@ use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
-use super::{Ballot, Slot, control, wire};
+use super::{Ballot, Members, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{Kind, NodeId};
 use crate::input::Input;
@@ -98,6 +98,18 @@ impl<M: StateMachine> Replica<M> {
     /// Its state machine.
     pub fn machine(&self) -> &M {
         &self.service.machine
+    }
+
+    /// The current configuration, or `None` before the replica has read its journal and after it halted.
+    pub fn members(&self) -> Option<&Members> {
+        let ReplicaState::Running(running) = &self.state else { return None };
+        Some(&running.paxos.acceptor.members)
+    }
+
+    /// Whether the replica leads and may serve reads at `now` without asking its peers.
+    pub fn has_lease(&self, now: Now) -> bool {
+        let ReplicaState::Running(running) = &self.state else { return false };
+        matches!(&running.paxos.role, Role::Leader(leader) if leader.has_lease(&running.paxos.acceptor, now))
     }
 
     /// Returns the status of the replica, or `None` before it has read its journal and after it halted.

@@ -7,6 +7,7 @@ use super::acceptor::Acceptor;
 use super::config::Config;
 use super::ended::HaltReason;
 use super::log::{Cell, Log, Value};
+use super::members::Members;
 use super::observe::{Observation, VoteSeen, observe};
 use super::protocol::Paxos;
 use super::running::Running;
@@ -102,7 +103,8 @@ impl Restart {
         if acceptor.amnesiac {
             observe(out, || Observation::Amnesiac);
         }
-        let (promised, storage) = (acceptor.promised, Storage::new(journal));
+        let (promised, mut storage) = (acceptor.promised, Storage::new(journal));
+        storage.begin_epoch(acceptor.members.epoch);
         let snapshots = Snapshots::new(first, &restored.snapshot);
         let mut paxos = Paxos::new(started, acceptor, &start.entropy);
         // A replica that has yet to read its snapshot does not campaign, and sets this timer again after it has read
@@ -114,6 +116,7 @@ impl Restart {
             let votes = paxos.acceptor.log.votes_from(Slot(0)).map(seen).collect();
             Observation::Restart { promised, first, votes }
         });
+        paxos.announce_members(out);
         storage.observe_durable(out);
         Ok(Running { paxos, storage, snapshots, effects: Effects::default() })
     }
@@ -139,6 +142,10 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     // in the metadata (I4).
     let promised = promised.max(Ballot(restored.promised));
     let mut acceptor = Acceptor::new(config.clone(), start, log, promised);
+    // The metadata has the configuration at the snapshot's slot, so that a replica with a damaged snapshot can vote.
+    let decided = acceptor.log.reached.take().or_else(|| Members::decode(&restored.configuration).ok());
+    let members = decided.filter(|members| acceptor.is_later(members));
+    acceptor.set_members(members.unwrap_or_else(|| acceptor.members.clone()));
     // If this node leads later, its batches must have later timestamps than those that it has voted for.
     acceptor.last_time = last_time;
     // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be read
@@ -155,6 +162,7 @@ struct RecoveredRecord {
     ballot: Ballot,
     value: Value,
     decided: Slot,
+    epoch: u32,
 }
 
 impl From<&Record<'_>> for RecoveredRecord {
@@ -168,7 +176,7 @@ impl From<&Record<'_>> for RecoveredRecord {
             value = Value { id: ValueId(u64::from_le_bytes(*id)), bytes: Buffer::copy_from(bytes) };
         }
         let (slot, ballot, decided) = (Slot(record.slot), Ballot(record.ballot), Slot(record.decided));
-        RecoveredRecord { kind: record.kind, slot, ballot, value, decided }
+        RecoveredRecord { kind: record.kind, slot, ballot, value, decided, epoch: record.epoch }
     }
 }
 
@@ -182,7 +190,8 @@ fn named(log: &Log, slot: Slot, id: ValueId) -> Value {
 /// Restores the state that one journal record describes. Votes and learned values below the log's first slot are
 /// skipped, because a snapshot covers them.
 fn restore(log: &mut Log, promised: &mut Ballot, last_time: &mut WallTime, found: RecoveredRecord) {
-    let RecoveredRecord { kind, slot, ballot, value, decided } = found;
+    let RecoveredRecord { kind, slot, ballot, value, decided, epoch } = found;
+    log.epoch = epoch;
     if let Ok(time) = batch::time_of(&value.bytes) {
         *last_time = (*last_time).max(time);
     }

@@ -11,7 +11,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
-use super::wire::Message;
+use super::wire::{FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::{REQUEST_HEADER, Request, Status, Verb};
 use crate::id::{Kind, NodeId, OperationId};
@@ -21,7 +21,7 @@ use crate::machine::StateMachine;
 use crate::outbox::Outbox;
 use crate::process::Room;
 use crate::storage::Completion;
-use crate::time::Now;
+use crate::time::{Duration, Now};
 use crate::{ensures, invariant};
 
 /// What a running replica consists of, besides its service. The service is older: the replica owns the caller's state
@@ -196,6 +196,7 @@ fn receive(
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
         }
+        Err(FrameError::Epoch) => turn.step(|turn| paxos.on_other_epoch(turn, from, epoch_of(frame))),
         // A refused frame gets no reply. Peers treat it like a lost one, and repeat what is still needed.
         Err(refusal) => {
             turn.out.sometimes(true, "frame-refused");
@@ -217,6 +218,10 @@ fn request<M: StateMachine>(
     bytes: &Buffer,
 ) -> Result<(), Status> {
     let request = Request::decode(bytes).map_err(|_| Status::Malformed)?;
+    if request.verb == Verb::QueryAnywhere && paxos.leads().is_none() {
+        let (query, staleness) = (bytes.slice(REQUEST_HEADER, bytes.len()), request.acknowledged_below);
+        return service.read_at_follower(paxos, turn.now, waiter, query, Duration::from_nanos(staleness));
+    }
     let acceptor = &mut paxos.acceptor;
     // Requests are not forwarded. The response names the leader instead, if it is known.
     let Role::Leader(leader) = &mut paxos.role else { return Err(Status::NotLeader) };
@@ -226,7 +231,7 @@ fn request<M: StateMachine>(
     }
     let Waiter { session, sequence, .. } = waiter;
     match request.verb {
-        Verb::Query => {
+        Verb::Query | Verb::QueryAnywhere => {
             let query = bytes.slice(REQUEST_HEADER, bytes.len());
             // The same limit as for commands, because servers also send reads through the log.
             if query.len() > largest_payload(acceptor.config.batch_bytes) {
@@ -245,7 +250,8 @@ fn request<M: StateMachine>(
                 turn.out.sometimes(true, "read-waited-for-time");
                 point.index = slot.next();
             }
-            service.wait_to_read(PendingRead { waiter, query, point });
+            let staleness = (request.verb == Verb::QueryAnywhere).then_some(Duration::ZERO);
+            service.wait_to_read(PendingRead { waiter, query, point, staleness });
         }
         // A reply from the session table needs no proof that this node still leads: the command is decided, and every
         // replica stores the same reply (I13, I15).
@@ -289,7 +295,7 @@ impl Running {
         now: Now,
         out: &mut Outbox,
     ) {
-        if !self.effects.tasks.is_empty() {
+        if !self.effects.tasks.is_empty() || self.paxos.acceptor.log.reached.is_some() {
             self.run_tasks(service, now, out);
         }
         if service.applied() < self.paxos.acceptor.log.decided() {
@@ -298,14 +304,23 @@ impl Running {
         if !self.snapshots.is_idle(&self.paxos, &self.storage) {
             self.work_on_snapshot(service, now, out);
         }
+        if self.paxos.grantor.is_pending() || !service.follower_reads.is_empty() {
+            service.serve_follower_reads(&mut self.paxos, now, out);
+        }
         if service.reads() > 0 || service.is_busy() {
             self.serve_reads(service, now, out);
         }
     }
 
-    /// Does what the protocol requested of the other parts.
+    /// Enters a configuration that was decided, and does what the protocol requested of the other parts.
     fn run_tasks<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
+        if let Some(next) = paxos.acceptor.log.reached.take() {
+            if paxos.acceptor.is_later(&next) {
+                storage.begin_epoch(next.epoch);
+            }
+            StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
+        }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {
             snapshots.want_newest(service.applied());
@@ -391,7 +406,7 @@ impl Running {
             let confirmed = leader.confirmed(&paxos.acceptor);
             while let Some(read) = service.next_read(confirmed) {
                 leader.observe_read(&paxos.acceptor, read.point, turn.out);
-                service.read(read, paxos.acceptor.me, turn.out);
+                service.read(read.waiter, read.query, read.staleness, paxos.leader, turn.out);
             }
         }
         // The remaining reads need another burst, and there may be no other input that starts one.

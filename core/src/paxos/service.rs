@@ -1,10 +1,12 @@
 //! The service that a replica provides to clients: the state machine, the sessions, and the requests that wait for a
-//! response. Every replica executes the same commands; requests wait only at the leader.
+//! response. Every replica executes the same commands; they wait only at the leader.
 
 use super::Slot;
 use super::batch::{BatchCommands, time_of};
+use super::follower_reads::FollowerRead;
 use super::leader::ReadPoint;
 use super::log::Value;
+use super::members::Members;
 use super::observe::{CommandSeen, Observation};
 use super::sessions::{Admission, Sessions};
 use super::snapshot::SnapshotHeader;
@@ -14,7 +16,7 @@ use crate::id::{ConnectionId, NodeId, SessionId};
 use crate::machine::StateMachine;
 use crate::outbox::Outbox;
 use crate::random::mix;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
@@ -51,6 +53,8 @@ pub(crate) struct PendingRead {
     pub(crate) waiter: Waiter,
     pub(crate) query: Buffer,
     pub(crate) point: ReadPoint,
+    /// The staleness that the response states, if the client expects one.
+    pub(crate) staleness: Option<Duration>,
 }
 
 pub(crate) struct Service<M> {
@@ -64,6 +68,10 @@ pub(crate) struct Service<M> {
     waiting: VecDeque<(Slot, Vec<Waiter>)>,
     /// The reads that wait, in order of arrival. They are served in this order, so only the first one is checked.
     reads: VecDeque<PendingRead>,
+    /// The reads that wait at a follower, in ascending order of how recent a state they need.
+    pub(crate) follower_reads: VecDeque<FollowerRead>,
+    /// The configuration of the last stop-sign that was applied. Snapshots contain it.
+    members: Option<Members>,
     spare: Vec<Vec<Waiter>>,
     reply: Vec<u8>,
     /// Bytes of the responses to queries in this burst so far.
@@ -81,6 +89,8 @@ impl<M: StateMachine> Service<M> {
             time: WallTime(0),
             waiting: VecDeque::new(),
             reads: VecDeque::new(),
+            follower_reads: VecDeque::new(),
+            members: None,
             spare: Vec::new(),
             reply: Vec::new(),
             answered: 0,
@@ -101,7 +111,12 @@ impl<M: StateMachine> Service<M> {
 
     /// The header of a snapshot of the current state.
     pub(crate) fn head(&self) -> SnapshotHeader {
-        SnapshotHeader { slot: self.applied, time: self.time, digest: self.digest() }
+        SnapshotHeader {
+            slot: self.applied,
+            time: self.time,
+            digest: self.digest(),
+            members: self.members.clone(),
+        }
     }
 
     /// Records that the state machine and the sessions are those of a snapshot.
@@ -110,6 +125,7 @@ impl<M: StateMachine> Service<M> {
     /// state machine than its peers (I15).
     pub(crate) fn installed(&mut self, head: &SnapshotHeader) {
         (self.applied, self.time) = (head.slot, head.time);
+        self.members.clone_from(&head.members);
     }
 }
 
@@ -182,6 +198,9 @@ impl<M: StateMachine> Service<M> {
         // A new leader may have a slower clock than the one before it.
         self.time = self.time.max(time);
         self.machine.advance(self.time);
+        if let Some(members) = Members::of_value(batch) {
+            self.members = Some(members);
+        }
         self.executed.clear();
         for (index, command) in commands.enumerate() {
             let Ok(command) = command else {
@@ -205,16 +224,16 @@ impl<M: StateMachine> Service<M> {
                         Waiter { session: opened, ..waiter }.respond(Status::Done, Some(me), &[], out);
                     }
                 }
-                // No session records a query, because its repetition has no effect. `Query` is served outside the log
-                // and is never in a batch.
+                Verb::Query | Verb::QueryAnywhere => unreachable!("a batch with such a query is malformed"),
+                // No session records a query, because its repetition has no effect.
                 // Only the node that responds computes the reply.
-                Verb::QueryInLog | Verb::Query if waiter.is_none() => {}
+                Verb::QueryInLog if waiter.is_none() => {}
                 // Many queries may be in the log for a value that was small when they were accepted. Their responses
                 // could together exceed the memory of this node, so the client has to send the rest again.
-                Verb::QueryInLog | Verb::Query if self.answered >= MOST_ANSWERED => {
+                Verb::QueryInLog if self.answered >= MOST_ANSWERED => {
                     answer(Status::Overloaded, &[]);
                 }
-                Verb::QueryInLog | Verb::Query => {
+                Verb::QueryInLog => {
                     self.reply.clear();
                     self.machine.query(command.payload, &mut self.reply);
                     self.answered += self.reply.len();
@@ -312,13 +331,22 @@ impl<M: StateMachine> Service<M> {
         self.reads.pop_front()
     }
 
-    /// Serves a read that [`next_read`](Self::next_read) has returned. Its response counts towards the limit of this
-    /// burst.
-    pub(crate) fn read(&mut self, read: PendingRead, me: NodeId, out: &mut Outbox) {
+    /// Serves a read from the current state. Its response counts towards the limit of this burst.
+    pub(crate) fn read(
+        &mut self,
+        waiter: Waiter,
+        query: Buffer,
+        staleness: Option<Duration>,
+        leader: Option<NodeId>,
+        out: &mut Outbox,
+    ) {
         self.reply.clear();
-        self.machine.query(&read.query, &mut self.reply);
-        read.waiter.respond(Status::Done, Some(me), &self.reply, out);
-        out.pool().recycle(read.query);
+        self.machine.query(&query, &mut self.reply);
+        if let Some(staleness) = staleness {
+            self.reply.splice(..0, staleness.as_nanos().to_le_bytes());
+        }
+        waiter.respond(Status::Done, leader, &self.reply, out);
+        out.pool().recycle(query);
         self.answered += self.reply.len();
     }
 

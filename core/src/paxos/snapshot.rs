@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! snapshot: version u8 = 1 | slot u64 | time i64 | digest u64 | sessions | machine
+//!           version u8 = 2 | slot u64 | time i64 | digest u64 | length u32 | members | sessions | machine
 //! ```
 //! `slot` is the first slot that is not in the snapshot, `time` the timestamp of the last batch in it, and `digest` the
 //! digest of the whole state. The end of the session table follows from its encoding, and the remaining bytes are the
@@ -9,6 +10,7 @@
 //! is not part of these bytes, so a transfer can continue from another peer.
 
 use super::Slot;
+use super::members::{LONGEST_MEMBERS, Members};
 use super::sessions::{Coming, Sessions};
 use super::wire::SnapshotName;
 use crate::codec::{Malformed, Reader, Write};
@@ -17,12 +19,14 @@ use crate::time::WallTime;
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The version of the encoding. A snapshot of any other version is refused.
+/// The version of the encoding in a group's first configuration, which builds without reconfiguration can read.
 const VERSION: u8 = 1;
+/// The version in later configurations. A snapshot of any other version is refused.
+const WITH_MEMBERS: u8 = 2;
 const HEAD: usize = 25;
 
 /// The header of a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotHeader {
     /// The snapshot contains the effects of all slots below this one.
     pub(crate) slot: Slot,
@@ -30,6 +34,19 @@ pub(crate) struct SnapshotHeader {
     pub(crate) time: WallTime,
     /// The digest of machine, sessions and time, which the restored state must have too (I21).
     pub(crate) digest: u64,
+    /// The configuration at `slot`, unless it is the first one.
+    pub(crate) members: Option<Members>,
+}
+
+/// Returns the length of the header that begins with `front`, as far as these bytes determine it.
+fn header_length(front: &[u8]) -> Result<usize, Malformed> {
+    let members =
+        front.get(HEAD..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes));
+    match front.first() {
+        None | Some(&VERSION) => Ok(HEAD),
+        Some(&WITH_MEMBERS) if members as usize <= LONGEST_MEMBERS => Ok(HEAD + 4 + members as usize),
+        Some(_) => Err(Malformed),
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +77,13 @@ impl SnapshotWriter {
         machine.freeze();
         sessions.freeze();
         piece.clear();
-        piece.u8(VERSION);
+        piece.u8(if head.members.is_some() { WITH_MEMBERS } else { VERSION });
         piece.u64(head.slot.0);
         piece.u64(head.time.0 as u64);
         piece.u64(head.digest);
+        if let Some(members) = &head.members {
+            piece.block(&members.encode());
+        }
         SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: Xxh3::new() }
     }
 
@@ -148,18 +168,22 @@ impl SnapshotReader {
         let mut rest = bytes;
         if self.head.is_none() {
             // A piece may end anywhere, so the header may arrive in parts.
-            let (front, behind) = rest.split_at(rest.len().min(HEAD - self.front.len()));
-            self.front.extend_from_slice(front);
-            rest = behind;
-            if self.front.len() < HEAD {
-                return Ok(());
+            while let missing @ 1.. = header_length(&self.front)? - self.front.len() {
+                if rest.is_empty() {
+                    return Ok(());
+                }
+                let (front, behind) = rest.split_at(rest.len().min(missing));
+                self.front.extend_from_slice(front);
+                rest = behind;
             }
             let mut fields = Reader::new(&self.front);
-            if fields.u8()? != VERSION {
+            let has_members = fields.u8()? == WITH_MEMBERS;
+            let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
+            let members = if has_members { Some(Members::decode(fields.block()?)?) } else { None };
+            if members.as_ref().is_some_and(|members| members.first > slot) {
                 return Err(Malformed);
             }
-            let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
-            self.head = Some(SnapshotHeader { slot, time, digest });
+            self.head = Some(SnapshotHeader { slot, time, digest, members });
         }
         if let Some(coming) = &mut self.coming {
             // Only the encoding of the session table shows where it ends. The remaining bytes are those of the state
@@ -174,7 +198,7 @@ impl SnapshotReader {
     /// Returns the name of what was read so far, if that includes the header.
     pub(crate) fn name(&self) -> Option<SnapshotName> {
         let (bytes, checksum) = (self.bytes, self.hash.digest());
-        self.head.map(|head| SnapshotName { slot: head.slot, bytes, checksum })
+        self.head.as_ref().map(|head| SnapshotName { slot: head.slot, bytes, checksum })
     }
 
     /// Returns the snapshot's header if the whole snapshot was read.
@@ -183,7 +207,7 @@ impl SnapshotReader {
     /// [`Malformed`] if the snapshot is incomplete.
     pub(crate) fn check<M: StateMachine>(&self, machine: &M) -> Result<SnapshotHeader, Malformed> {
         machine.restore_check()?;
-        self.head.filter(|_| self.sessions.is_some()).ok_or(Malformed)
+        self.head.clone().filter(|_| self.sessions.is_some()).ok_or(Malformed)
     }
 
     /// Replaces the state of machine and sessions with that of the snapshot. Both are replaced together: with the old
@@ -301,15 +325,17 @@ mod tests {
                 apply(&mut machine, &mut sessions, slot as u64 + 1, *command);
             }
             let digest = machine.digest() ^ sessions.digest();
-            let head = SnapshotHeader { slot: Slot(before.len() as u64), time: WallTime(-7), digest };
-            let (bytes, name) = written(&mut machine.clone(), &mut sessions, head, most);
+            let initial = Members::initial(crate::ClusterId(1), crate::PeerSet::first(3));
+            let members = (before.len() % 2 == 1).then(|| initial.promoted(crate::NodeId(3)));
+            let head = SnapshotHeader { slot: Slot(before.len() as u64), time: WallTime(-7), digest, members };
+            let (bytes, name) = written(&mut machine.clone(), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, xxhash_rust::xxh3::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));
 
             // The same snapshot is written while commands are executed, in pieces of another size.
             let mut piece = Vec::new();
             let mut again = Vec::new();
-            let mut writing = SnapshotWriter::begin(head, &mut machine, &mut sessions, &mut piece);
+            let mut writing = SnapshotWriter::begin(head.clone(), &mut machine, &mut sessions, &mut piece);
             let mut more = during.iter();
             while !writing.is_done() {
                 if let Some(command) = more.next() {
@@ -328,7 +354,7 @@ mod tests {
                 prop_assert_eq!(reading.take(&mut copy, chunk), Ok(()));
             }
             prop_assert_eq!(reading.name(), Some(name));
-            prop_assert_eq!(reading.check(&copy), Ok(head));
+            prop_assert_eq!(reading.check(&copy), Ok(head.clone()));
             prop_assert_eq!(reading.end(&mut copy, &mut table), Ok(head));
             prop_assert_eq!(copy.digest() ^ table.digest(), digest);
 

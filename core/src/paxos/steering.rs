@@ -141,6 +141,7 @@ impl Paxos {
         // A late message belongs to a transfer that the leader has given up. It serves clients again by now.
         if take_over.expires <= turn.now.monotonic.as_nanos()
             || !self.steering.reaches_quorum(turn.now, &self.acceptor.config)
+            || self.grantor.is_bound(turn.now, &self.acceptor.config)
             || !self.may_succeed(turn, take_over.ballot)
         {
             return turn.out.sometimes(true, "take-over-ignored");

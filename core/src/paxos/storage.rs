@@ -81,6 +81,8 @@ pub(crate) struct Storage {
     usual: Duration,
     /// Whether the timer is set that writes the mark of an idle journal.
     resting: bool,
+    /// The configuration that new records belong to.
+    epoch: u32,
 }
 
 impl Storage {
@@ -92,7 +94,15 @@ impl Storage {
             waiting_since: None,
             usual: Duration::ZERO,
             resting: false,
+            epoch: 0,
         }
+    }
+
+    /// Begins a configuration. Pending promises are dropped, because they would report its votes to a candidate of the
+    /// previous one.
+    pub(crate) fn begin_epoch(&mut self, epoch: u32) {
+        self.epoch = epoch;
+        self.pending.retain(|(_, reply)| !matches!(reply, PendingReply::Promise { .. }));
     }
 
     /// The number of the last record appended; it is durable once [`durable`](Self::durable) reaches it.
@@ -140,13 +150,20 @@ impl Storage {
     pub(crate) fn append(&mut self, record: &AcceptorRecord, out: &mut Outbox) {
         let (kind, slot, ballot, value) = match record {
             AcceptorRecord::Promise(ballot) => {
-                self.journal.append(RecordKind::Promise, 0, ballot.0, 0, &[], out);
+                self.journal.append(RecordKind::Promise, 0, ballot.0, self.epoch, &[], out);
                 return;
             }
             AcceptorRecord::Vote(slot, ballot, value) => (RecordKind::Vote, slot, *ballot, value),
             AcceptorRecord::Learned(slot, value) => (RecordKind::Learned, slot, Ballot::ZERO, value),
         };
-        self.journal.append(kind, slot.0, ballot.0, 0, &[&value.id.0.to_le_bytes(), &value.bytes], out);
+        self.journal.append(
+            kind,
+            slot.0,
+            ballot.0,
+            self.epoch,
+            &[&value.id.0.to_le_bytes(), &value.bytes],
+            out,
+        );
     }
 
     /// Submits the records of this burst as one group, and writes the mark of the journal when it is idle. The group

@@ -15,9 +15,9 @@ pub use describe::describe;
 pub(crate) use entries::Filling;
 pub use entries::{Entry, least_frame_limit};
 pub use messages::{
-    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
-    kind,
+    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Message,
+    Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotName, SnapshotOffer,
+    SnapshotPiece, TakeOver, Volunteer, kind,
 };
 
 use crate::buffer::Buffer;
@@ -75,7 +75,24 @@ impl From<Malformed> for FrameError {
 /// Maximum size of a piece message without the snapshot's bytes: the header, the snapshot's name, offset and length.
 pub(crate) const AROUND_PIECE: usize = HEADER + 36;
 
+/// The configuration that a frame names, before anything in it is checked.
+pub(crate) fn epoch_of(frame: &[u8]) -> u32 {
+    frame.get(HEADER - 4..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes))
+}
+
 impl Message {
+    /// Whether the message is only about decided values or snapshots, which are the same in every configuration.
+    pub(crate) fn is_about_decisions(&self) -> bool {
+        matches!(
+            self,
+            Message::CatchUp(_)
+                | Message::Learn(_)
+                | Message::Snapshot(_)
+                | Message::Fetch(_)
+                | Message::Piece(_)
+        )
+    }
+
     /// Encodes the message as a frame from `sender` within `address`. The frame names its sender but no receiver, so
     /// the same frame can be sent to several nodes.
     pub fn encode(&self, address: &Address, sender: NodeId, out: &mut Outbox) -> Buffer {

@@ -39,11 +39,12 @@ impl RecordingHeader {
         put_config(bytes, config);
         bytes.block(machine.as_bytes());
         bytes.block(limits);
+        bytes.u32(config.clock_drift);
     }
 
     pub(super) fn decode(content: &[u8]) -> Result<RecordingHeader, Malformed> {
         let mut reader = Reader::new(content);
-        let header = RecordingHeader {
+        let mut header = RecordingHeader {
             build: text(&mut reader)?,
             began: WallTime(reader.u64()? as i64),
             cluster: ClusterId(u128::from_le_bytes(reader.bytes(16)?.try_into().map_err(|_| Malformed)?)),
@@ -53,6 +54,9 @@ impl RecordingHeader {
             machine: text(&mut reader)?,
             limits: reader.block()?.to_vec(),
         };
+        if reader.remaining() > 0 {
+            header.config.clock_drift = reader.u32()?;
+        }
         reader.end()?;
         Ok(header)
     }
@@ -86,6 +90,8 @@ fn put_config(bytes: &mut Vec<u8>, config: &Config) {
         sessions,
         session_window,
         session_bytes,
+        // It follows the other fields of the header, because older recordings end before it.
+        clock_drift: _,
     } = config;
     bytes.u32(group.0);
     bytes.u64(voters.0);

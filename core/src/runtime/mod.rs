@@ -146,6 +146,7 @@ pub trait Endpoint: 'static {
     fn poll_receive(&mut self, cx: &mut Context<'_>, into: &mut Vec<Input>, most: usize) -> Poll<()>;
 
     /// Sets the address of a peer, in the form used in [`Membership`], or removes the peer if `address` is `None`.
+    /// A `#` ends the address; applications may keep their own data about the peer after it.
     fn peer(&mut self, node: NodeId, address: Option<&[u8]>);
 
     /// Returns the buffers of sent frames to `out`, so that they are reused.

@@ -19,7 +19,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;
 /// The newest version of the transport that this build supports.
-pub const VERSION: u16 = 2;
+pub const VERSION: u16 = 3;
+/// The first version whose nodes accept stop-signs. The bytes of the transport itself are those of version 2.
+pub const WITH_RECONFIGURATION: u16 = 3;
 /// The oldest version of the transport that this build supports.
 pub const OLDEST: u16 = 2;
 

@@ -10,8 +10,8 @@
 //!
 //! ```text
 //!  0 serial of the sender's journal u64 | 8 serial that the sender has recorded for the receiver u64
-//! 16 standing of the first u8 | 17 standing of the second u8, 0 if there is no record | 18 six zeros
-//! 24 checksum u64 over bytes 0..24
+//! 16 standing of the first u8 | 17 standing of the second u8, 0 if there is no record
+//! 18 u8: 1 if the receiver was removed from the cluster | 19 five zeros | 24 checksum u64 over bytes 0..24
 //! ```
 
 use super::Refused;
@@ -91,6 +91,8 @@ pub struct Journals {
     pub own: JournalId,
     /// The journal that the sender has recorded for the receiver.
     pub recorded: Option<JournalId>,
+    /// Whether the receiver was removed from the cluster. It gets no frames from which it could learn that.
+    pub is_removed: bool,
 }
 
 impl Journals {
@@ -101,7 +103,7 @@ impl Journals {
         into.u64(self.recorded.map_or(0, |recorded| recorded.serial));
         into.u8(standing_to_byte(Some(self.own)));
         into.u8(standing_to_byte(self.recorded));
-        into.bytes(&[0; 6]);
+        into.bytes(&[self.is_removed.into(), 0, 0, 0, 0, 0]);
         let checksum = xxh3_64_with_seed(&into[start..], SEED);
         into.u64(checksum);
     }
@@ -123,7 +125,11 @@ impl Journals {
         let (own, recorded, own_standing, recorded_standing) =
             fields().map_err(|_: crate::codec::Malformed| Refused::Damaged)?;
         let own = from_parts(own, own_standing)?.ok_or(Refused::Damaged)?;
-        Ok(Journals { own, recorded: from_parts(recorded, recorded_standing)? })
+        Ok(Journals {
+            own,
+            recorded: from_parts(recorded, recorded_standing)?,
+            is_removed: reader.u8() == Ok(1),
+        })
     }
 }
 
@@ -154,7 +160,7 @@ mod tests {
     #[test]
     fn it_is_decoded_unchanged_and_every_flipped_bit_is_refused() {
         for recorded in [None, Some(OTHER), Some(REPLACEMENT)] {
-            let journals = Journals { own: FOUNDER, recorded };
+            let journals = Journals { own: FOUNDER, recorded, is_removed: recorded.is_some() };
             let mut bytes = Vec::new();
             journals.encode(&mut bytes);
             assert_eq!(bytes.len(), JOURNALS);

@@ -50,6 +50,8 @@ pub enum Refused {
         /// The journal of this node.
         own: JournalId,
     },
+    /// This peer reports that this node was removed from the cluster.
+    SelfRemoved(NodeId),
     /// The journal of a peer that connected for the first time could not be recorded in time.
     Unrecorded(NodeId),
     /// A frame is longer than this node accepts.
@@ -93,6 +95,7 @@ impl fmt::Display for Refused {
                 "{by} has recorded journal {recorded} for this node, which has {own}: this node was reformatted and \
                  has lost its promises; restore its previous data directory, or format it as a replacement"
             ),
+            Refused::SelfRemoved(by) => write!(f, "{by} reports that this node was removed from the cluster"),
             Refused::Unrecorded(node) => {
                 write!(f, "the journal of {node} could not be recorded in time; check the disk of this node")
             }

@@ -6,6 +6,8 @@ mod control;
 mod decided;
 mod implausible;
 mod lab;
+mod leases;
+mod members;
 mod phase_one;
 mod replica;
 mod roles;

@@ -6,9 +6,9 @@ use seedfast_core::journal::frame::Header;
 use seedfast_core::journal::{DeviceOrigin, Identity, RecordKind};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
-    describe, kind,
+    Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotName,
+    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, describe, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId, founding};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Output, Step};
@@ -205,6 +205,13 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
             "although it did not volunteer",
             Message::TakeOver(TakeOver { ballot: old, commit: Slot(1), expires: u64::MAX }),
         ),
+        (
+            1,
+            "although leases are off",
+            Message::LeaseGrant(LeaseGrant { ballot: own, round: 0, nanos: u64::MAX, clock: 0 }),
+        ),
+        (1, "", Message::LeaseRelease(LeaseRelease { ballot: old, round: 1 })),
+        (1, "without a grant", Message::ReadIndex(ReadIndex { ballot: old, commit: Slot(2), clock: 0 })),
     ]
 }
 

@@ -9,6 +9,7 @@
 //! values. A read therefore waits for large writes before it on the same connection: until they are applied, the
 //! estimate would be too small.
 
+use super::reads::ReadSettings;
 use super::replies::Replies;
 use super::service::{Counter, RespService};
 use crate::resp::translate::Translation;
@@ -38,6 +39,7 @@ struct QueuedCommand {
     payload: Range<usize>,
     write: bool,
     reads: bool,
+    settings: ReadSettings,
 }
 
 /// A read waits if the writes in progress before it exceed this number of bytes.
@@ -73,9 +75,15 @@ impl Batch {
 
     /// Adds the command whose encoding was appended from `start` on.
     #[inline]
-    pub(super) fn push(&mut self, start: usize, sequence: u64, asked: Translation) {
+    pub(super) fn push(&mut self, start: usize, sequence: u64, asked: Translation, settings: ReadSettings) {
         let payload = start..self.payloads.len();
-        self.commands.push(QueuedCommand { sequence, payload, write: asked.write, reads: asked.reads });
+        self.commands.push(QueuedCommand {
+            sequence,
+            payload,
+            write: asked.write,
+            reads: asked.reads,
+            settings,
+        });
     }
 
     /// Decides the route of the batch, which is complete.
@@ -110,9 +118,16 @@ impl Batch {
             if self.in_log {
                 replies.in_log(command.sequence);
             }
+            let (verb, acknowledged_below) = match command.settings.allowed().filter(|_| !self.in_log) {
+                Some(allowed) => {
+                    replies.anywhere(command.sequence, command.settings.staleness.is_some());
+                    (Verb::QueryAnywhere, allowed.as_nanos())
+                }
+                None => (verb, 0),
+            };
             let payload = &self.payloads[command.payload.clone()];
             let mut frame = service.buffer();
-            Request { verb, acknowledged_below: 0, payload }.encode(&mut frame);
+            Request { verb, acknowledged_below, payload }.encode(&mut frame);
             let group = service.settings().group;
             connection.request(group, SessionId::NONE, command.sequence, frame.freeze());
             writes += usize::from(command.write);

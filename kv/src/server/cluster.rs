@@ -9,6 +9,7 @@ use super::service::{Member, RespService};
 use crate::resp::slot::SLOTS;
 use crate::resp::{Args, ReplyWriter, slot_of};
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt::Write;
 use seedfast_core::NodeId;
 
@@ -23,16 +24,16 @@ pub fn name(service: &RespService, node: NodeId) -> String {
 }
 
 /// Returns the leader, or while none is known, the previous one.
-fn last_leader(service: &RespService) -> Option<&Member> {
+fn last_leader(service: &RespService) -> Option<Member> {
     service.last_leader().and_then(|leader| service.member(leader))
 }
 
 /// Returns the leader, then the other members, or nothing if no leader was ever known.
-fn in_order(service: &RespService) -> impl Iterator<Item = &Member> {
-    let leader = last_leader(service);
-    let others =
-        service.settings().members.iter().filter(move |member| leader.is_some_and(|l| l.node != member.node));
-    leader.into_iter().chain(others)
+fn in_order(service: &RespService) -> Vec<Member> {
+    let Some(leader) = last_leader(service) else { return Vec::new() };
+    let mut members = service.members().to_vec();
+    members.sort_by_key(|member| member.node != leader.node);
+    members
 }
 
 /// The subcommands, each with a one-sentence summary.
@@ -75,7 +76,7 @@ pub(super) fn answer(service: &RespService, args: Args<'_>, out: &mut ReplyWrite
 }
 
 fn slots(service: &RespService, out: &mut ReplyWriter<'_>) {
-    let nodes = in_order(service).count();
+    let nodes = in_order(service).len();
     out.array(usize::from(nodes > 0));
     if nodes == 0 {
         return;
@@ -102,11 +103,11 @@ fn shards(service: &RespService, out: &mut ReplyWriter<'_>) {
         out.integer(0);
         out.integer(i64::from(SLOTS) - 1);
     }
-    let members = &service.settings().members;
+    let members = service.members();
     out.bulk(b"nodes");
     out.array(members.len());
-    for member in members {
-        let role = if leader == Some(member) { "master" } else { "replica" };
+    for member in members.iter() {
+        let role = if leader.as_ref() == Some(member) { "master" } else { "replica" };
         out.map(7);
         out.bulk(b"id");
         out.bulk(name(service, member.node).as_bytes());
@@ -129,11 +130,11 @@ fn shards(service: &RespService, out: &mut ReplyWriter<'_>) {
 fn nodes(service: &RespService) -> String {
     let leader = last_leader(service);
     let mut text = String::new();
-    for member in &service.settings().members {
+    for member in service.members().iter() {
         let Member { node, host, port, peer_port } = member;
         let myself = if *node == service.settings().node { "myself," } else { "" };
         let _ = write!(text, "{} {host}:{port}@{peer_port} {myself}", name(service, *node));
-        let _ = match leader {
+        let _ = match &leader {
             Some(leader) if leader == member => {
                 writeln!(text, "master - 0 0 0 connected 0-{}", SLOTS - 1)
             }
@@ -153,7 +154,7 @@ fn info(service: &RespService) -> String {
         "cluster_state:{state}\r\ncluster_slots_assigned:{slots}\r\ncluster_slots_ok:{slots}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{}\r\ncluster_size:{}\r\n\
          cluster_current_epoch:0\r\ncluster_my_epoch:0\r\n",
-        service.settings().members.len(),
+        service.members().len(),
         u8::from(known),
     );
     text

@@ -2,9 +2,11 @@
 
 use super::batch::Batch;
 use super::local::{self, AfterCommand};
+use super::reads::ReadSettings;
 use super::replies::Replies;
 use super::service::{ClientInfo, Counter, RespService};
 use super::transaction::{Executed, Transaction};
+use crate::integer;
 use crate::resp::reply::TransactionReply;
 use crate::resp::table::{self, CommandName, Spec};
 use crate::resp::{Args, ProtocolError, ReplyWriter, translate};
@@ -12,6 +14,7 @@ use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use seedfast_core::Duration;
 
 /// The capacity, in bytes, above which scratch memory is released.
 const LARGEST_KEPT: usize = 16 << 10;
@@ -26,6 +29,7 @@ pub(super) struct RequestHandler {
     /// Bytes that are ready to be sent.
     pub(super) out: Vec<u8>,
     scratch: Vec<u8>,
+    reads: ReadSettings,
 }
 
 /// Whether the connection stays open after a request.
@@ -48,6 +52,7 @@ impl RequestHandler {
             transaction: Transaction::default(),
             out: Vec::new(),
             scratch: Vec::new(),
+            reads: ReadSettings::default(),
         }
     }
 
@@ -80,7 +85,7 @@ impl RequestHandler {
         match translate::translate(verb, args, &mut self.scratch, self.batch.payloads()) {
             Ok(asked) => {
                 let sequence = self.replies.ask(self.client.version.get(), asked, None);
-                self.batch.push(start, sequence, asked);
+                self.batch.push(start, sequence, asked, self.reads);
             }
             Err(error) => self.reply(|out| out.error(error)),
         }
@@ -145,7 +150,7 @@ impl RequestHandler {
         match self.transaction.execute(most, self.batch.payloads()) {
             Executed::Asked(asked, parts) => {
                 let sequence = self.replies.ask(self.client.version.get(), asked, Some(parts));
-                self.batch.push(start, sequence, asked);
+                self.batch.push(start, sequence, asked, self.reads);
             }
             Executed::Written(parts) => self.reply(|out| {
                 out.array(parts.len());
@@ -190,7 +195,32 @@ impl RequestHandler {
         After::KeepOpen
     }
 
+    /// Handles `SEEDFAST STALENESS`.
+    fn staleness(&mut self, args: Args<'_>) {
+        let millis = || integer::parse(args.get(2)).and_then(|millis| u32::try_from(millis).ok());
+        if args.len() == 2 {
+            self.replies.last_staleness();
+        } else if let (3, Some(millis)) = (args.len(), millis()) {
+            self.reads.staleness = Some(Duration::from_millis(millis.into()));
+            self.reply(|out| out.ok());
+        } else {
+            self.reply(|out| {
+                out.error("ERR the staleness is one number of milliseconds, from 0 to 4294967295")
+            });
+        }
+    }
+
     fn local(&mut self, spec: &Spec, args: Args<'_>) -> After {
+        match spec.verb {
+            CommandName::ReadOnly => self.reads.is_anywhere = true,
+            CommandName::ReadWrite => self.reads.is_anywhere = false,
+            CommandName::Reset => self.reads = ReadSettings::default(),
+            CommandName::Seedfast if args.get(1).eq_ignore_ascii_case(b"STALENESS") => {
+                self.staleness(args);
+                return After::KeepOpen;
+            }
+            _ => {}
+        }
         if spec.verb == CommandName::Reset {
             self.transaction.forget();
         }

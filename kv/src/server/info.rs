@@ -79,7 +79,7 @@ fn stats(service: &RespService, text: &mut String) {
 }
 
 fn replication(service: &RespService, text: &mut String) {
-    let others = service.settings().members.len().saturating_sub(1);
+    let others = service.members().len().saturating_sub(1);
     if service.leads() {
         line(text, "role", "master");
         line(text, "connected_slaves", others);
@@ -109,7 +109,7 @@ pub fn status(service: &RespService) -> String {
     let _ = writeln!(text, "node: {}", settings.node.0);
     let _ = writeln!(text, "cluster: {:032x}", settings.cluster.0);
     let _ = writeln!(text, "role: {role}");
-    for member in &settings.members {
+    for member in service.members().iter() {
         let leads = if service.leader() == Some(member.node) { ", leads" } else { "" };
         let _ = writeln!(text, "member {}: {}:{}{leads}", member.node.0, member.host, member.port);
     }

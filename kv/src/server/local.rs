@@ -86,7 +86,7 @@ pub(super) fn answer(
             return AfterCommand::Close;
         }
         CommandName::Reset => out.simple("RESET"),
-        // `READONLY` permits stale reads and does not demand them, so reads of followers still return `MOVED`.
+        // The handler has changed the settings of the connection.
         CommandName::ReadOnly | CommandName::ReadWrite | CommandName::Asking => out.ok(),
         CommandName::Seedfast => return seedfast(args, service, out),
         other => panic!("{other:?} is for the replicas"),
@@ -364,7 +364,7 @@ fn wait(args: Args<'_>, service: &RespService, out: &mut ReplyWriter<'_>) {
         (_, None) => out.error("ERR timeout is not an integer or out of range"),
         (_, Some(..0)) => out.error("ERR timeout is negative"),
         _ if !service.leads() => out.error("ERR WAIT cannot be used with replica instances"),
-        _ => out.integer(service.settings().members.len() as i64 / 2),
+        _ => out.integer(service.members().len() as i64 / 2),
     }
 }
 

@@ -20,6 +20,7 @@ mod handler;
 pub mod http;
 pub mod info;
 mod local;
+mod reads;
 mod replies;
 pub mod service;
 mod transaction;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::task::{Context, Poll};
 use seedfast_core::client::{RESPONSE_HEADER, Response, Status};
-use seedfast_core::codec::Malformed;
+use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::{Buffer, NodeId};
 
 /// The pending replies, the oldest in front.
@@ -22,6 +22,8 @@ pub(super) struct Replies {
     first: u64,
     /// The total size, in bytes, of responses and replies that wait for earlier ones.
     held: usize,
+    /// The staleness of the last response that was released, in microseconds.
+    staleness: i64,
 }
 
 /// A pending reply, and the protocol version at the time of its request.
@@ -35,6 +37,8 @@ enum QueuedReply {
     Asked {
         asked: Translation,
         in_log: bool,
+        /// If the response states its staleness, whether the reply does so too.
+        shows_staleness: Option<bool>,
         answer: Option<VerifiedResponse>,
         parts: Option<Box<[TransactionReply]>>,
     },
@@ -42,6 +46,8 @@ enum QueuedReply {
     Written(Buffer),
     /// The reply of an operator's command that is still running.
     Later(Operated),
+    /// The reply is the staleness of the response before it.
+    Staleness,
 }
 
 /// A response of the replicas whose checksum was verified.
@@ -49,6 +55,8 @@ struct VerifiedResponse {
     status: Status,
     leader: Option<NodeId>,
     frame: Buffer,
+    /// The offset of the store's reply in the frame.
+    start: usize,
 }
 
 /// The outcome of releasing the first pending reply.
@@ -95,7 +103,10 @@ impl Replies {
         asked: Translation,
         parts: Option<Box<[TransactionReply]>>,
     ) -> u64 {
-        self.push(version, QueuedReply::Asked { asked, in_log: false, answer: None, parts })
+        self.push(
+            version,
+            QueuedReply::Asked { asked, in_log: false, shows_staleness: None, answer: None, parts },
+        )
     }
 
     /// Marks the request with this sequence number as one that goes through the log.
@@ -103,6 +114,18 @@ impl Replies {
         if let Some(QueuedReply::Asked { in_log, .. }) = self.at(sequence) {
             *in_log = true;
         }
+    }
+
+    /// Marks the request with this sequence number as one that a follower may serve.
+    pub(super) fn anywhere(&mut self, sequence: u64, is_shown: bool) {
+        if let Some(QueuedReply::Asked { shows_staleness, .. }) = self.at(sequence) {
+            *shows_staleness = Some(is_shown);
+        }
+    }
+
+    /// Adds the reply to `SEEDFAST STALENESS`.
+    pub(super) fn last_staleness(&mut self) {
+        self.push(RespVersion::Resp2, QueuedReply::Staleness);
     }
 
     /// Adds a complete reply that waits for earlier ones.
@@ -138,7 +161,7 @@ impl Replies {
             return Ok(None);
         };
         let in_log = InLog(*in_log);
-        *answer = Some(VerifiedResponse { status, leader, frame });
+        *answer = Some(VerifiedResponse { status, leader, frame, start: RESPONSE_HEADER });
         self.held += size;
         Ok(Some(in_log))
     }
@@ -165,7 +188,7 @@ impl Replies {
                     Err(why) => writer.error(format_args!("ERR {why}")),
                 }
             }
-            QueuedReply::Asked { .. } | QueuedReply::Written(_) => {}
+            QueuedReply::Asked { .. } | QueuedReply::Written(_) | QueuedReply::Staleness => {}
         }
         // The reply is removed as a whole because an empty buffer in its place would require an allocation.
         let Some(Owed { reply, .. }) = self.owed.pop_front() else { return Ok(Released::Nothing) };
@@ -175,7 +198,17 @@ impl Replies {
         }
         let mut released = Released::Written;
         match reply {
-            QueuedReply::Asked { asked, answer: Some(answer), parts, .. } => {
+            QueuedReply::Staleness => ReplyWriter::new(out, version).integer(self.staleness),
+            QueuedReply::Asked { asked, answer: Some(mut answer), parts, shows_staleness, .. } => {
+                self.staleness = 0;
+                if let (Some(is_shown), Status::Done) = (shows_staleness, answer.status) {
+                    self.staleness = Reader::new(&answer.frame[answer.start..]).u64()?.div_ceil(1_000) as i64;
+                    answer.start += size_of::<u64>();
+                    if is_shown && version == RespVersion::Resp3 {
+                        out.extend_from_slice(b"|1\r\n+staleness-us\r\n");
+                        ReplyWriter::new(out, version).integer(self.staleness);
+                    }
+                }
                 write(&answer, asked, parts.as_deref(), service, &mut ReplyWriter::new(out, version))?;
                 if asked.form == ReplyForm::Watch {
                     released = Released::Watched(answer.revision());
@@ -197,7 +230,7 @@ impl Replies {
 impl VerifiedResponse {
     /// The revision in the response to a `WATCH`.
     fn revision(&self) -> Option<u64> {
-        match (self.status, Reply::decode(&self.frame[RESPONSE_HEADER..])) {
+        match (self.status, Reply::decode(&self.frame[self.start..])) {
             (Status::Done, Ok(Reply::Integer(revision))) => u64::try_from(revision).ok(),
             _ => None,
         }
@@ -215,7 +248,7 @@ fn write(
     service.add(Counter::Commands, 1);
     match answer.status {
         Status::Done => {
-            let reply = &answer.frame[RESPONSE_HEADER..];
+            let reply = &answer.frame[answer.start..];
             return match parts {
                 None => reply::write(reply, asked.form, out),
                 Some(parts) => reply::write_transaction(reply, parts, out),

@@ -71,7 +71,7 @@ pub struct Settings {
     pub node: NodeId,
     /// The group that serves every key.
     pub group: GroupId,
-    /// All members, including this node.
+    /// The members until [`RespService::set_members`] is called.
     pub members: Vec<Member>,
     /// The version of the binary.
     pub version: &'static str,
@@ -149,6 +149,7 @@ pub struct RespService(Rc<ServiceState>);
 
 struct ServiceState {
     settings: Settings,
+    members: RefCell<Rc<[Member]>>,
     clock: Box<dyn Fn() -> Now>,
     started: Now,
     leader: Cell<Option<NodeId>>,
@@ -173,6 +174,7 @@ impl RespService {
     pub fn new(settings: Settings, clock: impl Fn() -> Now + 'static) -> Self {
         let started = clock();
         RespService(Rc::new(ServiceState {
+            members: RefCell::new(settings.members.as_slice().into()),
             settings,
             clock: Box::new(clock),
             started,
@@ -281,8 +283,18 @@ impl RespService {
         }
     }
 
-    pub(super) fn member(&self, node: NodeId) -> Option<&Member> {
-        self.0.settings.members.iter().find(|member| member.node == node)
+    /// Returns the current members.
+    pub fn members(&self) -> Rc<[Member]> {
+        self.0.members.borrow().clone()
+    }
+
+    /// Replaces the members after a reconfiguration.
+    pub fn set_members(&self, members: Vec<Member>) {
+        self.0.members.replace(members.into());
+    }
+
+    pub(super) fn member(&self, node: NodeId) -> Option<Member> {
+        self.members().iter().find(|member| member.node == node).cloned()
     }
 
     /// Returns whether this node is the leader, to its own knowledge.
@@ -393,6 +405,7 @@ impl RespService {
         if all.iter().all(|(name, _)| !name.eq_ignore_ascii_case("STATUS")) {
             all.insert(0, ("STATUS", "Returns the identity of this node, the leader, and statistics."));
         }
+        all.push(("STALENESS [<milliseconds>]", "Sets how stale reads may be after READONLY, or returns how stale the last one was, in microseconds."));
         all
     }
 }

@@ -83,7 +83,7 @@ fn commands_after_an_operation_wait_for_its_reply() {
     bench.wire.push(&array(["PING"].into_iter()));
     bench.settle();
     let received = bench.received();
-    assert!(received.starts_with(r"$4\r\ndone\r\n-ERR 1 words too many\r\n:2\r\n*5\r\n"), "{received}");
+    assert!(received.starts_with(r"$4\r\ndone\r\n-ERR 1 words too many\r\n:2\r\n*7\r\n"), "{received}");
     assert!(received.contains("+SNAPSHOT") && received.ends_with(r"+PONG\r\n"), "{received}");
 }
 

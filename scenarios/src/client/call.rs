@@ -67,6 +67,8 @@ pub(super) struct Call {
     pub(super) due: Instant,
     /// The time at which the client gives up.
     pub(super) patience: Option<Instant>,
+    /// The staleness in nanoseconds that a read allows, if a follower may serve it.
+    pub(super) staleness: Option<u64>,
 }
 
 impl Call {
@@ -102,6 +104,7 @@ impl Call {
             sent: false,
             due: Instant::ZERO,
             patience: None,
+            staleness: None,
         }
     }
 
@@ -162,7 +165,9 @@ impl Call {
         self.attempts += 1;
         self.sent = true;
         let mut bytes = out.buffer();
-        Request { verb: self.verb, acknowledged_below, payload: &self.payload }.encode(&mut bytes);
+        let (verb, acknowledged_below) =
+            self.staleness.map_or((self.verb, acknowledged_below), |allowed| (Verb::QueryAnywhere, allowed));
+        Request { verb, acknowledged_below, payload: &self.payload }.encode(&mut bytes);
         let (session, sequence) = (self.session, self.sequence);
         out.push(ClientOutput::Request { to, session, sequence, bytes: bytes.freeze() });
     }

@@ -3,7 +3,8 @@
 use super::attempts::cause_of;
 use super::call::{Call, CallKind};
 use super::{Answered, ClientRole, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
-use crate::history::{Cause, OperationEnd};
+use crate::history::{Cause, Key, OperationEnd};
+use crate::oracles::staleness;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_sim::{ClientOutbox, ClientOutput};
@@ -24,7 +25,7 @@ impl WorkloadClient {
         ledger: &mut Ledger,
         out: &mut dyn ClientOutbox,
     ) {
-        let (to, oldest) = (self.target, self.oldest());
+        let (to, oldest) = (self.choose_node(index), self.oldest());
         let Call { what, verb, session, sequence, attempts, .. } = self.calls[index];
         let acknowledged = if verb == Verb::Command && session == self.session {
             let late = oldest - self.acknowledged >= MOST_LATE
@@ -59,6 +60,47 @@ impl WorkloadClient {
         let first = self.workload.attempt_millis * MILLI;
         let most = (first << unanswered.min(4)).min(LONGEST.max(first));
         self.calls[index].due = self.after(now, most / 2, most);
+    }
+
+    /// Returns the node for the next attempt of a call. Some reads go to any node first.
+    fn choose_node(&mut self, index: usize) -> NodeId {
+        let (call, percent) = (&mut self.calls[index], self.workload.anywhere_percent);
+        let may_stray =
+            call.verb == Verb::Query && call.attempts == 0 && self.finals.is_empty() && !self.anonymous;
+        if percent == 0 || !may_stray || self.random.below(100) >= percent {
+            return self.target;
+        }
+        let is_list = matches!(call.key(), Some(Key::List(_)));
+        call.staleness = Some(if is_list { self.workload.staleness_millis * MILLI } else { 0 });
+        NodeId(self.random.below(self.nodes.into()) as u8)
+    }
+
+    /// Handles the result of a read that states its staleness.
+    fn done_anywhere(
+        &mut self,
+        index: usize,
+        now: Instant,
+        response: &Response<'_>,
+        ledger: &mut Ledger,
+        out: &mut dyn ClientOutbox,
+    ) {
+        let Some((stated, payload)) = response.payload.split_first_chunk() else {
+            return self.problem(ledger, "a response does not state its staleness".into());
+        };
+        let (stated, call) = (u64::from_le_bytes(*stated), &self.calls[index]);
+        let (1.., CallKind::Operation(operation), Some((read, _)), Some(allowed)) =
+            (stated, call.what, call.recorded, call.staleness)
+        else {
+            return self.done(index, now, &Response { payload, ..*response }, ledger, out);
+        };
+        match operation
+            .end(payload)
+            .and_then(|end| staleness::judge(&ledger.history, read, &end, stated, allowed))
+        {
+            // The history is checked for linearizability, so it must not contain this result.
+            Ok(()) => self.finish(index, now, OperationEnd::Fail, Some(Cause::StaleRead), ledger),
+            Err(what) => self.violated("I37", ledger, what),
+        }
     }
 
     /// Makes the next node the target if the target is `node`, which does not respond or does not lead.
@@ -158,6 +200,9 @@ impl WorkloadClient {
         ledger.attempts.answered(self.number, node, now, operation, response.status);
         let cause = cause_of(response.status);
         match response.status {
+            Status::Done if call.staleness.is_some() => {
+                self.done_anywhere(index, now, &response, ledger, out)
+            }
             Status::Done => self.done(index, now, &response, ledger, out),
             Status::NotLeader | Status::Overloaded => {
                 call.refusals += 1;

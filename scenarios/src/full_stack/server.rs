@@ -19,6 +19,11 @@ pub fn address(node: NodeId) -> String {
     format!("{node}:7000")
 }
 
+/// The address at which a node listens for its peers.
+pub fn peer_address(node: NodeId) -> String {
+    format!("{node}:{PEERS}")
+}
+
 const RESP: u16 = 7001;
 
 /// Returns the address on which `node` listens for RESP clients.
@@ -56,7 +61,7 @@ pub async fn serve<R: Runtime<Endpoint = Mesh<R>>>(
     operator: Rc<OnceCell<Connection>>,
 ) -> String {
     let limits = limits.of_incarnation(start.frame_limit, |count| runtime.choose(count));
-    let members = (0..nodes).map(|node| (NodeId(node), format!("{}:{PEERS}", NodeId(node)))).collect();
+    let members = (0..nodes).map(|node| (NodeId(node), peer_address(NodeId(node)))).collect();
     let membership = Membership { cluster: start.cluster, me: start.node, members };
     let ports = async {
         let endpoint = Mesh::open(&runtime, membership, limits.peers).await?;

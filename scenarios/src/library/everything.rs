@@ -6,8 +6,8 @@
 //! more crashes, also during recovery; a power loss on all nodes; partitions and bad links; loss, duplication,
 //! reordering and corruption of messages; the loss of all messages of one kind; pauses and slow turns; clock faults;
 //! slow, failing, full, damaged and lost devices; small journals, windows, batches and session tables; planned changes
-//! of the leader. In a few runs a minority stays impaired after all other faults have ended, and clients continue: see
-//! `partial-failure`.
+//! of the leader and of the members; leases. In a few runs a minority stays impaired after all other faults have ended,
+//! and clients continue: see `partial-failure`.
 
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
@@ -15,7 +15,7 @@ use crate::sampler::{
     Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator,
 };
 use crate::strange;
-use seedfast_sim::{Nanos, Plan};
+use seedfast_sim::{Fault, Nanos, Plan};
 use std::ops::Range;
 
 /// The scenario of this module.
@@ -118,10 +118,38 @@ fn plan(seed: u64) -> Plan {
         workload.sessions = workload.sessions.max(2 * u64::from(sketch.workers) + 2 + workload.openings);
         sketch.go_on();
     }
+    // They come late too, because a cluster that has shrunk may not tolerate the isolation of its leader.
+    changes_of_members(&mut sketch, &mut draws.of("members"), &late);
+    // A clock that stops breaks every bound of its drift.
+    let mut draw = draws.of("leases");
+    if draw.percent(25) && !sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Freeze { .. })) {
+        operator::leases(&mut sketch, &mut draw, DRIFT / 1_000 + 1_000);
+    }
     sketch.plan()
 }
 
 type Family = fn(&mut Sketch, &mut Draw, &Range<Nanos>);
+
+/// Draws changes of the members, unless a fault of the run is permanent. Those spare a majority of all nodes, which need
+/// not be a majority of the voters.
+fn changes_of_members(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
+    let is_permanent = |fault: &Fault| {
+        matches!(
+            fault,
+            Fault::Impair { .. }
+                | Fault::LoseDevices { .. }
+                | Fault::Rot { .. }
+                | Fault::LoseWrite { .. }
+                | Fault::Misdirect { .. }
+                | Fault::Unreadable { .. }
+        )
+    };
+    if sketch.nodes >= 4 && draw.percent(40) && !sketch.faults.iter().any(|timed| is_permanent(&timed.fault))
+    {
+        sketch.workload.spares = 1;
+        (0..draw.between(3, 8)).for_each(|_| operator::change_members(sketch, draw, when));
+    }
+}
 
 fn environment(sketch: &mut Sketch, draws: &Draws) {
     let mut draw = draws.of("network");

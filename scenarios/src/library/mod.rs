@@ -3,10 +3,12 @@
 pub mod clocks;
 pub mod crashes;
 pub mod everything;
+pub mod leases;
 pub mod lossy;
 pub mod media;
 pub mod partial;
 pub mod partitions;
+pub mod reconfiguration;
 pub mod standard;
 pub mod steady;
 pub mod steering;
@@ -21,10 +23,12 @@ use std::collections::BTreeMap;
 pub use clocks::CLOCKS;
 pub use crashes::CRASHES;
 pub use everything::EVERYTHING;
+pub use leases::LEASES;
 pub use lossy::LOSSY;
 pub use media::{AMNESIA, BIT_ROT, FULL_DISK, NO_GOOD_COPY, SLOW_DISK, SNAPSHOTS, TORN_DISK, TORN_NVM};
 pub use partial::PARTIAL_FAILURE;
 pub use partitions::PARTITIONS;
+pub use reconfiguration::RECONFIGURATION;
 pub use standard::STANDARD;
 pub use steady::STEADY;
 pub use steering::STEERING;
@@ -65,7 +69,7 @@ impl Scenario for Mix {
 }
 
 /// Every scenario of this library, the default mix first.
-pub const ALL: [&dyn Scenario; 18] = [
+pub const ALL: [&dyn Scenario; 20] = [
     &EVERYTHING,
     &STEADY,
     &PARTITIONS,
@@ -73,6 +77,8 @@ pub const ALL: [&dyn Scenario; 18] = [
     &CRASHES,
     &SUCCESSION,
     &STEERING,
+    &RECONFIGURATION,
+    &LEASES,
     &CLOCKS,
     &LOSSY,
     &TORN_DISK,

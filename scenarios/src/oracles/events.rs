@@ -4,7 +4,7 @@
 use super::step::{Commands, Votes};
 use super::{By, ProtocolStep};
 use seedfast_core::paxos::Ballot;
-use seedfast_core::paxos::observe::CommandSeen;
+use seedfast_core::paxos::observe::{CommandSeen, MembersSeen};
 use seedfast_core::{GroupId, Incarnation, Instant, NodeId, PeerSet, SessionId};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -128,6 +128,16 @@ impl Events {
             }
             ProtocolStep::Trim { below } => self.line(by, "trim", format_args!("\"s\":{below}")),
             ProtocolStep::Amnesiac => self.bare(by, "amnesiac"),
+            ProtocolStep::StopSign { value, next } => {
+                self.line(
+                    by,
+                    "stop-sign",
+                    format_args!("\"v\":\"{:016x}\",{}", value.0, configuration(next)),
+                );
+            }
+            ProtocolStep::Configure { members } => {
+                self.line(by, "configure", format_args!("{}", configuration(members)))
+            }
             // This step refers to journal records, which no other event does.
             ProtocolStep::Durable { .. } => {}
         }
@@ -168,6 +178,10 @@ impl Events {
         self.open(name, by);
         let _ = writeln!(self.lines, ",{fields}}}");
     }
+}
+
+fn configuration(MembersSeen { epoch, first, voters, all }: MembersSeen) -> String {
+    format!("\"epoch\":{epoch},\"s\":{first},\"voters\":{},\"members\":{}", nodes(voters), nodes(all))
 }
 
 fn accepted(votes: Votes<'_>) -> String {

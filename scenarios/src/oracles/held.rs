@@ -74,10 +74,15 @@ impl LogSizes {
     /// I18 if a leader accepted commands although its log was full; I22 if a node trimmed slots that it should have
     /// kept.
     pub fn see(&mut self, by: By, step: &ProtocolStep<'_>, length: impl Fn(CommandSeen) -> u64) -> Verdict {
+        // A node enters the configuration of a fetched snapshot between trimming its log and reporting the new state.
+        // That has outputs, so the node can crash there, and restarts with the snapshot then.
+        if matches!(step, ProtocolStep::Configure { .. }) {
+            return Ok(());
+        }
         let has_room = self.has_room();
         let log = &mut self.logs[by.index()];
         if let Some(suspect) = log.suspect.take()
-            && !matches!(*step, ProtocolStep::Install { slot, .. } if slot == suspect)
+            && !matches!(*step, ProtocolStep::Install { slot, .. } | ProtocolStep::Restart { first: slot, .. } if slot == suspect)
         {
             let what = format!(
                 "{} trimmed slots below {suspect}, but has a snapshot of slot {} and room for {} slots",

@@ -3,35 +3,33 @@
 use super::acknowledged::Acknowledged;
 use super::agreement::Agreement;
 use super::amnesia::Amnesia;
+use super::configurations::Configurations;
 use super::digests::Digests;
 use super::durability::DurableState;
 use super::exactly_once::ExactlyOnce;
 use super::liveness::Liveness;
-use super::majority::Majority;
 use super::one_value::OneValue;
 use super::ownership::Ownership;
-use super::phase_one::PhaseOne;
 use super::prefix::StablePrefix;
-use super::promises::TruthfulPromises;
 use super::service::ServiceOracles;
 use super::validity::Validity;
-use super::{By, Oracle, ProtocolStep, Verdict};
+use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
 use seedfast_core::paxos::observe::CommandSeen;
-use seedfast_core::{Incarnation, Instant, NodeId};
+use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::{ClientId, ClientInput, ClientOutput};
 
 /// The oracles, and the command that liveness is measured with.
 pub struct Judge {
     durability: DurableState,
     ownership: Ownership,
-    promises: TruthfulPromises,
-    phase_one: PhaseOne,
+    configurations: Configurations,
+    /// The number of the configuration that the run has to reach.
+    planned: u32,
     one_value: OneValue,
     validity: Validity,
     prefix: StablePrefix,
     agreement: Agreement,
-    majority: Majority,
     once: ExactlyOnce,
     digests: Digests,
     acknowledged: Acknowledged,
@@ -47,13 +45,12 @@ impl Judge {
         Judge {
             durability: DurableState::new(nodes),
             ownership: Ownership::default(),
-            promises: TruthfulPromises::new(nodes),
-            phase_one: PhaseOne::new(nodes),
+            configurations: Configurations::new(nodes, PeerSet::first(nodes)),
+            planned: 0,
             one_value: OneValue::default(),
             validity: Validity::default(),
             prefix: StablePrefix::new(nodes),
             agreement: Agreement::default(),
-            majority: Majority::new(nodes),
             once: ExactlyOnce::default(),
             digests: Digests::default(),
             acknowledged: Acknowledged::default(),
@@ -62,6 +59,22 @@ impl Judge {
             service: ServiceOracles::new(nodes, deadlines),
             fresh: None,
         }
+    }
+
+    /// Sets the first voters among the `nodes` nodes, and the number of stop-signs that must be decided.
+    pub fn plan_changes(&mut self, nodes: usize, voters: PeerSet, planned: u32) {
+        (self.configurations, self.planned) = (Configurations::new(nodes, voters), planned);
+        self.liveness.set_members(voters, voters);
+    }
+
+    /// Whether a change of the members is outstanding although nothing stands in its way (C2).
+    fn awaits_change(&self) -> bool {
+        let members = self.configurations.latest();
+        let mut learner = members.all.iter().filter(|node| !members.voters.contains(*node));
+        let is_able =
+            |node: usize| !self.amnesia.is_struck(node) && !self.liveness.is_excused(node, &self.amnesia);
+        members.epoch < self.planned
+            || (learner.next().is_some() && members.all.iter().all(|node| is_able(node.0.into())))
     }
 
     /// Judges one step. The order of the oracles puts causes before their consequences, so that a step that violates
@@ -74,8 +87,7 @@ impl Judge {
             ProtocolStep::Prepare { .. } => {
                 self.amnesia.see(by, step)?;
                 self.ownership.see(by, step)?;
-                self.promises.see(by, step)?;
-                self.phase_one.see(by, step)?;
+                self.configurations.see(by, step)?;
             }
             ProtocolStep::Leader { .. } => {
                 self.amnesia.see(by, step)?;
@@ -84,14 +96,13 @@ impl Judge {
             ProtocolStep::Promise { .. } => {
                 self.amnesia.see(by, step)?;
                 self.durability.see(by, step)?;
-                self.promises.see(by, step)?;
+                self.configurations.see(by, step)?;
                 self.one_value.see(by, step)?;
-                self.phase_one.see(by, step)?;
             }
             ProtocolStep::Propose { .. } => {
                 self.amnesia.see(by, step)?;
                 self.ownership.see(by, step)?;
-                self.phase_one.see(by, step)?;
+                self.configurations.see(by, step)?;
                 self.one_value.see(by, step)?;
                 self.validity.see(by, step)?;
                 self.acknowledged.see(by, step)?;
@@ -100,14 +111,13 @@ impl Judge {
                 self.amnesia.see(by, step)?;
                 self.durability.see(by, step)?;
                 self.one_value.see(by, step)?;
-                self.promises.see(by, step)?;
-                self.majority.see(by, step)?;
+                self.configurations.see(by, step)?;
             }
             ProtocolStep::Restart { .. } => {
                 self.amnesia.see(by, step)?;
                 self.durability.see(by, step)?;
                 self.one_value.see(by, step)?;
-                self.promises.see(by, step)?;
+                self.configurations.see(by, step)?;
             }
             ProtocolStep::Amnesiac => {
                 self.amnesia.see(by, step)?;
@@ -124,7 +134,7 @@ impl Judge {
             }
             ProtocolStep::Trim { .. } => {
                 self.durability.see(by, step)?;
-                self.promises.see(by, step)?;
+                self.configurations.see(by, step)?;
             }
             ProtocolStep::Decide { .. } => {
                 self.decided(by, step)?;
@@ -134,6 +144,9 @@ impl Judge {
                 self.durability.see(by, step)?;
                 self.once.see(by, step)?;
                 self.digests.see(by, step)?;
+            }
+            ProtocolStep::StopSign { .. } | ProtocolStep::Configure { .. } => {
+                self.configurations.see(by, step)?
             }
             ProtocolStep::Halt { cause, why } => {
                 self.liveness.halt(by.at, by.node, *cause, why, &self.amnesia)?
@@ -152,7 +165,13 @@ impl Judge {
         self.prefix.see(by, step)?;
         self.agreement.see(by, step)?;
         self.validity.see(by, step)?;
-        self.majority.see(by, step)?;
+        let before = self.configurations.latest().epoch;
+        self.configurations.see(by, step)?;
+        let members = self.configurations.latest();
+        if members.epoch != before {
+            self.liveness.set_members(members.voters, members.all);
+            self.service.disturbed(by.at);
+        }
         self.acknowledged.see(by, step)
     }
 
@@ -183,7 +202,8 @@ impl Judge {
             return Ok(());
         }
         let is_excused = |node| self.liveness.is_excused(node, &self.amnesia);
-        let may_vote = |node| !self.amnesia.is_amnesiac(node);
+        let voters = self.configurations.latest().voters;
+        let may_vote = |node| !self.amnesia.is_amnesiac(node) && voters.contains(NodeId(node as u8));
         self.service.look(at, (waiting, served > 0), &self.prefix, is_excused, may_vote)
     }
 
@@ -272,7 +292,9 @@ impl Judge {
     /// replicas have converged and applied every acknowledged command. An impaired leader may be ahead of replicas that
     /// have converged.
     pub fn is_settled(&self) -> bool {
-        self.has_converged() && self.acknowledged.missing(self.liveness.running(), &self.prefix).is_none()
+        self.has_converged()
+            && !self.awaits_change()
+            && self.acknowledged.missing(self.liveness.running(), &self.prefix).is_none()
     }
 
     fn has_converged(&self) -> bool {
@@ -288,6 +310,13 @@ impl Judge {
         self.liveness.finish(at, slot, &self.prefix, &self.amnesia)?;
         // Only after the replicas had time to converge must every running node have every acknowledged command.
         if self.has_converged() && self.liveness.is_required(&self.amnesia) {
+            if self.awaits_change() {
+                let epoch = self.configurations.latest().epoch;
+                return broken(
+                    "C2",
+                    format!("a change of the members did not complete: configuration {epoch} is the last"),
+                );
+            }
             self.service.answers.as_ref().map_or(Ok(()), |answers| answers.finish())?;
             self.acknowledged.finish(self.liveness.running(), &self.prefix, &self.once)?;
         }

@@ -31,6 +31,9 @@ struct NodeHealth {
 /// The state of the nodes, and the deadlines that they have to meet.
 pub struct Liveness {
     nodes: Vec<NodeHealth>,
+    voters: PeerSet,
+    /// The voters and the learner. Nothing is required of other nodes.
+    members: PeerSet,
     bound: Duration,
     /// When faults ended, or an impairment began or ended after that.
     healed: Option<Instant>,
@@ -49,6 +52,8 @@ impl Liveness {
     pub fn new(nodes: usize, bound: Duration) -> Self {
         Liveness {
             nodes: (0..nodes).map(|_| NodeHealth::default()).collect(),
+            voters: PeerSet::first(nodes),
+            members: PeerSet::first(nodes),
             bound,
             healed: None,
             busy: Instant::ZERO,
@@ -56,6 +61,11 @@ impl Liveness {
             quiet: None,
             no_node_spared: false,
         }
+    }
+
+    /// Records the latest configuration.
+    pub fn set_members(&mut self, voters: PeerSet, members: PeerSet) {
+        (self.voters, self.members) = (voters, members);
     }
 
     /// Records that a node started or went down.
@@ -120,13 +130,10 @@ impl Liveness {
         self.nodes[node].up
     }
 
-    /// Returns the nodes that are running, are not impaired and have not stopped permanently.
+    /// Returns the members that are running, are not impaired and have not stopped permanently.
     pub fn running(&self) -> impl Iterator<Item = usize> {
-        self.nodes
-            .iter()
-            .enumerate()
-            .filter(|(_, node)| node.up && node.halted.is_none() && !node.impaired)
-            .map(|(node, _)| node)
+        let runs = |node: &NodeHealth| node.up && node.halted.is_none() && !node.impaired;
+        self.members.iter().map(|node| usize::from(node.0)).filter(move |node| runs(&self.nodes[*node]))
     }
 
     /// Records that a process stopped permanently at true time `at`.
@@ -170,14 +177,15 @@ impl Liveness {
             let NodeHealth { refuses, impaired, .. } = self.nodes[*node];
             !refuses && !impaired && !amnesia.is_amnesiac(*node)
         };
-        let voters = (0..self.nodes.len()).filter(votes);
-        voters.count() >= PeerSet::first(self.nodes.len()).majority()
+        self.voters.iter().map(|node| usize::from(node.0)).filter(votes).count() >= self.voters.majority()
     }
 
     /// Whether the other nodes have to continue without `node`.
     pub fn is_excused(&self, node: usize, amnesia: &Amnesia) -> bool {
         let NodeHealth { refuses, impaired, .. } = self.nodes[node];
-        !self.is_required(amnesia) || ((refuses || impaired) && self.has_quorum(amnesia))
+        !self.members.contains(NodeId(node as u8))
+            || !self.is_required(amnesia)
+            || ((refuses || impaired) && self.has_quorum(amnesia))
     }
 
     /// Checks whether every replica has applied the fresh command's `slot` by `at`. It has to be called after each

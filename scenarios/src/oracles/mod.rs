@@ -7,6 +7,7 @@
 //!   [`ownership`] I9, [`amnesia`] I20
 //! - guarantees to clients: [`acknowledged`] I12, [`exactly_once`] I13, [`digests`] I15 and I21, [`liveness`] I19;
 //!   linearizability, I14 and I16, is judged by [`crate::linearizable`] and, with I24 and I25, by [`replay`]
+//! - changes of the members: [`configurations`] C1; reads at followers: [`staleness`] I37
 //! - snapshots at the same slots on every replica: [`regular`] I32
 //! - service while a minority is impaired: [`service`], with [`serving`] I27, [`handover`] I28, [`elections`] I29,
 //!   [`lag`] I30, [`answers`] I31 and [`voting`] I33
@@ -18,6 +19,7 @@ pub mod amnesia;
 pub mod answers;
 mod by_slot;
 pub mod calm;
+pub mod configurations;
 pub mod digests;
 pub mod durability;
 pub mod elections;
@@ -39,6 +41,7 @@ pub mod regular;
 pub mod replay;
 pub mod service;
 pub mod serving;
+pub mod staleness;
 pub mod step;
 mod table;
 #[cfg(test)]

@@ -32,7 +32,8 @@ struct BallotPromises {
 
 /// The promises under every ballot.
 pub struct PhaseOne {
-    nodes: usize,
+    voters: PeerSet,
+    stop_signs: Vec<ValueId>,
     rounds: BTreeMap<Ballot, BallotPromises>,
 }
 
@@ -46,13 +47,13 @@ fn ballot_at(report: &ObservedPromise, slot: Slot) -> Ballot {
 }
 
 impl PhaseOne {
-    /// Creates the oracle for a group of `nodes` voters.
-    pub fn new(nodes: usize) -> Self {
-        PhaseOne { nodes, rounds: BTreeMap::new() }
+    /// Creates the oracle for a configuration with these voters.
+    pub fn new(voters: PeerSet) -> Self {
+        PhaseOne { voters, stop_signs: Vec::new(), rounds: BTreeMap::new() }
     }
 
     fn round(&mut self, ballot: Ballot) -> &mut BallotPromises {
-        let nodes = self.nodes;
+        let nodes = self.voters.iter().last().map_or(0, |last| last.0 + 1);
         self.rounds.entry(ballot).or_insert_with(|| BallotPromises {
             from: None,
             reports: (0..nodes).map(|_| Vec::new()).collect(),
@@ -60,13 +61,13 @@ impl PhaseOne {
     }
 
     fn propose(&mut self, by: By, ballot: Ballot, slot: Slot, value: ValueId, quorum: PeerSet) -> Verdict {
-        let voters = PeerSet::first(self.nodes);
+        let voters = self.voters;
         let short =
             |why: String| broken("I6", format!("{} proposed slot {slot} under {ballot} {why}", by.node));
         if quorum.and(voters) != quorum || quorum.len() < voters.majority() {
             return short(format!(
                 "with promises of {quorum:?}, which is no majority of {} nodes",
-                self.nodes
+                voters.len()
             ));
         }
         let Some(round) = self.rounds.get(&ballot) else {
@@ -99,7 +100,11 @@ impl PhaseOne {
             .filter(|vote| vote.ballot >= least);
         let (mut found, mut strongest) = (false, None::<&VoteSeen>);
         for vote in obliged {
-            found |= vote.value == value;
+            // A stop-sign with a later vote above it cannot have been decided, and leaves the choice free (C1).
+            let is_later = |other: &VoteSeen| other.slot > slot && other.ballot > vote.ballot;
+            let is_void = self.stop_signs.contains(&vote.value)
+                && round.reports.iter().flatten().any(|report| report.votes.iter().any(is_later));
+            found |= vote.value == value || is_void;
             strongest = strongest.filter(|best| best.ballot >= vote.ballot).or(Some(vote));
         }
         match strongest {
@@ -132,6 +137,10 @@ impl Oracle for PhaseOne {
                 }
                 Ok(())
             }
+            ProtocolStep::StopSign { value, .. } => {
+                self.stop_signs.push(value);
+                Ok(())
+            }
             ProtocolStep::Propose { ballot, slot, value, quorum, .. } => {
                 self.propose(by, ballot, slot, value, quorum)
             }
@@ -148,7 +157,7 @@ mod tests {
     const B: Ballot = b(5, 0);
 
     fn breaks(story: &[Observed]) {
-        assert_breaks(&mut PhaseOne::new(3), "I6", story);
+        assert_breaks(&mut PhaseOne::new(PeerSet::first(3)), "I6", story);
     }
 
     #[test]
@@ -161,7 +170,7 @@ mod tests {
             at(0).propose(B, 1, 8, &[0, 1], &[]),
             at(0).propose(B, 2, 9, &[0, 1], &[]),
         ];
-        assert_holds(&mut PhaseOne::new(3), &story);
+        assert_holds(&mut PhaseOne::new(PeerSet::first(3)), &story);
     }
 
     #[test]
@@ -175,7 +184,7 @@ mod tests {
         for value in [7, 8] {
             let mut story = steps.to_vec();
             story.push(at(0).propose(B, 0, value, &[0, 1], &[]));
-            assert_holds(&mut PhaseOne::new(3), &story);
+            assert_holds(&mut PhaseOne::new(PeerSet::first(3)), &story);
         }
     }
 

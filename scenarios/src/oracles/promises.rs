@@ -29,6 +29,8 @@ pub struct TruthfulPromises {
     /// of its own.
     asked: BTreeMap<Ballot, BTreeSet<Slot>>,
     checks: u32,
+    /// The first slot of the next configuration. Votes from there on are void, and need not be reported.
+    end: Slot,
 }
 
 impl TruthfulPromises {
@@ -36,7 +38,13 @@ impl TruthfulPromises {
     pub fn new(nodes: usize) -> Self {
         let votes = (0..nodes).map(|_| BySlot::default()).collect();
         let trimmed = vec![Slot(0); nodes];
-        TruthfulPromises { votes, trimmed, asked: BTreeMap::new(), checks: 0 }
+        TruthfulPromises { votes, trimmed, asked: BTreeMap::new(), checks: 0, end: Slot::END }
+    }
+
+    /// Records that the next configuration begins at `first`, and returns its oracle.
+    pub fn end_at(&mut self, first: Slot) -> Self {
+        self.end = first;
+        TruthfulPromises { trimmed: self.trimmed.clone(), ..TruthfulPromises::new(self.votes.len()) }
     }
 
     fn promise(&mut self, by: By, ballot: Ballot, from: Slot, votes: Votes<'_>) -> Verdict {
@@ -64,6 +72,7 @@ impl TruthfulPromises {
                 && entry.ballot < ballot
                 && (entry.checked != self.checks || entry.reported < entry.ballot)
                 && !forgotten(*slot)
+                && *slot < self.end
         });
         match hidden {
             None => Ok(()),

@@ -239,7 +239,9 @@ impl ReferenceStore {
             let Some(request) = self.requests.get_mut(&command) else { continue };
             match request.sent.verb {
                 Verb::OpenSession => request.opened.push(self.table.open(slot)),
-                Verb::Query | Verb::QueryInLog => request.look(&self.store, &mut self.model)?,
+                Verb::Query | Verb::QueryAnywhere | Verb::QueryInLog => {
+                    request.look(&self.store, &mut self.model)?
+                }
                 Verb::Command | Verb::Once => {
                     let is_known = !is_in_session(command) || self.table.touch(command.session, slot);
                     request.unknown |= !is_known;

@@ -4,7 +4,7 @@
 //! The encoding is defined by `seedfast_core::paxos::observe`. A test in this file checks that both agree.
 
 use seedfast_core::codec::{Malformed, Reader};
-use seedfast_core::paxos::observe::{CommandSeen, HaltCause, VoteSeen};
+use seedfast_core::paxos::observe::{CommandSeen, HaltCause, MembersSeen, VoteSeen};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Incarnation, Instant, NodeId, ObservationKind, PeerSet, SessionId, WallTime};
 
@@ -111,6 +111,8 @@ pub enum ProtocolStep<'a> {
     Install { slot: Slot, digest: u64 },
     Trim { below: Slot },
     Amnesiac,
+    StopSign { value: ValueId, next: MembersSeen },
+    Configure { members: MembersSeen },
     Durable { last: u64, at: u64, length: u64 },
 }
 
@@ -176,6 +178,10 @@ impl<'a> ProtocolStep<'a> {
             16 => ProtocolStep::Amnesiac,
             17 => ProtocolStep::Durable { last: fields.u64()?, at: fields.u64()?, length: fields.u64()? },
             18 => ProtocolStep::Ask { index: slot(fields)?, ballot: ballot(fields)?, round: fields.u64()? },
+            19 => {
+                ProtocolStep::StopSign { value: ValueId(fields.u64()?), next: MembersSeen::decode(fields)? }
+            }
+            20 => ProtocolStep::Configure { members: MembersSeen::decode(fields)? },
             _ => return Ok(None),
         };
         fields.end()?;
@@ -205,7 +211,10 @@ mod tests {
         let command = |sequence| CommandSeen { session: SessionId(4), sequence };
         let (ballot, slot, value) = (Ballot(0x301), Slot(5), ValueId(77));
         let (votes, commands) = (vec![vote(1), vote(2)], vec![command(1), command(2)]);
+        let members = MembersSeen { epoch: 2, first: slot, voters: PeerSet(3), all: PeerSet(7) };
         let all = [
+            Observation::StopSign(value, members),
+            Observation::Configure(members),
             Observation::Prepare { ballot, from: slot },
             Observation::Promise { ballot, from: slot, votes: votes.clone() },
             Observation::Propose { ballot, slot, value, quorum: PeerSet(7), commands: commands.clone() },
@@ -259,6 +268,8 @@ mod tests {
                 ProtocolStep::Install { slot, digest } => Observation::Install { slot, digest },
                 ProtocolStep::Trim { below } => Observation::Trim { below },
                 ProtocolStep::Amnesiac => Observation::Amnesiac,
+                ProtocolStep::StopSign { value, next } => Observation::StopSign(value, next),
+                ProtocolStep::Configure { members } => Observation::Configure(members),
                 ProtocolStep::Durable { last, at, length } => Observation::Durable { last, at, length },
             };
             assert_eq!(again, observation);

@@ -87,7 +87,8 @@ pub fn device_of(workload: &Workload, node: NodeId) -> Geometry {
 
 /// Returns the configuration of a group of `nodes` replicas: the server's defaults, except for what the workload sets.
 pub fn config(nodes: u8, workload: &Workload) -> Config {
-    let members = Numbering::new(workload, nodes).members();
+    let founders = usize::from(nodes).saturating_sub(workload.spares as usize);
+    let members = Numbering::new(workload, nodes).members().iter().take(founders).collect();
     if workload.smallest == 1 {
         return shipped::config(SMALLEST, GROUP, members);
     }
@@ -117,6 +118,7 @@ pub fn config(nodes: u8, workload: &Workload) -> Config {
         sessions: workload.sessions as u32,
         session_window: workload.session_window as u32,
         session_bytes: workload.session_bytes as u32,
+        clock_drift: workload.clock_drift as u32,
         ..server
     }
 }

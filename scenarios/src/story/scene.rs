@@ -224,7 +224,11 @@ impl StoryScene {
             ProtocolStep::Read { index, ballot, .. } => {
                 self.add_event(by, format!("answers a read below slot {index} under {ballot}"));
             }
-            ProtocolStep::Ask { .. } | ProtocolStep::Refused { .. } | ProtocolStep::Durable { .. } => {}
+            ProtocolStep::StopSign { .. }
+            | ProtocolStep::Configure { .. }
+            | ProtocolStep::Ask { .. }
+            | ProtocolStep::Refused { .. }
+            | ProtocolStep::Durable { .. } => {}
         }
     }
 }

@@ -9,10 +9,11 @@
 use super::archive::Archive;
 use super::dry::{self, DryRunOutcome, SyncDriver, piece};
 use super::medium::{Shielded, WritableSource};
-use seedfast_core::Buffer;
 use seedfast_core::journal::{
     DeviceOrigin, ExpectedOwner, Journal, Record, RecordKind, Restored, Snapshot, SnapshotFound,
 };
+use seedfast_core::paxos::Members;
+use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
 
 /// The value of a slot: its ID in 8 bytes, then the batch.
@@ -21,7 +22,8 @@ type SlotValue = Vec<u8>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SlotState {
     Decided(SlotValue),
-    Voted(u64, SlotValue),
+    /// A vote with its configuration and its ballot. One of an earlier configuration is void, whatever its ballot.
+    Voted((u32, u64), SlotValue),
 }
 
 /// The contents of one journal.
@@ -43,8 +45,10 @@ pub(crate) struct MergedBackups {
     pub(crate) end: u64,
     /// All slots below this one are known to be decided.
     pub(crate) decided: u64,
-    /// Number of distinct voting replicas among the backups.
-    pub(crate) voters: usize,
+    /// The replicas among the backups that have all of their votes.
+    pub(crate) voters: PeerSet,
+    /// The latest configuration in the backups, unless it is the first one.
+    pub(crate) members: Option<Members>,
 }
 
 impl MergedBackups {
@@ -66,23 +70,23 @@ impl MergedBackups {
 /// # Errors
 /// A journal in one of the backups does not recover, or has no complete state.
 pub(crate) fn read(archives: &[Archive]) -> Result<MergedBackups, String> {
-    let mut all = Vec::new();
+    let (mut all, mut members) = (Vec::new(), Vec::new());
     for archive in archives {
-        let contents = read_journal(archive);
+        let contents = read_journal(archive, &mut members);
         all.push(
             contents.map_err(|why| format!("the backup of replica {}: {why}", archive.identity.node.0))?,
         );
     }
-    let mut voters: Vec<u8> = archives
+    let voters = archives
         .iter()
         .zip(&all)
         .filter(|(_, contents)| contents.standing == DeviceOrigin::Founding)
-        .map(|(archive, _)| archive.identity.node.0)
+        .map(|(archive, _)| archive.identity.node)
         .collect();
-    voters.sort_unstable();
-    voters.dedup();
     let history = combine(all)?;
-    Ok(MergedBackups { voters: voters.len(), ..history })
+    members.extend(history.values.iter().filter_map(|value| Members::of_value(value.get(8..)?)));
+    let own = members.into_iter().filter(|members| members.cluster == archives[0].identity.cluster);
+    Ok(MergedBackups { voters, members: own.max_by_key(|members| members.epoch), ..history })
 }
 
 /// Combines the contents of all journals.
@@ -107,13 +111,13 @@ fn combine(mut all: Vec<Contents>) -> Result<MergedBackups, String> {
         end += 1;
     }
     let snapshot = snapshot.map(|(snapshot, pieces)| (snapshot.slot, snapshot.digest, pieces));
-    Ok(MergedBackups { snapshot, values, end, decided, voters: 0 })
+    Ok(MergedBackups { snapshot, values, end, decided, voters: PeerSet::EMPTY, members: None })
 }
 
 /// Returns the value that a new leader would have to propose.
 fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
     let rank = |known: &SlotState| match known {
-        SlotState::Decided(_) => u64::MAX,
+        SlotState::Decided(_) => (u32::MAX, u64::MAX),
         SlotState::Voted(ballot, _) => *ballot,
     };
     known.max_by_key(rank).map(|known| match known {
@@ -121,8 +125,8 @@ fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
     })
 }
 
-/// Reads the journal of one backup.
-fn read_journal(archive: &Archive) -> Result<Contents, String> {
+/// Reads the journal of one backup, and adds the configuration of its snapshot to `members`.
+fn read_journal(archive: &Archive, members: &mut Vec<Members>) -> Result<Contents, String> {
     let identity = &archive.identity;
     let expected =
         ExpectedOwner { cluster: identity.cluster, group: crate::format::GROUP, node: identity.node };
@@ -134,6 +138,7 @@ fn read_journal(archive: &Archive) -> Result<Contents, String> {
         DryRunOutcome::Refused(refusal) => return Err(refusal.to_string()),
         DryRunOutcome::Failed => return Err("it cannot be read".to_owned()),
     };
+    members.extend(Members::decode(&restored.configuration));
     let Restored { snapshot, standing, .. } = restored;
     let snapshot = match snapshot {
         SnapshotFound::None => None,
@@ -176,10 +181,13 @@ impl Slots {
                 Some(SlotState::Voted(ballot, value))
                     if record.payload.len() == 8 && value.starts_with(record.payload) =>
                 {
-                    *ballot = record.ballot;
+                    *ballot = (record.epoch, record.ballot);
                 }
                 _ => {
-                    self.known.insert(record.slot, SlotState::Voted(record.ballot, record.payload.to_vec()));
+                    self.known.insert(
+                        record.slot,
+                        SlotState::Voted((record.epoch, record.ballot), record.payload.to_vec()),
+                    );
                 }
             },
             _ => {}

@@ -11,7 +11,6 @@ use super::history::{self, MergedBackups};
 use super::medium::{Fresh, LockedFile, WritableSource};
 use super::{cli, former, startup};
 use crate::cli::MemberArgs;
-use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::{DirectoryIdentity, StorageKind, journal};
@@ -90,6 +89,7 @@ fn identity(
         media,
         size,
         standing,
+        joined: false,
     };
     match (found, replace) {
         (Some(name), false) => {
@@ -290,7 +290,8 @@ fn print_summary(
          --cluster, once; one that is lost later is made with `format --replacement` or `restore --replace`",
         identity.name.as_deref().unwrap_or_default()
     );
-    let (of, members) = (history.voters, voters(&source.members));
+    let last = history.members.as_ref().map_or(source.members.voters(), |members| members.voters);
+    let (of, members) = (history.voters.and(last).len(), last.len());
     if of > members / 2 {
         print_line!(
             "{of} of {members} replicas: every write acknowledged before the first backup was made is included"
@@ -302,10 +303,6 @@ fn print_summary(
             history.end - history.decided
         );
     }
-}
-
-fn voters(cluster: &Cluster) -> usize {
-    cluster.voters().len()
 }
 
 fn times(archives: &[Archive]) -> String {

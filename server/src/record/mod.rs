@@ -20,7 +20,7 @@ use seedfast_core::paxos::Config;
 use seedfast_core::recording::{Recorder, RecordingEnd};
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
 use seedfast_core::transport::MeshView;
-use seedfast_core::{Input, NodeId, Now, Output, PeerSet, Start};
+use seedfast_core::{Input, NodeId, Now, Output, Start};
 use seedfast_kv::{Limits, recorded};
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
@@ -112,12 +112,10 @@ impl RecordingTap {
         options: &Options,
         runtime: &RealRuntime,
         node: NodeId,
-        voters: PeerSet,
         mesh: MeshView<RealRuntime>,
     ) -> impl Future<Output = ()> + 'static {
-        let (clock, others) = (runtime.clone(), voters.without(node));
         let (options, shared, full) = (options.clone(), self.shared.clone(), self.full.clone());
-        Renewal { options, shared, full, node, others, mesh }.due(clock)
+        Renewal { options, shared, full, node, mesh }.due(runtime.clone())
     }
 
     /// Finishes the recording at the end of the run.

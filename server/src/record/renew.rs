@@ -7,7 +7,7 @@ use crate::shared_replica::SharedReplica;
 use seedfast_core::recording::RecordingEnd;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::transport::MeshView;
-use seedfast_core::{Duration, NodeId, PeerSet};
+use seedfast_core::{Duration, NodeId};
 use seedfast_runtime_real::{RealRuntime, ends_at_once};
 use std::cell::Cell;
 use std::future::pending;
@@ -41,7 +41,6 @@ pub(super) struct Renewal {
     pub(super) shared: SharedReplica,
     pub(super) full: Rc<Cell<bool>>,
     pub(super) node: NodeId,
-    pub(super) others: PeerSet,
     pub(super) mesh: MeshView<RealRuntime>,
 }
 
@@ -83,7 +82,9 @@ impl Renewal {
         let follows = || self.shared.status().is_some_and(|status| status.leads.is_none());
         self.full.get()
             && follows()
-            && self.others.iter().all(|peer| self.mesh.connected_peers().contains(peer))
+            && self.shared.members().is_some_and(|members| {
+                members.voters.and(self.mesh.connected_peers().with(self.node)) == members.voters
+            })
     }
 }
 

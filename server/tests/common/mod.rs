@@ -174,6 +174,7 @@ pub(crate) struct Node {
 
 /// Replicas as processes, which are killed on drop.
 pub(crate) struct Cluster {
+    /// The value of `--cluster`. If it is empty, replicas take theirs from their data directories.
     pub(crate) list: String,
     pub(crate) nodes: Vec<Node>,
     pub(crate) directory: Temporary,
@@ -226,7 +227,8 @@ impl Cluster {
         let (native, metrics) = (format!("127.0.0.1:{native}"), format!("127.0.0.1:{metrics}"));
         let log = fs::File::create(self.directory.0.join(format!("{id}.log"))).expect("a log");
         let child = program()
-            .args(["serve", "--id", &id.to_string(), "--cluster", &self.list, "--data", data])
+            .args(["serve", "--data", data])
+            .args(["--id", &id.to_string(), "--cluster", &self.list].iter().filter(|_| !self.list.is_empty()))
             .args(["--native", &native, "--metrics", &metrics])
             .args(&self.more)
             .stdin(Stdio::null())

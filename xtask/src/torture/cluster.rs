@@ -1,6 +1,8 @@
 //! Real processes of `seedfast-kv`, their data and the links between them, and the faults that can be injected into
 //! them.
 
+mod membership;
+
 use super::disk::{DiskFaultGuard, FileSystem, make_sparse};
 use super::link::{Proxy, ProxyRule};
 use super::settings::TortureSettings;
@@ -36,9 +38,12 @@ struct ReplicaProcess {
     replica: ReplicaPorts,
     peers: u16,
     data: PathBuf,
-    /// The list of replicas as this one gets it: it reaches the others through its own links.
+    /// The list of replicas as this one gets it: it reaches the others through its own links. It is empty if
+    /// the replica takes the list from its data directory.
     list: String,
     child: Option<Child>,
+    /// The build that runs next, and the one after it.
+    builds: [PathBuf; 2],
     stopped: bool,
     starts: u32,
     /// The replica's own file system, if one could be mounted.
@@ -82,6 +87,7 @@ pub(crate) struct ClusterSetup {
 /// The cluster. Its processes end when it is dropped.
 pub(crate) struct TortureCluster {
     observed: bool,
+    leases: bool,
     binary: PathBuf,
     out: PathBuf,
     nodes: Vec<ReplicaProcess>,
@@ -153,7 +159,10 @@ impl TortureCluster {
             };
             let list: Vec<String> = (0..count).map(entry).collect();
             let name = format!("replica-{}", from + 1);
+            let mut builds = [binary, settings.other_binary.as_deref().unwrap_or(binary)].map(PathBuf::from);
+            builds.rotate_left(from % 2);
             ReplicaProcess {
+                builds,
                 replica: ReplicaPorts {
                     id: from as u8 + 1,
                     resp: ports[from * 3 + 1],
@@ -172,6 +181,7 @@ impl TortureCluster {
         let nodes = (0..count).map(&mut node).collect();
         let cluster = TortureCluster {
             observed: setup.observed,
+            leases: settings.leases,
             binary: binary.into(),
             out: settings.out.clone(),
             nodes,
@@ -264,7 +274,7 @@ impl TortureCluster {
     }
 
     fn log(&self, index: usize) -> PathBuf {
-        self.out.join(format!("replica-{}.log", index + 1))
+        self.out.join(format!("replica-{}.log", self.nodes[index].replica.id))
     }
 
     /// Starts a replica that is not running.
@@ -274,11 +284,18 @@ impl TortureCluster {
         }
         let path = self.log(index);
         let log = OpenOptions::new().create(true).append(true).open(&path).map_err(io(&path))?;
-        let mut serve = self.program();
         let node = &mut self.nodes[index];
+        let mut serve = Command::new(&node.builds[0]);
+        node.builds.reverse();
         let (id, native) = (node.replica.id.to_string(), format!("127.0.0.1:{}", node.replica.native));
         let peers = format!("127.0.0.1:{}", node.peers);
-        serve.args(["serve", "--id", &id, "--cluster", &node.list, "--native", &native]);
+        serve.args(["serve", "--id", &id, "--native", &native]);
+        if !node.list.is_empty() {
+            serve.args(["--cluster", &node.list]);
+        }
+        if self.leases {
+            serve.args(["--clock-drift", "10000"]);
+        }
         serve.args(["--listen-peers", &peers, "--with-parent"]).arg("--data").arg(&node.data);
         if self.observed {
             serve.args(["--record-limit", "256MiB", "--record"]).arg(self.out.join("recordings"));

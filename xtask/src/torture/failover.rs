@@ -14,9 +14,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Number of clients; each writes one value after the other.
-const WRITERS: usize = 50;
+pub(super) const WRITERS: usize = 50;
 /// Size of each journal in bytes, the same as `seedfast-kv local` uses.
-const JOURNAL: u64 = 256 << 20;
+pub(super) const JOURNAL: u64 = 256 << 20;
 /// Writes must continue for this time, without a gap longer than [`PAUSE`], before the next kill.
 const STEADY: Duration = Duration::from_millis(1_500);
 /// The longest gap between acknowledged writes that counts as steady.
@@ -51,7 +51,6 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
             Ok(())
         })
     });
-    let (meter, read) = (writers.meter.clone(), writers.end());
     gaps.sort_unstable();
     let quantile =
         |percent: usize| seconds(gaps.get((gaps.len() * percent / 100).min(gaps.len().saturating_sub(1))));
@@ -75,6 +74,17 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
         quantile(90),
         quantile(100)
     );
+    conclude(settings, cluster, writers, measured)
+}
+
+/// Stops the writers and the replicas, and checks that no acknowledged write was lost.
+pub(super) fn conclude(
+    settings: &TortureSettings,
+    mut cluster: TortureCluster,
+    writers: Writers,
+    measured: TaskResult,
+) -> TaskResult {
+    let (meter, read) = (writers.meter.clone(), writers.end());
     let verdict = measured.and_then(|()| match (meter.wrong(), read) {
         (Some(wrong), _) => failed(wrong),
         (None, false) => failed("not every key could be read at the end"),
@@ -135,7 +145,7 @@ fn hand_over(cluster: &mut TortureCluster, writers: &Writers, leader: &mut usize
 }
 
 /// Waits until writes have been steady for [`STEADY`], and returns the leader's index.
-fn wait_until_steady(cluster: &mut TortureCluster, writers: &Writers) -> TaskResult<usize> {
+pub(super) fn wait_until_steady(cluster: &mut TortureCluster, writers: &Writers) -> TaskResult<usize> {
     let until = Instant::now() + TIMEOUT;
     let mut since = None;
     loop {

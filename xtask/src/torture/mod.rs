@@ -9,6 +9,7 @@
 //! - [`nemesis`]: injects the faults of the plan; [`watch`]: observes which replica leads
 //! - [`judge`]: checks the history; [`mod@run`]: one run of all this; [`trial`]: the self-test
 //! - [`failover`]: measures how long writes are unavailable when the leader is killed
+//! - [`members`]: grows, shrinks and repairs a cluster under load
 
 mod client;
 mod cluster;
@@ -18,6 +19,7 @@ mod failover;
 mod judge;
 mod ledger;
 mod link;
+mod members;
 mod native;
 mod nemesis;
 mod plan;
@@ -44,6 +46,13 @@ pub(crate) fn run(options: &Options) -> TaskResult {
     }
     if let Some(kills) = settings.failover {
         return failover::run(&settings, &binary, kills);
+    }
+    if options.has("members") {
+        let replacements @ ..=58 = options.number("members", 1)? else {
+            return crate::cannot("--members takes 1 to 58: each replacement needs a new id");
+        };
+        settings.nodes = 5;
+        return members::run(&settings, &binary, replacements as u8);
     }
     if options.has("self-test") {
         return trial::run(&settings, &binary);

@@ -42,6 +42,10 @@ pub(crate) struct TortureSettings {
     pub(crate) failover: Option<u64>,
     /// Whether the leader is asked to hand over during this measurement, and no replica is killed.
     pub(crate) planned: bool,
+    /// Another build of the server. Each replica changes between the two whenever it starts.
+    pub(crate) other_binary: Option<PathBuf>,
+    /// Whether leaders serve reads under leases.
+    pub(crate) leases: bool,
     /// Length in bytes of the values that are written during this measurement.
     pub(crate) value_bytes: usize,
     /// Time between the kill of the leader and the restart of all other replicas during this measurement.
@@ -52,7 +56,7 @@ pub(crate) struct TortureSettings {
 const LONGEST_VALUE: u64 = 255 << 10;
 
 /// The flags of the task, for [`Options::only`].
-pub(crate) const FLAGS: [&str; 16] = [
+pub(crate) const FLAGS: [&str; 19] = [
     "nodes",
     "for",
     "rounds",
@@ -67,6 +71,9 @@ pub(crate) const FLAGS: [&str; 16] = [
     "self-test",
     "failover",
     "planned",
+    "members",
+    "other-binary",
+    "leases",
     "value-bytes",
     "restart-after",
 ];
@@ -116,6 +123,8 @@ impl TortureSettings {
             release: options.has("release"),
             keep: options.has("keep"),
             failover,
+            other_binary: options.value("other-binary").map(|path| shell::root().join(path)),
+            leases: options.has("leases"),
             planned: options.has("planned"),
             value_bytes: value_bytes as usize,
             restart_after: Duration::from_millis(options.number("restart-after", 0)?),

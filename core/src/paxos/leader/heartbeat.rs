@@ -100,6 +100,7 @@ impl Leader {
     pub(super) fn begin_round(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
         self.round += 1;
         self.wants_round = false;
+        self.lease.begun(turn.now.monotonic, self.round, &acceptor.config);
         // A group of one has no links, and no peer confirms the round.
         if !self.peers.is_empty() {
             let in_flight = self.bytes_in_flight(acceptor);
@@ -107,7 +108,7 @@ impl Leader {
         }
         let (ballot, round, commit) = (self.ballot, self.round, acceptor.log.decided());
         acceptor.send(
-            acceptor.config.voters,
+            acceptor.members.audience(),
             &Message::Heartbeat(Heartbeat { ballot, round, commit }),
             turn.out,
         );
@@ -127,14 +128,19 @@ impl Leader {
 /// arrived, and everything decided before it is applied (Ongaro, section 6.4).
 ///
 /// Votes do not confirm a read: their accepts may have been sent before the read arrived, and another leader may have
-/// been elected since. A lease would save the round, but its safety depends on clocks; here a leader that was paused,
-/// or whose clock is wrong, cannot serve an outdated state.
+/// been elected since. A lease saves the round, but its safety depends on clocks. Without leases a leader that was
+/// paused, or whose clock is wrong, cannot serve an outdated state.
 impl Leader {
     /// Returns when a read that arrives now may be served.
     pub(crate) fn read_point(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) -> ReadPoint {
         // Earlier leaders may have decided slots that this node does not know to be decided yet. All of them lie below
         // its own first slot, so a read waits at least for that one.
         let index = acceptor.log.decided().max(self.barrier.next());
+        if self.has_lease(acceptor, turn.now) {
+            turn.out.sometimes(true, "read-with-lease");
+            observe(turn.out, || Observation::Ask { index, ballot: self.ballot, round: 0 });
+            return ReadPoint { round: FIRST_ROUND, index };
+        }
         let (round, ballot) = (self.round + 1, self.ballot);
         self.wants_round = true;
         // Replies to a round that has begun may have been sent before this read arrived, and before another node was

@@ -1,12 +1,14 @@
 //! The leader: phase 2, pipelined and batched ([`propose`]), and the heartbeat rounds that confirm reads
 //! ([`heartbeat`]).
 
+mod closing;
 mod heartbeat;
+mod lease;
 mod propose;
 mod transfer;
 
 use super::acceptor::Acceptor;
-use super::batch::BatchBuilder;
+use super::batch::{BatchBuilder, stop_sign};
 use super::candidate::Candidate;
 use super::device_check::DeviceCheck;
 use super::gather::Gather;
@@ -14,18 +16,20 @@ use super::log::Value;
 use super::pace::Pace;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Accepted, HeartbeatReply, Message};
+use super::wire::{Accepted, HeartbeatReply, LeaseGrant, Message};
 use super::{Ballot, Slot};
 use crate::ensures;
 use crate::id::{NodeId, PeerSet};
 use crate::time::{Instant, Now};
 use alloc::vec::Vec;
+use closing::ChangePhase;
+use lease::{LeaderLease, PeerLease};
 pub(crate) use propose::FRAME_BYTES;
 use transfer::LeaderTransfer;
 
 /// The first read round of a term. Its value has no meaning; it starts just below 2^32, so that every longer term
 /// exercises rounds that need more than 32 bits. Each peer counts as having confirmed this round from the beginning,
-/// which confirms no read: reads wait for a later one.
+/// so only reads under a lease name it: all others wait for a later one.
 const FIRST_ROUND: u64 = u32::MAX as u64 - 8;
 /// Maximum number of times that a leader doubles one of its delays.
 const MOST_DOUBLINGS: u32 = 6;
@@ -64,6 +68,8 @@ pub(crate) struct Leader {
     transfer: LeaderTransfer,
     /// Number of transfers in this term that held up clients and did not succeed.
     failed_transfers: u32,
+    closing: ChangePhase,
+    lease: LeaderLease,
 }
 
 /// A leader's record of one peer.
@@ -73,6 +79,7 @@ struct PeerProgress {
     last_reply: Instant,
     /// The highest heartbeat round that this peer has confirmed.
     round: u64,
+    lease: PeerLease,
 }
 
 /// Why a leader gives up its leadership although no higher ballot was promised.
@@ -110,9 +117,16 @@ impl Leader {
         let (now, config) = (turn.now, &acceptor.config);
         let end = candidate.end(&acceptor.log);
         let mut best = core::mem::take(&mut candidate.best);
+        let is_stopped =
+            best.values().next_back().is_some_and(|(_, value)| stop_sign(&value.bytes).is_some());
         let (ballot, from, promises) = (candidate.ballot, candidate.from, candidate.promises);
         // Each peer gets a full timeout for its first reply before it counts as unresponsive.
-        let fresh = |node| PeerProgress { node, last_reply: now.monotonic, round: FIRST_ROUND };
+        let fresh = |node| PeerProgress {
+            node,
+            last_reply: now.monotonic,
+            round: FIRST_ROUND,
+            lease: PeerLease::default(),
+        };
         let timers = [(Timer::Heartbeat, config.heartbeat), (Timer::Retransmit, config.retransmit)];
         let mut leader = Leader {
             ballot,
@@ -133,6 +147,8 @@ impl Leader {
             gather: Gather::new(now.monotonic),
             gathering: None,
             failed_transfers: 0,
+            closing: ChangePhase::Open { not_before: now.monotonic },
+            lease: LeaderLease::default(),
             transfer: LeaderTransfer::None { not_before: now.monotonic },
         };
         let mut slot = from;
@@ -158,9 +174,18 @@ impl Leader {
             slot = slot.next();
         }
         leader.quorum = promises;
-        let barrier = no_op(acceptor, now);
-        leader.propose(acceptor, turn, end, barrier);
+        if is_stopped {
+            // This leader only completes the change that its predecessor began. Nothing may follow it (C1).
+            (leader.closing, leader.next) = (ChangePhase::Stopped, end);
+        } else {
+            let barrier = no_op(acceptor, now);
+            leader.propose(acceptor, turn, end, barrier);
+        }
         leader.send_proposals(acceptor, turn);
+        // Nodes that do not vote receive no accepts, and requests wait at them until they can be redirected.
+        if acceptor.members.audience() != acceptor.config.voters {
+            leader.begin_round(acceptor, turn);
+        }
         for (timer, after) in timers {
             turn.out.timer(timer.id(), Some(now.monotonic + after));
         }
@@ -199,7 +224,13 @@ impl Leader {
                     slot = slot.next();
                 }
             }
-            Message::HeartbeatReply(HeartbeatReply { ballot, round }) if ballot == self.ballot => {
+            Message::HeartbeatReply(HeartbeatReply { ballot, round })
+            | Message::LeaseGrant(LeaseGrant { ballot, round, .. })
+                if ballot == self.ballot =>
+            {
+                if acceptor.members.learner == Some(from) {
+                    return self.promote(acceptor, turn, from);
+                }
                 let current = self.round;
                 let Some(peer) = self.note_reply(acceptor, turn.now, from) else { return };
                 // Only a faulty peer confirms a round that has not begun, and it would confirm every later read with
@@ -208,6 +239,9 @@ impl Leader {
                     peer.round = peer.round.max(round);
                 }
                 self.adjust_pace(acceptor, turn.now);
+                if let Message::LeaseGrant(grant) = *reply {
+                    self.on_grant(acceptor, turn, from, grant);
+                }
             }
             _ => {}
         }

@@ -11,6 +11,7 @@ use crate::paxos::Slot;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch::{self, BatchCommand};
 use crate::paxos::log::Value;
+use crate::paxos::members::Members;
 use crate::paxos::observe::{CommandSeen, Observation, observe};
 use crate::paxos::storage::{AcceptorRecord, PendingReply, Storage, vote_of};
 use crate::paxos::timer::Timer;
@@ -50,6 +51,9 @@ impl Leader {
         // A value of an earlier leader may have a timestamp ahead of this node's clock. This leader's own batches must
         // have later ones.
         acceptor.note_time(&value.bytes);
+        if let Some(next) = Members::of_value(&value.bytes) {
+            observe(turn.out, || Observation::StopSign(value.id, (&next).into()));
+        }
         observe(turn.out, || Observation::Propose {
             ballot,
             slot,

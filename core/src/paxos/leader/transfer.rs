@@ -3,7 +3,7 @@
 //! The leader stays in office until its successor has promised a higher ballot. If that does not happen in time, it
 //! serves again without an election. A successor that fails later than that costs an ordinary election.
 
-use super::{Leader, MOST_DOUBLINGS};
+use super::{ChangePhase, Leader, MOST_DOUBLINGS};
 use crate::id::{NodeId, PeerSet};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::steering::Steering;
@@ -29,14 +29,16 @@ pub(super) enum LeaderTransfer {
 }
 
 impl Leader {
-    /// Whether a transfer is in progress.
+    /// Whether a transfer or a change of the members is in progress. Both end this term.
     pub(crate) fn is_transferring(&self) -> bool {
         !matches!(self.transfer, LeaderTransfer::None { .. })
+            || !matches!(self.closing, ChangePhase::Open { .. })
     }
 
-    /// Whether this leader has a successor, and accepts no more requests.
+    /// Whether this leader has a successor or ends its configuration, and accepts no more requests.
     pub(crate) fn is_finishing(&self) -> bool {
         matches!(self.transfer, LeaderTransfer::Finishing { .. })
+            || matches!(self.closing, ChangePhase::Draining { .. } | ChangePhase::Stopped)
     }
 
     /// Ends a transfer for which no peer has volunteered yet.
@@ -96,6 +98,7 @@ impl Leader {
         if self.open.count() == 0 && commit >= self.next && reads == 0 {
             self.transfer = LeaderTransfer::Finishing { successor, expires, is_sent: true, until };
             steering.expect_leader(turn, &acceptor.config);
+            self.release_lease(acceptor, turn);
             let take_over = Message::TakeOver(TakeOver { ballot: self.ballot, commit, expires });
             acceptor.send(PeerSet::one(successor), &take_over, turn.out);
         }

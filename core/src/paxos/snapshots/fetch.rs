@@ -460,7 +460,7 @@ fn begin_fetching(paxos: &Paxos, turn: &mut StorageTurn<'_>, name: SnapshotName)
         turn.out.sometimes(true, "peer-snapshot-too-large");
         return Err(NotNow::TooLarge);
     }
-    journal.begin_snapshot(name.slot.0, paxos.acceptor.address.epoch)?;
+    journal.begin_snapshot(name.slot.0, paxos.acceptor.members.epoch)?;
     Ok(0)
 }
 

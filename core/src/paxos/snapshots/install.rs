@@ -2,15 +2,16 @@
 
 use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::buffer::Buffer;
+use crate::journal::metadata::FIXED;
 use crate::journal::{Checkpoint, NotNow, Snapshot};
 use crate::machine::StateMachine;
-use crate::paxos::Slot;
 use crate::paxos::observe::{Observation, observe};
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotReader};
 use crate::paxos::turn::StorageTurn;
 use crate::paxos::wire::SnapshotName;
+use crate::paxos::{Members, Slot};
 use crate::requires;
 use alloc::vec::Vec;
 
@@ -32,6 +33,8 @@ pub(super) struct ReadingBack {
 /// A snapshot whose pieces are all written, and which is being made durable.
 pub(super) struct Referring {
     held: StoredSnapshot,
+    /// The configuration at its slot, which the metadata takes over from the stop-sign in the log.
+    members: Option<Members>,
     /// The decoded state of a fetched snapshot, which replaces the current state when the snapshot is durable.
     reading: Option<SnapshotReader>,
     step: Referral,
@@ -75,8 +78,12 @@ impl ReadingBack {
 }
 
 impl Referring {
-    pub(super) fn new(held: StoredSnapshot, reading: Option<SnapshotReader>) -> Self {
-        Referring { held, reading, step: Referral::Sync }
+    pub(super) fn new(
+        held: StoredSnapshot,
+        members: Option<Members>,
+        reading: Option<SnapshotReader>,
+    ) -> Self {
+        Referring { held, members, reading, step: Referral::Sync }
     }
 
     /// Records that the pieces are durable.
@@ -163,8 +170,13 @@ impl Snapshots {
         }
         let held = StoredSnapshot { name, digest, ends: back.ends };
         if back.fetched.is_some() {
-            return (SnapshotTask::Referring(Referring::new(held, Some(back.reading))), None);
+            return (SnapshotTask::Referring(Referring::new(held, head.members, Some(back.reading))), None);
         }
+        requires!(
+            "C1",
+            head.members.as_ref().is_none_or(|members| !paxos.acceptor.is_later(members)),
+            "this run began in an earlier configuration than that of its snapshot"
+        );
         self.held = Some(held);
         let installed = self.install(paxos, service, back.reading);
         // Only a node with a state campaigns, so an earlier timer may have expired in vain.
@@ -207,6 +219,7 @@ impl Snapshots {
         acceptor.has_state = true;
         // If this node leads later, its batches must have later timestamps than those in the snapshot.
         acceptor.last_time = acceptor.last_time.max(head.time);
+        acceptor.log.reached.clone_from(&head.members);
         // The log keeps the votes from this slot on: a leader may have counted them (I4).
         acceptor.log.install(head.slot);
         Some(head)
@@ -233,6 +246,13 @@ impl Snapshots {
         // The metadata refers to the pieces only after they are durable, so it never refers to a snapshot that a power
         // loss could destroy.
         if let Referral::Refer(snapshot) = referring.step {
+            let members = referring.members.as_mut().map(|members| {
+                // The rest fits into the smallest metadata, and the snapshot has the addresses too.
+                if FIXED + members.encode().len() as u64 > turn.storage.journal.layout().copy {
+                    members.addresses.clear();
+                }
+                (members.epoch, members.encode())
+            });
             // Only the slots that the snapshot covers are certain to be durable on the device. The segment with the
             // record of the highest promise may be released, so the metadata takes over the promise (I4).
             let checkpoint = Checkpoint {
@@ -240,7 +260,7 @@ impl Snapshots {
                 decided: slot.0,
                 snapshot: Some(snapshot),
                 covered: slot.0,
-                configuration: None,
+                configuration: members.as_ref().map(|(epoch, bytes)| (*epoch, &bytes[..])),
             };
             if turn.storage.journal.checkpoint(&checkpoint, turn.out).is_ok() {
                 referring.step = Referral::Updating;

@@ -104,7 +104,7 @@ impl Snapshots {
         turn: &mut StorageTurn<'_>,
         head: SnapshotHeader,
     ) {
-        match turn.storage.journal.begin_snapshot(head.slot.0, paxos.acceptor.address.epoch) {
+        match turn.storage.journal.begin_snapshot(head.slot.0, paxos.acceptor.members.epoch) {
             Ok(()) => {}
             // The journal may be updating its metadata. The caller tries again in the next turn. If another slot is
             // applied by then, the snapshot at a multiple of `snapshot_slots` is left out, which I32 allows once.
@@ -149,7 +149,7 @@ impl Snapshots {
                 ends: taking.ends,
             };
             // The pieces are written but not durable, so the log that they replace must be kept for now (I22).
-            return SnapshotTask::Referring(Referring::new(held, None));
+            return SnapshotTask::Referring(Referring::new(held, taking.writing.head.members, None));
         }
         let room = turn.storage.journal.piece_room().min(paxos.acceptor.config.piece_bytes as usize);
         // Only one piece is encoded in a turn, so that a large state does not delay heartbeats.

@@ -3,8 +3,9 @@
 use super::entries::Entry;
 use super::fields::BodyReader;
 use super::{
-    Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, Message, Nominate, PreVote,
-    PreVoteReply, Prepare, Promise, Reject, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotOffer,
+    SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -64,6 +65,15 @@ impl fmt::Display for Message {
             Message::TakeOver(TakeOver { ballot, commit, .. }) => {
                 write!(f, "take-over ballot={ballot} commit={commit}")
             }
+            Message::LeaseGrant(LeaseGrant { ballot, round, .. }) => {
+                write!(f, "lease-grant ballot={ballot} round={round}")
+            }
+            Message::LeaseRelease(LeaseRelease { ballot, round }) => {
+                write!(f, "lease-release ballot={ballot} round={round}")
+            }
+            Message::ReadIndex(ReadIndex { ballot, commit, .. }) => {
+                write!(f, "read-index ballot={ballot} commit={commit}")
+            }
             Message::Learn(Learn { decided, entries }) => {
                 write!(f, "learn decided={decided} slots=")?;
                 span(f, entries)
@@ -93,5 +103,8 @@ pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
     fields.bytes(HEADER).ok()?;
     let body = &mut BodyReader { fields, frame: &buffer, spare: &mut Vec::new() };
     let message = Message::read_body(as_kind, body).ok()?;
-    Some(alloc::format!("{message}"))
+    Some(match super::epoch_of(frame) {
+        0 => alloc::format!("{message}"),
+        epoch => alloc::format!("{message} configuration={epoch}"),
+    })
 }

@@ -2,8 +2,9 @@
 
 use super::entries::{ENTRY, Entry};
 use super::messages::{
-    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, Nominate, PreVote, PreVoteReply,
-    Prepare, Promise, Reject, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Nominate,
+    PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotName, SnapshotOffer, SnapshotPiece,
+    TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
@@ -59,6 +60,9 @@ fields!(SnapshotPiece { name, offset, bytes });
 fields!(Nominate { ballot });
 fields!(Volunteer { ballot, priority, expires });
 fields!(TakeOver { ballot, commit, expires });
+fields!(LeaseGrant { ballot, round, nanos, clock });
+fields!(LeaseRelease { ballot, round });
+fields!(ReadIndex { ballot, commit, clock });
 fields!(SnapshotName { slot, bytes, checksum });
 fields!(Entry { slot, ballot, id, value });
 fields!(Ballot { 0 });

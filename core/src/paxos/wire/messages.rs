@@ -73,6 +73,9 @@ messages! {
     15, NOMINATE, "nominate" => Nominate(Nominate);
     16, VOLUNTEER, "volunteer" => Volunteer(Volunteer);
     17, TAKE_OVER, "take-over" => TakeOver(TakeOver);
+    18, LEASE_GRANT, "lease-grant" => LeaseGrant(LeaseGrant);
+    19, LEASE_RELEASE, "lease-release" => LeaseRelease(LeaseRelease);
+    20, READ_INDEX, "read-index" => ReadIndex(ReadIndex);
 }
 
 /// Asks whether the receiver would promise a ballot.
@@ -256,6 +259,39 @@ pub struct TakeOver {
     pub commit: Slot,
     /// The end of the volunteer's offer, unchanged.
     pub expires: u64,
+}
+
+/// The reply to a heartbeat from a follower that also promises no other ballot for a while.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseGrant {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The round that it confirms.
+    pub round: u64,
+    /// The duration of the grant in nanoseconds of the follower's clock.
+    pub nanos: u64,
+    /// A reading of the follower's clock in nanoseconds, from any origin.
+    pub clock: u64,
+}
+
+/// The leader no longer relies on the grants up to a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseRelease {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The last round whose grants are released.
+    pub round: u64,
+}
+
+/// The reply to a grant from a leader that holds a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadIndex {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// Every write that was acknowledged before the grant was sent is below this slot.
+    pub commit: Slot,
+    /// The clock reading of the grant, unchanged.
+    pub clock: u64,
 }
 
 /// The name of a snapshot, which follows from its contents: replicas that took a snapshot at the same slot have the

@@ -24,7 +24,7 @@ proptest! {
         let (sender, kind) = (NodeId(2), message.kind());
         let frame = message.encode(&ADDRESS, sender, &mut out);
         prop_assert_eq!(Message::decode(&ADDRESS, sender, kind, &frame), Ok(message.clone()));
-        prop_assert_eq!(describe(kind, &frame), Some(alloc::format!("{message}")));
+        prop_assert_eq!(describe(kind, &frame), Some(alloc::format!("{message} configuration=3")));
         let mut damaged = frame.to_vec();
         damaged[at.index(frame.len())] ^= flip;
         prop_assert!(Message::decode(&ADDRESS, sender, kind, &Buffer::from(damaged)).is_err());

@@ -93,7 +93,12 @@ pub(super) async fn read_hello(
 /// Encodes this node's hello and journals for a stream from or to `node`.
 pub(super) fn introduce<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> (Hello, Vec<u8>) {
     let hello = Hello::new(shared.cluster, shared.me, node, shared.limits.frame);
-    let journals = Journals { own: shared.journal, recorded: shared.state.borrow().records.of(node) };
+    let state = shared.state.borrow();
+    let journals = Journals {
+        own: shared.journal,
+        recorded: state.records.of(node),
+        is_removed: state.removed.contains(node),
+    };
     let mut bytes = Vec::with_capacity(HELLO + JOURNALS);
     hello.encode(&mut bytes);
     journals.encode(&mut bytes);
@@ -113,7 +118,12 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Str
         Err(why) => Err(why),
     };
     let admitted = match agreed {
-        Ok((theirs, Some(Journals { own, recorded }))) => {
+        Ok((_, Some(Journals { is_removed: true, .. }))) => {
+            let removed = &mut shared.state.borrow_mut().removed;
+            *removed = removed.with(shared.me);
+            Err(Refused::SelfRemoved(node))
+        }
+        Ok((theirs, Some(Journals { own, recorded, .. }))) => {
             // This report can be trusted because this node connected to an address of the member list. An incoming
             // connection may be anyone's, so it is ignored there.
             if let Some(recorded) = recorded
@@ -133,6 +143,7 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Str
         Ok(theirs) => {
             state.counts.links += 1;
             state.peer_mut(node)?.frame_limit = theirs.frame_limit;
+            state.peer_mut(node)?.version = Some(theirs.versions.0);
             Some(stream)
         }
         Err(why) => {

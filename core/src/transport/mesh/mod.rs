@@ -106,6 +106,8 @@ pub struct Mesh<R: Runtime> {
     /// Tasks that run for the lifetime of the mesh.
     tasks: Vec<R::Task>,
     address: String,
+    /// The peers whose addresses the process cannot change.
+    pinned: PeerSet,
 }
 
 /// The state that the endpoint and its tasks share.
@@ -131,6 +133,16 @@ impl<R: Runtime> MeshView<R> {
     /// The peers whose streams to this node are open.
     pub fn connected_peers(&self) -> PeerSet {
         self.0.state.borrow().connected_peers()
+    }
+
+    /// The newest version that `node` supported when this node last connected to it.
+    pub fn version_of(&self, node: NodeId) -> Option<u16> {
+        self.0.state.borrow().peer(node)?.version
+    }
+
+    /// Whether a peer has refused this node because it was removed from the cluster.
+    pub fn is_removed(&self) -> bool {
+        self.0.state.borrow().removed.contains(self.0.me)
     }
 
     /// Why this node no longer participates: a peer that it connected to has another journal recorded for it. The
@@ -200,7 +212,7 @@ impl<R: Runtime> Mesh<R> {
         if let Some((name, registry, _)) = registry {
             tasks.push(runtime.spawn(records::keep(shared.clone(), name, registry)));
         }
-        let mut mesh = Mesh { shared, tasks, address };
+        let mut mesh = Mesh { shared, tasks, address, pinned: PeerSet::EMPTY };
         for (node, address) in members {
             mesh.add(node, address);
         }
@@ -220,6 +232,12 @@ impl<R: Runtime> Mesh<R> {
     /// Returns a read-only view that can be used while the mesh is driven.
     pub fn watch(&self) -> MeshView<R> {
         MeshView(self.shared.clone())
+    }
+
+    /// Keeps the present addresses of these peers, even if the process reports others. An operator's are more recent
+    /// than those in the log.
+    pub fn pin(&mut self, peers: PeerSet) {
+        self.pinned = peers;
     }
 
     fn add(&mut self, node: NodeId, address: String) {
@@ -274,9 +292,14 @@ impl<R: Runtime> Endpoint for Mesh<R> {
     }
 
     fn peer(&mut self, node: NodeId, address: Option<&[u8]>) {
-        match address.map(|bytes| String::from_utf8_lossy(bytes).into_owned()) {
-            Some(address) => self.add(node, address),
-            None => self.forget(node),
+        match address.and_then(|bytes| bytes.split(|byte| *byte == b'#').next()) {
+            Some(_) if self.pinned.contains(node) => {}
+            Some(address) => self.add(node, String::from_utf8_lossy(address).into_owned()),
+            None => {
+                self.forget(node);
+                let removed = &mut self.shared.state.borrow_mut().removed;
+                *removed = removed.with(node);
+            }
         }
     }
 

@@ -36,6 +36,8 @@ pub(super) struct MeshState<R: Runtime> {
     pub(super) records: KnownJournals,
     /// Why this node no longer participates: a peer has another journal recorded for it.
     pub(super) reformatted: Option<Refused>,
+    /// The nodes that were removed from the cluster.
+    pub(super) removed: PeerSet,
 }
 
 pub(super) struct Peer<R: Runtime> {
@@ -44,6 +46,8 @@ pub(super) struct Peer<R: Runtime> {
     pub(super) link: LinkState,
     /// Maximum length in bytes of a frame that the peer accepts.
     pub(super) frame_limit: u32,
+    /// The newest version that the peer supported when this node last connected to it.
+    pub(super) version: Option<u16>,
     /// Whether a stream from the peer was admitted since the last attempt to connect to it began.
     pub(super) admitted: bool,
     /// Bytes of the peer's frames that wait for the process.
@@ -77,6 +81,7 @@ impl<R: Runtime> Peer<R> {
             outgoing: Outgoing::new(limits.outgoing),
             link: LinkState::Wanted,
             frame_limit: limits.frame,
+            version: None,
             admitted: false,
             unread: 0,
             incoming: limits.incoming,
@@ -92,6 +97,7 @@ impl<R: Runtime> MeshState<R> {
         MeshState {
             records,
             reformatted: None,
+            removed: PeerSet::EMPTY,
             peers: Vec::new(),
             arrivals: Vec::new(),
             next_arrival: 0,
@@ -130,6 +136,7 @@ impl<R: Runtime> MeshState<R> {
         let index = usize::from(node.0);
         self.peers.resize_with(self.peers.len().max(index + 1), || None);
         self.peers[index] = Some(peer);
+        self.removed = self.removed.without(node);
     }
 
     /// The peers with an open incoming stream.

@@ -9,7 +9,7 @@ use seedfast_core::paxos::wire::{
     Accept, Address, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
     SnapshotPiece,
 };
-use seedfast_core::paxos::{Slot, ValueId};
+use seedfast_core::paxos::{MemberChange, Members, Slot, ValueId};
 use seedfast_core::{Buffer, ClusterId, Completion, GroupId, Input, Kind, NodeId, Range};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -63,7 +63,10 @@ impl Learned<'_> {
                 let (group, connection, session, sequence) = (*group, *connection, *session, *sequence);
                 Input::Request { group, connection, session, sequence, bytes: redacted }
             }
-            Input::Control(command) if Control::parse(&command.bytes).is_none() => {
+            Input::Control(command)
+                if Control::parse(&command.bytes).is_none()
+                    && MemberChange::parse(&command.bytes).is_none() =>
+            {
                 let mut redacted = command.clone();
                 redacted.bytes = blank(&command.bytes);
                 Input::Control(redacted)
@@ -109,6 +112,9 @@ impl Learned<'_> {
             | Message::Nominate(_)
             | Message::Volunteer(_)
             | Message::TakeOver(_)
+            | Message::LeaseGrant(_)
+            | Message::LeaseRelease(_)
+            | Message::ReadIndex(_)
             | Message::Reject(_)
             | Message::Accepted(_)
             | Message::Heartbeat(_)
@@ -147,6 +153,10 @@ impl Learned<'_> {
     /// command: session u64 | sequence u64 | acknowledged_below u64 | verb u8 | length u32 | payload
     /// ```
     fn batch(&self, value: &[u8]) -> Result<Vec<u8>, Malformed> {
+        // A stop-sign contains no data of clients.
+        if Members::of_value(value).is_some() {
+            return Ok(value.to_vec());
+        }
         let mut fields = Reader::new(value);
         let mut redacted = fields.bytes(8)?.to_vec();
         let count = fields.u32()?;

@@ -1,7 +1,8 @@
-//! `leader move`: finds the leader of a running cluster and lets it hand over.
+//! Requests of the operator's tools to a running cluster, and the commands `leader move` and `status`.
 
-use crate::cli::LeaderCommand;
+use crate::cli::{AnyReplica, LeaderCommand};
 use crate::exit_error::ExitError;
+use crate::roster::StatusDocument;
 use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
 use std::io::{self, Read, Write};
@@ -11,31 +12,54 @@ use std::time::Duration;
 /// Maximum time to connect to a replica, and to wait for its reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs the command and prints its result.
+/// Lets the leader hand over, and prints the result.
 ///
 /// # Errors
 /// The leader cannot be reached, or no other replica took over.
-pub(crate) fn run(LeaderCommand::Move { server, to }: LeaderCommand) -> Result<(), ExitError> {
-    let mut address = server.to_string();
+pub(crate) fn move_leader(LeaderCommand::Move { at, to }: LeaderCommand) -> Result<(), ExitError> {
+    let id = to.map(|to| to.0.to_string());
+    let words: Vec<&str> = ["TRANSFER"].into_iter().chain(id.as_deref()).collect();
+    print_line!("{}", operate(&leader(&at)?, &words)?);
+    Ok(())
+}
+
+/// Prints the status document of a replica.
+pub(crate) fn print_status(at: &AnyReplica) -> Result<(), ExitError> {
+    print_line!("{}", operate(&at.server.to_string(), &["JSON"])?);
+    Ok(())
+}
+
+/// Returns the status of the replica at `address`.
+pub(crate) fn status(address: &str) -> Result<StatusDocument, ExitError> {
+    serde_json::from_str(&operate(address, &["JSON"])?).map_err(|_| not_a_replica(address))
+}
+
+/// Returns the address of the leader, or the given one if no leader is known there.
+pub(crate) fn leader(at: &AnyReplica) -> Result<String, ExitError> {
+    let address = at.server.to_string();
     // A follower redirects every read to the leader.
     if let RespValue::Error(error) = request(&address, &[b"EXISTS", b""])?
         && let ["MOVED", _, leader] = error.split(' ').collect::<Vec<_>>()[..]
     {
-        address = leader.to_owned();
+        return Ok(leader.to_owned());
     }
-    let id = to.map(|to| to.0.to_string());
-    let words: Vec<&[u8]> =
-        ["SEEDFAST", "TRANSFER"].into_iter().chain(id.as_deref()).map(str::as_bytes).collect();
-    match request(&address, &words)? {
-        RespValue::Bytes(text) => {
-            print_line!("{}", String::from_utf8_lossy(&text));
-            Ok(())
-        }
+    Ok(address)
+}
+
+/// Sends a subcommand of `SEEDFAST`, and returns the text of its reply.
+pub(crate) fn operate(address: &str, words: &[&str]) -> Result<String, ExitError> {
+    let words: Vec<&[u8]> = ["SEEDFAST"].iter().chain(words).map(|word| word.as_bytes()).collect();
+    match request(address, &words)? {
+        RespValue::Bytes(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
         RespValue::Error(why) => {
             Err(ExitError::wrong(format!("{address}: {}", why.trim_start_matches("ERR "))))
         }
-        _ => Err(ExitError::usage(format!("{address} is not a replica of seedfast-kv: check --server"))),
+        _ => Err(not_a_replica(address)),
     }
+}
+
+pub(crate) fn not_a_replica(address: &str) -> ExitError {
+    ExitError::usage(format!("{address} is not a replica of seedfast-kv: check --server"))
 }
 
 fn request(address: &str, words: &[&[u8]]) -> Result<RespValue, ExitError> {

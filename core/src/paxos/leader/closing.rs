@@ -1,0 +1,87 @@
+//! The leader's side of a change of the members: it finishes its requests, and ends the configuration with a stop-sign.
+
+use super::Leader;
+use crate::id::{NodeId, PeerSet};
+use crate::paxos::acceptor::Acceptor;
+use crate::paxos::batch;
+use crate::paxos::log::Value;
+use crate::paxos::members::{ChangeRefused, Members};
+use crate::paxos::storage::vote_of;
+use crate::paxos::turn::Turn;
+use crate::time::{Instant, Now};
+
+/// How far a leader has come with ending its configuration.
+pub(super) enum ChangePhase {
+    /// No change is in progress, and none begins before this time.
+    Open { not_before: Instant },
+    /// A change was accepted in this burst. The driver has already admitted the burst's other requests.
+    Requested(Members),
+    /// The leader accepts no requests, and finishes those that it has.
+    Draining { next: Members, until: Instant },
+    /// The stop-sign is proposed. Another node may learn first that it is decided, and the next configuration then
+    /// executes writes, so this leader must not even serve reads any more (I16).
+    Stopped,
+}
+
+impl Leader {
+    /// Starts the change to the configuration `next`.
+    ///
+    /// # Errors
+    /// Why the change is not safe or not possible now.
+    pub(crate) fn change_members(
+        &mut self,
+        acceptor: &Acceptor,
+        now: Now,
+        next: Members,
+    ) -> Result<(), ChangeRefused> {
+        let config = &acceptor.config;
+        let is_open = matches!(self.closing, ChangePhase::Open { not_before } if not_before <= now.monotonic);
+        if !is_open || self.is_transferring() || acceptor.log.decided() <= self.barrier {
+            return Err(ChangeRefused::Busy);
+        }
+        // A configuration without a running quorum could not even undo the change. A peer that has not replied in this
+        // term has the time of the election as that of its last reply.
+        let is_recent = |at| self.begun < at && now.monotonic < at + config.election_min;
+        let silent: PeerSet =
+            self.peers.iter().filter(|peer| !is_recent(peer.last_reply)).map(|peer| peer.node).collect();
+        if next.voters.len() - next.voters.and(silent).len() < next.voters.majority() {
+            let may_reply = now.monotonic < self.begun + config.election_min;
+            return Err(if may_reply { ChangeRefused::Busy } else { ChangeRefused::NoQuorum });
+        }
+        if next.encode().len() > batch::largest_payload(config.batch_bytes) {
+            return Err(ChangeRefused::TooLong);
+        }
+        self.closing = ChangePhase::Requested(next);
+        Ok(())
+    }
+
+    /// Makes the learner a voter, because it has reported that it caught up.
+    pub(super) fn promote(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, learner: NodeId) {
+        // After a refusal, the learner's reply to the next heartbeat causes another attempt.
+        let started = self.change_members(acceptor, turn.now, acceptor.members.promoted(learner));
+        turn.out.sometimes(started.is_ok(), "learner-promoted");
+    }
+
+    /// Ends a burst, after which `reads` reads are waiting: proposes the stop-sign once no request waits here any more.
+    /// This term ends with the configuration, and no client is left in doubt then.
+    pub(crate) fn close(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, reads: usize) {
+        let (now, timeout) = (turn.now.monotonic, acceptor.config.election_max);
+        if let ChangePhase::Requested(next) = &self.closing {
+            self.closing = ChangePhase::Draining { next: next.clone(), until: now + timeout.times(4) };
+        }
+        let ChangePhase::Draining { next, until } = &mut self.closing else { return };
+        if self.open.count() == 0 && acceptor.log.decided() >= self.next && reads == 0 {
+            (next.first, next.ballot) = (self.next.next(), self.ballot);
+            let (id, bytes) = batch::seal_stop_sign(acceptor.tick(turn.now), &next.encode());
+            if turn.has_room_to_lead(vote_of(Some(bytes.len()))) {
+                (self.closing, self.wants_time) = (ChangePhase::Stopped, false);
+                self.propose(acceptor, turn, self.next, Value { id, bytes: bytes.into() });
+                return self.send_proposals(acceptor, turn);
+            }
+        }
+        // A journal that stays full must not keep this leader from serving reads.
+        if *until <= now {
+            self.closing = ChangePhase::Open { not_before: now + timeout.times(4) };
+        }
+    }
+}

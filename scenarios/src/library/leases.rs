@@ -1,0 +1,90 @@
+//! Leaders serve reads under leases, and followers serve reads too, while leaders are cut off, paused and replaced.
+//!
+//! In `leases` the clocks drift up to the stated bound, and no read may be stale. [`beyond_the_bound`] draws the same
+//! runs with clocks that break it, to show that the oracles detect the stale reads.
+
+use super::Mix;
+use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, environment, faults, operator};
+use crate::stray;
+use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
+
+/// The scenario of this module.
+pub const LEASES: Mix = Mix {
+    name: "leases",
+    about: "reads under leases and at followers, with clocks at the bound of their drift",
+    plan: |seed| sketch(seed).plan(),
+};
+
+fn sketch(seed: u64) -> Sketch {
+    let draws = Draws::new("leases", seed);
+    let mut draw = draws.of("cluster");
+    let nodes = draw.one_of(&[3, 3, 3, 4, 5]);
+    let mut sketch = Sketch::calm(nodes, draw.between(6, 8) as u8, draw.between(400, 700), 4 * SECOND);
+    sketch.turns = environment::turns(&mut draws.of("turns"));
+    if draw.percent(30) {
+        sketch.network = environment::unreliable(environment::network(&mut draw), &mut draw, 40_000);
+    }
+    age::numbers(&mut sketch, &mut draws.of("numbers"));
+    let bound = draw.one_of(&[1_000, 50_000, 250_000, 250_000]);
+    operator::leases(&mut sketch, &mut draw, bound);
+    sketch.clocks = environment::clocks(&mut draw, nodes, 0);
+    // Rounding in the simulated clocks must not exceed the bound.
+    let most = bound as i64 * 1_000 - 1_000;
+    sketch.clocks.iter_mut().for_each(|clock| clock.drift = draw.one_of(&[-most, most]));
+    // A stale read shows only if the same list was written just before, by a client that found the new leader quickly.
+    let workload = &mut sketch.workload;
+    (workload.lists, workload.registers, workload.read_percent, workload.in_log_percent) = (1, 0, 70, 0);
+    (workload.attempt_millis, workload.stray) = (60, draw.one_of(&[0, stray::OLD]));
+    workload.election_max_millis = draw.one_of(&[400, 600]);
+    let when = 500 * MILLI..3_600 * MILLI;
+    for at in [700, 1_700, 2_700] {
+        depose(&mut sketch, &mut draw, at * MILLI);
+    }
+    let families = [faults::slow_process, faults::stray_crash, faults::bad_link, operator::steer];
+    for _ in 0..draw.between(0, 3) {
+        draw.one_of(&families)(&mut sketch, &mut draw, &when);
+    }
+    operator::reset(&mut sketch);
+    sketch
+}
+
+/// Cuts the leader off from its peers, but not from its clients.
+fn depose(sketch: &mut Sketch, draw: &mut Draw, at: Nanos) {
+    let (at, lasts) = (at + draw.between(0, 200) * MILLI, draw.between(400, 800) * MILLI);
+    let node = draw.node(sketch.nodes);
+    let others = (0..sketch.nodes).filter(|other| *other != node);
+    match draw.between(0, 3) {
+        // If this node leads, its last grants arrive when they have expired.
+        0 => {
+            for other in others {
+                sketch
+                    .fault(at, Fault::Clog { from: other, to: node, lasts: draw.between(300, 550) * MILLI });
+                sketch.fault(at + 70 * MILLI, Fault::Sever { from: node, to: other, lasts });
+            }
+            return;
+        }
+        // Followers that restart have no record of their grants, and campaign early.
+        1 => {
+            for target in others.map(Target::Node) {
+                sketch.fault(
+                    at + MILLI,
+                    Fault::Crash { target, loss: Loss::Process, cut: Cut::Now, restart_after: Some(MILLI) },
+                );
+            }
+        }
+        _ => {}
+    }
+    sketch.fault(at, Fault::Isolate { target: Target::Focus, clients_too: false, lasts });
+}
+
+/// Returns a plan in which the clock of a leader stops when it is cut off, as in a suspended virtual machine. No node
+/// can detect that.
+pub fn beyond_the_bound(seed: u64) -> Plan {
+    let mut sketch = sketch(seed);
+    for timed in sketch.faults.clone() {
+        if let Fault::Isolate { target, lasts, .. } = timed.fault {
+            sketch.fault(timed.at, Fault::Freeze { target, lasts });
+        }
+    }
+    sketch.plan()
+}

@@ -1,0 +1,151 @@
+//! The runbook of `docs/server.md` on real processes, and reads at followers.
+
+#[allow(dead_code, reason = "each test program uses a part of it")]
+mod common;
+
+use common::{Cluster, Node, Resp, ask, free_ports, run, until};
+use serde_json::{Value, json};
+use std::fs;
+
+/// Runs a command against the leader, and returns its exit code and everything that it printed.
+fn tool(cluster: &Cluster, words: &[&str]) -> (Option<i32>, String) {
+    let server = format!("127.0.0.1:{}", cluster.nodes[cluster.leader()].clients);
+    let output = run(&[words, &["--server", &server]].concat());
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
+}
+
+/// Repeats a command until it succeeds, as an operator would after a change of the leader.
+fn succeed(cluster: &Cluster, words: &[&str]) -> String {
+    until(&words.join(" "), || Some(tool(cluster, words)).filter(|(code, _)| *code == Some(0))).1
+}
+
+fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
+    until("the voters", || {
+        let status: Value = serde_json::from_str(&succeed(cluster, &["status"])).expect("one JSON document");
+        let voters: Vec<_> = status["members"]
+            .as_array()?
+            .iter()
+            .filter(|member| member["votes"] == true)
+            .map(|member| &member["id"])
+            .collect();
+        (json!(voters) == json!(ids)).then_some(())
+    });
+}
+
+/// Adds a replica with new addresses, without starting it.
+fn add(cluster: &mut Cluster, id: u8) {
+    let (ports, data) = (free_ports(4), cluster.directory.path(&id.to_string()));
+    succeed(
+        cluster,
+        &["member", "add", &format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]), "--data", &data],
+    );
+    cluster.nodes.push(Node {
+        id,
+        clients: ports[1],
+        native: ports[2],
+        metrics: ports[3],
+        data,
+        child: None,
+    });
+}
+
+#[test]
+fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
+    let mut cluster = Cluster::start(3);
+    assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
+    let list = std::mem::take(&mut cluster.list);
+    let (entry, data) = (list.split(',').next().unwrap(), cluster.nodes[0].data.clone());
+    cluster.kill(0);
+    fs::remove_dir_all(&data).unwrap();
+    let (code, text) = tool(&cluster, &["member", "replace", "1", entry, "--data", &data]);
+    assert!(code == Some(2) && text.contains("never used again") && fs::metadata(&data).is_err(), "{text}");
+    succeed(&cluster, &["member", "replace", "1", &entry.replacen('1', "4", 1), "--data", &data]);
+    assert!(succeed(&cluster, &["member", "list"]).contains("learner, will replace 1, not connected"));
+    let (code, text) = tool(&cluster, &["member", "remove", "2"]);
+    assert!(code == Some(1) && text.contains("replica 4 is still being added"), "{text}");
+    cluster.serve(0);
+    wait_for_voters(&cluster, &[2, 3, 4]);
+    // Replica 3 must have the change in its journal, because only that has the address of replica 4.
+    cluster.kill(1);
+    assert_eq!(cluster.ask(&["APPEND", "color", "ish"]), "7");
+    for index in [0, 2] {
+        cluster.kill(index);
+        cluster.serve(index);
+    }
+    assert_eq!(cluster.ask(&["GET", "color"]), "blueish");
+}
+
+#[test]
+fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
+    let mut cluster = Cluster::start(1);
+    cluster.list.clear();
+    assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
+    for id in [2, 3] {
+        add(&mut cluster, id);
+        cluster.serve(usize::from(id) - 1);
+        wait_for_voters(&cluster, &[1, 2, 3][..id.into()]);
+    }
+    assert_eq!(cluster.ask(&["CLUSTER", "NODES"]).lines().count(), 3);
+    cluster.kill(0);
+    succeed(&cluster, &["member", "remove", "1"]);
+    ask(cluster.nodes[2].clients, &["SEEDFAST", "SNAPSHOT"]).unwrap();
+    succeed(&cluster, &["member", "remove", "2"]);
+    cluster.serve(0);
+    for index in [0, 1] {
+        until("the notice of the removal", || {
+            cluster.log(index).contains("this replica was removed").then_some(())
+        });
+        cluster.kill(index);
+    }
+    assert_eq!(cluster.ask(&["APPEND", "color", "ish"]), "7");
+    assert_eq!(cluster.terminate(2), Some(0));
+
+    let (backup, mut restored) = (cluster.directory.path("backup"), Cluster::formatted(1));
+    let output = run(&["backup", &cluster.nodes[2].data, "--to", &backup]);
+    assert!(output.status.success(), "{output:?}");
+    let data = &restored.nodes[0].data;
+    fs::remove_dir_all(data).unwrap();
+    let output = run(&[
+        "restore",
+        &backup,
+        "--found",
+        "again",
+        "--id",
+        "1",
+        "--cluster",
+        &restored.list,
+        "--data",
+        data,
+    ]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of 1 replicas"), "{output:?}");
+    restored.list.clear();
+    restored.serve(0);
+    add(&mut restored, 2);
+    restored.serve(1);
+    wait_for_voters(&restored, &[1, 2]);
+    assert_eq!(restored.ask(&["GET", "color"]), "blueish");
+}
+
+#[test]
+fn a_follower_serves_reads_after_readonly_and_states_their_staleness() {
+    let mut cluster = Cluster::formatted(3);
+    cluster.more = vec!["--clock-drift".into(), "10000".into()];
+    (0..3).for_each(|index| cluster.serve(index));
+    let follower = (cluster.leader() + 1) % 3;
+    let mut client = until("a connection", || Resp::connect(cluster.nodes[follower].clients).ok());
+    let mut ask = |command: &str| client.ask(&command.split(' ').collect::<Vec<_>>()).unwrap();
+    assert_eq!([ask("READONLY"), ask("SEEDFAST STALENESS 0")], ["OK"; 2]);
+    for value in ["red", "green", "blue"] {
+        assert_eq!(cluster.ask(&["SET", "color", value]), "OK");
+        assert_eq!(
+            until("a value", || Some(ask("GET color")).filter(|reply| !reply.starts_with('-'))),
+            value
+        );
+        assert_eq!(ask("SEEDFAST STALENESS"), "0");
+    }
+    (0..3).filter(|index| *index != follower).for_each(|index| cluster.kill(index));
+    assert!(ask("GET color").starts_with('-') && ask("SEEDFAST STALENESS -1").starts_with("-ERR"));
+    assert_eq!([ask("SEEDFAST STALENESS 600000"), ask("GET color")], ["OK", "blue"]);
+    assert!(ask("SEEDFAST STALENESS").parse::<u64>().unwrap() > 0);
+    assert!(ask("READWRITE") == "OK" && ask("GET color").starts_with('-'));
+}

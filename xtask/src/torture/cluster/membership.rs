@@ -1,0 +1,92 @@
+//! Changes of the members of a cluster without proxies, with the commands that an operator uses.
+
+use super::{TIMEOUT, TortureCluster, io};
+use crate::{TaskResult, failed, shell};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+impl TortureCluster {
+    fn entry(&self, index: usize) -> String {
+        let node = &self.nodes[index];
+        format!("{}=127.0.0.1:{}/{}", node.replica.id, node.peers, node.replica.resp)
+    }
+
+    /// Kills a replica and deletes its data directory.
+    pub(crate) fn destroy(&mut self, index: usize) -> TaskResult {
+        self.kill(index)?;
+        let node = &mut self.nodes[index];
+        node.list.clear();
+        fs::remove_dir_all(&node.data).map_err(io(&node.data))
+    }
+
+    /// Begins again with a cluster whose only member is the first replica.
+    pub(crate) fn start_alone(&mut self, journal: u64) -> TaskResult {
+        (0..self.len()).try_for_each(|index| self.destroy(index))?;
+        let mut format = self.program();
+        format.args([
+            "format",
+            "--id",
+            "1",
+            "--cluster",
+            &self.entry(0),
+            "--size",
+            &format!("{}KiB", journal >> 10),
+        ]);
+        shell::text(format.arg("--data").arg(&self.nodes[0].data))?;
+        self.start(0)
+    }
+
+    /// Adds the replica at `index`, which has no data, and starts it. With a `new_id` it replaces the member that had
+    /// its addresses before.
+    pub(crate) fn join(&mut self, index: usize, new_id: Option<u8>) -> TaskResult {
+        let id = &mut self.nodes[index].replica.id;
+        let old = new_id.map(|new| std::mem::replace(id, new).to_string());
+        let verb = old.as_ref().map_or(vec!["member", "add"], |old| vec!["member", "replace", old]);
+        let (entry, data) = (self.entry(index), self.nodes[index].data.display().to_string());
+        self.until(&[&verb[..], &[&entry, "--data", &data]].concat(), |_| true)?;
+        self.start(index)
+    }
+
+    /// Removes the first replica from the cluster and from this list.
+    pub(crate) fn remove_first(&mut self) -> TaskResult {
+        self.until(&["member", "remove", &self.nodes[0].replica.id.to_string()], |_| true)?;
+        self.destroy(0)?;
+        self.nodes.remove(0);
+        Ok(())
+    }
+
+    /// Waits until a leader has `count` members, all of which vote.
+    pub(crate) fn wait_for_voters(&mut self, count: usize) -> TaskResult {
+        self.until(&["status"], |text| {
+            let status: Value = serde_json::from_str(text).unwrap_or_default();
+            let all_vote = |members: &Vec<Value>| {
+                members.len() == count && members.iter().all(|member| member["votes"] == true)
+            };
+            status["role"] == "leader" && status["members"].as_array().is_some_and(all_vote)
+        })
+    }
+
+    /// Runs a command against one replica after the other, until it succeeds with an output that `is_right` accepts.
+    fn until(&mut self, words: &[&str], is_right: impl Fn(&str) -> bool) -> TaskResult {
+        let (until, mut last) = (Instant::now() + TIMEOUT, Vec::new());
+        while Instant::now() < until {
+            self.ended()?;
+            for node in self.nodes.iter().filter(|node| node.child.is_some()) {
+                let server = format!("127.0.0.1:{}", node.replica.resp);
+                let output = self
+                    .program()
+                    .args(words)
+                    .args(["--server", &server])
+                    .output()
+                    .map_err(io(&self.binary))?;
+                if output.status.success() && is_right(&String::from_utf8_lossy(&output.stdout)) {
+                    return Ok(());
+                }
+                last = [output.stdout, output.stderr].concat();
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        failed(format!("`{}` had no success in time: {}", words.join(" "), String::from_utf8_lossy(&last)))
+    }
+}
