@@ -70,6 +70,15 @@ fn add(join: &Join, replaces: Option<NodeId>) -> Result<(), ExitError> {
             "replica {id} is or was a member, and an id is never used again: choose a new one"
         )));
     }
+    let differs = |member: &MemberDocument| {
+        member.id == id && !member.votes && member.replaces != replaces.map(|old| old.0)
+    };
+    if status.members.iter().any(differs) {
+        return Err(ExitError::usage(format!(
+            "replica {id} is being added by another request, which `member list` shows: cancel that with `member remove \
+             {id}`, and begin again with a new id"
+        )));
+    }
     if !is_repeated {
         format::make(&identity, data)?;
     }

@@ -258,7 +258,9 @@ impl Monitor {
                 self.compare(known, now);
             }
             known = status;
-            if self.is_removed() && !std::mem::replace(&mut was_removed, true) {
+            // Until the next configuration has a leader, this replica may have the only copy of the last writes.
+            let is_superseded = mesh.is_removed() || status.is_some_and(|status| status.leader.is_some());
+            if is_superseded && self.is_removed() && !std::mem::replace(&mut was_removed, true) {
                 checks_left = 0;
                 warn!(
                     "this replica was removed from the cluster and will never vote again: stop it, and delete its data"

@@ -73,7 +73,7 @@ pub(crate) fn replacement(
     data: &str,
 ) -> String {
     // `format` derives the cluster's ID from its first members, so it works only for them and with their list.
-    if identity.joined || cluster.replica(node).is_err() {
+    if identity.joined || cluster.replicas.len() == 1 || cluster.replica(node).is_err() {
         return format!(
             "seedfast-kv member replace {} NEW-ID=HOST:PORT --server HOST:PORT --data {data}",
             node.0
@@ -124,6 +124,10 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
              --cluster, --name or --size than this replica; compare the files `{}` in both data directories",
             cluster.0,
             identity::FILE
+        ),
+        Refused::NotAMember(NodeId(id)) => format!(
+            "replica {id} is not a member as far as this replica's log goes: if it was added and this message does not \
+             stop, restart this replica with --peer {id}=HOST:PORT"
         ),
         why => why.to_string(),
     }

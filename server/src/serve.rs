@@ -167,10 +167,13 @@ async fn node(
     let limits = limits(identity.size);
     let (addresses, listed) = (roster.clone(), service.clone());
     let on_members = move |members: &Members| {
-        listed.set_members(addresses.list(members).iter().map(member).collect());
+        // Clients must not be sent to a learner, and `WAIT` must not count it.
+        let voters = members.voters.iter().filter_map(|node| addresses.find(members, node));
+        listed.set_members(voters.map(|voter| member(&voter)).collect());
         if members.epoch > 0 {
             let (configuration, learner) = (members.epoch, members.learner.map(|node| node.0));
-            info!(configuration, voters = ?members.voters, learner, "the members changed");
+            let voters: Vec<u8> = members.voters.iter().map(|node| node.0).collect();
+            info!(configuration, ?voters, learner, "the members changed");
         }
     };
     let replica = Replica::new(config.clone(), Store::with_limits(limits));

@@ -3,7 +3,7 @@
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod common;
 
-use common::{Cluster, Node, Resp, ask, free_ports, run, until};
+use common::{Cluster, Node, Resp, ask, ended, free_ports, run, until};
 use serde_json::{Value, json};
 use std::fs;
 
@@ -32,13 +32,11 @@ fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
     });
 }
 
-/// Adds a replica with new addresses, without starting it.
-fn add(cluster: &mut Cluster, id: u8) {
+/// Adds a replica with new addresses, without starting it, and returns its entry.
+fn add(cluster: &mut Cluster, id: u8) -> String {
     let (ports, data) = (free_ports(4), cluster.directory.path(&id.to_string()));
-    succeed(
-        cluster,
-        &["member", "add", &format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]), "--data", &data],
-    );
+    let entry = format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]);
+    succeed(cluster, &["member", "add", &entry, "--data", &data]);
     cluster.nodes.push(Node {
         id,
         clients: ports[1],
@@ -47,6 +45,7 @@ fn add(cluster: &mut Cluster, id: u8) {
         data,
         child: None,
     });
+    entry
 }
 
 #[test]
@@ -63,6 +62,10 @@ fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
     assert!(succeed(&cluster, &["member", "list"]).contains("learner, will replace 1, not connected"));
     let (code, text) = tool(&cluster, &["member", "remove", "2"]);
     assert!(code == Some(1) && text.contains("replica 4 is still being added"), "{text}");
+    let (code, text) =
+        tool(&cluster, &["member", "replace", "2", &entry.replacen('1', "4", 1), "--data", &data]);
+    assert!(code == Some(2) && text.contains("another request"), "{text}");
+    assert_eq!(cluster.ask(&["WAIT", "2", "0"]), "1", "a learner has no copy of the last write");
     cluster.serve(0);
     wait_for_voters(&cluster, &[2, 3, 4]);
     // Replica 3 must have the change in its journal, because only that has the address of replica 4.
@@ -98,6 +101,7 @@ fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
         cluster.kill(index);
     }
     assert_eq!(cluster.ask(&["APPEND", "color", "ish"]), "7");
+    cluster.ask(&["SEEDFAST", "SNAPSHOT"]);
     assert_eq!(cluster.terminate(2), Some(0));
 
     let (backup, mut restored) = (cluster.directory.path("backup"), Cluster::formatted(1));
@@ -108,6 +112,8 @@ fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
     let output = run(&[
         "restore",
         &backup,
+        "--size",
+        "32MiB",
         "--found",
         "again",
         "--id",
@@ -148,4 +154,41 @@ fn a_follower_serves_reads_after_readonly_and_states_their_staleness() {
     assert_eq!([ask("SEEDFAST STALENESS 600000"), ask("GET color")], ["OK", "blue"]);
     assert!(ask("SEEDFAST STALENESS").parse::<u64>().unwrap() > 0);
     assert!(ask("READWRITE") == "OK" && ask("GET color").starts_with('-'));
+}
+
+#[test]
+fn a_sole_founder_that_was_formatted_again_does_not_stay_beside_its_cluster() {
+    let mut cluster = Cluster::start(1);
+    let list = std::mem::take(&mut cluster.list);
+    add(&mut cluster, 2);
+    cluster.serve(1);
+    wait_for_voters(&cluster, &[1, 2]);
+    cluster.kill(0);
+    let data = &cluster.nodes[0].data;
+    fs::remove_dir_all(data).unwrap();
+    assert!(
+        run(&["format", "--id", "1", "--cluster", &list, "--size", "16MiB", "--data", data]).status.success()
+    );
+    cluster.serve(0);
+    assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+    assert!(cluster.log(0).contains("member replace 1"));
+}
+
+#[test]
+fn a_replica_that_missed_a_replacement_forms_a_majority_with_the_new_member_once_it_has_the_address() {
+    let mut cluster = Cluster::start(3);
+    cluster.list.clear();
+    cluster.kill(2);
+    let entry = add(&mut cluster, 4);
+    cluster.serve(3);
+    wait_for_voters(&cluster, &[1, 2, 3, 4]);
+    succeed(&cluster, &["member", "remove", "2"]);
+    assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
+    (0..2).for_each(|index| cluster.kill(index));
+    cluster.serve(2);
+    until("the advice", || cluster.log(2).contains("--peer 4=").then_some(()));
+    cluster.kill(2);
+    cluster.more = vec!["--peer".into(), entry];
+    cluster.serve(2);
+    assert_eq!(cluster.ask(&["GET", "color"]), "blue");
 }

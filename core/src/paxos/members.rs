@@ -18,6 +18,8 @@ use core::fmt;
 const LONGEST_ADDRESS: usize = u8::MAX as usize;
 /// Maximum length of the encoding in bytes.
 pub(crate) const LONGEST_MEMBERS: usize = 55 + MAX_NODES * (2 + LONGEST_ADDRESS);
+/// No cluster reaches this round. A stop-sign of a faulty peer must leave rounds for later elections.
+const HIGHEST_ROUND: u64 = 3 << 54;
 const NO_NODE: u8 = u8::MAX;
 
 /// The members of a configuration.
@@ -209,6 +211,7 @@ impl Members {
         }
         // Each node is added, promoted and removed at most once, which bounds the number of configurations.
         let is_possible = (1..=3 * MAX_NODES as u32).contains(&members.epoch)
+            && members.ballot.round() <= HIGHEST_ROUND
             && !members.voters.is_empty()
             && members.all().and(members.retired).is_empty()
             && members.learner.is_none_or(|learner| !members.voters.contains(learner));

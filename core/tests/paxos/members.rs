@@ -141,8 +141,9 @@ fn stop_sign(next: &Members) -> Entry {
 #[test]
 fn stop_signs_that_no_leader_proposes_and_those_of_other_clusters_change_nothing() {
     let good = Members { epoch: 1, first: Slot(1), ..Members::initial(CLUSTER, PeerSet::first(2)) };
-    let changes: [fn(&mut Members); 6] = [
+    let changes: [fn(&mut Members); 7] = [
         |_| {},
+        |next| next.ballot = Ballot(u64::MAX),
         |next| next.voters = PeerSet::EMPTY,
         |next| next.epoch = u32::MAX,
         |next| next.first = Slot(9),

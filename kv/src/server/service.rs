@@ -283,12 +283,12 @@ impl RespService {
         }
     }
 
-    /// Returns the current members.
+    /// Returns the current voters.
     pub fn members(&self) -> Rc<[Member]> {
         self.0.members.borrow().clone()
     }
 
-    /// Replaces the members after a reconfiguration.
+    /// Replaces the voters after a reconfiguration.
     pub fn set_members(&self, members: Vec<Member>) {
         self.0.members.replace(members.into());
     }

@@ -6,6 +6,7 @@
 use super::Mix;
 use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, environment, faults, operator};
 use crate::stray;
+use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
 
 /// The scenario of this module.
@@ -18,14 +19,18 @@ pub const LEASES: Mix = Mix {
 fn sketch(seed: u64) -> Sketch {
     let draws = Draws::new("leases", seed);
     let mut draw = draws.of("cluster");
-    let nodes = draw.one_of(&[3, 3, 3, 4, 5]);
+    let nodes = draw.one_of(&[3, 3, 3, 4, 5, 5, 5]);
     let mut sketch = Sketch::calm(nodes, draw.between(6, 8) as u8, draw.between(400, 700), 4 * SECOND);
     sketch.turns = environment::turns(&mut draws.of("turns"));
     if draw.percent(30) {
         sketch.network = environment::unreliable(environment::network(&mut draw), &mut draw, 40_000);
     }
     age::numbers(&mut sketch, &mut draws.of("numbers"));
-    let bound = draw.one_of(&[1_000, 50_000, 250_000, 250_000]);
+    // On a fast network, a new leader acknowledges its first write sooner after the end of a lease.
+    if draw.percent(60) {
+        (sketch.network.latency_min, sketch.network.latency_max) = (MILLI / 20, MILLI / 2);
+    }
+    let bound = draw.one_of(&[1_000, 1_000, 250_000, 250_000]);
     operator::leases(&mut sketch, &mut draw, bound);
     sketch.clocks = environment::clocks(&mut draw, nodes, 0);
     // Rounding in the simulated clocks must not exceed the bound.
@@ -53,24 +58,42 @@ fn depose(sketch: &mut Sketch, draw: &mut Draw, at: Nanos) {
     let (at, lasts) = (at + draw.between(0, 200) * MILLI, draw.between(400, 800) * MILLI);
     let node = draw.node(sketch.nodes);
     let others = (0..sketch.nodes).filter(|other| *other != node);
-    match draw.between(0, 3) {
+    match draw.between(0, 4) {
         // If this node leads, its last grants arrive when they have expired.
         0 => {
             for other in others {
                 sketch
-                    .fault(at, Fault::Clog { from: other, to: node, lasts: draw.between(300, 550) * MILLI });
-                sketch.fault(at + 70 * MILLI, Fault::Sever { from: node, to: other, lasts });
+                    .fault(at, Fault::Clog { from: other, to: node, lasts: draw.between(220, 340) * MILLI });
+                sketch.fault(at + 50 * MILLI, Fault::Sever { from: node, to: other, lasts });
             }
             return;
         }
-        // Followers that restart have no record of their grants, and campaign early.
-        1 => {
+        // Followers that restart have no record of their grants, and grant the pre-vote of a node that has been
+        // without a leader for a while.
+        1 | 2 => {
+            let alone = draw.between(250, 400) * MILLI;
+            sketch.fault(
+                at - alone,
+                Fault::Starve { message: kind::HEARTBEAT.0, to: Some(node), lasts: alone },
+            );
+            sketch.fault(at - alone, Fault::Starve { message: kind::ACCEPT.0, to: Some(node), lasts: alone });
             for target in others.map(Target::Node) {
                 sketch.fault(
                     at + MILLI,
                     Fault::Crash { target, loss: Loss::Process, cut: Cut::Now, restart_after: Some(MILLI) },
                 );
             }
+        }
+        // If one of these two nodes leads, it still has a follower, but no quorum.
+        _ if sketch.nodes == 5 => {
+            let pair = [node, (node + 1) % 5];
+            for (inside, outside) in
+                others.filter(|other| *other != pair[1]).flat_map(|other| pair.map(|one| (one, other)))
+            {
+                sketch.fault(at, Fault::Sever { from: inside, to: outside, lasts });
+                sketch.fault(at, Fault::Sever { from: outside, to: inside, lasts });
+            }
+            return;
         }
         _ => {}
     }

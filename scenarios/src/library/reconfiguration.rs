@@ -75,6 +75,8 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {
     }
     if draw.percent(50) {
         competing_leaders(sketch, draw);
+    } else if founders >= 3 {
+        late_leader(sketch, draw);
     }
     let families = [
         faults::stray_crash,
@@ -106,5 +108,21 @@ fn competing_leaders(sketch: &mut Sketch, draw: &mut Draw) {
             sketch.fault(at, Fault::Starve { message: kind::ACCEPT.0, to: None, lasts });
         }
         at += draw.between(450, 1_000) * MILLI;
+    }
+}
+
+/// Cuts off a leader with many batches in flight. It returns just when its successor has ended the configuration, or
+/// has tried to, and its votes lie above that stop-sign.
+fn late_leader(sketch: &mut Sketch, draw: &mut Draw) {
+    let (at, lasts) = (draw.between(400, 700) * MILLI, draw.between(500, 750) * MILLI);
+    // Clients stay with that leader, so that its successor uses few slots.
+    (sketch.workload.attempt_millis, sketch.workload.eager) = (2_000, 4_096);
+    sketch.fault(at, Fault::Isolate { target: Target::Focus, clients_too: false, lasts });
+    let (request, spare) = (at + lasts - MILLI, sketch.nodes - 1);
+    operator::change(sketch, request, &operator::add(spare, None));
+    if draw.percent(50) {
+        sketch.fault(request, Fault::Starve { message: kind::ACCEPTED.0, to: None, lasts: 200 * MILLI });
+        let crash = faults::crash(draw, Target::Focus, SECOND);
+        sketch.fault(request + 50 * MILLI, crash);
     }
 }

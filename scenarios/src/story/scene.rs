@@ -153,6 +153,7 @@ impl StoryScene {
 
     fn record(&mut self, by: By, step: &ProtocolStep<'_>) {
         let index = by.index();
+        let numbers = |nodes: PeerSet| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let raise = |known: &mut ObservedNode, ballot: Ballot| known.promised = known.promised.max(ballot);
         match step {
             ProtocolStep::Prepare { ballot, from } => {
@@ -224,11 +225,15 @@ impl StoryScene {
             ProtocolStep::Read { index, ballot, .. } => {
                 self.add_event(by, format!("answers a read below slot {index} under {ballot}"));
             }
-            ProtocolStep::StopSign { .. }
-            | ProtocolStep::Configure { .. }
-            | ProtocolStep::Ask { .. }
-            | ProtocolStep::Refused { .. }
-            | ProtocolStep::Durable { .. } => {}
+            ProtocolStep::StopSign { next, .. } => self.add_event(
+                by,
+                format!("proposes configuration {} of {:?}", next.epoch, numbers(next.voters)),
+            ),
+            ProtocolStep::Configure { members } => self.add_event(
+                by,
+                format!("enters configuration {} of {:?}", members.epoch, numbers(members.voters)),
+            ),
+            ProtocolStep::Ask { .. } | ProtocolStep::Refused { .. } | ProtocolStep::Durable { .. } => {}
         }
     }
 }

@@ -37,7 +37,7 @@
 //! | `slow N by 10ms` | every turn of N takes that long |
 //! | `disk N by 50ms for 1s` | each write and each sync of N takes that long |
 //! | `step N by -5s`, `freeze N for 1s`, `drift N by 200000000` | changes clocks (drift in parts per billion) |
-//! | `operator N transfer 2`, `operator N drain`, `operator N priority 1` | sends an operator's command to N |
+//! | `operator N transfer 2`, `operator N drain`, `operator N remove 1` | sends an operator's command to N |
 //! | `show` | shows the role, the promise and the applied words of every node |
 //! | `events`, `events WORD...` | shows the protocol's steps since the last time that contain all the words |
 //! | `forget` | discards the responses and events so far, so that they are not shown |
@@ -46,6 +46,7 @@
 use super::{FOR_EVER, Story};
 use seedfast_core::Duration;
 use seedfast_core::client::Status;
+use seedfast_core::paxos::MemberChange;
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Disk, Fault, Loss, Target};
@@ -288,8 +289,11 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
         }
         ["operator", who, ref command @ ..] => {
             let (target, command) = (Target::Node(node(story, who)?), command.join(" "));
-            Control::parse(command.as_bytes())
-                .ok_or_else(|| format!("`{command}` is not an operator's command"))?;
+            if Control::parse(command.as_bytes()).is_none()
+                && MemberChange::parse(command.as_bytes()).is_none()
+            {
+                return Err(format!("`{command}` is not an operator's command"));
+            }
             story.inject(Fault::Control { target, command });
         }
         ["drift", who, "by", rate] => {

@@ -47,14 +47,19 @@ pub(crate) struct MergedBackups {
     pub(crate) decided: u64,
     /// The replicas among the backups that have all of their votes.
     pub(crate) voters: PeerSet,
-    /// The latest configuration in the backups, unless it is the first one.
-    pub(crate) members: Option<Members>,
+    /// The configurations after the first one that the backups contain, in order. The last ones may not be decided.
+    pub(crate) members: Vec<Members>,
 }
 
 impl MergedBackups {
     /// Returns the slot of the first of `values`.
     pub(crate) fn first(&self) -> u64 {
         self.snapshot.as_ref().map_or(0, |(slot, ..)| *slot)
+    }
+
+    /// Returns the configuration that decides `slot`, unless it is the first one.
+    pub(crate) fn members_at(&self, slot: u64) -> Option<&Members> {
+        self.members.iter().rfind(|members| members.first.0 <= slot)
     }
 
     /// Drops all values that are not known to be decided.
@@ -85,8 +90,9 @@ pub(crate) fn read(archives: &[Archive]) -> Result<MergedBackups, String> {
         .collect();
     let history = combine(all)?;
     members.extend(history.values.iter().filter_map(|value| Members::of_value(value.get(8..)?)));
-    let own = members.into_iter().filter(|members| members.cluster == archives[0].identity.cluster);
-    Ok(MergedBackups { voters, members: own.max_by_key(|members| members.epoch), ..history })
+    members.retain(|members| members.cluster == archives[0].identity.cluster);
+    members.sort_by_key(|members| members.epoch);
+    Ok(MergedBackups { voters, members, ..history })
 }
 
 /// Combines the contents of all journals.
@@ -111,7 +117,7 @@ fn combine(mut all: Vec<Contents>) -> Result<MergedBackups, String> {
         end += 1;
     }
     let snapshot = snapshot.map(|(snapshot, pieces)| (snapshot.slot, snapshot.digest, pieces));
-    Ok(MergedBackups { snapshot, values, end, decided, voters: PeerSet::EMPTY, members: None })
+    Ok(MergedBackups { snapshot, values, end, decided, voters: PeerSet::EMPTY, members: Vec::new() })
 }
 
 /// Returns the value that a new leader would have to propose.

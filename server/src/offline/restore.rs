@@ -208,9 +208,11 @@ fn write(
     }
     let first = history.first();
     let promised = ballot.map_or(0, |ballot| ballot.0);
+    let members = history.members_at(first).map(|members| (members.epoch, members.encode()));
+    let configuration = members.as_ref().map(|(epoch, bytes)| (*epoch, &bytes[..]));
     // The ballot is in both copies of the metadata, so that it is not used again even by a replica that loses its log.
     let checkpoint =
-        Checkpoint { promised, decided: first, snapshot: durable, covered: first, configuration: None };
+        Checkpoint { promised, decided: first, snapshot: durable, covered: first, configuration };
     journal.checkpoint(&checkpoint, &mut hands.out)?;
     hands.settle(journal)?;
     let kind = if ballot.is_some() { RecordKind::Vote } else { RecordKind::Learned };
@@ -290,8 +292,12 @@ fn print_summary(
          --cluster, once; one that is lost later is made with `format --replacement` or `restore --replace`",
         identity.name.as_deref().unwrap_or_default()
     );
-    let last = history.members.as_ref().map_or(source.members.voters(), |members| members.voters);
-    let (of, members) = (history.voters.and(last).len(), last.len());
+    // A stop-sign that is not known to be decided leaves open which configuration acknowledged the last writes.
+    let voters_at = |slot| history.members_at(slot).map_or(source.members.voters(), |members| members.voters);
+    let shares = (history.decided..=history.end)
+        .map(voters_at)
+        .map(|voters| (history.voters.and(voters).len(), voters.len()));
+    let (of, members) = shares.min_by_key(|(of, members)| *of > members / 2).unwrap_or_default();
     if of > members / 2 {
         print_line!(
             "{of} of {members} replicas: every write acknowledged before the first backup was made is included"

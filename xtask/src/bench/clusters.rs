@@ -123,6 +123,15 @@ impl Kv {
         })
     }
 
+    /// Returns the address of a replica that follows a leader.
+    pub(super) fn follower(&self) -> TaskResult<String> {
+        retry("the cluster", || {
+            (1..=NODES)
+                .map(clients)
+                .find(|to| info(to).is_some_and(|info| info.contains("master_link_status:up")))
+        })
+    }
+
     /// Returns the totals so far, from the replicas' statistics and the kernel's accounting.
     pub(super) fn spent(&self) -> TaskResult<Spent> {
         let leader = self.leader()?;
@@ -175,7 +184,7 @@ fn recorder_us(process: u32) -> f64 {
 }
 
 /// Returns a replica's reply to `INFO`.
-fn info(to: &str) -> Option<String> {
+pub(super) fn info(to: &str) -> Option<String> {
     let mut stream = TcpStream::connect(to).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     stream.write_all(b"INFO\r\nQUIT\r\n").ok()?;

@@ -3,6 +3,7 @@
 
 mod clusters;
 mod figures;
+mod reads;
 mod record;
 mod service;
 

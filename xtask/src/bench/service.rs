@@ -12,12 +12,12 @@
 //!   that sleeps
 //! - `kv.syscalls_per_command.64`: the system calls of all three replicas together; `kv.cpu_us_per_put.N`: their
 //!   processor time
-//! - `kv.record_...`: see [`record`]
+//! - `kv.record_...`: see [`record`]; `kv.get_per_s.lease...` and its relatives: see [`reads`]
 //! - `machine.load`: the load average of the last minute; other programs on the machine affect every figure
 
 use super::clusters::{Etcd, Kv};
 use super::figures::Figures;
-use super::record;
+use super::{reads, record};
 use crate::{TaskResult, shell};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl Programs {
     }
 }
 
-/// Measures everything `runs` times, or only the cost of recording if `only` selects that.
+/// Measures everything `runs` times, or only reads or the cost of recording if `only` selects that.
 pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResult {
     let programs = Programs::build()?;
     let place = shell::target().join("bench-service");
@@ -71,6 +71,11 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
         let _ = std::fs::remove_dir_all(&place);
         record::compare(figures);
         return Ok(());
+    }
+    if only == reads::FIGURES {
+        let measured = (0..runs).try_for_each(|_| reads::measure(&mut kv, figures));
+        let _ = std::fs::remove_dir_all(&place);
+        return measured;
     }
     let mut etcd = Etcd::start(&place)?;
     if etcd.is_none() {
@@ -110,6 +115,7 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
         let measured = puts(&programs, &kv.leader()?, "resp", 1, 1, &["--busy"])?;
         figures.add("kv.busy_p50_us.1", measured["p50_us"]);
         kv.stop();
+        reads::measure(&mut kv, figures)?;
         record::measure(&programs, &mut kv, &place, figures)?;
         figures.add("machine.load", load());
     }

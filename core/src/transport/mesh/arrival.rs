@@ -6,7 +6,7 @@ use super::records::admit;
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, Task, accept, read};
 use crate::time::Duration;
-use crate::transport::{Decoder, Refused, Seal};
+use crate::transport::{Decoder, Journals, Refused, Seal};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::future::poll_fn;
@@ -63,8 +63,18 @@ async fn greet<R: Runtime>(
     let (mine, mut bytes) = introduce(shared, from);
     stream.write(&mut bytes);
     let known = shared.state.borrow().peer(from).is_some();
+    let is_alone = shared.state.borrow().peers.is_empty();
     let admitted = match (mine.agree(&theirs), journals) {
         (Err(why), _) => Err(why),
+        // A node that founded its cluster alone has no peer to connect to after it was formatted again, and would serve
+        // an empty state beside the members that were added. Only their own connections can show that.
+        (Ok(_), Some(Journals { recorded: Some(recorded), .. }))
+            if is_alone && !shared.journal.may_follow(Some(recorded)) =>
+        {
+            let why = Refused::SelfReformatted { by: from, recorded, own: shared.journal };
+            shared.state.borrow_mut().retire(why);
+            Err(why)
+        }
         (Ok(_), _) if !known => Err(Refused::NotAMember(from)),
         (Ok(_), None) => Err(Refused::Damaged),
         (Ok(_), Some(journals)) => admit(shared, from, journals.own, deadline).await,
