@@ -112,7 +112,7 @@ fn impossible_and_overlapping_changes_are_refused_with_a_reason() {
     }
     assert_eq!(ask(&mut cluster, leader, "add 4 there"), Ok(()));
     for text in
-        ["add 64 x", "add 3", "add 3 ", "add 3 x y", "remove", "replace 1 x", &format!("add 3 {:256}", 1)]
+        ["add 64 x", "add 3", "add 3 ", "add 3 x y", "remove", "replace 1 x", &format!("add 3 {:0256}", 1)]
     {
         assert_eq!(MemberChange::parse(text.as_bytes()), None, "{text}");
     }
