@@ -93,6 +93,9 @@ fn narrow_links(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
         pipeline: draw.between(4, 8),
         once_percent: 100,
         patience_millis: draw.between(600, 1_000),
+        // These commands have only one attempt, which waits for at least half of this time. That must cover the round
+        // trip of 200 ms and the queue of 150 ms that a leader tolerates.
+        attempt_millis: 1_000,
         ..sketch.workload
     };
     sketch.workers = 10;
