@@ -110,6 +110,8 @@ pub enum Status {
     Stale = 5,
     /// This node lost leadership while the request was in progress: retry at another node, in the same session.
     InDoubt = 6,
+    /// Not carried out: the command needs a newer version than the group has been upgraded to.
+    Unsupported = 7,
 }
 
 /// A decoded response.
@@ -154,6 +156,7 @@ impl<'a> Response<'a> {
             4 => Status::Malformed,
             5 => Status::Stale,
             6 => Status::InDoubt,
+            7 => Status::Unsupported,
             _ => return Err(Malformed),
         };
         let leader = fields.u8()?;

@@ -7,6 +7,7 @@
 //! - [`process`], [`input`], [`output`], [`outbox`], [`storage`]: the boundary (`docs/boundary.md` walks through it)
 //! - [`buffer`]: pooled, shared bytes; [`codec`]: bounds-checked little-endian fields
 //! - [`paxos`]: multi-Paxos with pipelining, batching, elections, read-index and catch-up (`docs/paxos.md`)
+//! - [`groups`]: several groups in one process
 //! - [`machine`]: the state machine that a user of the core writes
 //! - [`runtime`]: the interface to the outside world, and the loop that drives a process from it
 //! - [`recording`]: records the inputs of a process, so that its run can be replayed
@@ -22,6 +23,7 @@ pub mod buffer;
 pub mod client;
 pub mod codec;
 mod contract;
+pub mod groups;
 pub mod id;
 pub mod input;
 pub mod journal;

@@ -55,6 +55,22 @@ pub trait StateMachine {
         0
     }
 
+    /// Returns the settings on which the results of commands depend, such as limits, in at most 4,000 bytes. Those of
+    /// a group's first leader are stored in its log and its snapshots.
+    fn settings(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Replaces the [`settings`](Self::settings) with those of the group, before the commands or the snapshot that they
+    /// apply to. Invalid ones must be ignored.
+    fn configure(&mut self, _settings: &[u8]) {}
+
+    /// Returns the first [version](crate::paxos::Config::newest_version) whose builds can apply this command. The
+    /// leader of a group with a lower version refuses it.
+    fn version_of(&self, _command: &[u8]) -> u8 {
+        crate::paxos::FIRST_VERSION
+    }
+
     /// Returns a digest of the whole state: equal states have equal digests on every machine. A freeze or a restore in
     /// progress is not part of the state.
     fn digest(&self) -> u64;

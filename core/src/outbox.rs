@@ -139,6 +139,11 @@ impl Outbox {
         &self.outputs
     }
 
+    /// Moves the outputs from the index `first` on to `into`.
+    pub fn take_from(&mut self, first: usize, into: &mut Vec<Output>) {
+        into.extend(self.outputs.drain(first..));
+    }
+
     /// Takes the outputs in exchange for an empty list (`spare`), which the next turn fills. A second call puts
     /// them back.
     #[inline]

@@ -1,8 +1,10 @@
 //! The trait that a protocol implements, for simulation and for deployment alike.
 
+use crate::id::GroupId;
 use crate::input::Input;
 use crate::outbox::Outbox;
 use crate::time::Now;
+use alloc::boxed::Box;
 use alloc::string::String;
 
 /// The amount of client requests that a process accepts now.
@@ -33,15 +35,15 @@ pub trait Process {
     /// keeps a handle to the input's buffer and recycles it after the turn.
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox);
 
-    /// Returns how many more client requests the process accepts now without refusing one. The driver holds back
+    /// Returns how many more client requests a group accepts now without refusing one. The driver holds back
     /// further requests for a while, so that clients wait instead of being refused. This is a hint, not a guarantee.
-    fn room(&self) -> Room {
+    fn room(&self, _group: GroupId) -> Room {
         Room::ANY
     }
 
     /// Estimates the size in bytes of the response to this request. The driver uses it to produce no more than
     /// clients read. It is an estimate because the state may change before the response is produced.
-    fn response_size(&self, _request: &[u8]) -> usize {
+    fn response_size(&self, _group: GroupId, _request: &[u8]) -> usize {
         0
     }
 
@@ -53,5 +55,27 @@ pub trait Process {
     /// Returns a summary of the state, for an oracle that inspects the process after each turn.
     fn signature(&self) -> u64 {
         0
+    }
+}
+
+impl<P: Process + ?Sized> Process for Box<P> {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        (**self).turn(now, input, out);
+    }
+
+    fn room(&self, group: GroupId) -> Room {
+        (**self).room(group)
+    }
+
+    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
+        (**self).response_size(group, request)
+    }
+
+    fn describe(&self, kind: crate::Kind, frame: &[u8]) -> Option<String> {
+        (**self).describe(kind, frame)
+    }
+
+    fn signature(&self) -> u64 {
+        (**self).signature()
     }
 }

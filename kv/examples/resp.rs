@@ -11,6 +11,7 @@ use seedfast_core::runtime::{Error, Stream};
 use seedfast_core::{ClusterId, GroupId, Input, NodeId, Now};
 use seedfast_kv::resp::Parser;
 use seedfast_kv::server::{self, Limits, RespService, Settings};
+use seedfast_kv::slot_map::SlotMap;
 use std::cell::RefCell;
 use std::future::Future;
 use std::hint::black_box;
@@ -75,7 +76,7 @@ fn serve(pipeline: &[u8], payload: &[u8], reply: &str, rounds: usize) -> f64 {
     let settings = Settings {
         cluster: ClusterId(0),
         node: NodeId(0),
-        group: GroupId(0),
+        groups: SlotMap::single(GroupId(0)),
         members: Vec::new(),
         version: "",
         limits: Limits::DEFAULT,

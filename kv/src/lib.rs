@@ -31,6 +31,7 @@ pub mod resp;
 mod restore;
 pub mod server;
 pub mod shipped;
+pub mod slot_map;
 pub mod snapshot;
 pub mod store;
 mod table;

@@ -1,6 +1,9 @@
 //! Size limits. A command that exceeds them is refused with an error, on every replica in the same way.
 
-/// Limits in bytes. They are part of the state machine's definition: every replica of a group must have the same. Keys,
+use alloc::vec::Vec;
+use seedfast_core::codec::{Malformed, Reader, Write};
+
+/// Limits in bytes. They are the settings of the state machine: those of the first leader apply to all replicas. Keys,
 /// values, lists and replies never exceed [`Limits::CEILING`], whatever is configured, because their lengths are stored
 /// in four bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +30,21 @@ impl Limits {
         Limits { key: 4 << 10, value: 1 << 20, list: 16 << 20, reply: 16 << 20, total: 4 << 30 };
     /// The maximum size of any key, value, list or reply.
     pub const CEILING: usize = 1 << 31;
+
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let Limits { key, value, list, reply, total } = self;
+        let mut bytes = Vec::new();
+        [key, value, list, reply, total].into_iter().for_each(|limit| bytes.u64(limit as u64));
+        bytes
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let mut next = || usize::try_from(reader.u64()?).map_err(|_| Malformed);
+        let limits = Limits { key: next()?, value: next()?, list: next()?, reply: next()?, total: next()? };
+        reader.end()?;
+        Ok(limits)
+    }
 
     pub(crate) fn under_the_ceiling(self) -> Self {
         Limits {

@@ -4,8 +4,6 @@ use crate::limits::Limits;
 use crate::store::Store;
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
-use seedfast_core::codec::{Malformed, Reader, Write};
 use seedfast_core::machine::StateMachine;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::recording::RecordingHeader;
@@ -35,7 +33,7 @@ pub fn header(config: &Config, limits: Limits, start: &Start, began: WallTime) -
         incarnation: start.incarnation,
         config: config.clone(),
         machine: MACHINE.into(),
-        limits: encode(limits),
+        limits: limits.encode(),
     }
 }
 
@@ -50,7 +48,7 @@ pub fn store(header: &RecordingHeader) -> Result<Store, String> {
             "it feeds a state machine called `{machine}`, and this build has `{MACHINE}` alone"
         ));
     }
-    let limits = decode(&header.limits).map_err(|_| {
+    let limits = Limits::decode(&header.limits).map_err(|_| {
         format!("the limits of its state machine are not those of a `{MACHINE}` of this build")
     })?;
     Ok(Store::with_limits(limits))
@@ -78,24 +76,10 @@ pub fn same_sources(build: &str) -> bool {
     build.rsplit(' ').next() == BUILD.rsplit(' ').next()
 }
 
-fn encode(limits: Limits) -> Vec<u8> {
-    let Limits { key, value, list, reply, total } = limits;
-    let mut bytes = Vec::new();
-    [key, value, list, reply, total].into_iter().for_each(|limit| bytes.u64(limit as u64));
-    bytes
-}
-
-fn decode(bytes: &[u8]) -> Result<Limits, Malformed> {
-    let mut reader = Reader::new(bytes);
-    let mut next = || usize::try_from(reader.u64()?).map_err(|_| Malformed);
-    let limits = Limits { key: next()?, value: next()?, list: next()?, reply: next()?, total: next()? };
-    reader.end()?;
-    Ok(limits)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::vec::Vec;
     use seedfast_core::{ClusterId, GroupId, Incarnation, NodeId, PeerSet};
 
     #[test]
@@ -112,7 +96,7 @@ mod tests {
             frame_limit: 1,
         };
         let header = header(&config, limits, &start, WallTime(0));
-        assert_eq!(decode(&header.limits), Ok(limits));
+        assert_eq!(Limits::decode(&header.limits), Ok(limits));
         assert!(replica(&header).is_ok());
         assert!(same_sources(&header.build));
         assert!(!same_sources("0.1.0, commit unknown, sources 0000000000000000"));

@@ -30,11 +30,11 @@ impl Process for Full {
         }
     }
 
-    fn room(&self) -> Room {
+    fn room(&self, _: GroupId) -> Room {
         self.room
     }
 
-    fn response_size(&self, _: &[u8]) -> usize {
+    fn response_size(&self, _: GroupId, _: &[u8]) -> usize {
         self.response
     }
 }

@@ -122,6 +122,8 @@ pub enum Cause {
     Overloaded,
     /// The command is longer than the group accepts.
     TooLong,
+    /// The command needs a newer version than the group has.
+    TooNew,
     /// The node lost leadership before it could respond.
     LeadershipLost,
     /// The session had been evicted.
@@ -145,6 +147,7 @@ impl Cause {
             Cause::NotLeader => "not-leader",
             Cause::Overloaded => "overloaded",
             Cause::TooLong => "too-long",
+            Cause::TooNew => "too-new",
             Cause::LeadershipLost => "leadership-lost",
             Cause::SessionUnknown => "session-unknown",
             Cause::ReplyGone => "reply-gone",

@@ -1,12 +1,14 @@
 //! Scenarios and their judges: clusters, workloads, fault mixes and oracles.
 #![forbid(unsafe_code)]
 
+mod builds;
 pub mod client;
 pub mod component;
 pub mod deadlines;
 pub mod efficacy;
 pub mod explore;
 pub mod full_stack;
+pub mod groups;
 pub mod history;
 pub mod library;
 pub mod linearizable;
@@ -33,7 +35,7 @@ use seedfast_sim::Scenario;
 pub fn all() -> Vec<&'static dyn Scenario> {
     let mut all = library::ALL.to_vec();
     all.extend([&full_stack::FULL_STACK as &dyn Scenario, &component::JOURNAL, &component::STORE]);
-    all.extend([&full_stack::CONNECTIONS as &dyn Scenario, &transport::TRANSPORT]);
+    all.extend([&full_stack::CONNECTIONS as &dyn Scenario, &transport::TRANSPORT, &groups::GROUPS]);
     all.extend([&toy::TOY as &dyn Scenario, &toy::TOY_DOUBLE_VOTE]);
     all
 }

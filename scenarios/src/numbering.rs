@@ -13,7 +13,9 @@ use seedfast_core::paxos::observe::{MembersSeen, Observation, VoteSeen};
 use seedfast_core::paxos::{Ballot, MemberChange, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::random::{Random, mix};
-use seedfast_core::{Incarnation, Input, Kind, NodeId, Now, OperationId, Outbox, Output, PeerSet, Process};
+use seedfast_core::{
+    GroupId, Incarnation, Input, Kind, NodeId, Now, OperationId, Outbox, Output, PeerSet, Process,
+};
 
 /// The numbering of the replicas in one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,12 +283,12 @@ impl Process for Renumbered {
         out.swap(&mut outputs);
     }
 
-    fn room(&self) -> Room {
-        self.process.room()
+    fn room(&self, group: GroupId) -> Room {
+        self.process.room(group)
     }
 
-    fn response_size(&self, request: &[u8]) -> usize {
-        self.process.response_size(request)
+    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
+        self.process.response_size(group, request)
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {

@@ -6,9 +6,11 @@
 
 mod configuration;
 mod devices;
+mod watched;
 
 pub use configuration::{config, device_of, format_of, store_limits};
 
+use crate::builds::Builds;
 use crate::client::operations::keys;
 use crate::client::{ClientRole, Ledger, WorkloadClient};
 use crate::deadlines::Deadlines;
@@ -20,6 +22,7 @@ use crate::old_device;
 use crate::oracles::calm::Calm;
 use crate::oracles::events::Events;
 use crate::oracles::held::LogSizes;
+use crate::oracles::leases::ExclusiveLeases;
 use crate::oracles::regular::RegularSnapshots;
 use crate::oracles::replay::ReferenceStore;
 use crate::oracles::transfers::Transfers;
@@ -32,17 +35,17 @@ use crate::workload::Workload;
 use configuration::{BATCH_AND_COMMAND_HEADERS, check};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::HaltCause;
-use seedfast_core::paxos::{Ballot, Config, Replica};
+use seedfast_core::paxos::{Ballot, Config};
 use seedfast_core::{
-    BufferMut, Geometry, GroupId, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process, paxos,
+    Geometry, GroupId, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process, paxos,
 };
-use seedfast_kv::Store;
 use seedfast_sim::{
-    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, DamageKind, Fault, Formatted,
-    Plan, Progress, Scene, Schedule, Seen, Violation,
+    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Fault, Formatted, Plan,
+    Progress, Scene, Schedule, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use watched::Watched;
 
 /// The only group of these scenarios.
 pub const GROUP: GroupId = GroupId(0);
@@ -66,6 +69,7 @@ pub fn heal_time(schedule: &Schedule) -> Option<u64> {
 /// The replicas, the clients and the judge of one run.
 pub struct PaxosScene {
     config: Config,
+    builds: Builds,
     numbering: Numbering,
     workload: Workload,
     seed: u64,
@@ -81,6 +85,7 @@ pub struct PaxosScene {
     replay: ReferenceStore,
     held: LogSizes,
     calm: Option<Calm>,
+    leases: Option<ExclusiveLeases>,
     regular: Option<RegularSnapshots>,
     transfers: Option<Transfers>,
     rested: Option<IdleMarks>,
@@ -164,10 +169,12 @@ impl PaxosScene {
             replay: ReferenceStore::new(&workload),
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
             calm,
+            leases: ExclusiveLeases::of(schedule),
             regular: RegularSnapshots::of(schedule, &config),
             transfers: Transfers::of(schedule, &config).filter(|_| workload.stray == 0),
             rested: IdleMarks::of(schedule, &config),
             config,
+            builds: Builds::default(),
             numbering,
             workload,
             seed,
@@ -236,6 +243,17 @@ impl PaxosScene {
         self
     }
 
+    /// Makes this one of several groups. The oracles that assume a device of its own are left out.
+    pub(crate) fn sharing_as(self, group: GroupId) -> Self {
+        PaxosScene {
+            config: Config { group, ..self.config },
+            calm: None,
+            regular: None,
+            rested: None,
+            ..self
+        }
+    }
+
     /// The workload of the clients.
     pub fn workload(&self) -> &Workload {
         &self.workload
@@ -266,31 +284,9 @@ impl PaxosScene {
     }
 }
 
-/// A client's outbox that reports every request to the judge.
-struct Watched<'a> {
-    out: &'a mut dyn ClientOutbox,
-    judge: &'a mut Judge,
-    client: ClientId,
-    now: Instant,
-}
-
-impl ClientOutbox for Watched<'_> {
-    fn buffer(&mut self) -> BufferMut {
-        self.out.buffer()
-    }
-
-    fn push(&mut self, output: ClientOutput) {
-        self.judge.requested(self.now, self.client, &output);
-        self.out.push(output);
-    }
-}
-
 impl Scene for PaxosScene {
-    fn process(&mut self, _: NodeId) -> Box<dyn Process> {
-        let replica = || {
-            let store = Store::with_limits(store_limits(&self.workload));
-            Box::new(Replica::new(self.config.clone(), store).expect("the configuration was checked"))
-        };
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        let replica = || self.builds.replica(self.config.clone(), &self.workload, self.seed, node);
         let process: Box<dyn Process> = if self.seed.is_multiple_of(COMPARED) {
             Box::new(Compared::new(replica(), replica()))
         } else {
@@ -300,7 +296,7 @@ impl Scene for PaxosScene {
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
-        let identity = paxos::founding(CLUSTER, GROUP, self.numbering.number(node));
+        let identity = paxos::founding(CLUSTER, self.config.group, self.numbering.number(node));
         let (device, options) = (device_of(&self.workload, node), format_of(&self.workload));
         let contents = old_device::contents(&identity, &device, &options, &self.workload, &self.numbering);
         vec![(device, contents)]
@@ -313,7 +309,7 @@ impl Scene for PaxosScene {
         self.newest[usize::from(node.0)] = None;
         let times = &mut self.losses[usize::from(node.0)];
         *times += 1;
-        let founding = paxos::founding(CLUSTER, GROUP, self.numbering.number(node));
+        let founding = paxos::founding(CLUSTER, self.config.group, self.numbering.number(node));
         let identity = strange::replacement(founding, *times);
         let (device, options) = (device_of(&self.workload, node), format_of(&self.workload));
         // The first replacement may be a wrong device, as an operator's mistake.
@@ -386,6 +382,7 @@ impl Scene for PaxosScene {
                 self.refusals += u64::from(cause == HaltCause::Lost);
                 self.leads[usize::from(by.node.0)] = None;
             }
+            ProtocolStep::Apply { .. } => self.builds.is_founded = true,
             ProtocolStep::StepDown { .. } => self.leads[usize::from(by.node.0)] = None,
             ProtocolStep::Durable { at, length, .. } => {
                 self.newest[usize::from(by.node.0)] = Some((at, length))
@@ -405,6 +402,7 @@ impl Scene for PaxosScene {
             rested.see(by, &step, seen.devices, own, device)?;
         }
         self.judge.see(by, &step)?;
+        self.leases.as_mut().map_or(Ok(()), |leases| leases.see(by, &step))?;
         self.regular.as_mut().map_or(Ok(()), |regular| regular.see(by, &step))?;
         self.transfers.as_mut().map_or(Ok(()), |transfers| transfers.see(by, &step))?;
         self.replay.see(by, &step)?;
@@ -417,6 +415,7 @@ impl Scene for PaxosScene {
             events.lifecycle(at, node, incarnation, up);
         }
         self.leads[usize::from(node.0)] = None;
+        self.builds.last_change = at;
         self.judge.lifecycle(node, incarnation, up);
         if !up {
             self.watch.down(node, incarnation, self.ledger.in_flight > 0);
@@ -484,6 +483,6 @@ impl Scene for PaxosScene {
     }
 
     fn collect_events(&mut self) {
-        self.events = Some(Events::new(GROUP, PeerSet::first(self.config.voters.len())));
+        self.events = Some(Events::new(self.config.group, PeerSet::first(self.config.voters.len())));
     }
 }

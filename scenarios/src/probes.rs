@@ -20,6 +20,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("catch-up-requested", "A replica requested decided values."),
     ("command-decided-twice", "A command was decided in two slots and executed once."),
     ("command-refused", "A leader refused a command because it had no room for it."),
+    ("command-too-new", "A leader refused a command that older builds cannot apply."),
     ("decided-out-of-order", "A slot was decided before an earlier one."),
     ("device-full", "A write found the device full and was repeated."),
     ("frame-refused", "A replica refused a frame that no correct peer sends."),
@@ -80,6 +81,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("snapshot-unreadable", "A requested snapshot could not be read."),
     ("stop-sign-adopted", "A new leader proposed the stop-sign of a predecessor."),
     ("stop-sign-dropped", "A new leader dropped a stop-sign that cannot have been decided."),
+    ("sync-shared", "Several groups shared one sync."),
     (
         "take-over-ignored",
         "A replica did not take over, because the request came too late or it cannot lead.",
@@ -87,6 +89,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("took-over", "A replica campaigned at the request of its leader."),
     ("transfer-given-up", "A snapshot transfer was given up because no peer continued it."),
     ("transfer-resumed", "A snapshot transfer continued after a restart."),
+    ("upgrade-proposed", "A leader proposed a newer version."),
     ("value-adopted", "A new leader proposed the value of the highest vote that was reported to it."),
     ("value-learned", "A replica learned a decided value for which it had not voted."),
     ("vote-refused-far-ahead", "An acceptor refused to vote too far ahead."),

@@ -137,12 +137,12 @@ impl Process for Straying {
         }
     }
 
-    fn room(&self) -> Room {
-        self.process.room()
+    fn room(&self, group: GroupId) -> Room {
+        self.process.room(group)
     }
 
-    fn response_size(&self, request: &[u8]) -> usize {
-        self.process.response_size(request)
+    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
+        self.process.response_size(group, request)
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {

@@ -5,7 +5,7 @@
 //! of each turn.
 
 use seedfast_core::process::Room;
-use seedfast_core::{Input, Kind, Now, ObservationKind, Outbox, Output, Process};
+use seedfast_core::{GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, Process};
 
 /// A process, and the same process without observations.
 pub struct Compared {
@@ -41,12 +41,12 @@ impl Process for Compared {
         self.outputs.clear();
     }
 
-    fn room(&self) -> Room {
-        self.observed.room()
+    fn room(&self, group: GroupId) -> Room {
+        self.observed.room(group)
     }
 
-    fn response_size(&self, request: &[u8]) -> usize {
-        self.observed.response_size(request)
+    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
+        self.observed.response_size(group, request)
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {

@@ -109,6 +109,9 @@ settings! {
     anywhere_percent, "anywhere-percent", 0..=100, before 0, "The percentage of reads outside the log that are sent to any node, and that a follower may serve.";
     staleness_millis, "staleness-millis", 0..=60_000, before 0, "The staleness that such reads of lists allow.";
 
+    groups, "groups", 1..=4, before 1, "The number of groups in the scenario `groups`.";
+    old_builds_millis, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with a build of version 1; 0: the group is founded with the newest version.";
+    other_defaults, "other-defaults", 0..=1, before 0, "Whether replicas that start after the first decision have other limits than the group.";
     clock_drift, "clock-drift", 0..=250_000, before 0, "The bound of the clocks' drift that leases rely on, in parts per million; 0: no leases.";
     heartbeat_millis, "heartbeat-millis", 1..=60_000, before 50, "The interval between a leader's heartbeats.";
     election_min_millis, "election-min-millis", 2..=60_000, before 300, "The shortest election timeout.";
@@ -220,6 +223,9 @@ pub const fn calm() -> Workload {
         configurations: 0,
         anywhere_percent: 0,
         staleness_millis: 0,
+        groups: 1,
+        old_builds_millis: 0,
+        other_defaults: 0,
         clock_drift: shipped.clock_drift as u64,
         node_numbers: 0,
         uncounted: 0,

@@ -72,6 +72,9 @@ impl Bounds {
             session_window,
             session_bytes,
             clock_drift,
+            // The scenario `upgrade` varies these from one incarnation to the next.
+            least_version: _,
+            newest_version: _,
         } = self.replica;
         let Options { copy, area, segment, segments } = self.journal;
         let Geometry { media, atomic, alignment, capacity } = self.device;

@@ -105,7 +105,6 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 5_035_444, include_str!("plans/everything-5035444.json")),
         (&EVERYTHING, 5_037_927, include_str!("plans/everything-5037927.json")),
         (&EVERYTHING, 53_797, include_str!("plans/everything-53797.json")),
-        (&EVERYTHING, 81_000, include_str!("plans/everything-81000.json")),
         (&EVERYTHING, 82_024, include_str!("plans/everything-82024.json")),
         (&EVERYTHING, 198_796, include_str!("plans/everything-198796.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
@@ -118,6 +117,21 @@ fn plans_that_found_bugs_pass() {
         let outcome = world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace);
         assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
     }
+}
+
+/// The known limit in `docs/paxos.md`, "Sustained overload". About half of the seeds fail with the smaller journal.
+#[test]
+fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal() {
+    let (mut world, plan) = (World::new(), include_str!("plans/everything-81000.json"));
+    let mut plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let mut violated = |journal_kib, seed| {
+        plan.workload.insert("journal-kib".into(), journal_kib);
+        let mut scene = EVERYTHING.scene(&plan, seed).expect("an old plan is valid");
+        Some(world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace).broken?.violation.invariant)
+    };
+    let first = (81_000..81_020).find_map(|seed| violated(96, seed));
+    assert!(matches!(first.as_deref(), Some("I27" | "I31" | "I33")), "{first:?}");
+    assert_eq!((81_000..81_003).find_map(|seed| violated(384, seed)), None);
 }
 
 #[test]

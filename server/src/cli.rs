@@ -8,6 +8,8 @@ use crate::record;
 use crate::size;
 use clap::{Args, Parser, Subcommand};
 use seedfast_core::NodeId;
+use seedfast_core::groups::MAX_GROUPS;
+use seedfast_core::paxos::NEWEST_VERSION;
 use std::path::PathBuf;
 
 /// A linearizable key-value store with the Redis protocol, replicated by multi-Paxos.
@@ -37,6 +39,14 @@ pub(crate) enum ServerCommand {
     /// Add, remove, replace or list the members of a running cluster
     #[command(subcommand)]
     Member(MemberCommand),
+    /// Finish an upgrade when all replicas run this build; older builds cannot run afterwards
+    Upgrade {
+        #[command(flatten)]
+        at: AnyReplica,
+        /// Disregard replicas that do not respond or do not vote
+        #[arg(long)]
+        force: bool,
+    },
     /// Print the status of a running replica as one JSON document
     Status(AnyReplica),
     /// Show the contents of a data directory, and any damage
@@ -58,6 +68,9 @@ pub(crate) enum LeaderCommand {
         /// The replica that is to lead [default: the first one that can]
         #[arg(long, value_name = "N", value_parser = node)]
         to: Option<NodeId>,
+        /// The group; required if there are several
+        #[arg(long, value_name = "N")]
+        group: Option<u32>,
     },
 }
 
@@ -145,12 +158,19 @@ pub(crate) struct FormatArgs {
     /// Size of the journal, the same on every replica; it limits how much can be stored (docs/server.md)
     #[arg(long, value_name = "SIZE", default_value = "1GiB", value_parser = size::parse)]
     pub(crate) size: u64,
+    /// Number of groups among which the keys are divided, each with its own leader and SIZE bytes of the journal
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=MAX_GROUPS as i64))]
+    pub(crate) groups: u8,
     /// The journal is on persistent memory and is memory-mapped (without DAX, msync makes it durable)
     #[arg(long)]
     pub(crate) nvm: bool,
     /// This directory replaces a lost one: the replica learns and never votes, because its earlier promises are unknown
     #[arg(long)]
     pub(crate) replacement: bool,
+    /// Stay readable for builds of this older version until `upgrade` is run; the same on every replica
+    #[arg(long, value_name = "VERSION", conflicts_with = "groups")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(NEWEST_VERSION)))]
+    pub(crate) compatible: Option<u8>,
 }
 
 /// The arguments of `serve`.
@@ -178,15 +198,16 @@ pub(crate) struct Serve {
     /// Peer listen address [default: the one in --cluster]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) listen_peers: Option<HostPort>,
-    /// Listen address for native clients, which have sessions and execute each command exactly once
+    /// Listen address for native clients, which have sessions and execute each command exactly once; further groups
+    /// use the next ports
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) native: Option<HostPort>,
     /// Listen address for /livez, /readyz and /metrics over HTTP
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) metrics: Option<HostPort>,
-    /// Take over from leaders with a lower priority, 0 to 255
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(crate) priority: u8,
+    /// Take over from leaders with a lower priority, 0 to 255 [default: 0, and 1 in an equal share of several groups]
+    #[arg(long, value_name = "N")]
+    pub(crate) priority: Option<u8>,
     /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
     #[arg(long)]
     pub(crate) busy_poll: bool,
@@ -214,6 +235,9 @@ pub(crate) struct Local {
     /// Size of each journal
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size::parse)]
     pub(crate) size: u64,
+    /// Number of groups among which the keys are divided, each with its own leader and SIZE bytes of the journal
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=MAX_GROUPS as i64))]
+    pub(crate) groups: u8,
     #[command(flatten)]
     pub(crate) log: LogOptions,
 }

@@ -5,45 +5,42 @@ use crate::exit_error::ExitError;
 use crate::identity::{DRAFT, DirectoryIdentity, FILE, JOURNAL, StorageKind, journal};
 use crate::peers;
 use crate::size;
+use seedfast_core::groups::share;
 use seedfast_core::journal::{self as core_journal, DeviceOrigin, FormatError};
-use seedfast_core::paxos::Config;
+use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::{Device, Error, Runtime};
 use seedfast_core::{
-    Buffer, Completion, Durability, Geometry, GroupId, Incarnation, Input, OperationId, PeerSet, Step,
+    Buffer, Completion, Durability, Geometry, GroupId, Incarnation, Input, OperationId, Step,
 };
-use seedfast_kv::shipped::{self, SMALLEST, layout};
+use seedfast_kv::shipped::{SMALLEST, layout};
 use seedfast_runtime_real::{Options, RealRuntime, device};
 use std::fs;
 use std::future::poll_fn;
 use std::io;
 use std::path::Path;
 
-pub(crate) use seedfast_kv::shipped::limits;
+pub(crate) use seedfast_kv::shipped::{config, limits};
 
-/// The only group, which serves every key.
-pub(crate) const GROUP: GroupId = GroupId(1);
 /// The size of a journal is a multiple of this number of bytes, so that it consists of whole blocks on every device.
 const GRAIN: u64 = 4096;
-/// Returns the configuration of a replica on a journal of `size` bytes.
-pub(crate) fn config(size: u64, voters: PeerSet) -> Config {
-    shipped::config(size, GROUP, voters)
-}
 
 /// Makes the data directory.
 ///
 /// # Errors
 /// The arguments are invalid, or a step fails. Then no data directory is created.
 pub(crate) fn run(options: &cli::FormatArgs) -> Result<(), ExitError> {
-    let cli::FormatArgs { who, data, name, size, nvm, replacement } = options;
+    let cli::FormatArgs { who, data, name, size, groups, nvm, replacement, compatible } = options;
     who.replica()?;
     let cli::MemberArgs { id, cluster } = who;
     let identity = DirectoryIdentity {
-        cluster: cluster.id(name.as_deref(), *size),
+        cluster: cluster.id(name.as_deref(), *size, *groups),
         name: name.clone(),
         node: *id,
         members: cluster.clone(),
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },
         size: *size,
+        groups: *groups,
+        version: compatible.unwrap_or(NEWEST_VERSION),
         joined: false,
         standing: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
     };
@@ -51,8 +48,8 @@ pub(crate) fn run(options: &cli::FormatArgs) -> Result<(), ExitError> {
     print_line!("{}: replica {} of cluster {:032x}", data.display(), id.0, identity.cluster.0);
     print_line!(
         "journal of {}, which holds {} of keys and values",
-        size::print(*size),
-        size::print(limits(*size).total as u64)
+        size::print(identity.journal_bytes()),
+        size::print(limits(*size).total as u64 * u64::from(*groups))
     );
     Ok(())
 }
@@ -128,7 +125,7 @@ fn fill(
     directory: &Path,
     more: impl FnOnce(&Path) -> Result<(), ExitError>,
 ) -> Result<(), ExitError> {
-    device::create(journal(directory), identity.size).map_err(|why| {
+    device::create(journal(directory), identity.journal_bytes()).map_err(|why| {
         ExitError::usage(match why {
             Error::InUse(_) => format!(
                 "{}: another process is creating a data directory there: choose another directory",
@@ -167,30 +164,37 @@ fn write_all(
         .map_err(|why| ExitError::usage(format!("{}: {why}", directory.join(FILE).display())))
 }
 
-/// Returns the contents of an empty journal as offsets and bytes.
+/// Returns the contents of the empty journal of one group as offsets and bytes.
 ///
 /// # Errors
 /// The device is too small.
 pub(crate) fn empty(
     identity: &DirectoryIdentity,
+    group: GroupId,
     geometry: &Geometry,
     serial: u64,
 ) -> Result<Vec<(u64, Vec<u8>)>, FormatError> {
     let DirectoryIdentity { cluster, node, standing, .. } = *identity;
-    let owner = core_journal::Identity { cluster, group: GROUP, node, serial, standing };
+    let owner = core_journal::Identity { cluster, group, node, serial, standing };
     core_journal::format(&owner, geometry, &layout(geometry))
 }
 
 /// Writes the contents of an empty journal durably to the device `name`.
 async fn write(runtime: &RealRuntime, identity: &DirectoryIdentity, name: &str) -> Result<(), ExitError> {
     let mut device = runtime.device(name).await.map_err(|why| ExitError::usage(why.to_string()))?;
-    let mut serial = [0; 8];
-    serial.copy_from_slice(&runtime.entropy()[..8]);
-    let contents = empty(identity, &device.geometry(), u64::from_le_bytes(serial));
-    let contents = contents.map_err(|why| ExitError::usage(format!("{name}: {why}")))?;
-    let steps = contents.into_iter().map(|(at, bytes)| Step::Write { at, buffer: Buffer::from(bytes) });
+    let (geometry, mut steps) = (share(&device.geometry(), identity.groups.into()), Vec::new());
+    for (owner, range) in identity.journals() {
+        let serial = u64::from_le_bytes(*runtime.entropy().first_chunk().expect("there are 32 bytes"));
+        let contents = empty(identity, owner.group, &geometry, serial);
+        let contents = contents.map_err(|why| ExitError::usage(format!("{name}: {why}")))?;
+        steps.extend(
+            contents
+                .into_iter()
+                .map(|(at, bytes)| Step::Write { at: range.at + at, buffer: Buffer::from(bytes) }),
+        );
+    }
     let op = OperationId { incarnation: Incarnation(1), number: 1 };
-    device.submit(op, steps.collect(), Durability::Durable);
+    device.submit(op, steps, Durability::Durable);
     let mut inputs = Vec::new();
     poll_fn(|cx| device.poll_completed(cx, &mut inputs, 1)).await;
     match inputs.pop() {
@@ -202,8 +206,8 @@ async fn write(runtime: &RealRuntime, identity: &DirectoryIdentity, name: &str) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::NodeId;
     use seedfast_core::journal::Layout;
+    use seedfast_core::{NodeId, PeerSet};
     use seedfast_kv::Limits;
     use seedfast_kv::snapshot::BESIDE;
 
@@ -213,7 +217,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("seedfast-format-{}", std::process::id()));
         let identity = |node| {
             let members: crate::cluster::Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
-            let (cluster, standing) = (members.id(None, SMALLEST), DeviceOrigin::Founding);
+            let (cluster, standing) = (members.id(None, SMALLEST, 1), DeviceOrigin::Founding);
             let (media, size) = (StorageKind::Disk, SMALLEST);
             DirectoryIdentity {
                 cluster,
@@ -222,6 +226,8 @@ mod tests {
                 members,
                 media,
                 size,
+                groups: 1,
+                version: NEWEST_VERSION,
                 standing,
                 joined: false,
             }
@@ -244,9 +250,7 @@ mod tests {
         assert!(failed.is_err() && !directory.exists(), "a failed command must remove its directory");
     }
 
-    /// Replicas of one cluster must refuse the same commands. The cluster's ID includes the size, but the limits that
-    /// follow from it only as long as all versions of the program compute the same ones. A change of the numbers here
-    /// therefore requires another version number in [`Cluster::id`](crate::cluster::Cluster::id).
+    /// The log of a cluster of version 1 does not state its limits, so all builds have to compute the same ones for it.
     #[test]
     fn the_limits_of_the_store_for_each_size_are_pinned() {
         let totals = [16 << 20, 256 << 20, 1 << 30, 1 << 33, 1 << 40].map(|size| limits(size).total);
@@ -265,7 +269,7 @@ mod tests {
             ] {
                 let options = layout(&geometry);
                 let layout = Layout::new(&geometry, &options).expect("it fits");
-                let config = config(size, PeerSet::first(3));
+                let config = config(size, GroupId(1), PeerSet::first(3));
                 // A sixteenth of the area is left for the headers of the snapshot's pieces.
                 let full = (limits(size).total + BESIDE) as u64 + config.session_table_bytes();
                 assert!(full <= layout.area / 16 * 15, "{size}");

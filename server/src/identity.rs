@@ -1,10 +1,10 @@
 //! `DIR/identity`: the owner of a data directory, as text, so that an operator can read it and the program can refuse a
 //! wrong directory before it opens the journal. The journal contains the same identity and takes precedence. This file
-//! is read first and never changed.
+//! is read first, and changes only when the cluster is upgraded: `format` is the version of its groups.
 //!
 //! ```text
 //! seedfast-kv data directory
-//! format: 1
+//! format: 2
 //! cluster: 2f6c0f0d5c1d9f0be0b7f4a1f1c5a9d3
 //! name: orders
 //! node: 1
@@ -14,15 +14,18 @@
 //! standing: founding
 //! checksum: 8d1c3a3f8f0e1b52
 //! ```
-//! `name` is missing if the cluster has none. A replica that was added later has `joined: yes`. The checksum is the
-//! XXH3-64 of everything before its line.
+//! `name` is missing if the cluster has none. A replica that was added later has `joined: yes`, and one of
+//! several groups has `groups: N`. The checksum is the XXH3-64 of everything before its line.
 
 use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
-use seedfast_core::journal::DeviceOrigin;
-use seedfast_core::{ClusterId, NodeId};
+use seedfast_core::groups::MAX_GROUPS;
+use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
+use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_core::{ClusterId, GroupId, NodeId, Range};
+use seedfast_kv::slot_map::SlotMap;
 use std::fmt::Write;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
@@ -33,8 +36,8 @@ pub(crate) const FILE: &str = "identity";
 pub(crate) const DRAFT: &str = "identity.new";
 /// The name of the journal in the same directory.
 pub(crate) const JOURNAL: &str = "journal";
-/// The version of the data directory's format.
-const FORMAT: u32 = 1;
+/// The group of the lowest hash slots.
+const FIRST_GROUP: GroupId = GroupId(1);
 /// The first line of the file.
 pub(crate) const TITLE: &str = "seedfast-kv data directory";
 
@@ -57,8 +60,11 @@ pub(crate) struct DirectoryIdentity {
     /// The replicas of the cluster at the time of formatting.
     pub(crate) members: Cluster,
     pub(crate) media: StorageKind,
-    /// The size of the journal in bytes.
+    /// The bytes of the journal that each group has.
     pub(crate) size: u64,
+    pub(crate) groups: u8,
+    /// The version that the groups have at least.
+    pub(crate) version: u8,
     pub(crate) standing: DeviceOrigin,
     /// Whether the replica was added to a running cluster, so that only the log can make it a voter.
     pub(crate) joined: bool,
@@ -70,6 +76,24 @@ pub(crate) fn journal(directory: &Path) -> PathBuf {
 }
 
 impl DirectoryIdentity {
+    /// Returns the groups with their slots.
+    pub(crate) fn slot_map(&self) -> SlotMap {
+        SlotMap { first: FIRST_GROUP, groups: self.groups.into() }
+    }
+
+    /// Returns the size of the journal of all groups.
+    pub(crate) fn journal_bytes(&self) -> u64 {
+        self.size.saturating_mul(self.groups.into())
+    }
+
+    /// Returns the owner of each group's journal, and where that lies in the file.
+    pub(crate) fn journals(&self) -> impl Iterator<Item = (ExpectedOwner, Range)> {
+        (0..).zip(self.slot_map().iter()).map(|(index, group)| {
+            let owner = ExpectedOwner { cluster: self.cluster, group: group.id, node: self.node };
+            (owner, Range { at: index * self.size, length: self.size })
+        })
+    }
+
     /// Returns the journal's name for the runtime, which includes the kind of storage.
     pub(crate) fn device(&self, directory: &Path) -> String {
         let path = journal(directory);
@@ -80,7 +104,7 @@ impl DirectoryIdentity {
     }
 
     pub(crate) fn encode(&self) -> String {
-        let mut text = format!("{TITLE}\nformat: {FORMAT}\ncluster: {:032x}\n", self.cluster.0);
+        let mut text = format!("{TITLE}\nformat: {}\ncluster: {:032x}\n", self.version, self.cluster.0);
         if let Some(name) = &self.name {
             let _ = writeln!(text, "name: {name}");
         }
@@ -98,6 +122,9 @@ impl DirectoryIdentity {
             "node: {}\nmembers: {members}\nmedia: {media}\nsize: {size}\nstanding: {standing}\n",
             node.0
         );
+        if self.groups > 1 {
+            let _ = writeln!(text, "groups: {}", self.groups);
+        }
         if self.joined {
             text.push_str("joined: yes\n");
         }
@@ -105,11 +132,11 @@ impl DirectoryIdentity {
         text
     }
 
-    /// Writes the file durably. It must not exist yet.
+    /// Writes the file durably.
     pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
         // The file gets its final name only when it is complete, so that a crash leaves all of it or nothing.
         let (path, draft) = (directory.join(FILE), directory.join(DRAFT));
-        let mut file = OpenOptions::new().write(true).create_new(true).open(&draft)?;
+        let mut file = File::create(&draft)?;
         file.write_all(self.encode().as_bytes())?;
         file.sync_all()?;
         fs::rename(&draft, &path)?;
@@ -136,9 +163,9 @@ impl DirectoryIdentity {
             )));
         };
         let format = rest.lines().next().and_then(|format| format.parse().ok()).unwrap_or(0_u32);
-        if format > FORMAT {
+        if format > NEWEST_VERSION.into() {
             return Err(ExitError::usage(format!(
-                "{} has format {format} and this program reads up to {FORMAT}: start a newer program",
+                "{} has format {format} and this program reads up to {NEWEST_VERSION}: start a newer program",
                 directory.display()
             )));
         }
@@ -182,6 +209,12 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
             "nvm" => StorageKind::Nvm,
             _ => return None,
         },
+        groups: field("groups")
+            .unwrap_or("1")
+            .parse()
+            .ok()
+            .filter(|groups| (1..=MAX_GROUPS as u8).contains(groups))?,
+        version: field("format")?.parse().ok()?,
         joined: field("joined").is_some(),
         size: field("size")?.parse().ok()?,
         standing: match field("standing")? {
@@ -203,7 +236,7 @@ mod tests {
             (Some("orders"), StorageKind::Nvm, DeviceOrigin::Replacement),
         ] {
             let members: Cluster = "1=a:1,2=b:1/6379".parse().expect("it is well written");
-            let (cluster, name) = (members.id(name, 77), name.map(str::to_owned));
+            let (cluster, name) = (members.id(name, 77, 1), name.map(str::to_owned));
             let identity = DirectoryIdentity {
                 cluster,
                 name,
@@ -211,6 +244,8 @@ mod tests {
                 members,
                 media,
                 size: 77,
+                groups: 1 + media as u8,
+                version: 1 + media as u8,
                 standing,
                 joined: media == StorageKind::Disk,
             };

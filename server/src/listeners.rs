@@ -2,12 +2,13 @@
 
 use crate::cluster::HostPort;
 use crate::exit_error::ExitError;
+use seedfast_core::Duration;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::runtime::race::race;
 use seedfast_core::runtime::{Error, Runtime, Stream, Task, accept};
-use seedfast_core::{Duration, GroupId};
 use seedfast_kv::native::{self, Connections};
 use seedfast_kv::server::{self, RespService};
+use seedfast_kv::slot_map::GroupSlots;
 use seedfast_runtime_real::{RealListener, RealRuntime, RealStream, RealTask, open_more_files};
 use std::future::Future;
 use std::pin::Pin;
@@ -42,6 +43,25 @@ pub(crate) async fn listen(
     let address = address.to_string();
     let listener = patiently(runtime, || runtime.listen(&address)).await;
     listener.map_err(|why| listen_error(whom, &address, &why))
+}
+
+/// Listens for the native clients of each of `groups` groups, on consecutive ports from that of `first` on.
+///
+/// # Errors
+/// One of the addresses cannot be used.
+pub(crate) async fn listen_native(
+    runtime: &RealRuntime,
+    first: &HostPort,
+    groups: u8,
+) -> Result<Vec<RealListener>, ExitError> {
+    let last = first.port.checked_add(u16::from(groups) - 1);
+    let last = last
+        .ok_or_else(|| ExitError::usage(format!("--native: {groups} ports are needed: name a lower one")))?;
+    let mut listeners = Vec::new();
+    for port in first.port..=last {
+        listeners.push(listen(runtime, "native clients", &HostPort { port, ..first.clone() }).await?);
+    }
+    Ok(listeners)
 }
 
 /// Retries `attempt` while its resource is in use. A killed process holds its addresses and files until the kernel has
@@ -98,12 +118,18 @@ impl Listeners {
         &mut self,
         runtime: &RealRuntime,
         listener: RealListener,
-        group: GroupId,
+        group: GroupSlots,
         clients: &Clients,
     ) {
         let (host, clients, connections) = (runtime.clone(), clients.clone(), self.connections.clone());
         let serve_stream = move |stream| -> Visit {
-            Box::pin(native::serve(host.clone(), stream, clients.connect(), group, connections.clone()))
+            Box::pin(native::serve(
+                host.clone(),
+                stream,
+                clients.connect(),
+                group.clone(),
+                connections.clone(),
+            ))
         };
         self.tasks.push(accept_all(runtime, "a native client", listener, RESERVED, serve_stream));
     }

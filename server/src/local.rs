@@ -9,6 +9,7 @@ use crate::log::LogLevel;
 use crate::peers;
 use crate::size;
 use seedfast_core::journal::DeviceOrigin;
+use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Error, Runtime};
 use seedfast_core::{Duration, NodeId};
@@ -81,8 +82,8 @@ async fn begin(runtime: RealRuntime, options: cli::Local) -> Result<(), ExitErro
         Some(path) => Directory { path: path.clone(), temporary: false },
         None => temporary()?,
     };
-    if !exists(&cluster, options.size, &directory.path)? {
-        found(&cluster, options.size, &directory.path)?;
+    if !exists(&cluster, options, &directory.path)? {
+        found(&cluster, options, &directory.path)?;
     }
     let program = std::env::current_exe().map_err(|why| {
         ExitError::usage(format!("this program cannot find its own file to start replicas: {why}"))
@@ -97,16 +98,18 @@ async fn begin(runtime: RealRuntime, options: cli::Local) -> Result<(), ExitErro
 }
 
 /// Returns the identity of replica `node`.
-fn identity(cluster: &Cluster, size: u64, node: NodeId) -> DirectoryIdentity {
+fn identity(cluster: &Cluster, options: &cli::Local, node: NodeId) -> DirectoryIdentity {
     DirectoryIdentity {
-        cluster: cluster.id(Some(NAME), size),
+        cluster: cluster.id(Some(NAME), options.size, options.groups),
         // With a fixed name, the cluster stays the same if the next run has another --port.
         name: Some(NAME.into()),
         node,
         members: cluster.clone(),
         joined: false,
         media: StorageKind::Disk,
-        size,
+        size: options.size,
+        groups: options.groups,
+        version: NEWEST_VERSION,
         standing: DeviceOrigin::Founding,
     }
 }
@@ -118,19 +121,20 @@ fn identity(cluster: &Cluster, size: u64, node: NodeId) -> DirectoryIdentity {
 ///
 /// # Errors
 /// Some directories are missing, or they belong to another cluster than the requested one.
-fn exists(cluster: &Cluster, size: u64, directory: &Path) -> Result<bool, ExitError> {
+fn exists(cluster: &Cluster, options: &cli::Local, directory: &Path) -> Result<bool, ExitError> {
     let nodes = || cluster.replicas.iter().map(|replica| replica.node);
     let (there, missing): (Vec<NodeId>, Vec<NodeId>) =
         nodes().partition(|node| data(directory, *node).join(FILE).exists());
     let Some(first) = there.first() else { return Ok(false) };
     let at = directory.display();
     let known = DirectoryIdentity::read(&data(directory, *first))?;
-    let expected = identity(cluster, size, *first);
+    let expected = identity(cluster, options, *first);
     if known.cluster != expected.cluster {
         return Err(ExitError::usage(format!(
-            "{at} holds another cluster: continue it with --nodes {} --size {}, or choose another directory",
+            "{at} holds another cluster: continue it with --nodes {} --size {} --groups {}, or choose another one",
             known.members.replicas.len(),
-            size::print(known.size)
+            size::print(known.size),
+            known.groups
         )));
     }
     let lost: Vec<String> = missing.iter().map(|node| data(directory, *node).display().to_string()).collect();
@@ -157,11 +161,11 @@ fn exists(cluster: &Cluster, size: u64, directory: &Path) -> Result<bool, ExitEr
 ///
 /// # Errors
 /// A data directory cannot be formatted.
-fn found(cluster: &Cluster, size: u64, directory: &Path) -> Result<(), ExitError> {
+fn found(cluster: &Cluster, options: &cli::Local, directory: &Path) -> Result<(), ExitError> {
     let mut made = Vec::new();
     for replica in &cluster.replicas {
         let data = data(directory, replica.node);
-        if let Err(why) = format::make(&identity(cluster, size, replica.node), &data) {
+        if let Err(why) = format::make(&identity(cluster, options, replica.node), &data) {
             // The new directories hold no data, and if they remained, the next attempt would find an incomplete
             // cluster.
             made.iter().for_each(|data| drop(fs::remove_dir_all(data)));

@@ -51,6 +51,7 @@ fn main() -> ExitCode {
         ServerCommand::Local(options) => local::run(options),
         ServerCommand::Leader(command) => remote::move_leader(command),
         ServerCommand::Member(command) => member::run(command),
+        ServerCommand::Upgrade { at, force } => remote::upgrade(&at, force),
         ServerCommand::Status(at) => remote::print_status(&at),
         ServerCommand::Backup(options) => offline::backup(&options),
         ServerCommand::Restore(options) => offline::restore(&options),

@@ -1,22 +1,27 @@
 //! Status of a running replica: sections of `INFO`, metrics, readiness, and log messages about changes.
 
+mod changes;
 mod document;
+mod metrics;
 
 use crate::identity::DirectoryIdentity;
 use crate::peers;
 use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use crate::size;
+use changes::LoggedState;
 use seedfast_core::journal;
-use seedfast_core::paxos::ReplicaStatus;
+use seedfast_core::paxos::{Members, NEWEST_VERSION, ReplicaStatus};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
 use seedfast_core::transport::{MeshCounters, MeshView, Refused};
-use seedfast_core::{Duration, NodeId, PeerSet};
+use seedfast_core::{Duration, PeerSet};
+use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{RealRuntime, open_more_files};
 use std::fmt::{Display, Write};
+use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{error, info, warn};
 
@@ -35,7 +40,7 @@ pub(crate) struct Monitor(Rc<MonitorState>);
 
 struct MonitorState {
     runtime: RealRuntime,
-    shared: SharedReplica,
+    replicas: Vec<SharedReplica>,
     mesh: MeshView<RealRuntime>,
     means: WriteStrategy,
     identity: DirectoryIdentity,
@@ -45,13 +50,13 @@ struct MonitorState {
 impl Monitor {
     pub(crate) fn new(
         runtime: RealRuntime,
-        shared: SharedReplica,
+        replicas: Vec<SharedReplica>,
         mesh: MeshView<RealRuntime>,
         means: WriteStrategy,
         identity: DirectoryIdentity,
         roster: Roster,
     ) -> Self {
-        Monitor(Rc::new(MonitorState { runtime, shared, mesh, means, identity, roster }))
+        Monitor(Rc::new(MonitorState { runtime, replicas, mesh, means, identity, roster }))
     }
 
     /// Adds this status to the sections, metrics and readiness of `service`.
@@ -82,19 +87,16 @@ impl Monitor {
     }
 
     fn is_removed(&self) -> bool {
-        let MonitorState { shared, mesh, identity, .. } = &*self.0;
-        mesh.is_removed() || shared.members().is_some_and(|members| members.retired.contains(identity.node))
+        let is_retired = |members: Members| members.retired.contains(self.0.identity.node);
+        self.0.mesh.is_removed()
+            || self.0.replicas.iter().all(|replica| replica.members().is_some_and(is_retired))
     }
 
     /// Whether a refused connection is a normal part of a change of the members: peers still try to reach a replaced
     /// replica at the address of its successor.
     fn is_expected(&self, why: Refused) -> bool {
-        let is_gone = |node| {
-            self.0
-                .shared
-                .members()
-                .is_some_and(|members| [members.leaving, members.replaced].contains(&Some(node)))
-        };
+        let all = || self.0.replicas.iter().filter_map(SharedReplica::members);
+        let is_gone = |node| all().any(|members| [members.leaving, members.replaced].contains(&Some(node)));
         match why {
             Refused::Node { expected, found } => is_gone(expected) || is_gone(found),
             why => matches!(why, Refused::SelfRemoved(_)),
@@ -103,29 +105,55 @@ impl Monitor {
 
     /// Checks the condition for readiness beyond a known leader: the journal was read, and this is a member.
     fn ready(&self) -> Result<(), String> {
-        match self.0.shared.status() {
-            None => Err("the replica is reading its journal".into()),
-            Some(_) if self.is_removed() => Err("the replica was removed from the cluster".into()),
-            Some(_) => Ok(()),
+        match self.has_begun() {
+            false => Err("the replica is reading its journal".into()),
+            true if self.is_removed() => Err("the replica was removed from the cluster".into()),
+            true => Ok(()),
+        }
+    }
+
+    /// Whether all groups have read their journals.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.0.replicas.iter().all(SharedReplica::began)
+    }
+
+    /// Appends the lines that `write` has for each group. If there are several, each line begins with its group.
+    fn each_group(
+        &self,
+        text: &mut String,
+        separator: char,
+        write: impl Fn(&SharedReplica, ReplicaStatus, &mut String),
+    ) {
+        for replica in &self.0.replicas {
+            let (mut lines, Some(status)) = (String::new(), replica.status()) else { continue };
+            write(replica, status, &mut lines);
+            let label = replica.label().map_or(String::new(), |group| format!("group{group}{separator}"));
+            text.extend(lines.split_inclusive('\n').flat_map(|line| [&label, line]));
         }
     }
 
     fn status(&self, text: &mut String) {
-        let MonitorState { shared, mesh, means, identity, .. } = &*self.0;
-        let Some(status) = shared.status() else { return text.push_str("journal: being read\n") };
+        let MonitorState { mesh, means, identity, .. } = &*self.0;
+        if !self.has_begun() {
+            return text.push_str("journal: being read\n");
+        }
+        let _ = writeln!(text, "journal: {}, {means}", size::print(identity.journal_bytes()));
+        let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
+        self.each_group(text, ' ', |shared, status, text| self.group_status(shared, status, text));
+    }
+
+    fn group_status(&self, shared: &SharedReplica, status: ReplicaStatus, text: &mut String) {
         let (keys, bytes) = shared.store(|store| (store.len(), store.bytes()));
-        let (size, most) = (size::print(identity.size), crate::format::limits(identity.size).total);
+        let most = crate::format::limits(self.0.identity.size).total;
         let ReplicaStatus {
             promised, decided, applied, snapshot, first, digest, log_used, log_bytes, ..
         } = status;
-        let _ = writeln!(text, "journal: {size}, {means}");
         let _ = writeln!(text, "promised: ballot {promised}");
         let _ = writeln!(text, "decided: below slot {}", decided.0);
         let _ = writeln!(text, "applied: below slot {}, digest {digest:016x}", applied.0);
         let _ = writeln!(text, "snapshot: below slot {}; the log begins with slot {}", snapshot.0, first.0);
         let _ = writeln!(text, "log: {log_used} of {log_bytes} bytes in use");
         let _ = writeln!(text, "store: {keys} keys, {bytes} of at most {most} bytes");
-        let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
         let drained = if status.steering.is_drained { ", drained" } else { "" };
         let _ = writeln!(text, "priority: {}{drained}", status.steering.priority);
         if status.amnesiac {
@@ -134,30 +162,32 @@ impl Monitor {
     }
 
     fn persistence(&self, text: &mut String) {
-        let status = self.0.shared.status();
-        line(text, "loading", u8::from(status.is_none()));
+        line(text, "loading", u8::from(!self.has_begun()));
         line(text, "aof_enabled", 1);
         line(text, "journal_writes", self.0.means);
-        line(text, "journal_bytes", self.0.identity.size);
-        if let Some(status) = status {
+        line(text, "journal_bytes", self.0.identity.journal_bytes());
+        self.each_group(text, '_', |_, status, text| {
             line(text, "snapshot_slot", status.snapshot.0);
             line(text, "log_first_slot", status.first.0);
             line(text, "log_used_bytes", status.log_used);
             line(text, "log_free_bytes", status.log_bytes - status.log_used);
-        }
+        });
     }
 
     fn paxos(&self, text: &mut String) {
-        let Some(status) = self.0.shared.status() else { return };
-        line(text, "paxos_leads", u8::from(status.leads.is_some()));
-        line(text, "paxos_ballot", status.leads.unwrap_or(status.promised));
-        line(text, "paxos_promised", status.promised);
-        line(text, "paxos_decided", status.decided.0);
-        line(text, "paxos_applied", status.applied.0);
-        line(text, "paxos_state_digest", format_args!("{:016x}", status.digest));
-        line(text, "paxos_priority", status.steering.priority);
-        line(text, "paxos_drained", u8::from(status.steering.is_drained));
-        line(text, "paxos_learns_only", u8::from(status.amnesiac));
+        self.each_group(text, '_', |shared, status, text| {
+            line(text, "paxos_leads", u8::from(status.leads.is_some()));
+            line(text, "paxos_ballot", status.leads.unwrap_or(status.promised));
+            line(text, "paxos_promised", status.promised);
+            line(text, "paxos_decided", status.decided.0);
+            line(text, "paxos_applied", status.applied.0);
+            line(text, "paxos_state_digest", format_args!("{:016x}", status.digest));
+            line(text, "paxos_priority", status.steering.priority);
+            line(text, "paxos_drained", u8::from(status.steering.is_drained));
+            line(text, "paxos_learns_only", u8::from(status.amnesiac));
+            line(text, "paxos_version", shared.get().version());
+            line(text, "paxos_foreign_frames", shared.get().foreign_frames());
+        });
     }
 
     fn peers(&self, text: &mut String) {
@@ -172,13 +202,20 @@ impl Monitor {
     }
 
     fn keyspace(&self, text: &mut String) {
-        let (keys, bytes) = self.0.shared.store(|store| (store.len(), store.bytes()));
+        let sum = |count: fn(&Store) -> usize| {
+            self.0.replicas.iter().map(|replica| replica.store(count)).sum::<usize>()
+        };
+        let (keys, bytes) = (sum(Store::len), sum(Store::bytes));
         if keys > 0 {
-            let expires = self.0.shared.store(|store| store.volatile());
+            let expires = sum(Store::volatile);
             line(text, "db0", format_args!("keys={keys},expires={expires},avg_ttl=0"));
         }
         line(text, "bytes_of_keys_and_values", bytes);
-        line(text, "bytes_at_most", crate::format::limits(self.0.identity.size).total);
+        line(
+            text,
+            "bytes_at_most",
+            crate::format::limits(self.0.identity.size).total * self.0.replicas.len(),
+        );
     }
 
     fn ring(&self, text: &mut String) {
@@ -190,90 +227,30 @@ impl Monitor {
         line(text, "ring_has", self.0.runtime.abilities());
     }
 
-    fn metrics(&self, text: &mut String) {
-        let mut metric = |name: &str, kind: &str, help: &str, value: &dyn Display| {
-            let _ = writeln!(
-                text,
-                "# HELP seedfast_{name} {help}\n# TYPE seedfast_{name} {kind}\nseedfast_{name} {value}"
-            );
-        };
-        if let Some(status) = self.0.shared.status() {
-            let gauges: [(&str, &str, u64); 9] = [
-                (
-                    "drained",
-                    "Whether this replica leads only if no other one can.",
-                    status.steering.is_drained.into(),
-                ),
-                ("ballot_round", "The round of the highest ballot promised.", status.promised.round()),
-                ("decided_slots", "Below this slot, everything is known to be decided.", status.decided.0),
-                ("applied_slots", "Below this slot, everything is applied.", status.applied.0),
-                ("snapshot_slot", "The slot of the durable snapshot.", status.snapshot.0),
-                ("log_used_bytes", "Bytes of the journal's log in use.", status.log_used),
-                (
-                    "log_free_bytes",
-                    "Bytes of the journal's log that are free; a snapshot frees more.",
-                    status.log_bytes - status.log_used,
-                ),
-                ("log_slots", "Slots held as a log.", status.decided.0.saturating_sub(status.first.0)),
-                (
-                    "learns_only",
-                    "Whether this replica lost its journal and does not vote.",
-                    status.amnesiac.into(),
-                ),
-            ];
-            gauges.into_iter().for_each(|(name, help, value)| metric(name, "gauge", help, &value));
-        }
-        let (keys, bytes) = self.0.shared.store(|store| (store.len(), store.bytes()));
-        metric("keys", "gauge", "Number of keys.", &keys);
-        metric("stored_bytes", "gauge", "Bytes of keys and values.", &bytes);
-        metric(
-            "peers_connected",
-            "gauge",
-            "Peers whose stream to this node is open.",
-            &self.0.mesh.connected_peers().len(),
-        );
-        for (name, help, value) in transport(&self.0.mesh.counts()) {
-            metric(&[name, "_total"].concat(), "counter", help, &value);
-        }
-        let ring = self.0.runtime.counts();
-        metric(
-            "ring_enters_total",
-            "counter",
-            "System calls that hand requests to the kernel and wait.",
-            &ring.enters,
-        );
-        metric("ring_requests_total", "counter", "Requests handed to the kernel.", &ring.submissions);
-    }
-
     /// Logs changes of status while it is polled, and stops the replica if a peer has recorded another journal for it.
     pub(crate) async fn report(self, service: RespService, stop: Stop) {
-        let MonitorState { runtime, shared, mesh, identity, .. } = &*self.0;
-        let (mut leader, mut connected, mut refused, mut oversized) = (None, PeerSet::EMPTY, 0, 0);
-        let mut known: Option<ReplicaStatus> = None;
+        let MonitorState { runtime, replicas, mesh, identity, .. } = &*self.0;
+        let (mut connected, mut refused, mut oversized) = (PeerSet::EMPTY, 0, 0);
+        let mut logged = vec![LoggedState::default(); replicas.len()];
         let (mut checks_left, mut was_removed) = (LEADERLESS, false);
         loop {
             runtime.sleep(runtime.now().monotonic + GLANCE).await;
-            let status = shared.status();
-            if let Some(now) = status {
-                self.compare(known, now);
+            for (logged, replica) in logged.iter_mut().zip(replicas) {
+                logged.update(replica, service.leader(replica.group()), identity.node);
             }
-            known = status;
+            let is_led = replicas.iter().all(|replica| replica.get().leader().is_some());
             // Until the next configuration has a leader, this replica may have the only copy of the last writes.
-            let is_superseded = mesh.is_removed() || status.is_some_and(|status| status.leader.is_some());
+            let is_superseded = mesh.is_removed() || is_led;
             if is_superseded && self.is_removed() && !std::mem::replace(&mut was_removed, true) {
                 checks_left = 0;
                 warn!(
                     "this replica was removed from the cluster and will never vote again: stop it, and delete its data"
                 );
             }
-            if service.leader() != leader {
-                leader = service.leader();
-                lead(leader, service.settings().node);
-            }
             let peers = mesh.connected_peers();
-            if leader.is_some() {
+            if is_led {
                 checks_left = 0;
-            } else if known.is_some() && checks_left > 0 {
+            } else if self.has_begun() && checks_left > 0 {
                 checks_left -= 1;
                 if checks_left == 0 {
                     leaderless(peers);
@@ -312,30 +289,22 @@ impl Monitor {
         }
     }
 
-    fn compare(&self, known: Option<ReplicaStatus>, now: ReplicaStatus) {
-        let Some(known) = known else {
-            info!(decided = now.decided.0, snapshot = now.snapshot.0, "the journal was read");
-            if now.amnesiac {
-                warn!(
-                    "this replica took the place of one that lost its journal: it learns and never votes, so the \
-                     cluster has one vote less until `seedfast-kv member replace` is run"
-                );
-            }
-            // A replica can win its first election before this is called for the first time.
-            if let Some(ballot) = now.leads {
-                info!(%ballot, "this replica leads");
-            }
+    /// Records an upgrade in the identity file of `data`, so that older builds refuse the directory. Those of version 1
+    /// would take its snapshot for a damaged one.
+    pub(crate) async fn record_upgrade(self, data: PathBuf) {
+        let MonitorState { runtime, replicas, identity, .. } = &*self.0;
+        if identity.version == NEWEST_VERSION {
             return;
-        };
-        if known.snapshot != now.snapshot {
-            info!(slot = now.snapshot.0, "a snapshot is durable");
         }
-        if known.leads != now.leads
-            && let Some(ballot) = now.leads
-        {
-            info!(%ballot, "this replica leads");
-        } else if known.leads.is_some() && now.leads.is_none() {
-            warn!("lost leadership");
+        while replicas.iter().any(|replica| replica.get().version() < NEWEST_VERSION) {
+            runtime.sleep(runtime.now().monotonic + GLANCE.over(25)).await;
+        }
+        match (DirectoryIdentity { version: NEWEST_VERSION, ..identity.clone() }).write(&data) {
+            Ok(()) => info!(version = NEWEST_VERSION, "the cluster was upgraded"),
+            Err(why) => warn!(
+                "the upgrade cannot be recorded in {} ({why}): start no older build there",
+                data.display()
+            ),
         }
     }
 
@@ -355,7 +324,7 @@ impl Monitor {
             peers,
             "the replica starts"
         );
-        info!(bytes = identity.size, "the journal is written by {means}");
+        info!(bytes = identity.journal_bytes(), "the journal is written by {means}");
         match means {
             WriteStrategy::Buffered => {
                 warn!("this file system has no direct writes: each goes through the page cache")
@@ -396,15 +365,6 @@ impl Monitor {
                 warn!("the limit of open files, which limits the number of clients, cannot be raised: {why}")
             }
         }
-    }
-}
-
-fn lead(leader: Option<NodeId>, me: NodeId) {
-    match leader {
-        // `compare` has already logged this.
-        Some(leader) if leader == me => {}
-        Some(leader) => info!(leader = leader.0, "another replica leads"),
-        None => warn!("no leader is known"),
     }
 }
 

@@ -8,6 +8,7 @@ use crate::identity::{self, DirectoryIdentity, StorageKind};
 use crate::size;
 use seedfast_core::journal::layout::COPY_MAX;
 use seedfast_core::journal::survey;
+use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::{Device, Error};
 use seedfast_core::storage::{Completion, Range};
 use seedfast_core::transport::{Identification, JournalId, REGISTRY, Refused};
@@ -80,9 +81,15 @@ pub(crate) fn replacement(
         );
     }
     let name = identity.name.as_ref().map_or(String::new(), |name| format!(" --name {name}"));
+    let groups = if identity.groups > 1 { format!(" --groups {}", identity.groups) } else { String::new() };
+    let version = if identity.version < NEWEST_VERSION {
+        format!(" --compatible {}", identity.version)
+    } else {
+        String::new()
+    };
     let media = if identity.media == StorageKind::Nvm { " --nvm" } else { "" };
     format!(
-        "seedfast-kv format --replacement --id {}{name} --cluster {cluster} --size {}{media} --data {data}",
+        "seedfast-kv format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{media} --data {data}",
         node.0,
         size::print(identity.size)
     )
@@ -121,7 +128,7 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
         // The ID of a cluster follows from these values.
         Refused::Cluster(cluster) => format!(
             "the peer belongs to cluster {:032x}: either its address is wrong, or it was formatted with another \
-             --cluster, --name or --size than this replica; compare the files `{}` in both data directories",
+             --cluster, --name, --size or --groups than this replica; compare the files `{}` of both",
             cluster.0,
             identity::FILE
         ),
@@ -142,7 +149,9 @@ mod tests {
     fn a_peer_of_another_cluster_may_have_another_size() {
         let members: Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
         let identity = |size| DirectoryIdentity {
-            cluster: members.id(None, size),
+            cluster: members.id(None, size, 1),
+            groups: 1,
+            version: 2,
             name: None,
             node: NodeId(1),
             members: members.clone(),

@@ -3,6 +3,7 @@
 use crate::cluster::{self, ClusterMember};
 use seedfast_core::NodeId;
 use seedfast_core::paxos::Members;
+use seedfast_kv::server::Member;
 use serde::{Deserialize, Serialize};
 
 /// The addresses on the command line. They take precedence over those in the log, so that a replica can move.
@@ -29,14 +30,29 @@ pub(crate) fn stored(member: &ClusterMember) -> String {
     format!("{}#{}", member.peers, member.clients)
 }
 
+/// Returns a member as clients see it.
+pub(crate) fn for_clients(member: &ClusterMember) -> Member {
+    let ClusterMember { node, peers, clients } = member;
+    Member { node: *node, host: clients.host.clone(), port: clients.port, peer_port: peers.port }
+}
+
 /// What `SEEDFAST JSON` and `seedfast-kv status` print. `docs/server.md` describes the fields.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StatusDocument {
-    pub(crate) version: String,
+    pub(crate) build: String,
     pub(crate) cluster: String,
     pub(crate) name: Option<String>,
     pub(crate) journal_bytes: u64,
     pub(crate) node: u8,
+    pub(crate) groups: Vec<GroupDocument>,
+}
+
+/// One group in a [`StatusDocument`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct GroupDocument {
+    pub(crate) id: u32,
+    pub(crate) slots: (u16, u16),
+    pub(crate) version: u8,
     pub(crate) role: String,
     pub(crate) leader: Option<u8>,
     pub(crate) configuration: u32,
@@ -45,7 +61,7 @@ pub(crate) struct StatusDocument {
     pub(crate) replica: serde_json::Value,
 }
 
-/// One member in a [`StatusDocument`].
+/// One member in a [`GroupDocument`].
 #[derive(Serialize, Deserialize)]
 pub(crate) struct MemberDocument {
     pub(crate) id: u8,
@@ -54,5 +70,5 @@ pub(crate) struct MemberDocument {
     pub(crate) votes: bool,
     pub(crate) replaces: Option<u8>,
     pub(crate) connected: bool,
-    pub(crate) protocol: Option<u16>,
+    pub(crate) supports: Option<u8>,
 }

@@ -8,21 +8,23 @@ use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::ending::{self, AfterRun};
 use crate::exit_error::ExitError;
-use crate::format::{GROUP, config, limits};
+use crate::format::{config, limits};
 use crate::identity::{DirectoryIdentity, journal};
 use crate::listeners::{self, Listeners};
 use crate::monitor::Monitor;
 use crate::peers;
-use crate::record::{self, RecordingTap};
-use crate::roster::Roster;
+use crate::record::{self, RecordedReplica};
+use crate::roster::{self, Roster};
 use crate::shared_replica::SharedReplica;
-use seedfast_core::paxos::{Config, Members, Replica};
+use seedfast_core::groups::Groups;
+use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Error, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
 use seedfast_kv::Store;
 use seedfast_kv::server::{self, RespService, Settings};
+use seedfast_kv::slot_map::GroupSlots;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
 use std::cell::Cell;
 use std::fs;
@@ -60,7 +62,7 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
     // The cluster's ID follows from its first members, which a replica that joined later does not list.
     let is_same = match identity.joined {
         true => same_members(cluster, identity),
-        false => identity.cluster == cluster.id(identity.name.as_deref(), identity.size),
+        false => identity.cluster == cluster.id(identity.name.as_deref(), identity.size, identity.groups),
     };
     if !is_same {
         let why = match same_members(cluster, identity) {
@@ -87,11 +89,17 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
             "{at} cannot be opened ({why}): put the journal back; if it is lost, replace this replica with `format \
              --replacement` in a new directory"
         ))),
-        Ok(length) if length < identity.size => Err(ExitError::usage(format!(
-            "{at} has {length} bytes and was formatted with {}: put the whole journal back; if it is lost, replace \
+        // The ranges of several groups follow from the length.
+        Ok(length)
+            if length < identity.journal_bytes()
+                || (identity.groups > 1 && length > identity.journal_bytes()) =>
+        {
+            Err(ExitError::usage(format!(
+                "{at} has {length} bytes and was formatted with {}: put the whole journal back; if it is lost, replace \
              this replica with `format --replacement` in a new directory",
-            identity.size
-        ))),
+                identity.journal_bytes()
+            )))
+        }
         Ok(_) => Ok(()),
     }
 }
@@ -135,8 +143,8 @@ async fn node(
     let here = options.listen.as_ref().unwrap_or(&me.clients);
     let listener = listeners::listen(&runtime, "clients", here).await?;
     let native = match &options.native {
-        Some(address) => Some(listeners::listen(&runtime, "native clients", address).await?),
-        None => None,
+        Some(address) => listeners::listen_native(&runtime, address, identity.groups).await?,
+        None => Vec::new(),
     };
     let watchers = match &options.metrics {
         Some(address) => Some(listeners::listen(&runtime, "monitoring clients", address).await?),
@@ -163,61 +171,51 @@ async fn node(
     let clock = runtime.clone();
     let service = RespService::new(settings(&roster, &identity), move || clock.now());
     let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
-    let config = Config { clock_drift: options.clock_drift.unwrap_or(0), ..config(identity.size, founders) };
-    let limits = limits(identity.size);
-    let (addresses, listed) = (roster.clone(), service.clone());
-    let on_members = move |members: &Members| {
-        // Clients must not be sent to a learner, and `WAIT` must not count it.
-        let voters = members.voters.iter().filter_map(|node| addresses.find(members, node));
-        listed.set_members(voters.map(|voter| member(&voter)).collect());
-        if members.epoch > 0 {
-            let (configuration, learner) = (members.epoch, members.learner.map(|node| node.0));
-            let voters: Vec<u8> = members.voters.iter().map(|node| node.0).collect();
-            info!(configuration, ?voters, learner, "the members changed");
-        }
-    };
-    let replica = Replica::new(config.clone(), Store::with_limits(limits));
-    let mut shared =
-        SharedReplica::new(replica.map_err(|why| ExitError::usage(why.to_string()))?, on_members);
-    let monitor = Monitor::new(
-        runtime.clone(),
-        shared.clone(),
-        endpoint.watch(),
-        device.means(),
-        identity.clone(),
-        roster.clone(),
-    );
-    monitor.register(&service);
-    let admin = Admin {
-        runtime: runtime.clone(),
-        clients: clients.clone(),
-        replica: shared.clone(),
-        me: *id,
-        roster: roster.clone(),
-        mesh: Rc::new(endpoint.watch()),
-    };
-    admin.register(&service);
-    if options.priority > 0 {
-        runtime.spawn(admin.clone().set_priority(options.priority));
+    let means = device.means();
+    let devices = vec![device];
+    let start = start(&runtime, identity.cluster, *id, &endpoint, &devices);
+    let (mut replicas, mut processes) = (Vec::new(), Vec::new());
+    for GroupSlots { id: group, .. } in identity.slot_map().iter() {
+        let (clock_drift, limits) = (options.clock_drift.unwrap_or(0), limits(identity.size));
+        let config =
+            Config { clock_drift, least_version: identity.version, ..config(identity.size, group, founders) };
+        let replica = Replica::new(config.clone(), Store::with_limits(limits));
+        let replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
+        let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
+        let record = options.record.of_group(group, identity.groups);
+        processes.push(RecordedReplica::begin(
+            record,
+            &config,
+            limits,
+            &start,
+            shared.clone(),
+            runtime.now(),
+        )?);
+        replicas.push(shared);
     }
+    let admin = Admin::new(&runtime, &clients, &replicas, &roster, *id, options.priority);
+    let monitor =
+        Monitor::new(runtime.clone(), replicas, endpoint.watch(), means, identity.clone(), roster.clone());
+    monitor.register(&service);
+    admin.register(&service);
+    runtime.spawn(admin.clone().keep_priorities());
+    runtime.spawn(monitor.clone().record_upgrade(data.clone()));
     monitor.introduce(&here.to_string(), &own);
 
     let mut listeners = Listeners::open(&runtime, listener, &service, &clients);
-    if let Some(listener) = native {
-        listeners.native(&runtime, listener, GROUP, &clients);
+    for (listener, group) in native.into_iter().zip(identity.slot_map().iter()) {
+        listeners.native(&runtime, listener, group, &clients);
     }
     if let Some(listener) = watchers {
         Listeners::watchers(&runtime, listener, &service);
     }
     runtime.spawn(server::watch(runtime.alarm(), clients.clone(), service.clone(), server::watch::PERIOD));
     let stop = Stop::default();
-    runtime.spawn(monitor.report(service.clone(), stop.clone()));
+    runtime.spawn(monitor.clone().report(service.clone(), stop.clone()));
 
-    let devices = vec![device];
-    let start = start(&runtime, identity.cluster, *id, &endpoint, &devices);
-    let mut record =
-        RecordingTap::begin(&options.record, &config, limits, &start, shared.clone(), runtime.now())?;
-    let renewal = record.renewal(&options.record, &runtime, *id, endpoint.watch());
+    let renewal = record::first_of(
+        processes.iter().map(|process| process.renewal(&runtime, *id, endpoint.watch())).collect(),
+    );
     let next = Rc::new(Cell::new(AfterRun::Nothing));
     runtime.spawn(ending::shut_down(
         admin,
@@ -230,8 +228,9 @@ async fn node(
     ));
     let mesh = endpoint.watch();
     let mut ports = Ports { endpoint, devices, clients, stop };
-    let ended = drive(&runtime, &mut shared, start, &mut ports, &mut record).await;
-    record.end(&ended);
+    let mut groups = Groups::new(identity.slot_map().first, processes);
+    let ended = drive(&runtime, &mut groups, start, &mut ports, &mut ()).await;
+    groups.into_inner().into_iter().for_each(|process| process.end(&ended));
     let path = journal(data);
     if let Some(why) = mesh.reformatted() {
         return Err(peers::unrecognised(why, &identity, &cluster, data));
@@ -243,7 +242,7 @@ async fn node(
             }
             Ok(next.get())
         }
-        DriveEnd::Halted(why) if shared.began() => {
+        DriveEnd::Halted(why) if monitor.has_begun() => {
             Err(ExitError::halted(format!("{}: {why}", path.display())))
         }
         // The replica did not start: the error concerns its data directory, of which nothing was changed.
@@ -251,21 +250,12 @@ async fn node(
     }
 }
 
-fn member(replica: &ClusterMember) -> server::Member {
-    server::Member {
-        node: replica.node,
-        host: replica.clients.host.clone(),
-        port: replica.clients.port,
-        peer_port: replica.peers.port,
-    }
-}
-
 fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {
     Settings {
         cluster: identity.cluster,
         node: identity.node,
-        group: GROUP,
-        members: roster.0.iter().map(member).collect(),
+        groups: identity.slot_map(),
+        members: roster.0.iter().map(roster::for_clients).collect(),
         version: env!("CARGO_PKG_VERSION"),
         limits: server::Limits::DEFAULT,
     }

@@ -1,75 +1,96 @@
-//! A replica that is shared between its driver and code that reads its state between two turns.
+//! The replica of one group, shared between its driver and code that reads its state between two turns.
 
+use crate::roster::{self, Roster};
 use seedfast_core::paxos::{Members, Replica, ReplicaStatus};
-use seedfast_core::process::Room;
-use seedfast_core::{Input, Now, Outbox, Process};
+use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
-use std::cell::{Cell, RefCell};
+use seedfast_kv::server::RespService;
+use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
+use tracing::info;
 
 /// A shared replica. Clones refer to the same one.
 #[derive(Clone)]
-pub(crate) struct SharedReplica {
-    replica: Rc<RefCell<Replica<Store>>>,
+pub(crate) struct SharedReplica(Rc<ServedReplica>);
+
+struct ServedReplica {
+    group: GroupId,
+    replica: RefCell<Replica<Store>>,
+    service: RespService,
+    roster: Roster,
     /// The configuration at the end of the last burst, once the journal was read.
-    epoch: Rc<Cell<Option<u32>>>,
-    on_members: Rc<dyn Fn(&Members)>,
+    epoch: Cell<Option<u32>>,
+    /// The leader at the end of the last burst.
+    leader: Cell<Option<NodeId>>,
 }
 
 impl SharedReplica {
-    /// `on_members` is called with each configuration that the replica enters.
-    pub(crate) fn new(replica: Replica<Store>, on_members: impl Fn(&Members) + 'static) -> Self {
-        SharedReplica {
-            replica: Rc::new(RefCell::new(replica)),
-            epoch: Rc::default(),
-            on_members: Rc::new(on_members),
-        }
+    /// Shares a replica, and keeps the view that `service` has of its group up to date.
+    pub(crate) fn new(group: GroupId, replica: Replica<Store>, service: RespService, roster: Roster) -> Self {
+        let (replica, epoch, leader) = (RefCell::new(replica), Cell::new(None), Cell::new(None));
+        SharedReplica(Rc::new(ServedReplica { group, replica, service, roster, epoch, leader }))
+    }
+
+    pub(crate) fn group(&self) -> GroupId {
+        self.0.group
+    }
+
+    /// The id of the group if there are several. Messages and metrics do not name the only one.
+    pub(crate) fn label(&self) -> Option<u32> {
+        (self.0.service.settings().groups.groups > 1).then_some(self.0.group.0)
+    }
+
+    /// Returns a sentence with the [`label`](Self::label) in front.
+    pub(crate) fn labelled(&self, text: &str) -> String {
+        self.label().map_or_else(|| text.to_owned(), |group| format!("group {group}: {text}"))
+    }
+
+    /// Borrows the replica, which must end before the next turn.
+    pub(crate) fn get(&self) -> Ref<'_, Replica<Store>> {
+        self.0.replica.borrow()
     }
 
     /// Returns the replica's status once it has read its journal.
     pub(crate) fn status(&self) -> Option<ReplicaStatus> {
-        self.replica.borrow().status()
+        self.get().status()
     }
 
     /// Returns the configuration once the replica has read its journal.
     pub(crate) fn members(&self) -> Option<Members> {
-        self.replica.borrow().members().cloned()
-    }
-
-    /// Returns whether the replica holds the leader's lease.
-    pub(crate) fn has_lease(&self, now: Now) -> bool {
-        self.replica.borrow().has_lease(now)
+        self.get().members().cloned()
     }
 
     /// Calls `look` with the replica's state machine.
     pub(crate) fn store<T>(&self, look: impl FnOnce(&Store) -> T) -> T {
-        look(self.replica.borrow().machine())
+        look(self.get().machine())
     }
 
     /// Returns whether the replica has read its journal in this run. An earlier failure concerns its data directory.
     pub(crate) fn began(&self) -> bool {
-        self.epoch.get().is_some()
+        self.0.epoch.get().is_some()
     }
-}
 
-impl Process for SharedReplica {
-    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let ends = matches!(input, Input::EndOfBurst);
-        let mut replica = self.replica.borrow_mut();
-        replica.turn(now, input, out);
-        if ends
-            && let Some(members) = replica.members()
-            && self.epoch.replace(Some(members.epoch)) != Some(members.epoch)
-        {
-            (self.on_members)(members);
+    /// Runs one turn of the replica.
+    pub(crate) fn turn(&self, now: Now, input: Input, out: &mut Outbox) {
+        self.0.replica.borrow_mut().turn(now, input, out);
+    }
+
+    /// Passes what has changed in a burst to the service.
+    pub(crate) fn publish(&self) {
+        let (ServedReplica { group, service, roster, epoch, leader, .. }, replica) = (&*self.0, self.get());
+        service.set_keys(*group, replica.machine().len());
+        if leader.replace(replica.leader()) != leader.get() && leader.get().is_some() {
+            service.set_leader(*group, leader.get());
         }
-    }
-
-    fn room(&self) -> Room {
-        self.replica.borrow().room()
-    }
-
-    fn response_size(&self, request: &[u8]) -> usize {
-        self.replica.borrow().response_size(request)
+        let is_new = |members: &&Members| epoch.replace(Some(members.epoch)) != Some(members.epoch);
+        let Some(members) = replica.members().filter(is_new) else { return };
+        // Clients must not be sent to a learner, and `WAIT` must not count it.
+        let voters = members.voters.iter().filter_map(|node| roster.find(members, node));
+        service.set_members(*group, voters.map(|voter| roster::for_clients(&voter)).collect());
+        if members.epoch > 0 {
+            let (configuration, learner) = (members.epoch, members.learner.map(|node| node.0));
+            let voters: Vec<u8> = members.voters.iter().map(|node| node.0).collect();
+            info!(group = self.label(), configuration, ?voters, learner, "the members changed");
+        }
     }
 }

@@ -6,23 +6,13 @@ mod common;
 use common::{Cluster, Node, Resp, ask, ended, free_ports, run, until};
 use serde_json::{Value, json};
 use std::fs;
-
-/// Runs a command against the leader, and returns its exit code and everything that it printed.
-fn tool(cluster: &Cluster, words: &[&str]) -> (Option<i32>, String) {
-    let server = format!("127.0.0.1:{}", cluster.nodes[cluster.leader()].clients);
-    let output = run(&[words, &["--server", &server]].concat());
-    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
-}
-
-/// Repeats a command until it succeeds, as an operator would after a change of the leader.
-fn succeed(cluster: &Cluster, words: &[&str]) -> String {
-    until(&words.join(" "), || Some(tool(cluster, words)).filter(|(code, _)| *code == Some(0))).1
-}
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
     until("the voters", || {
-        let status: Value = serde_json::from_str(&succeed(cluster, &["status"])).expect("one JSON document");
-        let voters: Vec<_> = status["members"]
+        let status: Value = serde_json::from_str(&cluster.succeed(&["status"])).expect("one JSON document");
+        let voters: Vec<_> = status["groups"][0]["members"]
             .as_array()?
             .iter()
             .filter(|member| member["votes"] == true)
@@ -36,7 +26,7 @@ fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
 fn add(cluster: &mut Cluster, id: u8) -> String {
     let (ports, data) = (free_ports(4), cluster.directory.path(&id.to_string()));
     let entry = format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]);
-    succeed(cluster, &["member", "add", &entry, "--data", &data]);
+    cluster.succeed(&["member", "add", &entry, "--data", &data]);
     cluster.nodes.push(Node {
         id,
         clients: ports[1],
@@ -56,14 +46,14 @@ fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
     let (entry, data) = (list.split(',').next().unwrap(), cluster.nodes[0].data.clone());
     cluster.kill(0);
     fs::remove_dir_all(&data).unwrap();
-    let (code, text) = tool(&cluster, &["member", "replace", "1", entry, "--data", &data]);
+    let (code, text) = cluster.tool(&["member", "replace", "1", entry, "--data", &data]);
     assert!(code == Some(2) && text.contains("never used again") && fs::metadata(&data).is_err(), "{text}");
-    succeed(&cluster, &["member", "replace", "1", &entry.replacen('1', "4", 1), "--data", &data]);
-    assert!(succeed(&cluster, &["member", "list"]).contains("learner, will replace 1, not connected"));
-    let (code, text) = tool(&cluster, &["member", "remove", "2"]);
+    cluster.succeed(&["member", "replace", "1", &entry.replacen('1', "4", 1), "--data", &data]);
+    assert!(cluster.succeed(&["member", "list"]).contains("learner, will replace 1, not connected"));
+    let (code, text) = cluster.tool(&["member", "remove", "2"]);
     assert!(code == Some(1) && text.contains("replica 4 is still being added"), "{text}");
     let (code, text) =
-        tool(&cluster, &["member", "replace", "2", &entry.replacen('1', "4", 1), "--data", &data]);
+        cluster.tool(&["member", "replace", "2", &entry.replacen('1', "4", 1), "--data", &data]);
     assert!(code == Some(2) && text.contains("another request"), "{text}");
     assert_eq!(cluster.ask(&["WAIT", "2", "0"]), "1", "a learner has no copy of the last write");
     cluster.serve(0);
@@ -90,9 +80,9 @@ fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
     }
     assert_eq!(cluster.ask(&["CLUSTER", "NODES"]).lines().count(), 3);
     cluster.kill(0);
-    succeed(&cluster, &["member", "remove", "1"]);
+    cluster.succeed(&["member", "remove", "1"]);
     ask(cluster.nodes[2].clients, &["SEEDFAST", "SNAPSHOT"]).unwrap();
-    succeed(&cluster, &["member", "remove", "2"]);
+    cluster.succeed(&["member", "remove", "2"]);
     cluster.serve(0);
     for index in [0, 1] {
         until("the notice of the removal", || {
@@ -154,6 +144,29 @@ fn a_follower_serves_reads_after_readonly_and_states_their_staleness() {
     assert_eq!([ask("SEEDFAST STALENESS 600000"), ask("GET color")], ["OK", "blue"]);
     assert!(ask("SEEDFAST STALENESS").parse::<u64>().unwrap() > 0);
     assert!(ask("READWRITE") == "OK" && ask("GET color").starts_with('-'));
+
+    let (mut stream, mut replies) =
+        (TcpStream::connect(("127.0.0.1", cluster.nodes[follower].clients)).unwrap(), String::new());
+    stream.write_all(b"HELLO 3\r\nREADONLY\r\nSEEDFAST STALENESS 600000\r\nGET color\r\nQUIT\r\n").unwrap();
+    stream.read_to_string(&mut replies).unwrap();
+    assert!(
+        replies.contains("|1\r\n+staleness-us\r\n:") && replies.ends_with("blue\r\n+OK\r\n"),
+        "{replies}"
+    );
+}
+
+#[test]
+fn a_replica_moves_to_another_address() {
+    let (mut cluster, ports) = (Cluster::start(2), free_ports(2));
+    assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
+    cluster.more = vec!["--peer".into(), format!("2=127.0.0.1:{}/{}", ports[0], ports[1])];
+    cluster.nodes[1].clients = ports[1];
+    for index in 0..2 {
+        cluster.kill(index);
+        cluster.serve(index);
+    }
+    assert_eq!(cluster.ask(&["GET", "color"]), "blue");
+    assert!(cluster.ask(&["CLUSTER", "NODES"]).contains(&format!(":{}@{}", ports[1], ports[0])));
 }
 
 #[test]
@@ -182,7 +195,7 @@ fn a_replica_that_missed_a_replacement_forms_a_majority_with_the_new_member_once
     let entry = add(&mut cluster, 4);
     cluster.serve(3);
     wait_for_voters(&cluster, &[1, 2, 3, 4]);
-    succeed(&cluster, &["member", "remove", "2"]);
+    cluster.succeed(&["member", "remove", "2"]);
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
     (0..2).for_each(|index| cluster.kill(index));
     cluster.serve(2);

@@ -40,12 +40,28 @@ pub struct Seen<'a> {
 
 /// The true state of a node's devices, which the node itself cannot observe.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Devices<'a>(pub(crate) &'a [DeviceModel]);
+pub struct Devices<'a> {
+    pub(crate) all: &'a [DeviceModel],
+    pub(crate) part: Option<Range>,
+}
 
 impl Devices<'_> {
+    /// Returns a view in which one range of each device stands for the whole, for processes that share a device.
+    #[must_use]
+    pub fn part(self, range: Range) -> Self {
+        Devices { part: Some(range), ..self }
+    }
+
+    fn locate(&self, range: Range) -> Range {
+        self.part.map_or(range, |part| Range {
+            at: part.at + range.at,
+            length: range.length.min(part.length.saturating_sub(range.at)),
+        })
+    }
+
     /// Whether the current contents of a range of a device would survive a loss of power.
     pub fn is_durable(&self, device: DeviceId, range: Range) -> bool {
-        self.0.get(usize::from(device.0)).is_some_and(|device| device.is_at_rest(range))
+        self.all.get(usize::from(device.0)).is_some_and(|device| device.is_at_rest(self.locate(range)))
     }
 
     /// The current contents of a device, which a process that restarts now would read.
@@ -53,8 +69,8 @@ impl Devices<'_> {
     /// # Panics
     /// If the node has no such device.
     pub fn contents(&self, device: DeviceId) -> Vec<u8> {
-        let device = &self.0[usize::from(device.0)];
-        device.shown(Range { at: 0, length: device.geometry().capacity })
+        let device = &self.all[usize::from(device.0)];
+        device.shown(self.locate(Range { at: 0, length: device.geometry().capacity }))
     }
 }
 

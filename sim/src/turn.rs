@@ -413,7 +413,7 @@ impl World {
                 incarnation: Incarnation(self.nodes[n].incarnation),
                 kind,
                 bytes: &bytes,
-                devices: Devices(&self.nodes[n].devices),
+                devices: Devices { all: &self.nodes[n].devices, part: None },
             };
             self.moved = true;
             if let Err(violation) = scene.observe(seen) {

@@ -167,6 +167,15 @@ impl<M: StateMachine + Default> TestCluster<M> {
         node.inbox.push_back(Input::Start(Start { devices, ..start(id, node.incarnation) }));
     }
 
+    /// Crashes a node, and starts it with other settings for one incarnation.
+    pub fn restart_with(&mut self, id: usize, change: impl FnOnce(&mut Config)) {
+        let usual = self.config.clone();
+        change(&mut self.config);
+        self.crash(id);
+        self.config = usual;
+        self.start(id);
+    }
+
     /// The status of a replica that has read its journal.
     pub fn status(&self, id: usize) -> ReplicaStatus {
         self.nodes[id].replica.status().expect("the replica runs")

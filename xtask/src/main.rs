@@ -35,10 +35,11 @@ cargo xtask TASK
   mutants [ID..] [--json] [--seeds N] [--jobs J] [--check] [--write-docs]
                              plants each mutant of scenarios/mutants/ and counts the seeds of the default mix that find
                              it; --check only checks that each can be planted; --write-docs writes docs/mutants.md
+  mutants [ID..] --ranges N  counts the seeds of their own scenarios instead: medians, with contracts on and off
   torture [--for 60s | --rounds N] [--nodes 3..5] [--clients N] [--seed S] [--out DIR] [--keep] [--release]
           [--binary FILE] [--replay] [--replayer FILE] [--self-test]
           [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
-          [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases]
+          [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases] [--groups N]
                              kills, stops and disconnects real processes of the server under load (docs/torture.md)
   bench [--only NAME] [--runs N] [--json]
                              runs the benchmarks; a figure is the median of its runs
@@ -97,7 +98,7 @@ fn run(task: &str, options: &Options) -> TaskResult {
             options.only(&flags).and_then(|()| bugs::run(options))
         }
         "mutants" => {
-            let flags = ["json", "seeds", "jobs", "check", "write-docs"];
+            let flags = ["json", "seeds", "jobs", "check", "write-docs", "ranges"];
             options.only(&flags).and_then(|()| mutants::run(options))
         }
         "torture" => torture::run(options),

@@ -3,7 +3,7 @@
 use crate::{TaskResult, cannot};
 
 /// Flags that are followed by a value.
-const WITH_VALUE: [&str; 20] = [
+const WITH_VALUE: [&str; 21] = [
     "seeds",
     "ranges",
     "only",
@@ -20,6 +20,7 @@ const WITH_VALUE: [&str; 20] = [
     "replayer",
     "failover",
     "members",
+    "groups",
     "other-binary",
     "restart-after",
     "value-bytes",

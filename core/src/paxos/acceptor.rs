@@ -113,7 +113,7 @@ impl Acceptor {
     pub(crate) fn send(&self, to: PeerSet, message: &Message, out: &mut Outbox) {
         let to = to.without(self.me);
         if !to.is_empty() {
-            let frame = message.encode(&self.address(), self.me, out);
+            let frame = message.encode_as(&self.address(), self.me, self.config.newest_version, out);
             out.send(to, message.kind(), self.config.group, frame);
         }
     }

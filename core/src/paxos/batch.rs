@@ -1,7 +1,7 @@
 //! A value: the batch of commands that one slot decides, encoded once by the leader.
 //!
 //! ```text
-//! batch:   time i64 | count u32 | command ...
+//! batch:   time i64 | count u32 | command ... | [settings]
 //! command: session u64 | sequence u64 | acknowledged_below u64 | verb u8 | length u32 | payload
 //! stop-sign: time i64 | u32::MAX | members
 //! ```
@@ -9,6 +9,7 @@
 //! the journal store and pass on these bytes as they are, and compare values only by their ids.
 
 use super::ValueId;
+use super::versions::GroupSettings;
 use crate::client::Verb;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::SessionId;
@@ -76,6 +77,11 @@ impl BatchBuilder {
         self.count += 1;
     }
 
+    /// Appends the [settings](super::versions) of the group. No command may follow.
+    pub(crate) fn end_with(&mut self, settings: &[u8]) {
+        self.bytes.bytes(settings);
+    }
+
     /// Completes the batch with its timestamp, passes the encoded bytes to `keep`, and starts an empty batch. Returns
     /// the value's id and the result of `keep`. `time` comes from `Acceptor::tick`, so it is later than the timestamps
     /// of all batches that this node has received or proposed before.
@@ -123,8 +129,15 @@ impl<'a> BatchCommands<'a> {
         let mut fields = Reader::new(batch);
         fields.u64()?;
         let count = fields.u32()?;
-        let left = if count == STOP_SIGN { 0 } else { count };
+        let (fields, left) = if count == STOP_SIGN { (Reader::new(&[]), 0) } else { (fields, count) };
         Ok(BatchCommands { fields, left })
+    }
+
+    /// Returns the settings that follow the last command, if there are any.
+    #[inline]
+    pub(crate) fn settings(mut self) -> Option<GroupSettings> {
+        let rest = self.fields.bytes(self.fields.remaining()).ok().filter(|rest| !rest.is_empty())?;
+        GroupSettings::decode(rest).ok()
     }
 
     fn command(&mut self) -> Result<BatchCommand<'a>, Malformed> {

@@ -1,6 +1,7 @@
 //! The configuration of a replica, which is checked before the replica starts.
 
 use super::sessions::Sessions;
+use super::versions::{FIRST_VERSION, NEWEST_VERSION};
 use crate::id::{GroupId, NodeId, PeerSet};
 use crate::journal::frame::HEADER;
 use crate::time::Duration;
@@ -11,6 +12,8 @@ use core::fmt;
 const LONGEST_PIECE: u64 = 512 << 10;
 /// Maximum of [`Config::clock_drift`]. With more, little of a lease would remain.
 const MOST_DRIFT: u32 = 250_000;
+/// Maximums of [`Config::sessions`], [`Config::session_window`] and [`Config::session_bytes`].
+pub(crate) const MOST_SESSION_LIMITS: [u32; 3] = [1 << 24, 1 << 16, 1 << 30];
 
 /// The settings of one replica. [`Config::new`] returns the server's defaults. Every field may be changed afterwards,
 /// because [`validate`](Config::validate) checks them before the replica starts.
@@ -63,6 +66,7 @@ pub struct Config {
     /// Maximum number of reads that wait for a quorum to confirm the leader. Further reads are rejected.
     pub waiting: u32,
     /// Maximum number of client sessions. If the table is full, a new session evicts the least recently used one.
+    /// From version 2 on, this and the next two limits are those of the group's first leader on all replicas.
     pub sessions: u32,
     /// Maximum number of unacknowledged commands of one session.
     pub session_window: u32,
@@ -71,6 +75,12 @@ pub struct Config {
     /// The most by which the rate of any replica's monotonic clock deviates from true time, in parts per million. With
     /// such a bound, leaders hold leases and followers serve reads. At zero no guarantee depends on a clock.
     pub clock_drift: u32,
+    /// The version with which the group was founded, or a later one that it has reached. A leader raises a lower one to
+    /// it without asking its peers, so it must stay the same when only the build changes.
+    pub least_version: u8,
+    /// The newest version of the log and of snapshots that this replica accepts. An
+    /// [upgrade](super::control::Control::Upgrade) needs the same one on all voters; in a newer group the replica stops.
+    pub newest_version: u8,
 }
 
 /// Why a [`Config`] is invalid.
@@ -134,6 +144,8 @@ impl Config {
             session_window: 64,
             session_bytes: 1 << 20,
             clock_drift: 0,
+            least_version: NEWEST_VERSION,
+            newest_version: NEWEST_VERSION,
         }
     }
 
@@ -161,15 +173,19 @@ impl Config {
             ("snapshot_bytes", self.snapshot_bytes, u64::MAX),
             ("piece_bytes", self.piece_bytes.into(), LONGEST_PIECE),
             ("waiting", self.waiting.into(), 1 << 24),
-            ("sessions", self.sessions.into(), 1 << 24),
-            ("session_window", self.session_window.into(), 1 << 16),
-            ("session_bytes", self.session_bytes.into(), 1 << 30),
+            ("sessions", self.sessions.into(), MOST_SESSION_LIMITS[0].into()),
+            ("session_window", self.session_window.into(), MOST_SESSION_LIMITS[1].into()),
+            ("session_bytes", self.session_bytes.into(), MOST_SESSION_LIMITS[2].into()),
         ];
         match limits.iter().find(|(_, value, most)| *value == 0 || value > most) {
             Some((name, ..)) => Err(ConfigError::Limit(name)),
             // A snapshot is due when half of the log is in use, and until then every batch must fit.
             None if self.log_bytes / 2 < self.batch_bytes.into() => Err(ConfigError::Limit("log_bytes")),
             None if self.clock_drift > MOST_DRIFT => Err(ConfigError::Limit("clock_drift")),
+            None if self.newest_version > NEWEST_VERSION => Err(ConfigError::Limit("newest_version")),
+            None if !(FIRST_VERSION..=self.newest_version).contains(&self.least_version) => {
+                Err(ConfigError::Limit("least_version"))
+            }
             None => Ok(()),
         }
     }

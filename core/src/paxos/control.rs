@@ -5,24 +5,28 @@
 //! as a u64. An invalid command gets [`Status::Malformed`], and a replica that has not read its journal yet responds
 //! with [`Status::NotLeader`].
 //!
-//! A [`MemberChange`] is sent in the same way. The payload of its response is empty, or the reason for a refusal as a
-//! sentence; the status is [`Status::Overloaded`] if the same request may succeed in a moment.
+//! A [`MemberChange`] is sent in the same way. For it and for an upgrade, the payload of the response is empty, or the
+//! reason for a refusal as a sentence; the status is [`Status::Overloaded`] if the request may succeed in a moment.
 
 use super::Slot;
+use super::acceptor::Acceptor;
+use super::leader::Leader;
 use super::members::{ChangeRefused, MemberChange};
 use super::protocol::{Paxos, Role};
 use super::service::Waiter;
 use super::snapshots::Snapshots;
 use super::turn::Turn;
+use super::versions::{Versions, WITH_STOP_SIGNS};
 use crate::buffer::Buffer;
 use crate::client::Status;
 use crate::id::{MAX_NODES, NodeId, PeerSet, SessionId};
 use crate::input::ControlCommand;
 use crate::outbox::Outbox;
+use crate::time::Now;
 use alloc::string::ToString;
 use core::fmt;
 
-/// An operator's command. Its effect ends with the incarnation of the replica.
+/// An operator's command. Except for an upgrade, its effect ends with the incarnation of the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
     /// `snapshot`: takes a snapshot unless the durable one is as new.
@@ -36,6 +40,12 @@ pub enum Control {
     Undrain,
     /// `priority N`: the replica takes over from leaders with a lower priority. The default is 0.
     Priority(u8),
+    /// `upgrade`, `upgrade force`: raises the version of the group to the leader's newest one, if all voters support
+    /// that. Older builds cannot run afterwards.
+    Upgrade {
+        /// Whether voters that do not respond are disregarded.
+        force: bool,
+    },
 }
 
 impl Control {
@@ -43,6 +53,7 @@ impl Control {
     pub fn parse(text: &[u8]) -> Option<Self> {
         let text = core::str::from_utf8(text).ok()?;
         let (verb, number) = match text.split_once(' ') {
+            Some(("upgrade", "force")) => return Some(Control::Upgrade { force: true }),
             Some((verb, number)) => (verb, Some(number.parse::<u8>().ok()?)),
             None => (text, None),
         };
@@ -51,6 +62,7 @@ impl Control {
             ("transfer", to) if to.is_none_or(|to| usize::from(to) < MAX_NODES) => {
                 Control::Transfer(to.map(NodeId))
             }
+            ("upgrade", None) => Control::Upgrade { force: false },
             ("drain", None) => Control::Drain,
             ("undrain", None) => Control::Undrain,
             ("priority", Some(priority)) => Control::Priority(priority),
@@ -70,6 +82,7 @@ impl fmt::Display for Control {
             Control::Snapshot => f.write_str("snapshot"),
             Control::Transfer(None) => f.write_str("transfer"),
             Control::Transfer(Some(to)) => write!(f, "transfer {}", to.0),
+            Control::Upgrade { force } => f.write_str(if *force { "upgrade force" } else { "upgrade" }),
             Control::Drain => f.write_str("drain"),
             Control::Undrain => f.write_str("undrain"),
             Control::Priority(priority) => write!(f, "priority {priority}"),
@@ -95,7 +108,9 @@ pub(crate) fn run(
     turn: &mut Turn<'_>,
 ) {
     if let Some(change) = MemberChange::parse(&command.bytes) {
-        return change_members(command, paxos, turn, change);
+        return at_leader(command, paxos, turn.out, |leader, acceptor, versions| {
+            change_members(leader, acceptor, versions, turn.now, change)
+        });
     }
     let mut status = Status::Done;
     match Control::parse(&command.bytes) {
@@ -115,24 +130,52 @@ pub(crate) fn run(
             }
         }
         Some(Control::Priority(priority)) => paxos.steering.set_priority(priority),
+        Some(Control::Upgrade { force }) => {
+            return at_leader(command, paxos, turn.out, |leader, acceptor, versions| {
+                leader.upgrade(acceptor, versions, turn.now, force)
+            });
+        }
         None => status = Status::Malformed,
     }
     waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
 }
 
-fn change_members(command: &ControlCommand, paxos: &mut Paxos, turn: &mut Turn<'_>, change: MemberChange) {
+fn change_members(
+    leader: &mut Leader,
+    acceptor: &Acceptor,
+    versions: &Versions,
+    now: Now,
+    change: MemberChange,
+) -> Result<(), ChangeRefused> {
+    // An older build refuses the stop-sign, and without a quorum for it nothing more could be decided (I38).
+    if versions.usable() < WITH_STOP_SIGNS {
+        return Err(if leader.has_caught_up(acceptor) {
+            ChangeRefused::OldVersion
+        } else {
+            ChangeRefused::Busy
+        });
+    }
+    leader.change_members(acceptor, now, acceptor.members.changed(change)?)
+}
+
+/// Starts a change that only the leader can make, and responds with the reason if it is refused.
+fn at_leader(
+    command: &ControlCommand,
+    paxos: &mut Paxos,
+    out: &mut Outbox,
+    start: impl FnOnce(&mut Leader, &Acceptor, &Versions) -> Result<(), ChangeRefused>,
+) {
     let Role::Leader(leader) = &mut paxos.role else {
-        return waiter(command).respond(Status::NotLeader, paxos.leader, &[], turn.out);
+        return waiter(command).respond(Status::NotLeader, paxos.leader, &[], out);
     };
-    let next = paxos.acceptor.members.changed(change);
-    let refused = next.and_then(|next| leader.change_members(&paxos.acceptor, turn.now, next)).err();
+    let refused = start(leader, &paxos.acceptor, &paxos.versions).err();
     let status = match refused {
         None => Status::Done,
         Some(ChangeRefused::Busy) => Status::Overloaded,
         Some(_) => Status::Malformed,
     };
     let reason = refused.map(|why| why.to_string()).unwrap_or_default();
-    waiter(command).respond(status, paxos.leader, reason.as_bytes(), turn.out);
+    waiter(command).respond(status, paxos.leader, reason.as_bytes(), out);
 }
 
 fn stop_seeking(paxos: &mut Paxos) {

@@ -17,6 +17,7 @@ use super::turn::Turn;
 use super::wire::{Message, PreVote, PreVoteReply, Promise, Reject};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
+use crate::journal::layout::GRAIN;
 use crate::outbox::Outbox;
 use crate::random::Random;
 use crate::requires;
@@ -241,7 +242,8 @@ impl Paxos {
     /// Whether the journal has room for `votes` bytes of votes. If not, leadership is left to another voter, whose
     /// journal may have room.
     fn has_room_to_lead(&mut self, turn: &mut Turn<'_>, votes: u64) -> bool {
-        let has = turn.has_room_to_lead(votes);
+        let settings = (self.versions.founding().len() as u64).next_multiple_of(GRAIN);
+        let has = turn.has_room_to_lead(votes + settings);
         if !has {
             turn.out.sometimes(true, "no-room-to-lead");
             // Without a leader nothing is decided and no space is freed, so release the segments that a snapshot
@@ -437,7 +439,12 @@ impl Paxos {
         // From here on values are proposed under this ballot, so no later campaign may use it (I5).
         self.election.leader_found(Some(ballot));
         self.leader = Some(self.acceptor.me);
-        self.role = Role::Leader(Box::new(Leader::begin(&mut self.acceptor, turn, candidate)));
+        self.role = Role::Leader(Box::new(Leader::begin(
+            &mut self.acceptor,
+            turn,
+            candidate,
+            self.versions.founding(),
+        )));
     }
 
     /// Processes a reject: its sender has promised a higher ballot.

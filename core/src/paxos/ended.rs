@@ -13,12 +13,16 @@ pub(crate) enum HaltReason {
     Segments(usize),
     /// The transport's frame limit, given here in bytes, is smaller than the largest batch requires.
     Frames(u32),
+    /// The state machine's settings do not fit into a batch.
+    Settings,
     /// A write or a sync failed, so it is unknown what the device stores. Only the recovery of the next run can
     /// determine it.
     Storage,
     /// The journal has no room for another promise. Votes and learned values are refused earlier, because a part of the
     /// journal is reserved for promises.
     Full,
+    /// The group has this version, which is newer than the replica supports.
+    Version(u8),
 }
 
 impl HaltReason {
@@ -54,6 +58,7 @@ impl HaltReason {
             },
             // No data is lost: the device or the transport was set up for smaller batches.
             HaltReason::Segments(_) | HaltReason::Frames(_) => HaltCause::Foreign,
+            HaltReason::Settings | HaltReason::Version(_) => HaltCause::Foreign,
             HaltReason::Storage => HaltCause::Device,
             HaltReason::Full => HaltCause::Full,
         }
@@ -71,6 +76,13 @@ impl HaltReason {
                 "the transport takes frames of at most {most} bytes and batches may need longer ones: lower batch_bytes, \
                  or raise the transport's limit"
             ),
+            HaltReason::Version(version) => alloc::format!(
+                "the group was upgraded to version {version}, which this build does not support: start a newer one"
+            ),
+            HaltReason::Settings => {
+                "the state machine's settings are longer than a batch or than 4,000 bytes: shorten them"
+                    .to_string()
+            }
             HaltReason::Full => "the device is full: give this node a larger one".to_string(),
             HaltReason::Storage => {
                 "a write or a sync failed, so what this node promised may be lost: check the device, then \

@@ -65,7 +65,7 @@ pub enum MemberChange {
     Remove(NodeId),
 }
 
-/// Why a leader refuses a [`MemberChange`].
+/// Why a leader refuses a [`MemberChange`] or an upgrade.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChangeRefused {
     Busy,
@@ -76,6 +76,9 @@ pub(crate) enum ChangeRefused {
     LastVoter,
     NoQuorum,
     TooLong,
+    OldVersion,
+    OldBuild(NodeId),
+    Silent(NodeId),
 }
 
 impl Members {
@@ -265,6 +268,15 @@ impl fmt::Display for ChangeRefused {
             ChangeRefused::LastVoter => f.write_str("the last voter cannot be removed: add another one first"),
             ChangeRefused::NoQuorum => f.write_str(
                 "fewer than a majority of the remaining voters respond: start or remove those that do not first",
+            ),
+            ChangeRefused::OldVersion => f.write_str("the members cannot change in version 1: finish the upgrade first"),
+            ChangeRefused::OldBuild(NodeId(node)) => {
+                write!(f, "replica {node} runs an older build: restart it with the new one first")
+            }
+            ChangeRefused::Silent(NodeId(node)) => write!(
+                f,
+                "replica {node} does not respond or does not vote, so its build is unknown: start it, or force the \
+                 upgrade if it will never run an older build again"
             ),
             ChangeRefused::TooLong => {
                 f.write_str("the addresses of all members are too long for one batch: use shorter ones")

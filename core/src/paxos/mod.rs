@@ -42,6 +42,7 @@ mod storage;
 pub mod timer;
 mod turn;
 mod value_buffers;
+mod versions;
 pub mod wire;
 
 pub use crate::journal::format;
@@ -49,6 +50,7 @@ pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
 pub use replica::{Replica, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
+pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.
 ///

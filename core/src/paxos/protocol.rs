@@ -13,7 +13,11 @@ use super::steering::Steering;
 use super::storage::PendingReply;
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Accept, Accepted, Address, FrameError, Heartbeat, Message, epoch_of};
+use super::versions::Versions;
+use super::wire::{
+    Accept, Accepted, Address, FrameError, Heartbeat, HeartbeatReply, LeaseGrant, Message, epoch_of,
+    newest_of,
+};
 use super::{Ballot, Slot};
 use crate::buffer::Buffer;
 use crate::id::{Kind, MAX_NODES, NodeId, PeerSet};
@@ -47,13 +51,16 @@ pub(crate) struct Paxos {
     pub(crate) election: Election,
     pub(crate) repair: Repair,
     pub(crate) grantor: Grantor,
+    pub(crate) versions: Versions,
+    /// Number of frames that were refused because they belong to another cluster or group.
+    pub(crate) foreign_frames: u64,
     /// The decided prefix that a learner has to reach to become a voter, and by when.
     pub(crate) catch_up_goal: (Slot, Instant),
 }
 
 impl Paxos {
     /// Creates the protocol of a replica that follows no leader yet.
-    pub(crate) fn new(started: Instant, acceptor: Acceptor, entropy: &[u8; 32]) -> Self {
+    pub(crate) fn new(started: Instant, acceptor: Acceptor, versions: Versions, entropy: &[u8; 32]) -> Self {
         let election = Election::new(started, acceptor.promised, entropy);
         let steering = Steering::default();
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
@@ -66,8 +73,15 @@ impl Paxos {
             election,
             repair,
             grantor,
+            versions,
+            foreign_frames: 0,
             catch_up_goal,
         }
+    }
+
+    /// Whether this replica supports the version of its group.
+    pub(crate) fn supports_version(&self) -> bool {
+        self.versions.current <= self.acceptor.config.newest_version
     }
 
     /// The ballot under which this node leads.
@@ -109,6 +123,14 @@ impl Paxos {
             acceptor.approach(from, &message);
             return Err(FrameError::Implausible);
         }
+        self.versions.note(from, newest_of(frame));
+        // A build of version 1 does not notice an upgrade. It can store votes, but its state may be wrong, so it must
+        // not serve clients (I38).
+        let wants_to_lead =
+            matches!(message, Message::PreVote(_) | Message::Prepare(_) | Message::Volunteer(_));
+        if wants_to_lead && self.versions.of(from) < Some(self.versions.current) {
+            return Err(FrameError::Version);
+        }
         Ok(message)
     }
 
@@ -130,6 +152,13 @@ impl Paxos {
             Message::Accepted(_) | Message::HeartbeatReply(_) | Message::LeaseGrant(_) => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.on_reply(&mut self.acceptor, turn, from, &message);
+                    if let Message::HeartbeatReply(HeartbeatReply { ballot, round })
+                    | Message::LeaseGrant(LeaseGrant { ballot, round, .. }) = message
+                        && ballot == leader.ballot
+                        && self.versions.of(from) >= Some(self.acceptor.config.newest_version)
+                    {
+                        leader.confirm_upgrade(from, round);
+                    }
                 }
             }
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),

@@ -2,21 +2,21 @@
 //!
 //! | part | owns |
 //! |---|---|
-//! | [`Paxos`](super::protocol::Paxos) | the role, the promises, the votes and the decided values |
+//! | [`Paxos`] | the role, the promises, the votes and the decided values |
 //! | [`Storage`](super::storage::Storage) | the journal, and the replies that wait until their records are durable |
 //! | [`Snapshots`](super::snapshots::Snapshots) | the snapshot task, and transfers between replicas |
 //! | [`Service`] | the state machine, the sessions, and the requests that wait for a response |
 
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
-use super::protocol::Role;
+use super::protocol::{Paxos, Role};
 use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
 use super::{Ballot, Members, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
-use crate::id::{Kind, NodeId};
+use crate::id::{GroupId, Kind, NodeId};
 use crate::input::Input;
 use crate::machine::StateMachine;
 use crate::outbox::Outbox;
@@ -100,10 +100,34 @@ impl<M: StateMachine> Replica<M> {
         &self.service.machine
     }
 
+    fn paxos(&self) -> Option<&Paxos> {
+        let ReplicaState::Running(running) = &self.state else { return None };
+        Some(&running.paxos)
+    }
+
     /// The current configuration, or `None` before the replica has read its journal and after it halted.
     pub fn members(&self) -> Option<&Members> {
-        let ReplicaState::Running(running) = &self.state else { return None };
-        Some(&running.paxos.acceptor.members)
+        Some(&self.paxos()?.acceptor.members)
+    }
+
+    /// The leader that the replica follows, or the replica itself if it leads.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.paxos()?.leader
+    }
+
+    /// The version of the group as of the applied slots.
+    pub fn version(&self) -> u8 {
+        self.service.version()
+    }
+
+    /// The newest version that a peer supports according to its last frame. Only the leader has recent ones of all.
+    pub fn version_of(&self, peer: NodeId) -> Option<u8> {
+        self.paxos()?.versions.of(peer)
+    }
+
+    /// Number of frames that were refused because they belong to another cluster or group.
+    pub fn foreign_frames(&self) -> u64 {
+        self.paxos().map_or(0, |paxos| paxos.foreign_frames)
     }
 
     /// Whether the replica leads and may serve reads at `now` without asking its peers.
@@ -158,7 +182,8 @@ impl<M: StateMachine> Replica<M> {
                     && let ReplicaState::Restarting(restart) =
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
-                    let mut running = Box::new(restart.finish(now, &self.config, out)?);
+                    let mut running =
+                        Box::new(restart.finish(now, &self.config, &self.service.machine, out)?);
                     // This starts to read the snapshot.
                     running.follow_up(&mut self.service, now, out);
                     self.state = ReplicaState::Running(running);
@@ -190,7 +215,7 @@ impl<M: StateMachine> Process for Replica<M> {
         }
     }
 
-    fn room(&self) -> Room {
+    fn room(&self, _: GroupId) -> Room {
         match &self.state {
             ReplicaState::Running(running) => running.room(self.service.reads()),
             // Requests are rejected immediately until the journal is read, so the driver need not hold them back.
@@ -198,7 +223,7 @@ impl<M: StateMachine> Process for Replica<M> {
         }
     }
 
-    fn response_size(&self, request: &[u8]) -> usize {
+    fn response_size(&self, _: GroupId, request: &[u8]) -> usize {
         let payload = request.get(REQUEST_HEADER..);
         RESPONSE_HEADER + payload.map_or(0, |payload| self.service.machine.reply_size(payload))
     }

@@ -14,6 +14,7 @@ use super::running::Running;
 use super::snapshots::Snapshots;
 use super::storage::{ID, Storage};
 use super::turn::Effects;
+use super::versions::{GroupSettings, LONGEST_SETTINGS, Versions};
 use super::wire::least_frame_limit;
 use super::{Ballot, Slot, ValueId, batch};
 use crate::buffer::Buffer;
@@ -24,6 +25,7 @@ use crate::journal::{
     DeviceOrigin, ExpectedOwner, Record, RecordKind, Recovery, RecoveryOptions, RecoveryStatus, Restored,
     SnapshotFound,
 };
+use crate::machine::StateMachine;
 use crate::outbox::Outbox;
 use crate::storage::Completion;
 use crate::time::{Instant, Now, WallTime};
@@ -85,7 +87,13 @@ impl Restart {
     ///
     /// # Errors
     /// The configuration does not fit the device or the transport.
-    pub(crate) fn finish(self, now: Now, config: &Config, out: &mut Outbox) -> Result<Running, HaltReason> {
+    pub(crate) fn finish(
+        self,
+        now: Now,
+        config: &Config,
+        machine: &impl StateMachine,
+        out: &mut Outbox,
+    ) -> Result<Running, HaltReason> {
         let Restart { start, started, recovery, found } = self;
         let (journal, restored) = recovery.finish();
         let most = journal.largest();
@@ -97,6 +105,10 @@ impl Restart {
         if start.frame_limit < least_frame_limit(config.batch_bytes) {
             return Err(HaltReason::Frames(start.frame_limit));
         }
+        let settings = GroupSettings::own(start.cluster, config, machine);
+        if settings.encode().len() > LONGEST_SETTINGS.min(batch::largest_payload(config.batch_bytes)) {
+            return Err(HaltReason::Settings);
+        }
         let acceptor = restore_all(&start, config, &restored, found);
         let first = acceptor.log.first();
         out.sometimes(acceptor.log.end() > Slot(0), "votes-recovered");
@@ -106,7 +118,7 @@ impl Restart {
         let (promised, mut storage) = (acceptor.promised, Storage::new(journal));
         storage.begin_epoch(acceptor.members.epoch);
         let snapshots = Snapshots::new(first, &restored.snapshot);
-        let mut paxos = Paxos::new(started, acceptor, &start.entropy);
+        let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
         // A replica that has yet to read its snapshot does not campaign, and sets this timer again after it has read
         // it.
         paxos.election.arm_first(now, config, out);

@@ -11,6 +11,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
+use super::versions::NEWEST_VERSION;
 use super::wire::{FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::{REQUEST_HEADER, Request, Status, Verb};
@@ -49,6 +50,9 @@ impl Running {
     ) -> Result<(), HaltReason> {
         self.on_input(service, now, input, out)?;
         self.follow_up(service, now, out);
+        if !self.paxos.supports_version() {
+            return Err(HaltReason::Version(self.paxos.versions.current));
+        }
         // This comes last, because reads were served in this turn as well, and their responses count towards the burst
         // that ends now.
         if matches!(input, Input::EndOfBurst) {
@@ -199,6 +203,7 @@ fn receive(
         Err(FrameError::Epoch) => turn.step(|turn| paxos.on_other_epoch(turn, from, epoch_of(frame))),
         // A refused frame gets no reply. Peers treat it like a lost one, and repeat what is still needed.
         Err(refusal) => {
+            paxos.foreign_frames += u64::from(matches!(refusal, FrameError::Cluster | FrameError::Group));
             turn.out.sometimes(true, "frame-refused");
             observe(turn.out, || Observation::Refused { from, why: refusal as u8 });
         }
@@ -263,6 +268,20 @@ fn request<M: StateMachine>(
                 turn.out.sometimes(true, "reply-from-session-table");
                 waiter.respond(Status::Done, Some(acceptor.me), reply, turn.out);
                 return Ok(());
+            }
+            // A replica with an older build would apply this command differently (I38). It skips queries.
+            let version = paxos.versions.usable();
+            if version < NEWEST_VERSION
+                && request.verb != Verb::QueryInLog
+                && service.machine.version_of(request.payload) > version
+            {
+                turn.out.sometimes(true, "command-too-new");
+                // The upgrade may be among the slots of earlier leaders.
+                return Err(if leader.has_caught_up(acceptor) {
+                    Status::Unsupported
+                } else {
+                    Status::Overloaded
+                });
             }
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
             // effect, and the second gets its reply from the table (I13).
@@ -342,7 +361,10 @@ impl Running {
     /// Applies all decided slots in order (I11), and takes a snapshot when one is due. A replica without a state
     /// applies nothing, because these slots follow a snapshot that it has yet to read or to fetch.
     fn apply<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        while self.paxos.acceptor.has_state && service.applied() < self.paxos.acceptor.log.decided() {
+        while self.paxos.acceptor.has_state
+            && service.applied() < self.paxos.acceptor.log.decided()
+            && self.paxos.supports_version()
+        {
             let (slot, acceptor) = (service.applied(), &self.paxos.acceptor);
             let value = acceptor.log.chosen(slot).cloned();
             invariant!("I11", value.is_some(), "slot {slot} is decided and its value is not held");
@@ -354,7 +376,12 @@ impl Running {
                 // These clients may send their next commands at once, and the open batch may wait for them.
                 leader.answered(waiters.len());
             }
-            service.apply(&value, waiters, acceptor.me, out);
+            if let Some(settings) = service.apply(&value, waiters, acceptor.me, out)
+                && settings.cluster == acceptor.members.cluster
+            {
+                service.adopt(settings);
+                self.paxos.versions.current = self.paxos.versions.current.max(service.version());
+            }
             self.snapshots.note_applied(value.bytes.len());
             ensures!(
                 "I11",

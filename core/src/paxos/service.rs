@@ -10,6 +10,7 @@ use super::members::Members;
 use super::observe::{CommandSeen, Observation};
 use super::sessions::{Admission, Sessions};
 use super::snapshot::SnapshotHeader;
+use super::versions::{FIRST_VERSION, GroupSettings};
 use crate::buffer::Buffer;
 use crate::client::{Response, Status, Verb};
 use crate::id::{ConnectionId, NodeId, SessionId};
@@ -57,6 +58,15 @@ pub(crate) struct PendingRead {
     pub(crate) staleness: Option<Duration>,
 }
 
+/// What the applied slots have decided about the group itself. Snapshots contain it.
+#[derive(Default)]
+struct GroupDefinition {
+    /// The configuration of the last stop-sign.
+    members: Option<Members>,
+    /// Without settings, those of this replica apply.
+    settings: Option<GroupSettings>,
+}
+
 pub(crate) struct Service<M> {
     pub(crate) machine: M,
     pub(crate) sessions: Sessions,
@@ -70,8 +80,7 @@ pub(crate) struct Service<M> {
     reads: VecDeque<PendingRead>,
     /// The reads that wait at a follower, in ascending order of how recent a state they need.
     pub(crate) follower_reads: VecDeque<FollowerRead>,
-    /// The configuration of the last stop-sign that was applied. Snapshots contain it.
-    members: Option<Members>,
+    definition: GroupDefinition,
     spare: Vec<Vec<Waiter>>,
     reply: Vec<u8>,
     /// Bytes of the responses to queries in this burst so far.
@@ -90,7 +99,7 @@ impl<M: StateMachine> Service<M> {
             waiting: VecDeque::new(),
             reads: VecDeque::new(),
             follower_reads: VecDeque::new(),
-            members: None,
+            definition: GroupDefinition::default(),
             spare: Vec::new(),
             reply: Vec::new(),
             answered: 0,
@@ -115,7 +124,8 @@ impl<M: StateMachine> Service<M> {
             slot: self.applied,
             time: self.time,
             digest: self.digest(),
-            members: self.members.clone(),
+            members: self.definition.members.clone(),
+            settings: self.definition.settings.clone(),
         }
     }
 
@@ -125,7 +135,24 @@ impl<M: StateMachine> Service<M> {
     /// state machine than its peers (I15).
     pub(crate) fn installed(&mut self, head: &SnapshotHeader) {
         (self.applied, self.time) = (head.slot, head.time);
-        self.members.clone_from(&head.members);
+        self.definition.members.clone_from(&head.members);
+        self.definition.settings.clone_from(&head.settings);
+    }
+
+    /// The version of the group as of the applied slots.
+    pub(crate) fn version(&self) -> u8 {
+        self.definition.settings.as_ref().map_or(FIRST_VERSION, |settings| settings.version)
+    }
+
+    /// Applies settings that were decided. Only the first ones set limits, because the state may exceed later ones.
+    pub(crate) fn adopt(&mut self, decided: GroupSettings) {
+        if let Some(settings) = &mut self.definition.settings {
+            settings.version = settings.version.max(decided.version);
+        } else {
+            self.sessions.set_limits(decided.sessions);
+            self.machine.configure(&decided.machine);
+            self.definition.settings = Some(decided);
+        }
     }
 }
 
@@ -186,23 +213,29 @@ impl<M: StateMachine> Service<M> {
 /// Execution.
 impl<M: StateMachine> Service<M> {
     /// Applies the value that is decided in the next slot (I11), and responds to `waiters`, the requests of its
-    /// commands in order. `me` is this node, which leads if there are any.
-    pub(crate) fn apply(&mut self, value: &Value, mut waiters: Vec<Waiter>, me: NodeId, out: &mut Outbox) {
+    /// commands in order. `me` is this node, which leads if there are any. Returns the settings in the value.
+    pub(crate) fn apply(
+        &mut self,
+        value: &Value,
+        mut waiters: Vec<Waiter>,
+        me: NodeId,
+        out: &mut Outbox,
+    ) -> Option<GroupSettings> {
         let (slot, batch) = (self.applied, &value.bytes);
         // A received batch was checked for well-formed commands, and checksums protect it on the network and on the
         // device. A malformed batch here is therefore a bug in this program. If this replica skipped it, its state
         // would differ from that of replicas that can read it (I15).
-        let (Ok(commands), Ok(time)) = (BatchCommands::of(batch), time_of(batch)) else {
+        let (Ok(mut commands), Ok(time)) = (BatchCommands::of(batch), time_of(batch)) else {
             panic!("the decided batch at slot {slot} is malformed");
         };
         // A new leader may have a slower clock than the one before it.
         self.time = self.time.max(time);
         self.machine.advance(self.time);
         if let Some(members) = Members::of_value(batch) {
-            self.members = Some(members);
+            self.definition.members = Some(members);
         }
         self.executed.clear();
-        for (index, command) in commands.enumerate() {
+        for (index, command) in commands.by_ref().enumerate() {
             let Ok(command) = command else {
                 panic!("a command of the decided batch at slot {slot} is malformed")
             };
@@ -300,6 +333,7 @@ impl<M: StateMachine> Service<M> {
         if waiters.capacity() > 0 && self.spare.len() < SPARE {
             self.spare.push(waiters);
         }
+        commands.settings()
     }
 }
 

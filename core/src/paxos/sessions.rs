@@ -116,6 +116,11 @@ impl Sessions {
         Sessions { places: Vec::new(), most, window, most_bytes, bytes: 0, digest: 0, frozen: None }
     }
 
+    /// Replaces the three limits of [`new`](Self::new).
+    pub(crate) fn set_limits(&mut self, [most, window, most_bytes]: [u32; 3]) {
+        (self.most, self.window, self.most_bytes) = (most, window.into(), most_bytes.into());
+    }
+
     /// Returns the place in the table and the generation that a session's id consists of.
     fn place(session: SessionId) -> (usize, u32) {
         ((session.0 as u32) as usize, (session.0 >> 32) as u32)

@@ -3,6 +3,7 @@
 //! ```text
 //! snapshot: version u8 = 1 | slot u64 | time i64 | digest u64 | sessions | machine
 //!           version u8 = 2 | slot u64 | time i64 | digest u64 | length u32 | members | sessions | machine
+//!           version u8 = 3 | the same, with a block of settings before the members, which may be empty
 //! ```
 //! `slot` is the first slot that is not in the snapshot, `time` the timestamp of the last batch in it, and `digest` the
 //! digest of the whole state. The end of the session table follows from its encoding, and the remaining bytes are the
@@ -12,17 +13,21 @@
 use super::Slot;
 use super::members::{LONGEST_MEMBERS, Members};
 use super::sessions::{Coming, Sessions};
+use super::versions::{GroupSettings, LONGEST_SETTINGS};
 use super::wire::SnapshotName;
 use crate::codec::{Malformed, Reader, Write};
+use crate::id::ClusterId;
 use crate::machine::{Chunk, StateMachine};
 use crate::time::WallTime;
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The version of the encoding in a group's first configuration, which builds without reconfiguration can read.
+/// The encoding in a group of version 1.
 const VERSION: u8 = 1;
-/// The version in later configurations. A snapshot of any other version is refused.
+/// The encoding with members and without settings.
 const WITH_MEMBERS: u8 = 2;
+/// The encoding in later versions. A snapshot with any other first byte is refused.
+const WITH_SETTINGS: u8 = 3;
 const HEAD: usize = 25;
 
 /// The header of a snapshot.
@@ -36,15 +41,54 @@ pub(crate) struct SnapshotHeader {
     pub(crate) digest: u64,
     /// The configuration at `slot`, unless it is the first one.
     pub(crate) members: Option<Members>,
+    /// The settings at `slot`, unless the group has version 1.
+    pub(crate) settings: Option<GroupSettings>,
+}
+
+impl SnapshotHeader {
+    /// Decodes a complete header, without the settings of another cluster than `cluster`.
+    fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, Malformed> {
+        let mut fields = Reader::new(bytes);
+        let encoding = fields.u8()?;
+        let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
+        let mut head = SnapshotHeader { slot, time, digest, members: None, settings: None };
+        if encoding != VERSION {
+            let mut fields = Reader::new(fields.block()?);
+            if encoding == WITH_SETTINGS {
+                head.settings =
+                    Some(GroupSettings::decode(fields.block()?)?).filter(|found| found.cluster == cluster);
+            }
+            let members = Some(fields.bytes(fields.remaining())?).filter(|bytes| !bytes.is_empty());
+            head.members = members.map(Members::decode).transpose()?;
+        }
+        if head.members.as_ref().is_some_and(|members| members.first > slot) {
+            Err(Malformed)
+        } else {
+            Ok(head)
+        }
+    }
+}
+
+/// Appends what `write` appends, after its length.
+fn block_of(bytes: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    bytes.u32(0);
+    let start = bytes.len();
+    write(bytes);
+    let length = (bytes.len() - start) as u32;
+    bytes[start - 4..start].copy_from_slice(&length.to_le_bytes());
 }
 
 /// Returns the length of the header that begins with `front`, as far as these bytes determine it.
 fn header_length(front: &[u8]) -> Result<usize, Malformed> {
-    let members =
+    let length =
         front.get(HEAD..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes));
     match front.first() {
         None | Some(&VERSION) => Ok(HEAD),
-        Some(&WITH_MEMBERS) if members as usize <= LONGEST_MEMBERS => Ok(HEAD + 4 + members as usize),
+        Some(&(WITH_MEMBERS | WITH_SETTINGS))
+            if length as usize <= 4 + LONGEST_SETTINGS + LONGEST_MEMBERS =>
+        {
+            Ok(HEAD + 4 + length as usize)
+        }
         Some(_) => Err(Malformed),
     }
 }
@@ -77,12 +121,22 @@ impl SnapshotWriter {
         machine.freeze();
         sessions.freeze();
         piece.clear();
-        piece.u8(if head.members.is_some() { WITH_MEMBERS } else { VERSION });
+        let encoding = match head {
+            SnapshotHeader { settings: Some(_), .. } => WITH_SETTINGS,
+            SnapshotHeader { members: Some(_), .. } => WITH_MEMBERS,
+            _ => VERSION,
+        };
+        piece.u8(encoding);
         piece.u64(head.slot.0);
         piece.u64(head.time.0 as u64);
         piece.u64(head.digest);
-        if let Some(members) = &head.members {
-            piece.block(&members.encode());
+        if encoding != VERSION {
+            block_of(piece, |piece| {
+                if let Some(settings) = &head.settings {
+                    block_of(piece, |piece| settings.append_to(piece));
+                }
+                piece.extend(head.members.iter().flat_map(Members::encode));
+            });
         }
         SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: Xxh3::new() }
     }
@@ -136,6 +190,7 @@ impl SnapshotWriter {
 
 /// A snapshot that is being read. Until [`end`](Self::end), the machine keeps its own state.
 pub(crate) struct SnapshotReader {
+    cluster: ClusterId,
     front: Vec<u8>,
     head: Option<SnapshotHeader>,
     coming: Option<Coming>,
@@ -145,10 +200,11 @@ pub(crate) struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    /// Starts to read a snapshot. Its session table must be within the limits of `sessions`.
-    pub(crate) fn begin<M: StateMachine>(machine: &mut M, sessions: &Sessions) -> Self {
+    /// Starts to read a snapshot. Unless it has settings of `cluster`, the limits of `sessions` apply.
+    pub(crate) fn begin<M: StateMachine>(cluster: ClusterId, machine: &mut M, sessions: &Sessions) -> Self {
         machine.restore_begin();
         SnapshotReader {
+            cluster,
             front: Vec::new(),
             head: None,
             coming: Some(sessions.coming()),
@@ -176,14 +232,14 @@ impl SnapshotReader {
                 self.front.extend_from_slice(front);
                 rest = behind;
             }
-            let mut fields = Reader::new(&self.front);
-            let has_members = fields.u8()? == WITH_MEMBERS;
-            let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
-            let members = if has_members { Some(Members::decode(fields.block()?)?) } else { None };
-            if members.as_ref().is_some_and(|members| members.first > slot) {
-                return Err(Malformed);
+            let head = self.head.insert(SnapshotHeader::decode(&self.front, self.cluster)?);
+            // The state is checked against the limits while it is read.
+            if let Some(GroupSettings { sessions: [most, window, bytes], machine: settings, .. }) =
+                &head.settings
+            {
+                self.coming = Some(Sessions::new(*most, *window, *bytes).coming());
+                machine.configure(settings);
             }
-            self.head = Some(SnapshotHeader { slot, time, digest, members });
         }
         if let Some(coming) = &mut self.coming {
             // Only the encoding of the session table shows where it ends. The remaining bytes are those of the state
@@ -193,6 +249,11 @@ impl SnapshotReader {
             self.sessions = self.coming.take().map(Coming::end).transpose()?;
         }
         if rest.is_empty() { Ok(()) } else { machine.restore_chunk(rest) }
+    }
+
+    /// The version of the group, if the header was read and states one.
+    pub(crate) fn version(&self) -> Option<u8> {
+        Some(self.head.as_ref()?.settings.as_ref()?.version)
     }
 
     /// Returns the name of what was read so far, if that includes the header.
@@ -327,7 +388,10 @@ mod tests {
             let digest = machine.digest() ^ sessions.digest();
             let initial = Members::initial(crate::ClusterId(1), crate::PeerSet::first(3));
             let members = (before.len() % 2 == 1).then(|| initial.promoted(crate::NodeId(3)));
-            let head = SnapshotHeader { slot: Slot(before.len() as u64), time: WallTime(-7), digest, members };
+            let settings =
+                GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into() };
+            let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
+            let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings };
             let (bytes, name) = written(&mut machine.clone(), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, xxhash_rust::xxh3::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));
@@ -348,7 +412,7 @@ mod tests {
             prop_assert_eq!(&again, &bytes);
 
             let (mut copy, mut table) = (Tape::default(), Sessions::new(8, 4, 1 << 10));
-            let mut reading = SnapshotReader::begin(&mut copy, &table);
+            let mut reading = SnapshotReader::begin(ClusterId(0), &mut copy, &table);
             for chunk in bytes.chunks(size) {
                 prop_assert_eq!(reading.check(&copy), Err(Malformed));
                 prop_assert_eq!(reading.take(&mut copy, chunk), Ok(()));
@@ -361,7 +425,7 @@ mod tests {
             // A truncated snapshot is rejected, and the previous state is kept.
             if cut && !bytes.is_empty() {
                 let short = &bytes[..at.index(bytes.len())];
-                let mut reading = SnapshotReader::begin(&mut copy, &table);
+                let mut reading = SnapshotReader::begin(ClusterId(0), &mut copy, &table);
                 let taken = short.chunks(size).try_for_each(|chunk| reading.take(&mut copy, chunk));
                 prop_assert_eq!(taken.and_then(|()| reading.end(&mut copy, &mut table)), Err(Malformed));
                 prop_assert_eq!(copy.digest() ^ table.digest(), digest);

@@ -1,10 +1,11 @@
 //! The frames between replicas: versioned, checksummed, and marked with the cluster and the group they belong to.
 //!
 //! ```text
-//! header: checksum u64 | version u8 | kind u8 | sender u8 | reserved u8 | group u32 | cluster u128 | epoch u32
+//! header: checksum u64 | version u8 | kind u8 | sender u8 | newest u8 | group u32 | cluster u128 | epoch u32
 //! ```
 //! The checksum is XXH3-64 of everything after it. No transport is required to protect the bytes of a frame. `epoch` is
-//! the configuration's number. `docs/paxos.md` has the table of messages.
+//! the configuration's number, and `newest` the newest version of a group that the sender supports (0 stands for 1).
+//! `docs/paxos.md` has the table of messages.
 
 mod describe;
 mod entries;
@@ -49,7 +50,7 @@ pub struct Address {
 pub enum FrameError {
     /// The checksum does not match, or a field is impossible.
     Damaged = 1,
-    /// The frame has another version of the format.
+    /// The frame has another version of the format, or its sender is too old to lead the group.
     Version = 2,
     /// The frame belongs to another cluster.
     Cluster = 3,
@@ -80,6 +81,11 @@ pub(crate) fn epoch_of(frame: &[u8]) -> u32 {
     frame.get(HEADER - 4..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
+/// The newest version of a group that the sender of a decoded frame supports.
+pub fn newest_of(frame: &[u8]) -> u8 {
+    frame.get(11).copied().unwrap_or_default()
+}
+
 impl Message {
     /// Whether the message is only about decided values or snapshots, which are the same in every configuration.
     pub(crate) fn is_about_decisions(&self) -> bool {
@@ -96,11 +102,17 @@ impl Message {
     /// Encodes the message as a frame from `sender` within `address`. The frame names its sender but no receiver, so
     /// the same frame can be sent to several nodes.
     pub fn encode(&self, address: &Address, sender: NodeId, out: &mut Outbox) -> Buffer {
+        self.encode_as(address, sender, super::NEWEST_VERSION, out)
+    }
+
+    /// Encodes the message for a sender that supports the versions up to `newest`.
+    pub fn encode_as(&self, address: &Address, sender: NodeId, newest: u8, out: &mut Outbox) -> Buffer {
         let mut frame = out.buffer();
         let mut header = [0; HEADER];
         header[8] = VERSION;
         header[9] = self.kind().0;
         header[10] = sender.0;
+        header[11] = newest;
         header[12..16].copy_from_slice(&address.group.0.to_le_bytes());
         header[16..32].copy_from_slice(&address.cluster.0.to_le_bytes());
         header[32..].copy_from_slice(&address.epoch.to_le_bytes());

@@ -2,7 +2,7 @@
 
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{ClusterId, GroupId, Incarnation, NodeId, PeerSet};
-use crate::paxos::Config;
+use crate::paxos::{Config, FIRST_VERSION};
 use crate::time::{Duration, WallTime};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -40,6 +40,7 @@ impl RecordingHeader {
         bytes.block(machine.as_bytes());
         bytes.block(limits);
         bytes.u32(config.clock_drift);
+        bytes.bytes(&[config.least_version, config.newest_version]);
     }
 
     pub(super) fn decode(content: &[u8]) -> Result<RecordingHeader, Malformed> {
@@ -54,9 +55,11 @@ impl RecordingHeader {
             machine: text(&mut reader)?,
             limits: reader.block()?.to_vec(),
         };
-        if reader.remaining() > 0 {
-            header.config.clock_drift = reader.u32()?;
-        }
+        let config = &mut header.config;
+        (config.clock_drift, config.least_version, config.newest_version) = match reader.remaining() {
+            0 => (0, FIRST_VERSION, FIRST_VERSION),
+            _ => (reader.u32()?, reader.u8()?, reader.u8()?),
+        };
         reader.end()?;
         Ok(header)
     }
@@ -90,7 +93,9 @@ fn put_config(bytes: &mut Vec<u8>, config: &Config) {
         sessions,
         session_window,
         session_bytes,
-        // It follows the other fields of the header, because older recordings end before it.
+        // These follow the other fields of the header, because older recordings end before them.
+        least_version: _,
+        newest_version: _,
         clock_drift: _,
     } = config;
     bytes.u32(group.0);

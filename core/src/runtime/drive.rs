@@ -8,15 +8,14 @@
 use super::clients::Clients;
 use super::{Alarm, Device, Endpoint, Runtime, remember};
 use crate::buffer::Buffer;
-use crate::client::is_query;
 use crate::ensures;
 use crate::id::{ClusterId, Incarnation, NodeId, TimerId};
 use crate::input::{Input, Start};
 use crate::outbox::Outbox;
 use crate::output::Output;
-use crate::process::{Process, Room};
+use crate::process::Process;
 use crate::storage::{Completion, Failure};
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Instant, Now};
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -30,10 +29,6 @@ const MOST_INPUTS: usize = 1024;
 /// always available at once (from memory, from a timer that is already due, from an operation that is not supported)
 /// would otherwise starve them.
 const MOST_BURSTS: u32 = 4;
-
-/// Maximum time that requests wait for room in the process. After it they are passed on, and the process has to refuse
-/// them.
-pub const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// The connections of a driven process to the outside world.
 pub struct Ports<R: Runtime> {
@@ -170,7 +165,6 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
         halted: None,
         bursts: 0,
         shut: None,
-        refusing: 0,
     };
     drive.inputs.push(Input::Start(start));
     loop {
@@ -179,8 +173,7 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
         if let Some(why) = drive.halted.take() {
             return DriveEnd::Halted(why);
         }
-        let room = process.room();
-        if poll_fn(|cx| drive.poll_harvest(cx, &*process, room, ports)).await == Harvest::Stop {
+        if poll_fn(|cx| drive.poll_harvest(cx, &*process, ports)).await == Harvest::Stop {
             return DriveEnd::Stopped;
         }
     }
@@ -204,8 +197,6 @@ struct Drive<'a, R: Runtime> {
     bursts: u32,
     /// When requests stop waiting for room in the process.
     shut: Option<Instant>,
-    /// Number of requests that have waited for too long and are passed on to be refused.
-    refusing: usize,
 }
 
 impl<R: Runtime> Drive<'_, R> {
@@ -215,7 +206,6 @@ impl<R: Runtime> Drive<'_, R> {
         &mut self,
         cx: &mut Context<'_>,
         process: &(impl Process + ?Sized),
-        room: Room,
         ports: &mut Ports<R>,
     ) -> Poll<Harvest> {
         if ports.stop.is_asked(cx) {
@@ -230,7 +220,7 @@ impl<R: Runtime> Drive<'_, R> {
             let _ = device.poll_completed(cx, &mut self.inputs, MOST_INPUTS);
         }
         let _ = ports.endpoint.poll_receive(cx, &mut self.inputs, MOST_INPUTS);
-        self.poll_clients(cx, process, room, &ports.clients);
+        self.poll_clients(cx, process, &ports.clients);
         let due = self.alarm.poll_due(cx).is_ready();
         if due || !self.inputs.is_empty() {
             self.bursts += 1;
@@ -241,37 +231,21 @@ impl<R: Runtime> Drive<'_, R> {
     }
 
     /// Collects client requests as far as the process has room. Room becomes available only through an input, after
-    /// which this is called again. Requests that still find no room after [`LONGEST_WAIT`] are passed on, to be
-    /// refused.
-    fn poll_clients(
-        &mut self,
-        cx: &mut Context<'_>,
-        process: &(impl Process + ?Sized),
-        room: Room,
-        clients: &Clients,
-    ) {
-        if self.shut.is_some_and(|until| self.runtime.now().monotonic >= until) {
-            (self.shut, self.refusing) = (None, clients.under_way());
+    /// which this is called again. Requests that find no room for too long are passed on, to be refused.
+    fn poll_clients(&mut self, cx: &mut Context<'_>, process: &(impl Process + ?Sized), clients: &Clients) {
+        if self.shut.is_some() {
+            clients.stop_waiting(self.runtime.now().monotonic);
         }
-        let late = self.refusing > 0;
-        let room = if late { Room::ANY } else { room };
-        let within = Room { requests: room.requests.min(MOST_INPUTS), ..room };
-        // Requests that are to be refused get small responses. Queries are still served.
-        let is_refused = |request: &[u8]| late && !is_query(request);
-        let response_size =
-            |request: &[u8]| if is_refused(request) { 0 } else { process.response_size(request) };
-        let before = self.inputs.len();
-        let _ = clients.poll_within(cx, &mut self.inputs, within, response_size);
-        // Inputs that need no room, such as queries and closed connections, do not mean that requests find room again.
-        let is_request = |input: &&Input| matches!(input, Input::Request { .. });
-        let passed = self.inputs[before..].iter().filter(is_request).count();
-        // Every request that has waited that long is refused, in as many bursts as it takes.
-        self.refusing = if clients.is_waiting() { self.refusing.saturating_sub(passed) } else { 0 };
-        if passed > 0 && !clients.is_shut() || !clients.is_waiting() {
-            self.shut = None;
-        } else if self.shut.is_none() {
-            let until = self.runtime.now().monotonic + LONGEST_WAIT;
-            self.shut = Some(until);
+        let response_size = |group, request: &[u8]| process.response_size(group, request);
+        let _ = clients.poll_within(
+            cx,
+            &mut self.inputs,
+            MOST_INPUTS,
+            |group| process.room(group),
+            response_size,
+        );
+        let shut = clients.update_waits(|| self.runtime.now().monotonic);
+        if core::mem::replace(&mut self.shut, shut) != shut {
             self.alarm.set(self.timers.earliest().into_iter().chain(self.shut).min());
         }
     }

@@ -19,9 +19,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;
 /// The newest version of the transport that this build supports.
-pub const VERSION: u16 = 3;
-/// The first version whose nodes accept stop-signs. The bytes of the transport itself are those of version 2.
-pub const WITH_RECONFIGURATION: u16 = 3;
+pub const VERSION: u16 = 2;
 /// The oldest version of the transport that this build supports.
 pub const OLDEST: u16 = 2;
 
@@ -132,7 +130,7 @@ mod tests {
     fn a_hello_is_decoded_unchanged_and_its_layout_is_pinned() {
         let bytes = bytes(&hello());
         assert_eq!(bytes.len(), HELLO);
-        assert_eq!(bytes[..16], *b"SEEDFAST\x03\x00\x02\x00\x01\x02\x00\x00");
+        assert_eq!(bytes[..16], *b"SEEDFAST\x02\x00\x02\x00\x01\x02\x00\x00");
         assert_eq!(bytes[16..24], [4, 3, 2, 1, 0, 0, 0, 0]);
         assert_eq!(bytes[32..40], [0, 0, 16, 0, 0, 0, 0, 0]);
         assert_eq!(Hello::decode(&bytes), Ok(hello()));
@@ -159,8 +157,8 @@ mod tests {
             (Hello { cluster: ClusterId(9), ..theirs }, Refused::Cluster(ClusterId(9))),
             (Hello { to: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(1), found: NodeId(7) }),
             (Hello { from: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(2), found: NodeId(7) }),
-            (Hello { versions: (9, 5), ..theirs }, Refused::Version { theirs: (5, 9), ours: (2, 3) }),
-            (Hello { versions: (1, 1), ..theirs }, Refused::Version { theirs: (1, 1), ours: (2, 3) }),
+            (Hello { versions: (9, 5), ..theirs }, Refused::Version { theirs: (5, 9), ours: (2, 2) }),
+            (Hello { versions: (1, 1), ..theirs }, Refused::Version { theirs: (1, 1), ours: (2, 2) }),
         ];
         for (theirs, why) in cases {
             assert_eq!(mine.agree(&theirs), Err(why));

@@ -25,7 +25,7 @@ mod registry;
 
 pub use backoff::Backoff;
 pub use frame::{Decoder, HEADER, Seal, peek};
-pub use hello::{HELLO, Hello, OLDEST, VERSION, WITH_RECONFIGURATION};
+pub use hello::{HELLO, Hello, OLDEST, VERSION};
 pub use journals::{JOURNALS, JournalId, Journals};
 pub use mesh::{Identification, Limits, Mesh, MeshCounters, MeshView};
 pub use outgoing::Outgoing;

@@ -5,7 +5,7 @@ use seedfast_core::journal::Options;
 use seedfast_core::paxos::Config;
 use seedfast_core::process::Room;
 use seedfast_core::{Duration, Input, Process, SessionId};
-use seedfast_testkit::cluster::TestCluster;
+use seedfast_testkit::cluster::{GROUP, TestCluster};
 
 /// Creates a cluster that has elected a leader and is idle, and returns its leader, too.
 fn elected(change: impl Fn(&mut Config)) -> (TestCluster, usize) {
@@ -102,7 +102,7 @@ fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
     let (mut cluster, leader) = elected(|config| {
         (config.window, config.batch_commands, config.batch_bytes) = (1, 4, 1024);
     });
-    let room = |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.room();
+    let room = |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.room(GROUP);
     assert_eq!(room(&cluster, (leader + 1) % 3), Room::ANY, "a follower responds to every request at once");
     assert!(room(&cluster, leader).requests >= 2);
     deliver_one_by_one(&mut cluster, leader, 1);
@@ -149,7 +149,7 @@ fn the_journal_has_room_for_what_a_leader_reports() {
         let mut taken = 0;
         // The followers do not respond, so nothing is decided and no slot is discarded.
         for sequence in 1..=1000 {
-            let room = cluster.nodes[leader].replica.room();
+            let room = cluster.nodes[leader].replica.room(GROUP);
             if room.requests == 0 || room.bytes < REQUEST_HEADER + size + Room::EACH {
                 break;
             }

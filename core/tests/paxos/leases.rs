@@ -137,3 +137,16 @@ fn a_transfer_does_not_wait_for_the_end_of_the_lease() {
     cluster.settle();
     assert!(cluster.status(next).leads.is_some());
 }
+
+#[test]
+fn a_leader_without_leases_hands_over_to_followers_that_grant_them() {
+    let mut cluster = TestCluster::new(3, |_| ());
+    let leader = cluster.elect();
+    for follower in [(leader + 1) % 3, (leader + 2) % 3] {
+        cluster.restart_with(follower, |config| config.clock_drift = 100_000);
+        cluster.run(millis(1_000));
+    }
+    super::members::ask(&mut cluster, leader, "transfer").expect("it still leads");
+    cluster.run(millis(10));
+    assert!(cluster.status(leader).leader.is_some_and(|new| usize::from(new.0) != leader));
+}

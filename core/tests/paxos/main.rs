@@ -14,3 +14,4 @@ mod roles;
 mod rules;
 mod snapshots;
 mod steering;
+mod versions;

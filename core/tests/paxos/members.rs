@@ -1,10 +1,11 @@
 //! Changes of the members.
 
 use seedfast_core::client::{Response, Status, Verb};
-use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, kind};
+use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, MemberChange, Members, Slot, ValueId};
 use seedfast_core::{
-    Buffer, ConnectionId, ControlCommand, Duration, Input, NodeId, PeerSet, Process, SessionId,
+    Buffer, ClusterId, ConnectionId, ControlCommand, Duration, GroupId, Input, NodeId, PeerSet, Process,
+    SessionId,
 };
 use seedfast_testkit::cluster::{ADDRESS, CLUSTER, GROUP, TestCluster};
 
@@ -19,7 +20,7 @@ fn elected() -> (TestCluster, usize) {
 }
 
 /// Sends a command, and returns the reason for its refusal.
-fn ask(cluster: &mut TestCluster, to: usize, text: &str) -> Result<(), String> {
+pub(super) fn ask(cluster: &mut TestCluster, to: usize, text: &str) -> Result<(), String> {
     let bytes = Buffer::copy_from(text.as_bytes());
     cluster.turn(to, Input::Control(ControlCommand { connection: ConnectionId(1), bytes }));
     cluster.turn(to, Input::EndOfBurst);
@@ -68,7 +69,7 @@ fn a_leader_that_removes_itself_has_a_successor_without_a_timeout_and_fails_no_r
     assert_eq!(cluster.statuses(), [Status::Done]);
     let next = (0..3).find(|id| cluster.status(*id).leads.is_some()).expect("a successor");
     assert_eq!(cluster.status(leader).leader, Some(NodeId(next as u8)), "its clients are redirected");
-    assert!(cluster.nodes[leader].replica.room().requests > 0);
+    assert!(cluster.nodes[leader].replica.room(GROUP).requests > 0);
 }
 
 #[test]
@@ -177,4 +178,19 @@ fn an_accept_of_another_configuration_gets_no_vote() {
         cluster.settle_node(0);
         assert_eq!(cluster.sent[usize::from(kind::ACCEPTED.0)], votes);
     }
+}
+
+/// I17.
+#[test]
+fn frames_of_another_group_or_cluster_are_counted() {
+    let mut cluster = TestCluster::new(3, |_| ());
+    cluster.settle();
+    let (from, message) =
+        (NodeId(1), Message::Prepare(Prepare { ballot: Ballot::new(9, NodeId(1)), from: Slot(0) }));
+    for address in [Address { group: GroupId(77), ..ADDRESS }, Address { cluster: ClusterId(77), ..ADDRESS }]
+    {
+        let frame = message.encode(&address, from, &mut cluster.out);
+        cluster.turn(0, Input::Receive { from, kind: message.kind(), group: ADDRESS.group, frame });
+    }
+    assert_eq!((cluster.nodes[0].replica.foreign_frames(), cluster.status(0).promised), (2, Ballot::ZERO));
 }

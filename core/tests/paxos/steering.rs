@@ -4,7 +4,7 @@ use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::kind;
 use seedfast_core::{ConnectionId, ControlCommand, Duration, Input, NodeId, Output, Process, SessionId};
-use seedfast_testkit::cluster::TestCluster;
+use seedfast_testkit::cluster::{GROUP, TestCluster};
 
 /// Returns a cluster, its leader, and a follower.
 fn elected(count: usize) -> (TestCluster, usize, usize) {
@@ -31,7 +31,7 @@ fn a_transfer_needs_no_timer_and_fails_no_request() {
     let mut sent = 0;
     // As a driver does, the test passes requests on while the replica has room for them.
     while cluster.status(leader).leader != Some(NodeId(next as u8)) {
-        if cluster.nodes[leader].replica.room().requests > 0 {
+        if cluster.nodes[leader].replica.room(GROUP).requests > 0 {
             cluster.request(leader, Verb::Once, SessionId(1), sent, &[1; 8]);
             cluster.request(leader, Verb::Query, SessionId(1), sent + 1, &[]);
             sent += 2;
@@ -39,12 +39,12 @@ fn a_transfer_needs_no_timer_and_fails_no_request() {
         assert!(!cluster.idle() && sent < 100, "the transfer does not end");
         cluster.round();
         for id in 0..3 {
-            let has_room = cluster.nodes[id].replica.room().requests > 0;
+            let has_room = cluster.nodes[id].replica.room(GROUP).requests > 0;
             assert!(!has_room || cluster.status(id).leader.is_some(), "n{id} could not redirect a request");
         }
     }
     assert_eq!(cluster.statuses(), vec![Status::Done; sent as usize]);
-    assert!(cluster.nodes[leader].replica.room().requests > 0, "waiting requests are redirected now");
+    assert!(cluster.nodes[leader].replica.room(GROUP).requests > 0, "waiting requests are redirected now");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_leader_serves_again_if_its_successor_does_not_take_over() {
     (cluster.lost, cluster.log) = (Some(kind::TAKE_OVER), Some(Vec::new()));
     transfer(&mut cluster, leader, next);
     cluster.run(Duration::from_millis(500));
-    assert_eq!(cluster.nodes[leader].replica.room().requests, 0);
+    assert_eq!(cluster.nodes[leader].replica.room(GROUP).requests, 0);
     cluster.run(Duration::from_millis(200));
     // The lost messages arrive after all.
     for (_, output) in cluster.log.take().into_iter().flatten() {

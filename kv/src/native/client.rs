@@ -64,8 +64,10 @@ pub enum FailureReason {
     SessionEvicted,
     /// The session has already discarded the response to this sequence number as acknowledged.
     Stale,
-    /// The replicas cannot decode the request, or it is too large.
+    /// The replicas cannot decode the request, it is too large, or it names a key of another group.
     Malformed,
+    /// The command needs a newer version than the cluster has been upgraded to.
+    Unsupported,
     /// A replica sent a response that violates the protocol.
     InvalidReply(&'static str),
 }
@@ -79,7 +81,8 @@ impl fmt::Display for FailureReason {
             FailureReason::LeaderChanged => "the leader changed",
             FailureReason::SessionEvicted => "the replicas have evicted the session",
             FailureReason::Stale => "the session has used its number before",
-            FailureReason::Malformed => "it is malformed or too large",
+            FailureReason::Malformed => "it is malformed or too large, or has a key of another group",
+            FailureReason::Unsupported => "the upgrade of the cluster is not finished",
             FailureReason::InvalidReply(what) => what,
         })
     }
@@ -349,6 +352,7 @@ impl ClientState {
                 self.session = None;
                 call.end(FailureReason::Stale);
             }
+            Status::Unsupported => call.end(FailureReason::Unsupported),
             Status::Malformed => call.end(FailureReason::Malformed),
             Status::SessionUnknown | Status::Stale => {
                 call.end(FailureReason::InvalidReply(

@@ -2,11 +2,12 @@
 
 use super::connections::Connections;
 use super::frame::{find_request, put_answer};
+use crate::slot_map::GroupSlots;
 use alloc::vec::Vec;
 use core::future::poll_fn;
 use core::task::Poll;
-use seedfast_core::GroupId;
-use seedfast_core::buffer::Pool;
+use seedfast_core::buffer::{Buffer, Pool};
+use seedfast_core::client::REQUEST_HEADER;
 use seedfast_core::runtime::clients::{BufferedBytes, Connection, Evicted};
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Runtime, Stream};
@@ -26,10 +27,10 @@ pub async fn serve<R: Runtime>(
     runtime: R,
     mut stream: impl Stream,
     connection: Connection,
-    group: GroupId,
+    group: impl Into<GroupSlots>,
     connections: Connections,
 ) {
-    let entry = connections.enter();
+    let (entry, group) = (connections.enter(), group.into());
     let (mut came, mut answers, mut out) = (Vec::new(), Vec::new(), Vec::new());
     let mut pool = Pool::new(SPARE);
     let most = connection.limits().responses;
@@ -43,7 +44,10 @@ pub async fn serve<R: Runtime>(
             match find_request(&came[taken..], &mut pool) {
                 Ok(Some((request, length))) => {
                     (taken, owed, number) = (taken + length, owed + 1, number + 1);
-                    connection.request(group, request.session, request.sequence, request.bytes);
+                    // No other client would find a key in the wrong group. The replica refuses an empty request.
+                    let is_own = group.serves(request.bytes.get(REQUEST_HEADER..).unwrap_or_default());
+                    let bytes = if is_own { request.bytes } else { Buffer::default() };
+                    connection.request(group.id, request.session, request.sequence, bytes);
                 }
                 Ok(None) => {
                     starved = true;

@@ -13,7 +13,7 @@ use seedfast_core::codec::{Reader, Write};
 /// Properties of a translated command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Translation {
-    /// The slot of the first key, for a redirection.
+    /// The slot of the first key, which determines the group.
     pub slot: u16,
     /// Whether the command can change anything.
     pub write: bool,
@@ -71,7 +71,7 @@ pub fn translate(
     scratch: &mut Vec<u8>,
     out: &mut Vec<u8>,
 ) -> Result<Translation, &'static str> {
-    // The leader serves all slots, so a command without a key can be redirected with any slot.
+    // A command without a key gets here only if one group serves all slots, so any slot will do.
     let key = if verb == CommandName::DbSize { b"" } else { args.get(1) };
     let command = match verb {
         CommandName::Get => Command::Get { key },

@@ -37,8 +37,7 @@ pub(super) struct Batch {
 struct QueuedCommand {
     sequence: u64,
     payload: Range<usize>,
-    write: bool,
-    reads: bool,
+    asked: Translation,
     settings: ReadSettings,
 }
 
@@ -77,18 +76,12 @@ impl Batch {
     #[inline]
     pub(super) fn push(&mut self, start: usize, sequence: u64, asked: Translation, settings: ReadSettings) {
         let payload = start..self.payloads.len();
-        self.commands.push(QueuedCommand {
-            sequence,
-            payload,
-            write: asked.write,
-            reads: asked.reads,
-            settings,
-        });
+        self.commands.push(QueuedCommand { sequence, payload, asked, settings });
     }
 
     /// Decides the route of the batch, which is complete.
     pub(super) fn close(&mut self) {
-        self.in_log = self.logged_under_way > 0 || self.commands.iter().any(|command| command.write);
+        self.in_log = self.logged_under_way > 0 || self.commands.iter().any(|command| command.asked.write);
     }
 
     /// Submits as many commands as the connection has space for. Returns whether there was any.
@@ -105,12 +98,12 @@ impl Batch {
         let (mut writes, mut questions) = (0, 0);
         while let Some(command) = self.commands.get(self.submitted)
             && connection.has_room()
-            && !(command.reads && self.written > WRITTEN)
+            && !(command.asked.reads && self.written > WRITTEN)
         {
-            if command.write {
+            if command.asked.write {
                 self.written += command.payload.len();
             }
-            let verb = match (command.write, self.in_log) {
+            let verb = match (command.asked.write, self.in_log) {
                 (true, _) => Verb::Once,
                 (false, true) => Verb::QueryInLog,
                 (false, false) => Verb::Query,
@@ -128,10 +121,10 @@ impl Batch {
             let payload = &self.payloads[command.payload.clone()];
             let mut frame = service.buffer();
             Request { verb, acknowledged_below, payload }.encode(&mut frame);
-            let group = service.settings().group;
+            let group = service.settings().groups.group_of(command.asked.slot);
             connection.request(group, SessionId::NONE, command.sequence, frame.freeze());
-            writes += usize::from(command.write);
-            questions += usize::from(!command.write);
+            writes += usize::from(command.asked.write);
+            questions += usize::from(!command.asked.write);
             self.submitted += 1;
         }
         let handed = self.submitted - before;

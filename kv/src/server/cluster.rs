@@ -1,5 +1,7 @@
-//! `CLUSTER`: one group serves every slot, so the leader is the master of all slots and every other node is its
-//! replica.
+//! `CLUSTER`: the leader of a group is the master of its slots.
+//!
+//! In Redis a node is either a master or a replica, and client libraries store one role for each. So only the nodes
+//! that lead no group are listed as replicas, although all nodes replicate all groups.
 //!
 //! While no leader is known, `SLOTS`, `SHARDS` and `NODES` return the previous one, because some client libraries fail
 //! instead of retrying if no node serves a slot. Everything else depends on the leader that is known now: `INFO`
@@ -8,10 +10,12 @@
 use super::service::{Member, RespService};
 use crate::resp::slot::SLOTS;
 use crate::resp::{Args, ReplyWriter, slot_of};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Write;
-use seedfast_core::NodeId;
+use core::ops::Range;
+use seedfast_core::{NodeId, PeerSet};
 
 /// The number of hexadecimal digits in a node ID.
 const NAME: usize = 40;
@@ -23,17 +27,35 @@ pub fn name(service: &RespService, node: NodeId) -> String {
     name
 }
 
-/// Returns the leader, or while none is known, the previous one.
-fn last_leader(service: &RespService) -> Option<Member> {
-    service.last_leader().and_then(|leader| service.member(leader))
+/// The roles of the nodes.
+struct Topology {
+    /// The slots of each group that has had a leader, and that leader.
+    ranges: Vec<(Range<u16>, Member)>,
+    members: Vec<Member>,
 }
 
-/// Returns the leader, then the other members, or nothing if no leader was ever known.
-fn in_order(service: &RespService) -> Vec<Member> {
-    let Some(leader) = last_leader(service) else { return Vec::new() };
-    let mut members = service.members().to_vec();
-    members.sort_by_key(|member| member.node != leader.node);
-    members
+impl Topology {
+    fn of(service: &RespService) -> Self {
+        let ranges = service
+            .settings()
+            .groups
+            .iter()
+            .filter_map(|group| Some((group.slots, service.last_leader(group.id)?)));
+        Topology { ranges: ranges.collect(), members: service.members() }
+    }
+
+    fn slots_of(&self, node: NodeId) -> impl Iterator<Item = &Range<u16>> {
+        self.ranges.iter().filter(move |(_, leader)| leader.node == node).map(|(slots, _)| slots)
+    }
+
+    fn is_master(&self, node: NodeId) -> bool {
+        self.slots_of(node).next().is_some()
+    }
+
+    /// The master of the shard that a node is listed in. A replica can have only one, so that is the first.
+    fn master_of(&self, node: NodeId) -> Option<NodeId> {
+        if self.is_master(node) { Some(node) } else { self.ranges.first().map(|(_, leader)| leader.node) }
+    }
 }
 
 /// The subcommands, each with a one-sentence summary.
@@ -41,10 +63,10 @@ pub(super) const HELP: [(&str, &str); 7] = [
     ("INFO", "Returns whether a leader is known."),
     ("KEYSLOT <key>", "Returns the slot of a key."),
     ("MYID", "Returns the name of this node."),
-    ("MYSHARDID", "Returns the name of the group, which is the cluster's."),
+    ("MYSHARDID", "Returns the name of this node's shard."),
     ("NODES", "Returns a line for each node."),
-    ("SHARDS", "Returns the nodes, and that they serve every slot."),
-    ("SLOTS", "Returns the nodes that serve every slot: the leader, then its replicas."),
+    ("SHARDS", "Returns each master with its slots and its replicas."),
+    ("SLOTS", "Returns the slots of each group, its leader, and the replicas."),
 ];
 
 /// Replies to `CLUSTER`. Returns an error if no subcommand has this name and number of arguments.
@@ -59,7 +81,8 @@ pub(super) fn answer(service: &RespService, args: Args<'_>, out: &mut ReplyWrite
         out.bulk(name(service, me).as_bytes());
     } else if is("MYSHARDID", 0) {
         let mut shard = String::new();
-        let _ = write!(shard, "{:032x}{:08x}", service.settings().cluster.0, u32::MAX);
+        let lowest = Topology::of(service).slots_of(me).next().map_or(0, |slots| slots.start);
+        let _ = write!(shard, "{:032x}{:08x}", service.settings().cluster.0, u32::MAX - u32::from(lowest));
         out.bulk(shard.as_bytes());
     } else if is("SLOTS", 0) {
         slots(service, out);
@@ -75,39 +98,47 @@ pub(super) fn answer(service: &RespService, args: Args<'_>, out: &mut ReplyWrite
     Ok(())
 }
 
+fn bounds(slots: &Range<u16>, out: &mut ReplyWriter<'_>) {
+    out.integer(slots.start.into());
+    out.integer(i64::from(slots.end) - 1);
+}
+
 fn slots(service: &RespService, out: &mut ReplyWriter<'_>) {
-    let nodes = in_order(service).len();
-    out.array(usize::from(nodes > 0));
-    if nodes == 0 {
-        return;
-    }
-    out.array(2 + nodes);
-    out.integer(0);
-    out.integer(i64::from(SLOTS) - 1);
-    for member in in_order(service) {
-        out.array(4);
-        out.bulk(member.host.as_bytes());
-        out.integer(member.port.into());
-        out.bulk(name(service, member.node).as_bytes());
-        out.map(0);
+    let topology = Topology::of(service);
+    let replicas = || topology.members.iter().filter(|member| !topology.is_master(member.node));
+    out.array(topology.ranges.len());
+    for (slots, leader) in &topology.ranges {
+        out.array(3 + replicas().count());
+        bounds(slots, out);
+        for member in [leader].into_iter().chain(replicas()) {
+            out.array(4);
+            out.bulk(member.host.as_bytes());
+            out.integer(member.port.into());
+            out.bulk(name(service, member.node).as_bytes());
+            out.map(0);
+        }
     }
 }
 
 fn shards(service: &RespService, out: &mut ReplyWriter<'_>) {
-    let leader = last_leader(service);
-    out.array(1);
+    let topology = Topology::of(service);
+    let masters: BTreeSet<_> =
+        topology.members.iter().map(|member| topology.master_of(member.node)).collect();
+    out.array(masters.len());
+    masters.into_iter().for_each(|master| shard(service, &topology, master, out));
+}
+
+fn shard(service: &RespService, topology: &Topology, master: Option<NodeId>, out: &mut ReplyWriter<'_>) {
+    let ranges = || master.into_iter().flat_map(|master| topology.slots_of(master));
     out.map(2);
     out.bulk(b"slots");
-    out.array(if leader.is_some() { 2 } else { 0 });
-    if leader.is_some() {
-        out.integer(0);
-        out.integer(i64::from(SLOTS) - 1);
-    }
-    let members = service.members();
+    out.array(2 * ranges().count());
+    ranges().for_each(|slots| bounds(slots, out));
+    let members = || topology.members.iter().filter(|member| topology.master_of(member.node) == master);
     out.bulk(b"nodes");
-    out.array(members.len());
-    for member in members.iter() {
-        let role = if leader.as_ref() == Some(member) { "master" } else { "replica" };
+    out.array(members().count());
+    for member in members() {
+        let role = if master == Some(member.node) { "master" } else { "replica" };
         out.map(7);
         out.bulk(b"id");
         out.bulk(name(service, member.node).as_bytes());
@@ -128,26 +159,37 @@ fn shards(service: &RespService, out: &mut ReplyWriter<'_>) {
 }
 
 fn nodes(service: &RespService) -> String {
-    let leader = last_leader(service);
+    let topology = Topology::of(service);
     let mut text = String::new();
-    for member in service.members().iter() {
+    for member in &topology.members {
         let Member { node, host, port, peer_port } = member;
         let myself = if *node == service.settings().node { "myself," } else { "" };
         let _ = write!(text, "{} {host}:{port}@{peer_port} {myself}", name(service, *node));
-        let _ = match &leader {
-            Some(leader) if leader == member => {
-                writeln!(text, "master - 0 0 0 connected 0-{}", SLOTS - 1)
-            }
-            Some(leader) => writeln!(text, "slave {} 0 0 0 connected", name(service, leader.node)),
-            None => writeln!(text, "slave - 0 0 0 connected"),
+        let _ = match topology.master_of(*node) {
+            Some(master) if master == *node => write!(text, "master -"),
+            Some(master) => write!(text, "slave {}", name(service, master)),
+            None => write!(text, "slave -"),
         };
+        text.push_str(" 0 0 0 connected");
+        for slots in topology.slots_of(*node) {
+            let _ = write!(text, " {}-{}", slots.start, slots.end - 1);
+        }
+        text.push('\n');
     }
     text
 }
 
 fn info(service: &RespService) -> String {
-    let known = service.leader().is_some();
-    let (state, slots) = if known { ("ok", SLOTS) } else { ("fail", 0) };
+    let led = || {
+        service
+            .settings()
+            .groups
+            .iter()
+            .filter_map(|group| Some((group.slots.len(), service.leader(group.id)?)))
+    };
+    let (slots, masters): (usize, PeerSet) =
+        (led().map(|(slots, _)| slots).sum(), led().map(|(_, node)| node).collect());
+    let state = if slots == usize::from(SLOTS) { "ok" } else { "fail" };
     let mut text = String::new();
     let _ = write!(
         text,
@@ -155,7 +197,7 @@ fn info(service: &RespService) -> String {
          cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{}\r\ncluster_size:{}\r\n\
          cluster_current_epoch:0\r\ncluster_my_epoch:0\r\n",
         service.members().len(),
-        u8::from(known),
+        masters.len(),
     );
     text
 }

@@ -9,7 +9,7 @@ use super::transaction::{Executed, Transaction};
 use crate::integer;
 use crate::resp::reply::TransactionReply;
 use crate::resp::table::{self, CommandName, Spec};
-use crate::resp::{Args, ProtocolError, ReplyWriter, translate};
+use crate::resp::{Args, ProtocolError, ReplyWriter, slot_of, translate};
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -63,7 +63,17 @@ impl RequestHandler {
         let Some(spec) = table::find(name) else { return self.unknown(args) };
         self.client.last.set(spec.name);
         if !spec.takes(args.len()) {
-            return self.wrong_words(spec);
+            return self.reject(spec, WrongWords(spec.name));
+        }
+        if self.service.settings().groups.groups > 1 && !spec.is_local() {
+            // Cluster clients ask every master and add up the results.
+            if spec.verb == CommandName::DbSize && !self.transaction.is_open() {
+                self.replies.keys();
+                return After::KeepOpen;
+            }
+            if !self.is_in_one_group(spec, args) {
+                return self.reject(spec, "CROSSSLOT Keys in request don't hash to the same slot");
+            }
         }
         if spec.is_of_transactions() {
             return self.transact(spec.verb, args);
@@ -99,8 +109,21 @@ impl RequestHandler {
         self.scratch.shrink_to(LARGEST_KEPT);
     }
 
-    fn wrong_words(&mut self, spec: &Spec) -> After {
-        self.reply(|out| out.error(WrongWords(spec.name)));
+    /// Whether one group serves all keys of a request, and of the transaction that it belongs to.
+    fn is_in_one_group(&self, spec: &Spec, args: Args<'_>) -> bool {
+        let (first @ 1.., last, step) = spec.keys else { return false };
+        let keys =
+            args.from(first as usize).step_by(step as usize).take(if last == first { 1 } else { usize::MAX });
+        let earlier =
+            self.transaction.slot().filter(|_| self.transaction.is_open() || spec.verb == CommandName::Watch);
+        let mut groups =
+            keys.map(slot_of).chain(earlier).map(|slot| self.service.settings().groups.group_of(slot));
+        groups.next().is_none_or(|group| groups.all(|other| other == group))
+    }
+
+    /// Replies with an error, and makes sure that no transaction is executed without this request.
+    fn reject(&mut self, spec: &Spec, error: impl fmt::Display) -> After {
+        self.reply(|out| out.error(error));
         match spec.verb {
             // The commands that follow were meant for a transaction and must not be executed individually.
             CommandName::Multi if !self.transaction.is_open() => return After::Close,

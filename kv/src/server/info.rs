@@ -86,7 +86,7 @@ fn replication(service: &RespService, text: &mut String) {
         return;
     }
     line(text, "role", "slave");
-    match service.leader().and_then(|leader| service.member(leader)) {
+    match service.leader(service.settings().groups.first).and_then(|leader| service.member(leader)) {
         Some(leader) => {
             line(text, "master_host", &leader.host);
             line(text, "master_port", leader.port);
@@ -101,7 +101,7 @@ fn replication(service: &RespService, text: &mut String) {
 pub fn status(service: &RespService) -> String {
     let settings = service.settings();
     let mut text = String::new();
-    let role = match (service.leads(), service.leader()) {
+    let role = match (service.leads(), service.leader(settings.groups.first)) {
         (true, _) => "leader",
         (false, Some(_)) => "follower",
         (false, None) => "no leader known",
@@ -110,7 +110,11 @@ pub fn status(service: &RespService) -> String {
     let _ = writeln!(text, "cluster: {:032x}", settings.cluster.0);
     let _ = writeln!(text, "role: {role}");
     for member in service.members().iter() {
-        let leads = if service.leader() == Some(member.node) { ", leads" } else { "" };
+        let leads = if settings.groups.iter().any(|group| service.leader(group.id) == Some(member.node)) {
+            ", leads"
+        } else {
+            ""
+        };
         let _ = writeln!(text, "member {}: {}:{}{leads}", member.node.0, member.host, member.port);
     }
     let _ = match service.ready() {

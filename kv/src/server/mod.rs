@@ -6,7 +6,7 @@
 //!
 //! # Guarantees for clients
 //! - **Order.** Commands of one connection take effect in their order, and replies arrive in that order. A read sees
-//!   all earlier writes of the same connection.
+//!   all earlier writes of the same connection. Pipelined commands for different groups take effect in any order.
 //! - **Reads** are linearizable. A pipeline of reads costs one read-index round and no log entry. In a pipeline that
 //!   also writes, the reads go through the log as well, between the writes, because a read outside the log could see a
 //!   later write of the same pipeline.

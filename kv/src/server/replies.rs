@@ -48,6 +48,8 @@ enum QueuedReply {
     Later(Operated),
     /// The reply is the staleness of the response before it.
     Staleness,
+    /// The reply is the number of keys that this node serves after the commands before it.
+    Keys,
 }
 
 /// A response of the replicas whose checksum was verified.
@@ -128,6 +130,11 @@ impl Replies {
         self.push(RespVersion::Resp2, QueuedReply::Staleness);
     }
 
+    /// Adds the reply to `DBSIZE` on a node with several groups.
+    pub(super) fn keys(&mut self) {
+        self.push(RespVersion::Resp2, QueuedReply::Keys);
+    }
+
     /// Adds a complete reply that waits for earlier ones.
     pub(super) fn written(&mut self, bytes: Buffer) {
         self.held += bytes.len();
@@ -154,12 +161,12 @@ impl Replies {
         service: &RespService,
     ) -> Result<Option<InLog>, Malformed> {
         let response = Response::decode(&frame)?;
-        service.update_leader(&response);
         let (status, leader) = (response.status, response.leader);
         let (sequence, size) = (response.sequence, frame.len());
-        let Some(QueuedReply::Asked { answer: answer @ None, in_log, .. }) = self.at(sequence) else {
+        let Some(QueuedReply::Asked { answer: answer @ None, in_log, asked, .. }) = self.at(sequence) else {
             return Ok(None);
         };
+        service.update_leader(service.settings().groups.group_of(asked.slot), &response);
         let in_log = InLog(*in_log);
         *answer = Some(VerifiedResponse { status, leader, frame, start: RESPONSE_HEADER });
         self.held += size;
@@ -188,7 +195,10 @@ impl Replies {
                     Err(why) => writer.error(format_args!("ERR {why}")),
                 }
             }
-            QueuedReply::Asked { .. } | QueuedReply::Written(_) | QueuedReply::Staleness => {}
+            QueuedReply::Asked { .. }
+            | QueuedReply::Written(_)
+            | QueuedReply::Staleness
+            | QueuedReply::Keys => {}
         }
         // The reply is removed as a whole because an empty buffer in its place would require an allocation.
         let Some(Owed { reply, .. }) = self.owed.pop_front() else { return Ok(Released::Nothing) };
@@ -199,6 +209,7 @@ impl Replies {
         let mut released = Released::Written;
         match reply {
             QueuedReply::Staleness => ReplyWriter::new(out, version).integer(self.staleness),
+            QueuedReply::Keys => ReplyWriter::new(out, version).integer(service.keys() as i64),
             QueuedReply::Asked { asked, answer: Some(mut answer), parts, shows_staleness, .. } => {
                 self.staleness = 0;
                 if let (Some(is_shown), Status::Done) = (shows_staleness, answer.status) {
@@ -269,6 +280,9 @@ fn write(
                 "UNKNOWN outcome: the leadership changed while this command was under way, and it may or may \
                  not have been carried out; read before you repeat it",
             );
+        }
+        Status::Unsupported => {
+            out.error("ERR this command needs a newer version of the cluster: finish the upgrade with `seedfast-kv upgrade`");
         }
         Status::Malformed => {
             out.error("ERR the command is larger than this cluster takes; it was not carried out");

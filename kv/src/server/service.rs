@@ -2,6 +2,7 @@
 
 use super::info;
 use crate::resp::{self, RespVersion};
+use crate::slot_map::SlotMap;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
@@ -69,8 +70,8 @@ pub struct Settings {
     pub cluster: ClusterId,
     /// This node.
     pub node: NodeId,
-    /// The group that serves every key.
-    pub group: GroupId,
+    /// The groups, each with its slots.
+    pub groups: SlotMap,
     /// The members until [`RespService::set_members`] is called.
     pub members: Vec<Member>,
     /// The version of the binary.
@@ -147,14 +148,21 @@ impl ClientInfo {
 #[derive(Clone)]
 pub struct RespService(Rc<ServiceState>);
 
-struct ServiceState {
-    settings: Settings,
-    members: RefCell<Rc<[Member]>>,
-    clock: Box<dyn Fn() -> Now>,
-    started: Now,
+/// This node's view of one group.
+#[derive(Default)]
+struct GroupView {
+    voters: RefCell<Vec<Member>>,
     leader: Cell<Option<NodeId>>,
     /// The leader, or while none is known, the previous one.
     last_leader: Cell<Option<NodeId>>,
+    keys: Cell<usize>,
+}
+
+struct ServiceState {
+    settings: Settings,
+    clock: Box<dyn Fn() -> Now>,
+    started: Now,
+    groups: Vec<GroupView>,
     stopping: Cell<bool>,
     counters: [Cell<u64>; COUNTERS.len()],
     pool: RefCell<Pool>,
@@ -173,13 +181,12 @@ impl RespService {
     /// Creates the service of the node in `settings`. `clock` returns the current time.
     pub fn new(settings: Settings, clock: impl Fn() -> Now + 'static) -> Self {
         let started = clock();
+        let view = |_| GroupView { voters: RefCell::new(settings.members.clone()), ..GroupView::default() };
         RespService(Rc::new(ServiceState {
-            members: RefCell::new(settings.members.as_slice().into()),
+            groups: settings.groups.iter().map(view).collect(),
             settings,
             clock: Box::new(clock),
             started,
-            leader: Cell::new(None),
-            last_leader: Cell::new(None),
             stopping: Cell::new(false),
             counters: Default::default(),
             pool: RefCell::new(Pool::new(SPARE)),
@@ -250,56 +257,78 @@ impl RespService {
         if self.is_stopping() {
             return Err(String::from("this node is stopping"));
         }
-        if self.0.leader.get().is_none() {
+        if self.0.groups.iter().any(|group| group.leader.get().is_none()) {
             return Err(String::from("no leader is known to this node"));
         }
         self.0.ready.borrow().as_ref().map_or(Ok(()), |ready| ready())
     }
 
-    /// Returns the leader known to this node.
-    pub fn leader(&self) -> Option<NodeId> {
-        self.0.leader.get()
+    fn view(&self, group: GroupId) -> &GroupView {
+        &self.0.groups[self.0.settings.groups.index(group)]
     }
 
-    /// Sets the leader. [`watch`](super::watch::watch) and every response of the replicas do the same.
-    pub fn set_leader(&self, leader: Option<NodeId>) {
-        self.0.leader.set(leader);
-        if leader.is_some() {
-            self.0.last_leader.set(leader);
+    /// Returns the leader of a group, if this node follows one.
+    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.view(group).leader.get()
+    }
+
+    /// Sets the leader of a group. [`watch`](super::watch::watch) and every response of the replicas do the same.
+    pub fn set_leader(&self, group: GroupId, leader: Option<NodeId>) {
+        let view = self.view(group);
+        view.leader.set(leader);
+        view.last_leader.set(leader.or(view.last_leader.get()));
+    }
+
+    /// Returns the leader of a group, or while none is known, the previous one.
+    pub(super) fn last_leader(&self, group: GroupId) -> Option<Member> {
+        self.member(self.view(group).last_leader.get()?)
+    }
+
+    /// Updates the leader from a response of a group.
+    pub(super) fn update_leader(&self, group: GroupId, response: &Response<'_>) {
+        if response.status == Status::NotLeader || response.leader.is_some() {
+            self.set_leader(group, response.leader);
         }
     }
 
-    /// Returns the leader, or while none is known, the previous one.
-    pub(super) fn last_leader(&self) -> Option<NodeId> {
-        self.0.last_leader.get()
+    /// Returns the nodes that vote in any group. The groups differ only while their members change.
+    pub fn members(&self) -> Vec<Member> {
+        let mut members: Vec<Member> =
+            self.0.groups.iter().flat_map(|group| group.voters.borrow().clone()).collect();
+        members.sort_by_key(|member| member.node);
+        members.dedup_by_key(|member| member.node);
+        members
     }
 
-    /// Updates the leader from a response of the replicas.
-    pub(super) fn update_leader(&self, response: &Response<'_>) {
-        match (response.status, response.leader) {
-            (Status::NotLeader, leader) => self.set_leader(leader),
-            (_, Some(leader)) => self.set_leader(Some(leader)),
-            (_, None) => {}
-        }
-    }
-
-    /// Returns the current voters.
-    pub fn members(&self) -> Rc<[Member]> {
-        self.0.members.borrow().clone()
-    }
-
-    /// Replaces the voters after a reconfiguration.
-    pub fn set_members(&self, members: Vec<Member>) {
-        self.0.members.replace(members.into());
+    /// Replaces the voters of a group after a reconfiguration.
+    pub fn set_members(&self, group: GroupId, members: Vec<Member>) {
+        self.view(group).voters.replace(members);
     }
 
     pub(super) fn member(&self, node: NodeId) -> Option<Member> {
-        self.members().iter().find(|member| member.node == node).cloned()
+        self.0
+            .groups
+            .iter()
+            .find_map(|group| group.voters.borrow().iter().find(|member| member.node == node).cloned())
     }
 
-    /// Returns whether this node is the leader, to its own knowledge.
+    fn led(&self) -> impl Iterator<Item = &GroupView> {
+        self.0.groups.iter().filter(|group| group.leader.get() == Some(self.0.settings.node))
+    }
+
+    /// Returns whether this node considers itself the leader of any group.
     pub fn leads(&self) -> bool {
-        self.0.leader.get() == Some(self.0.settings.node)
+        self.led().next().is_some()
+    }
+
+    /// Sets the number of keys in a group. With several groups, `DBSIZE` depends on it.
+    pub fn set_keys(&self, group: GroupId, keys: usize) {
+        self.view(group).keys.set(keys);
+    }
+
+    /// Returns the number of keys in the groups that this node leads.
+    pub(super) fn keys(&self) -> usize {
+        self.led().map(|group| group.keys.get()).sum()
     }
 
     /// Returns a counter's value.

@@ -68,6 +68,12 @@ impl Transaction {
         self.gathered.is_some()
     }
 
+    /// The hash slot of a key that is queued or watched, if there is one.
+    pub(super) fn slot(&self) -> Option<u16> {
+        let queued = self.gathered.as_ref().and_then(|gathered| gathered.slot);
+        queued.or_else(|| self.keys.first().map(|key| slot_of(key)))
+    }
+
     /// Whether a `WATCH` waits for its response.
     pub(super) fn is_watching(&self) -> bool {
         self.watching.is_some()
@@ -178,8 +184,9 @@ impl Transaction {
         if !self.is_open() {
             return Executed::Refused("ERR EXEC without MULTI");
         }
+        let slot = self.slot().unwrap_or_default();
         let Transaction { gathered, watched, unwatched, .. } = core::mem::take(self);
-        let OpenTransaction { commands, parts, slot, write, refused, .. } = gathered.unwrap_or_default();
+        let OpenTransaction { commands, parts, write, refused, .. } = gathered.unwrap_or_default();
         if refused {
             return Executed::Refused("EXECABORT Transaction discarded because of previous errors.");
         }
@@ -196,7 +203,6 @@ impl Transaction {
             return Executed::Written(parts);
         }
         Command::Transaction { watched, commands }.encode(out);
-        let slot = slot.unwrap_or_else(|| slot_of(b""));
         Executed::Asked(Translation { slot, write, reads: true, form: ReplyForm::Plain }, parts.into())
     }
 }

@@ -21,32 +21,37 @@ pub const PERIOD: Duration = Duration::from_millis(500);
 
 /// Runs until it is dropped. It is woken by `alarm`, which no other task may set.
 pub async fn watch(mut alarm: impl Alarm, clients: Clients, service: RespService, period: Duration) {
-    let connection = clients.connect();
+    // Each group has a connection of its own, because a read that waits for room holds up those behind it.
+    let mut groups: Vec<_> =
+        service.settings().groups.iter().map(|group| (group.id, clients.connect(), false)).collect();
     let mut payload = Vec::new();
     Command::Exists { keys: Blocks::from(&[&b""[..]][..]) }.encode(&mut payload);
     let mut answers: Vec<Buffer> = Vec::new();
     let mut sequence = 0;
-    let mut waiting = false;
     loop {
-        if waiting {
-            // The last read got no response, so no leader is known to be reachable.
-            service.set_leader(None);
-        } else {
-            sequence += 1;
-            let mut frame = service.buffer();
-            Request { verb: Verb::Query, acknowledged_below: 0, payload: &payload }.encode(&mut frame);
-            connection.request(service.settings().group, SessionId::NONE, sequence, frame.freeze());
-            waiting = true;
+        for (group, connection, waiting) in &mut groups {
+            if *waiting {
+                // The last read got no response, so no leader is known to be reachable.
+                service.set_leader(*group, None);
+            } else {
+                sequence += 1;
+                let mut frame = service.buffer();
+                Request { verb: Verb::Query, acknowledged_below: 0, payload: &payload }.encode(&mut frame);
+                connection.request(*group, SessionId::NONE, sequence, frame.freeze());
+                *waiting = true;
+            }
         }
         alarm.set(Some(service.now().monotonic + period));
         poll_fn(|cx| {
-            while connection.poll_answers(cx, &mut answers).is_ready() {
-                for frame in answers.drain(..) {
-                    if let Ok(response) = Response::decode(&frame) {
-                        service.update_leader(&response);
-                        waiting = false;
+            for (group, connection, waiting) in &mut groups {
+                while connection.poll_answers(cx, &mut answers).is_ready() {
+                    for frame in answers.drain(..) {
+                        if let Ok(response) = Response::decode(&frame) {
+                            service.update_leader(*group, &response);
+                            *waiting = false;
+                        }
+                        service.recycle(frame);
                     }
-                    service.recycle(frame);
                 }
             }
             alarm.poll_due(cx)

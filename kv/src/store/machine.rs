@@ -2,6 +2,8 @@
 
 use super::Store;
 use crate::command::Command;
+use crate::expiry::Expiry;
+use crate::limits::Limits;
 use crate::reply::{Error, Reply};
 use crate::snapshot;
 use crate::table::millis;
@@ -10,9 +12,12 @@ use alloc::vec::Vec;
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::paxos::FIRST_VERSION;
 
 /// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
 const SMALL: usize = 256;
+/// The first version of a group in which keys can expire.
+const WITH_EXPIRY: u8 = 2;
 
 impl StateMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
@@ -50,6 +55,25 @@ impl StateMachine for Store {
             return 0;
         }
         Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
+    }
+
+    fn settings(&self) -> Vec<u8> {
+        self.limits.encode()
+    }
+
+    fn configure(&mut self, settings: &[u8]) {
+        self.limits = Limits::decode(settings).map_or(self.limits, Limits::under_the_ceiling);
+    }
+
+    fn version_of(&self, command: &[u8]) -> u8 {
+        match Command::decode(command) {
+            Ok(Command::Set { expiry: Expiry::Never, .. }) => FIRST_VERSION,
+            Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
+            Ok(Command::Transaction { commands, .. }) => {
+                commands.iter().map(|part| self.version_of(part)).fold(FIRST_VERSION, u8::max)
+            }
+            _ => FIRST_VERSION,
+        }
     }
 
     fn digest(&self) -> u64 {

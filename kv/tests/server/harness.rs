@@ -10,6 +10,7 @@ use seedfast_core::runtime::{Error, Stream};
 use seedfast_core::{Buffer, ClusterId, GroupId, Instant, NodeId, Now, WallTime};
 use seedfast_kv::Store;
 use seedfast_kv::server::{self, Limits, Member, RespService, Settings};
+use seedfast_kv::slot_map::SlotMap;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::Future;
@@ -201,6 +202,7 @@ pub(crate) struct Bench {
 }
 
 pub(crate) const ME: NodeId = NodeId(1);
+pub(crate) const GROUP: GroupId = GroupId(0);
 
 pub(crate) fn service(limits: Limits) -> RespService {
     let member = |node: u8| Member {
@@ -212,14 +214,14 @@ pub(crate) fn service(limits: Limits) -> RespService {
     let settings = Settings {
         cluster: ClusterId(0xc1),
         node: ME,
-        group: GroupId(0),
+        groups: SlotMap::single(GROUP),
         members: [1, 2, 3].map(member).to_vec(),
         version: "0.1.0",
         limits,
     };
     let now = || Now { monotonic: Instant::from_nanos(5_000_000_000), wall: WallTime(0) };
     let service = RespService::new(settings, now);
-    service.set_leader(Some(ME));
+    service.set_leader(GROUP, Some(ME));
     service
 }
 
@@ -265,7 +267,13 @@ impl Bench {
         let mut inputs = Vec::new();
         let mut driver = Context::from_waker(Waker::noop());
         let response = |request: &[u8]| self.store.borrow().reply_size(&request[REQUEST_HEADER..]);
-        let _ = self.clients.poll_within(&mut driver, &mut inputs, Room::ANY, response);
+        let _ = self.clients.poll_within(
+            &mut driver,
+            &mut inputs,
+            usize::MAX,
+            |_| Room::ANY,
+            |_, request| response(request),
+        );
         for input in inputs {
             self.gone |= matches!(input, Input::Closed { .. });
             if let Input::Request { connection, sequence, bytes, .. } = input {

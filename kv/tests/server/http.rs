@@ -1,6 +1,6 @@
 //! The HTTP endpoint for monitoring.
 
-use crate::harness::{Memory, service};
+use crate::harness::{GROUP, Memory, service};
 use seedfast_core::NodeId;
 use seedfast_kv::server::{Limits, RespService, http};
 use std::pin::pin;
@@ -49,10 +49,10 @@ fn live_and_ready_report_the_state() {
     service.set_ready(|| Err("the journal is being read".into()));
     let ready = "GET /ready HTTP/1.1\r\nHost: a\r\n\r\n";
     check(&service, ready, "503 Service Unavailable", "not ready: the journal is being read\n");
-    service.set_leader(None);
+    service.set_leader(GROUP, None);
     check(&service, ready, "503 Service Unavailable", "not ready: no leader is known to this node\n");
     service.set_ready(|| Ok(()));
-    service.set_leader(Some(NodeId(2)));
+    service.set_leader(GROUP, Some(NodeId(2)));
     check(&service, ready, "200 OK", "ready\n");
     check(&service, "GET /live HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
 }

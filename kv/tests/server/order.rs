@@ -1,7 +1,7 @@
 //! Order: a pipeline has the same replies as its commands one after the other, regardless of the order of the replicas'
 //! responses, of how the bytes are split, and of when queries are executed.
 
-use crate::harness::{Asked, Bench, array};
+use crate::harness::{Asked, Bench, GROUP, array};
 use proptest::prelude::*;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::machine::StateMachine;
@@ -246,10 +246,10 @@ fn a_follower_learns_the_leader_from_refusals() {
     let mut bench = Bench::new(Limits::DEFAULT, 64);
     bench.fate = (Status::NotLeader, Some(NodeId(3)));
     bench.ask("GET a");
-    assert_eq!(bench.service.leader(), Some(NodeId(3)));
+    assert_eq!(bench.service.leader(GROUP), Some(NodeId(3)));
     bench.fate = (Status::NotLeader, None);
     bench.ask("GET a");
-    assert_eq!(bench.service.leader(), None);
+    assert_eq!(bench.service.leader(GROUP), None);
     assert!(bench.service.ready().is_err());
 }
 

@@ -4,7 +4,7 @@
 //! compared; `<` is the expected reply; `!` means that the server has closed the connection; `=` sets the leader (0: no
 //! known leader); `---` opens a new connection. Keys are kept.
 
-use crate::harness::{Bench, array, service};
+use crate::harness::{Bench, GROUP, array, service};
 use seedfast_core::NodeId;
 use seedfast_core::client::Status;
 use seedfast_kv::server::Limits;
@@ -62,7 +62,7 @@ fn play(text: &str, chunk: usize) {
             "=" => {
                 let leader = rest.parse().expect("a node's number");
                 let leader = (leader != 0).then_some(NodeId(leader));
-                service.set_leader(leader);
+                service.set_leader(GROUP, leader);
                 let leads = leader == Some(service.settings().node);
                 bench.fate = (if leads { Status::Done } else { Status::NotLeader }, leader);
             }

@@ -1,6 +1,6 @@
 //! The task that tracks the leader, and operator's commands.
 
-use crate::harness::{Bench, ME, array, service};
+use crate::harness::{Bench, GROUP, ME, array, service};
 use seedfast_core::client::{Response, Status};
 use seedfast_core::runtime::Alarm;
 use seedfast_core::runtime::clients::Clients;
@@ -47,7 +47,7 @@ fn one_query_is_sent_per_period_and_an_unresponsive_leader_is_discarded() {
         assert!(task.as_mut().poll(&mut cx).is_pending());
         due.set(true);
         assert!(task.as_mut().poll(&mut cx).is_pending());
-        (asked, service.leader())
+        (asked, service.leader(GROUP))
     };
     let other = Some(NodeId(2));
     assert_eq!(period(Some((Status::NotLeader, other))), (1, other));
@@ -95,7 +95,7 @@ fn status_contains_the_role_and_readiness() {
     for line in ["node: 1", "role: leader", "member 1: 10.0.0.1:7001, leads", "ready: yes", "writes: 1"] {
         assert!(status.contains(line), "{line} is not in {status}");
     }
-    bench.service.set_leader(None);
+    bench.service.set_leader(GROUP, None);
     let status = bench.ask("SEEDFAST STATUS");
     assert!(status.contains("ready: no, no leader is known to this node"), "{status}");
 }

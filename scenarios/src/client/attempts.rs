@@ -107,6 +107,7 @@ pub(super) fn cause_of(status: Status) -> Option<Cause> {
         Status::SessionUnknown => Some(Cause::SessionUnknown),
         Status::Stale => Some(Cause::ReplyGone),
         Status::Malformed => Some(Cause::TooLong),
+        Status::Unsupported => Some(Cause::TooNew),
         Status::InDoubt => Some(Cause::LeadershipLost),
     }
 }

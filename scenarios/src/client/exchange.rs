@@ -234,6 +234,16 @@ impl WorkloadClient {
             Status::Malformed if call.what == CallKind::BeyondWindow => {
                 self.finish(index, now, OperationEnd::Fail, cause, ledger);
             }
+            Status::Unsupported if self.workload.old_builds_millis > 0 => {
+                call.refusals += 1;
+                let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
+                self.finish(index, now, end, cause, ledger);
+            }
+            Status::Unsupported => self.violated(
+                "I38",
+                ledger,
+                "a group of the newest version refused a command as too new".into(),
+            ),
             Status::Malformed => {
                 let what = format!(
                     "a request with {} bytes was refused as malformed or too long",

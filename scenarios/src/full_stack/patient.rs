@@ -3,7 +3,7 @@
 //! refusal.
 
 use super::server::resp_address;
-use seedfast_core::runtime::drive::LONGEST_WAIT;
+use seedfast_core::runtime::clients::LONGEST_WAIT;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Runtime, Stream, read};
 use seedfast_core::{Duration, Instant, NodeId};

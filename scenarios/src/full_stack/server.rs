@@ -11,6 +11,7 @@ use seedfast_core::transport::Mesh;
 use seedfast_core::{Input, NodeId, Now, ObservationKind, Output, Process, Start};
 use seedfast_kv::native::{self, Connections};
 use seedfast_kv::server::{self, Limits, Member, RespService, Settings};
+use seedfast_kv::slot_map::SlotMap;
 use std::cell::OnceCell;
 use std::rc::Rc;
 
@@ -39,7 +40,7 @@ fn settings(start: &Start, nodes: u8, limits: Limits) -> Settings {
     Settings {
         cluster: start.cluster,
         node: start.node,
-        group: GROUP,
+        groups: SlotMap::single(GROUP),
         members: (0..nodes).map(NodeId).map(member).collect(),
         version: env!("CARGO_PKG_VERSION"),
         limits,

@@ -229,6 +229,7 @@ fn cause_of(why: &FailureReason) -> Option<Cause> {
         FailureReason::SessionEvicted => Cause::SessionUnknown,
         FailureReason::Stale => Cause::ReplyGone,
         FailureReason::Malformed => Cause::TooLong,
+        FailureReason::Unsupported => Cause::TooNew,
         FailureReason::InvalidReply(_) => return None,
     })
 }

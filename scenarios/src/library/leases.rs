@@ -41,6 +41,12 @@ fn sketch(seed: u64) -> Sketch {
     (workload.lists, workload.registers, workload.read_percent, workload.in_log_percent) = (1, 0, 70, 0);
     (workload.attempt_millis, workload.stray) = (60, draw.one_of(&[0, stray::OLD]));
     workload.election_max_millis = draw.one_of(&[400, 600]);
+    // A leader can detect this excess. Without a second leader no read is stale in the meantime.
+    if bound == 1_000 && draw.percent(5) {
+        (sketch.network, sketch.workload.staleness_millis) = (environment::calm_network(), 0);
+        sketch.clocks[usize::from(draw.node(nodes))].drift = 50 * most;
+        return sketch;
+    }
     let when = 500 * MILLI..3_600 * MILLI;
     for at in [700, 1_700, 2_700] {
         depose(&mut sketch, &mut draw, at * MILLI);
@@ -77,11 +83,11 @@ fn depose(sketch: &mut Sketch, draw: &mut Draw, at: Nanos) {
                 Fault::Starve { message: kind::HEARTBEAT.0, to: Some(node), lasts: alone },
             );
             sketch.fault(at - alone, Fault::Starve { message: kind::ACCEPT.0, to: Some(node), lasts: alone });
-            for target in others.map(Target::Node) {
-                sketch.fault(
-                    at + MILLI,
-                    Fault::Crash { target, loss: Loss::Process, cut: Cut::Now, restart_after: Some(MILLI) },
-                );
+            // One node keeps running, and may be the leader.
+            let spared = (node + 1 + draw.node(sketch.nodes - 1)) % sketch.nodes;
+            for target in others.filter(|other| *other != spared).map(Target::Node) {
+                let (loss, restart_after) = (Loss::Process, Some(MILLI));
+                sketch.fault(at + MILLI, Fault::Crash { target, loss, cut: Cut::Now, restart_after });
             }
         }
         // If one of these two nodes leads, it still has a follower, but no quorum.

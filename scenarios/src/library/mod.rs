@@ -13,6 +13,7 @@ pub mod standard;
 pub mod steady;
 pub mod steering;
 pub mod succession;
+pub mod upgrade;
 
 use crate::paxos_scene::PaxosScene;
 use crate::probes;
@@ -33,6 +34,7 @@ pub use standard::STANDARD;
 pub use steady::STEADY;
 pub use steering::STEERING;
 pub use succession::SUCCESSION;
+pub use upgrade::UPGRADE;
 
 /// A scenario of the replicated store: a name, a description in one line, and the function that draws a plan from a
 /// seed.
@@ -69,7 +71,7 @@ impl Scenario for Mix {
 }
 
 /// Every scenario of this library, the default mix first.
-pub const ALL: [&dyn Scenario; 20] = [
+pub const ALL: [&dyn Scenario; 21] = [
     &EVERYTHING,
     &STEADY,
     &PARTITIONS,
@@ -79,6 +81,7 @@ pub const ALL: [&dyn Scenario; 20] = [
     &STEERING,
     &RECONFIGURATION,
     &LEASES,
+    &UPGRADE,
     &CLOCKS,
     &LOSSY,
     &TORN_DISK,

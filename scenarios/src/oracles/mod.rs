@@ -29,6 +29,7 @@ pub mod handover;
 pub mod held;
 pub mod judge;
 pub mod lag;
+pub mod leases;
 pub mod liveness;
 pub mod majority;
 pub(crate) mod model;

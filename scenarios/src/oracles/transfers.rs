@@ -94,7 +94,7 @@ impl Transfers {
                 Control::Drain => willing = willing.without(node),
                 Control::Undrain => willing = willing.with(node),
                 Control::Priority(priority) => priorities[usize::from(node.0)] = priority,
-                Control::Snapshot | Control::Transfer(_) => {}
+                Control::Snapshot | Control::Transfer(_) | Control::Upgrade { .. } => {}
             }
             let successors = match command {
                 Control::Transfer(Some(to)) if node == leader => willing.and(PeerSet::one(to)),

@@ -6,8 +6,8 @@ use crate::numbering::Numbering;
 use crate::workload::Workload;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::journal::{Layout, Options};
-use seedfast_core::paxos::Config;
 use seedfast_core::paxos::wire::least_frame_limit;
+use seedfast_core::paxos::{Config, FIRST_VERSION};
 use seedfast_core::{Duration, Geometry, NodeId};
 use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
@@ -119,6 +119,7 @@ pub fn config(nodes: u8, workload: &Workload) -> Config {
         session_window: workload.session_window as u32,
         session_bytes: workload.session_bytes as u32,
         clock_drift: workload.clock_drift as u32,
+        least_version: if workload.old_builds_millis > 0 { FIRST_VERSION } else { server.least_version },
         ..server
     }
 }

@@ -177,6 +177,13 @@ impl Sketch {
         let end = self.faults.iter().map(enough).max().unwrap_or_default().max(self.heal) + SECOND;
         self.workload.after_heal_millis = (end - self.heal) / MILLI;
         self.workload.commands = self.workload.commands * end / self.heal;
+        // A group executes at most one log of commands for each snapshot. Clients that write more for good overload
+        // it, and no service can be required then (`docs/paxos.md`, "Sustained overload").
+        let state = self.workload.commands * self.workload.padding;
+        let piece = paxos_scene::config(self.nodes, &self.workload).piece_bytes;
+        let snapshot = state / u64::from(piece) * self.disk.write_min.midpoint(self.disk.write_max);
+        let needed = ((state >> 10) * snapshot.min(end) / end).next_multiple_of(16);
+        self.workload.journal_kib = self.workload.journal_kib.max(needed);
     }
 
     /// Returns the plan: all faults and the heal in order of time. The run continues after the clients' last request

@@ -32,7 +32,7 @@ use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
 use seedfast_kv::Command;
 use seedfast_sim::{ClientId, Cut, Disk, Fault, Loss, NoTrace, Schedule, Target, Turns, World};
 
-pub use scene::{StoryEvent, StoryResponse};
+pub use scene::{StoryEvent, StoryResponse, StorySettings};
 
 /// The key of the list that stories append to.
 const KEY: &[u8] = b"story";
@@ -61,11 +61,11 @@ impl Story {
     /// Creates the same cluster with other random draws: a power loss keeps other parts of the data that was not
     /// durable, and timeouts differ by milliseconds.
     pub fn seeded(nodes: u8, seed: u64) -> Self {
-        Story::with_snapshots(nodes, seed, None)
+        Story::with_settings(nodes, seed, StorySettings::default())
     }
 
-    /// Creates the same cluster with replicas that take a snapshot every `slots` slots.
-    pub fn with_snapshots(nodes: u8, seed: u64, slots: Option<u64>) -> Self {
+    /// Creates the same cluster with other settings.
+    pub fn with_settings(nodes: u8, seed: u64, settings: StorySettings) -> Self {
         let network =
             seedfast_sim::Network { latency_min: 1_000_000, latency_max: 1_000_000, ..Default::default() };
         let disk = Disk {
@@ -86,7 +86,7 @@ impl Story {
             clocks: Vec::new(),
             faults: Vec::new(),
         };
-        let mut scene = StoryScene::new(nodes, slots);
+        let mut scene = StoryScene::new(nodes, settings);
         let mut world = World::new();
         world.reset(seed, &schedule, &mut scene);
         Story { world, scene, nodes, session: None, sequence: 0, words: Vec::new() }
@@ -356,6 +356,6 @@ impl Story {
 
     /// Returns the configuration of `node`, for tests that compute with its timeouts.
     pub fn config(&self, node: u8) -> seedfast_core::paxos::Config {
-        config(self.nodes, node, self.scene.slots)
+        config(self.nodes, node, self.scene.settings)
     }
 }

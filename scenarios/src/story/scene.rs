@@ -18,15 +18,24 @@ const GROUP: GroupId = GroupId(0);
 const DEVICE: Geometry = Geometry::disk(1100 << 10);
 const FORMAT: Options = Options { copy: 512, area: 4 << 10, segment: 272 << 10, segments: 4 };
 
-/// Returns the configuration of `node`: the server's defaults, but with election timeouts that differ between nodes. If
-/// `slots` is set, the node takes a snapshot every `slots` slots and keeps only the last slot before it in memory.
-pub(super) fn config(nodes: u8, node: u8, slots: Option<u64>) -> Config {
+/// How the replicas of a story differ from the usual ones.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StorySettings {
+    /// A snapshot is taken after this number of slots, and only the last slot before it stays in memory.
+    pub snapshot_slots: Option<u64>,
+    /// Whether leases are used, for clocks that drift by at most a tenth.
+    pub leases: bool,
+}
+
+/// Returns the configuration of `node`: the server's defaults, but with election timeouts that differ between nodes.
+pub(super) fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
     let mut config = Config::new(GROUP, PeerSet::first(usize::from(nodes)));
     config.election_min = Duration::from_millis(300 + 200 * u64::from(node));
     config.election_max = config.election_min + Duration::from_millis(20);
     // Stories refer to slots, so every command gets its own slot, and the idle mark follows each group at once.
     (config.eager, config.gather, config.rest) = (config.window, Duration::ZERO, Duration::ZERO);
-    if let Some(slots) = slots {
+    config.clock_drift = if settings.leases { 100_000 } else { 0 };
+    if let Some(slots) = settings.snapshot_slots {
         (config.snapshot_slots, config.tail_slots, config.piece_bytes) = (slots, 1, 128);
     }
     config
@@ -68,8 +77,7 @@ pub(super) struct ObservedNode {
 }
 
 pub(super) struct StoryScene {
-    /// Number of slots between two snapshots, if any are taken.
-    pub(super) slots: Option<u64>,
+    pub(super) settings: StorySettings,
     nodes: Vec<ObservedNode>,
     judge: Judge,
     opened: Option<SessionId>,
@@ -83,14 +91,14 @@ pub(super) struct StoryScene {
 }
 
 impl StoryScene {
-    pub(super) fn new(nodes: u8, slots: Option<u64>) -> Self {
+    pub(super) fn new(nodes: u8, settings: StorySettings) -> Self {
         // Liveness is checked by the story itself, so the judge's bound is longer than any story.
         let deadlines =
             Deadlines { election: Duration::from_secs(100_000), command: Duration::ZERO, refused: 100 };
         let mut judge = Judge::new(usize::from(nodes), deadlines, 0);
         judge.sent(CommandSeen { session: SessionId::NONE, sequence: 0 });
         StoryScene {
-            slots,
+            settings,
             nodes: vec![ObservedNode::default(); usize::from(nodes)],
             judge,
             opened: None,
@@ -240,7 +248,7 @@ impl StoryScene {
 
 impl Scene for StoryScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        let config = config(self.nodes.len() as u8, node.0, self.slots);
+        let config = config(self.nodes.len() as u8, node.0, self.settings);
         Box::new(Replica::new(config, Store::default()).expect("the story's configuration is valid"))
     }
 

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `cluster N`, `cluster N seed S` | starts N new replicas; always first. The seed draws what a power loss leaves |
 //! | `cluster N snapshots K` | the same; a snapshot is taken every K slots |
+//! | `cluster N leases` | the same; leaders serve reads under leases |
 //! | `advance 500ms` | advances simulated time |
 //! | `until leader N`, `until leader` | runs until N, or any node, is the leader |
 //! | `until N applied WORD` | runs until N has applied the word |
@@ -43,7 +44,7 @@
 //! | `forget` | discards the responses and events so far, so that they are not shown |
 //! | `reached PROBE` | fails unless the core's probe of that name was reached |
 
-use super::{FOR_EVER, Story};
+use super::{FOR_EVER, Story, StorySettings};
 use seedfast_core::Duration;
 use seedfast_core::client::Status;
 use seedfast_core::paxos::MemberChange;
@@ -93,11 +94,11 @@ pub fn run(text: &str) -> Result<String, ScriptError> {
         if let ["cluster", nodes, ref rest @ ..] = words[..] {
             let nodes = number(nodes).map_err(at)?;
             let (seed, slots) = match *rest {
-                [] => (1, None),
+                [] | ["leases"] => (1, None),
                 ["seed", seed] => (number(seed).map_err(at)?, None),
                 ["snapshots", slots] => (1, Some(number(slots).map_err(at)?)),
                 _ => {
-                    let what = "write `cluster N`, `cluster N seed S` or `cluster N snapshots SLOTS`";
+                    let what = "write `cluster N`, `cluster N leases`, `cluster N seed S` or `cluster N snapshots SLOTS`";
                     return Err(at(what.into()));
                 }
             };
@@ -107,7 +108,8 @@ pub fn run(text: &str) -> Result<String, ScriptError> {
             if !(1..=7).contains(&nodes) {
                 return Err(at(format!("a story has 1 to 7 nodes, not {nodes}")));
             }
-            story = Some(Story::with_snapshots(nodes, seed, slots));
+            let settings = StorySettings { snapshot_slots: slots, leases: rest == ["leases"] };
+            story = Some(Story::with_settings(nodes, seed, settings));
             continue;
         }
         let story = story.as_mut().ok_or_else(|| at("the first command must be `cluster N`".into()))?;
@@ -344,6 +346,7 @@ fn answers(story: &mut Story) -> Vec<String> {
             Status::SessionUnknown => "session unknown".into(),
             Status::Malformed => "malformed".into(),
             Status::Stale => "stale".into(),
+            Status::Unsupported => "unsupported".into(),
             Status::InDoubt => "in doubt".into(),
         };
         format!("{what} from n{}: {status}", answer.node)

@@ -2,17 +2,36 @@
 
 use super::{Monitor, MonitorState};
 use crate::admin::STARTING;
-use crate::roster::{MemberDocument, StatusDocument};
+use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
+use crate::shared_replica::SharedReplica;
 use seedfast_core::NodeId;
+use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::Runtime;
-use seedfast_core::transport::VERSION;
+use seedfast_kv::slot_map::GroupSlots;
 use serde_json::json;
 
 impl Monitor {
     /// Returns the reply to `SEEDFAST JSON`.
     pub(super) fn document(&self) -> Result<String, String> {
-        let MonitorState { runtime, shared, mesh, identity, roster, .. } = &*self.0;
-        let (status, members) = shared.status().zip(shared.members()).ok_or(STARTING)?;
+        let MonitorState { replicas, identity, .. } = &*self.0;
+        let groups = replicas
+            .iter()
+            .zip(identity.slot_map().iter())
+            .map(|(replica, slots)| self.group(replica, slots));
+        let document = StatusDocument {
+            build: env!("CARGO_PKG_VERSION").into(),
+            cluster: format!("{:032x}", identity.cluster.0),
+            name: identity.name.clone(),
+            journal_bytes: identity.size,
+            node: identity.node.0,
+            groups: groups.collect::<Option<_>>().ok_or(STARTING)?,
+        };
+        Ok(serde_json::to_string_pretty(&document).expect("all keys are strings"))
+    }
+
+    fn group(&self, shared: &SharedReplica, GroupSlots { id, slots }: GroupSlots) -> Option<GroupDocument> {
+        let MonitorState { runtime, mesh, identity, roster, .. } = &*self.0;
+        let (replica, status, members) = (shared.get(), shared.status()?, shared.members()?);
         let member = |node: NodeId| {
             let (found, votes) = (roster.find(&members, node), members.voters.contains(node));
             MemberDocument {
@@ -20,24 +39,22 @@ impl Monitor {
                 peers: found.as_ref().map(|found| found.peers.to_string()),
                 clients: found.as_ref().map(|found| found.clients.to_string()),
                 votes,
-                protocol: if node == identity.node { Some(VERSION) } else { mesh.version_of(node) },
+                supports: if node == identity.node { Some(NEWEST_VERSION) } else { replica.version_of(node) },
                 replaces: members.replaced.filter(|_| !votes).map(|old| old.0),
                 connected: mesh.connected_peers().with(identity.node).contains(node),
             }
         };
         let role = match status.leads {
-            _ if self.is_removed() => "removed",
+            _ if mesh.is_removed() || members.retired.contains(identity.node) => "removed",
             Some(_) => "leader",
             None if members.voters.contains(identity.node) && !status.amnesiac => "follower",
             None => "learner",
         };
         let (keys, bytes) = shared.store(|store| (store.len(), store.bytes()));
-        let document = StatusDocument {
-            version: env!("CARGO_PKG_VERSION").into(),
-            cluster: format!("{:032x}", identity.cluster.0),
-            name: identity.name.clone(),
-            journal_bytes: identity.size,
-            node: identity.node.0,
+        Some(GroupDocument {
+            id: id.0,
+            slots: (slots.start, slots.end - 1),
+            version: replica.version(),
             role: role.into(),
             leader: status.leader.map(|leader| leader.0),
             configuration: members.epoch,
@@ -55,9 +72,9 @@ impl Monitor {
                 "stored_bytes": bytes,
                 "priority": status.steering.priority,
                 "drained": status.steering.is_drained,
-                "lease": shared.has_lease(runtime.now()),
+                "lease": replica.has_lease(runtime.now()),
+                "foreign_frames": replica.foreign_frames(),
             }),
-        };
-        Ok(serde_json::to_string_pretty(&document).expect("all keys are strings"))
+        })
     }
 }

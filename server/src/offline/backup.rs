@@ -1,7 +1,8 @@
 //! `backup`: saves the current contents of a stopped replica in one file.
 
 use super::archive::{self, Archive};
-use super::medium::LockedFile;
+use super::medium::{GroupJournal, LockedFile};
+use super::report::StartReport;
 use super::{InspectedJournal, Listing, cli, startup};
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
@@ -9,6 +10,7 @@ use crate::size;
 use seedfast_core::journal::Metadata;
 use seedfast_core::storage::Range;
 use std::io;
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Makes a backup, reads it back, and prints a summary.
@@ -23,17 +25,9 @@ pub(crate) fn run(options: &cli::Backup) -> Result<(), ExitError> {
     let journal = identity::journal(data);
     let source = LockedFile::open(&journal).map_err(|why| ExitError::usage(why.to_string()))?;
     let subject = InspectedJournal::new(&journal, Box::new(source), Some(identity.clone()));
-    let mut examination = subject.examine(None::<Listing>, &mut |_| ());
-    subject.try_to_start(&mut examination);
-    let (report, metadata) = (&examination.report, examination.metadata.as_ref());
-    let whole = report.start.as_ref().is_some_and(|start| start.ready && start.halted.is_none());
-    let (Some(metadata), Some(found), true) = (metadata, &report.journal, whole) else {
-        let why = report.problems.first().map_or("its state must come from a peer first", String::as_str);
-        return Err(ExitError::wrong(format!(
-            "{at} has no complete state to back up: {why}; back up another replica"
-        )));
-    };
-    let ranges = counts(metadata, found.log.used);
+    let groups: Vec<SavedGroup> =
+        (0..subject.groups()).map(|index| examine(&subject, index, data)).collect::<Result<_, _>>()?;
+    let ranges: Vec<Range> = groups.iter().flat_map(|group| group.ranges.clone()).collect();
     let taken = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     archive::write(to, &*subject.source, &identity, &ranges, taken).map_err(|why| match why.kind() {
         io::ErrorKind::AlreadyExists => ExitError::usage(format!(
@@ -43,30 +37,57 @@ pub(crate) fn run(options: &cli::Backup) -> Result<(), ExitError> {
         _ => ExitError::usage(format!("{} cannot be written: {why}", to.display())),
     })?;
     let again = Archive::open(to).map_err(|why| ExitError::wrong(why.to_string()))?;
-    let start = startup::start(&again, metadata);
-    let before = report.start.as_ref().map(|start| (&start.digest, start.decided));
-    if before != Some((&start.digest, start.decided)) || start.halted.is_some() {
-        return Err(ExitError::wrong(format!(
-            "{} does not match {at}: do not use it, and report this bug",
-            to.display()
-        )));
+    for (group, (owner, range)) in groups.iter().zip(identity.journals()) {
+        let start = startup::start(&GroupJournal(&again, range), &group.metadata);
+        if (&group.start.digest, group.start.decided) != (&start.digest, start.decided)
+            || start.halted.is_some()
+        {
+            return Err(ExitError::wrong(format!(
+                "{} does not match {at}: do not use it, and report this bug",
+                to.display()
+            )));
+        }
+        let (to, node, cluster) = (to.display(), owner.node.0, owner.cluster.0);
+        let label = if groups.len() > 1 { format!(", group {}", owner.group.0) } else { String::new() };
+        print_line!("{to}: replica {node} of cluster {cluster:032x}{label}, {}", group.summary);
     }
-    let log = &found.log;
-    print_line!(
-        "{}: replica {} of cluster {:032x}, everything below slot {} and {} votes above, {} keys, {}",
-        to.display(),
-        identity.node.0,
-        identity.cluster.0,
-        log.decided,
-        log.undecided,
+    print_line!("content {:016x}", again.content);
+    Ok(())
+}
+
+/// What a backup contains of one group.
+struct SavedGroup {
+    metadata: Metadata,
+    start: StartReport,
+    /// The ranges of the whole file.
+    ranges: Vec<Range>,
+    summary: String,
+}
+
+/// Finds what has to be saved of the group with this index, and prints the problems that do not prevent it.
+fn examine(subject: &InspectedJournal, index: usize, data: &Path) -> Result<SavedGroup, ExitError> {
+    let mut examination = subject.examine(index, None::<Listing>, &mut |_| ());
+    subject.try_to_start(index, &mut examination);
+    let report = examination.report;
+    let start = report.start.filter(|start| start.ready && start.halted.is_none());
+    let (Some(metadata), Some(found), Some(start)) = (examination.metadata, report.journal, start) else {
+        let why = report.problems.first().map_or("its state must come from a peer first", String::as_str);
+        return Err(ExitError::wrong(format!(
+            "{} has no complete state to back up: {why}; back up another replica",
+            data.display()
+        )));
+    };
+    report.problems.iter().for_each(|problem| eprintln!("seedfast-kv: {problem}"));
+    let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);
+    ranges.iter_mut().for_each(|range| range.at += whole.at);
+    let summary = format!(
+        "everything below slot {} and {} votes above, {} keys, {}",
+        found.log.decided,
+        found.log.undecided,
         start.keys,
         size::print(ranges.iter().map(|range| range.length).sum())
     );
-    print_line!("content {:016x}", again.content);
-    for problem in &report.problems {
-        eprintln!("seedfast-kv: {problem}");
-    }
-    Ok(())
+    Ok(SavedGroup { metadata, start, ranges, summary })
 }
 
 /// Returns the ranges of the device in use: metadata and marks, the snapshot, and the log from its head to its tail.

@@ -16,7 +16,7 @@ use crate::identity::DirectoryIdentity;
 use crate::size;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, SnapshotFound};
 use seedfast_core::paxos::control;
-use seedfast_core::{Buffer, ConnectionId, ControlCommand, Input};
+use seedfast_core::{Buffer, ConnectionId, ControlCommand, GroupId, Input};
 use std::fs::{self, OpenOptions};
 use std::path::Path;
 
@@ -31,6 +31,7 @@ const FILE: &str = "journal.former";
 pub(crate) fn condense(
     history: &mut MergedBackups,
     source: &DirectoryIdentity,
+    group: GroupId,
     directory: &Path,
     size: u64,
 ) -> Result<(), ExitError> {
@@ -44,14 +45,14 @@ pub(crate) fn condense(
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
     let file =
         made.map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", path.display())))?;
-    let mut hands = SyncDriver::new(Fresh(file));
+    let mut hands = SyncDriver::new(Fresh(file, dry::range(0, source.size)));
     let former = "a journal of the former size";
-    format::empty(source, &dry::geometry(&hands.medium), 0)
+    format::empty(source, group, &dry::geometry(&hands.medium), 0)
         .map_err(|why| ExitError::wrong(format!("{former} cannot be created: {why}")))?
         .into_iter()
         .try_for_each(|(at, bytes)| hands.medium.write(at, &Buffer::from(bytes)))
         .map_err(|why| ExitError::usage(format!("{} cannot be written: {why:?}", path.display())))?;
-    let metadata = restore::fill(&mut hands, former, source, history)?;
+    let metadata = restore::fill(&mut hands, former, source, group, history)?;
     let replayed = quietly(|| {
         let (mut replica, standing) = OfflineReplica::begin(hands.medium, &metadata)?;
         if standing.applied.0 != history.end {
@@ -81,7 +82,7 @@ pub(crate) fn condense(
         )));
     }
     let mut hands = SyncDriver::new(medium);
-    let expected = ExpectedOwner { cluster: source.cluster, group: format::GROUP, node: source.node };
+    let expected = ExpectedOwner { cluster: source.cluster, group, node: source.node };
     if let (_, DryRunOutcome::Recovered(mut journal, restored)) =
         dry::recover(&mut hands, expected, &mut |_| ())
         && let SnapshotFound::Whole(snapshot) = restored.snapshot

@@ -8,10 +8,8 @@
 
 use super::archive::Archive;
 use super::dry::{self, DryRunOutcome, SyncDriver, piece};
-use super::medium::{Shielded, WritableSource};
-use seedfast_core::journal::{
-    DeviceOrigin, ExpectedOwner, Journal, Record, RecordKind, Restored, Snapshot, SnapshotFound,
-};
+use super::medium::{GroupJournal, Shielded, WritableSource};
+use seedfast_core::journal::{DeviceOrigin, Journal, Record, RecordKind, Restored, Snapshot, SnapshotFound};
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
@@ -70,14 +68,14 @@ impl MergedBackups {
     }
 }
 
-/// Reads the backups, which must be of one cluster, and combines them.
+/// Reads the backups, which must be of one cluster, and combines their journals of the group with this index.
 ///
 /// # Errors
 /// A journal in one of the backups does not recover, or has no complete state.
-pub(crate) fn read(archives: &[Archive]) -> Result<MergedBackups, String> {
+pub(crate) fn read(archives: &[Archive], index: usize) -> Result<MergedBackups, String> {
     let (mut all, mut members) = (Vec::new(), Vec::new());
     for archive in archives {
-        let contents = read_journal(archive, &mut members);
+        let contents = read_journal(archive, index, &mut members);
         all.push(
             contents.map_err(|why| format!("the backup of replica {}: {why}", archive.identity.node.0))?,
         );
@@ -132,11 +130,10 @@ fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
 }
 
 /// Reads the journal of one backup, and adds the configuration of its snapshot to `members`.
-fn read_journal(archive: &Archive, members: &mut Vec<Members>) -> Result<Contents, String> {
-    let identity = &archive.identity;
-    let expected =
-        ExpectedOwner { cluster: identity.cluster, group: crate::format::GROUP, node: identity.node };
-    let mut hands = SyncDriver::new(Shielded::new(archive));
+fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> Result<Contents, String> {
+    let (expected, range) = archive.identity.journals().nth(index).ok_or("it has too few groups")?;
+    let journal = GroupJournal(archive, range);
+    let mut hands = SyncDriver::new(Shielded::new(&journal));
     let mut slots = Slots::default();
     let (_, outcome) = dry::recover(&mut hands, expected, &mut |record| slots.take(&record));
     let (mut journal, restored) = match outcome {

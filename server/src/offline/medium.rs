@@ -113,22 +113,35 @@ fn read(file: &File, range: Range) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// A file that a new journal is written to.
-pub(crate) struct Fresh(pub(crate) File);
+/// The journal of one group within a source.
+pub(crate) struct GroupJournal<'a>(pub(crate) &'a dyn JournalSource, pub(crate) Range);
 
-impl JournalSource for Fresh {
+impl JournalSource for GroupJournal<'_> {
     fn length(&self) -> u64 {
-        self.0.metadata().map_or(0, |found| found.len())
+        self.1.length.min(self.0.length().saturating_sub(self.1.at))
     }
 
     fn read(&self, range: Range) -> Result<Vec<u8>, Failure> {
-        read(&self.0, range)
+        self.0.read(Range { at: self.1.at + range.at, ..range })
+    }
+}
+
+/// A range of a file that a new journal is written to.
+pub(crate) struct Fresh(pub(crate) File, pub(crate) Range);
+
+impl JournalSource for Fresh {
+    fn length(&self) -> u64 {
+        self.1.length
+    }
+
+    fn read(&self, range: Range) -> Result<Vec<u8>, Failure> {
+        read(&self.0, Range { at: self.1.at + range.at, ..range })
     }
 }
 
 impl WritableSource for Fresh {
     fn write(&mut self, at: u64, bytes: &Buffer) -> Result<(), Failure> {
-        self.0.write_all_at(bytes, at).map_err(|why| match why.kind() {
+        self.0.write_all_at(bytes, self.1.at + at).map_err(|why| match why.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Failure::NoSpace,
             _ => Failure::Device,
         })

@@ -24,14 +24,14 @@ mod startup;
 mod text;
 
 use crate::exit_error::ExitError;
-use crate::format;
 use crate::identity::{self, DirectoryIdentity};
 use archive::Archive;
 pub(crate) use backup::run as backup;
 use examine::{Examination, Listing, examine};
-use medium::{JournalSource, LockedFile};
+use medium::{GroupJournal, JournalSource, LockedFile};
 use report::Report;
 pub(crate) use restore::run as restore;
+use seedfast_core::Range;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use std::io::{self, Write};
 use std::path::Path;
@@ -83,13 +83,35 @@ impl InspectedJournal {
         InspectedJournal { path: path.display().to_string(), source, identity, problems: Vec::new() }
     }
 
-    fn examine(&self, listing: Option<Listing>, each: &mut dyn FnMut(report::RecordReport)) -> Examination {
-        let expected = self.identity.as_ref().map(|identity| ExpectedOwner {
-            cluster: identity.cluster,
-            group: format::GROUP,
-            node: identity.node,
-        });
-        let mut examination = examine(&self.path, &*self.source, expected, listing, each);
+    fn groups(&self) -> usize {
+        self.identity.as_ref().map_or(1, |identity| identity.groups.into())
+    }
+
+    /// Returns the expected owner and the journal of the group with this index.
+    fn journal(&self, index: usize) -> (Option<ExpectedOwner>, GroupJournal<'_>) {
+        let (owner, range) =
+            self.identity.as_ref().and_then(|identity| identity.journals().nth(index)).unzip();
+        let range = range.filter(|_| self.groups() > 1).unwrap_or(Range { at: 0, length: u64::MAX });
+        (owner, GroupJournal(&*self.source, range))
+    }
+
+    fn examine(
+        &self,
+        index: usize,
+        listing: Option<Listing>,
+        each: &mut dyn FnMut(report::RecordReport),
+    ) -> Examination {
+        let (expected, journal) = self.journal(index);
+        let mut examination = examine(&self.path, &journal, expected, listing, each);
+        if examination
+            .metadata
+            .as_ref()
+            .is_some_and(|found| expected.is_none() && found.capacity <= journal.length() / 2)
+        {
+            examination.report.notes.push(
+                "further groups may follow in this file: name the data directory to check all".to_owned(),
+            );
+        }
         let report = &mut examination.report;
         report.problems.extend(self.problems.iter().cloned());
         if let (Some(identity), Some(metadata)) = (&self.identity, &examination.metadata)
@@ -110,12 +132,12 @@ impl InspectedJournal {
     }
 
     /// Starts a replica on a copy in memory, and adds the result to the report.
-    fn try_to_start(&self, examination: &mut Examination) {
+    fn try_to_start(&self, index: usize, examination: &mut Examination) {
         let report = &mut examination.report;
         let Some(metadata) = examination.metadata.as_ref().filter(|_| report.recovery.recovers) else {
             return;
         };
-        let start = startup::start(&*self.source, metadata);
+        let start = startup::start(&self.journal(index).1, metadata);
         match &start.halted {
             Some(why) => report.problems.push(format!("a replica that starts from it ends at once: {why}")),
             None if !start.ready => {
@@ -132,25 +154,33 @@ impl InspectedJournal {
 pub(crate) fn inspect(options: &cli::Inspect) -> Result<ExitCode, ExitError> {
     let subject = open(&options.path)?;
     let listing = options.records.then_some(Listing { slot: options.slot });
-    let mut records = Vec::new();
-    let examination = subject.examine(listing, &mut |record| records.push(record));
-    print(&examination.report, listing.map(|_| &records[..]), options.json)
+    each_group(&subject, |index| {
+        let mut records = Vec::new();
+        let examination = subject.examine(index, listing, &mut |record| records.push(record));
+        print(&examination.report, listing.map(|_| &records[..]), options.json)
+    })
 }
 
 /// `verify`: checks whether a replica starts from a journal, and prints its initial state.
 pub(crate) fn verify(options: &cli::Verify) -> Result<ExitCode, ExitError> {
     let subject = open(&options.path)?;
-    let mut examination = subject.examine(None, &mut |_| ());
-    subject.try_to_start(&mut examination);
-    print(&examination.report, None, options.json)
+    each_group(&subject, |index| {
+        let mut examination = subject.examine(index, None, &mut |_| ());
+        subject.try_to_start(index, &mut examination);
+        print(&examination.report, None, options.json)
+    })
+}
+
+/// Runs `report` for each group, and returns the highest exit code.
+fn each_group(
+    subject: &InspectedJournal,
+    report: impl Fn(usize) -> Result<u8, ExitError>,
+) -> Result<ExitCode, ExitError> {
+    (0..subject.groups()).try_fold(0, |code, index| Ok(report(index)?.max(code))).map(ExitCode::from)
 }
 
 /// Prints a report and returns the exit code.
-fn print(
-    report: &Report,
-    records: Option<&[report::RecordReport]>,
-    json: bool,
-) -> Result<ExitCode, ExitError> {
+fn print(report: &Report, records: Option<&[report::RecordReport]>, json: bool) -> Result<u8, ExitError> {
     let mut out = io::BufWriter::new(io::stdout().lock());
     let written = if json {
         #[derive(serde::Serialize)]
@@ -178,9 +208,9 @@ fn print(
         Err(why) if why.kind() == io::ErrorKind::BrokenPipe => {}
         Err(why) => return Err(ExitError::usage(format!("the report cannot be written: {why}"))),
     }
-    Ok(ExitCode::from(match (report.sound, report.recognised) {
+    Ok(match (report.sound, report.recognised) {
         (true, _) => 0,
         (false, true) => WRONG,
         (false, false) => NO_JOURNAL,
-    }))
+    })
 }

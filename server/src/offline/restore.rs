@@ -8,7 +8,7 @@
 use super::archive::{Archive, Unusable};
 use super::dry::{self, DryRunOutcome, SyncDriver};
 use super::history::{self, MergedBackups};
-use super::medium::{Fresh, LockedFile, WritableSource};
+use super::medium::{Fresh, GroupJournal, LockedFile, WritableSource};
 use super::{cli, former, startup};
 use crate::cli::MemberArgs;
 use crate::exit_error::ExitError;
@@ -18,8 +18,9 @@ use crate::size;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
 };
-use seedfast_core::paxos::Ballot;
+use seedfast_core::paxos::{Ballot, NEWEST_VERSION};
 use seedfast_core::storage::Failure;
+use seedfast_core::{GroupId, Range};
 use std::fs::OpenOptions;
 use std::path::Path;
 use xxhash_rust::xxh3::xxh3_64;
@@ -50,24 +51,38 @@ pub(crate) fn run(options: &cli::Restore) -> Result<(), ExitError> {
             source.cluster.0, other.identity.cluster.0
         )));
     }
+    if archives.iter().any(|archive| archive.identity.version > NEWEST_VERSION) {
+        return Err(ExitError::usage(
+            "the backups are of a newer version than this program supports: use a newer one",
+        ));
+    }
     let identity = identity(options, &source, &archives)?;
-    let history = history::read(&archives).map_err(ExitError::wrong)?;
-    let founding = identity.standing == DeviceOrigin::Founding;
-    let mut history = if founding { history } else { history.decided_only() };
-    let mut keys = 0;
+    let mut summaries = Vec::new();
     format::make_with(&identity, &options.data, |directory| {
         let journal = journal(directory);
-        if identity.size != source.size {
-            former::condense(&mut history, &source, directory, identity.size)?;
-        }
         let at = journal.display();
-        let file = OpenOptions::new().read(true).write(true).open(&journal);
-        let file = file.map_err(|why| ExitError::usage(format!("{at} cannot be written: {why}")))?;
-        fill(&mut SyncDriver::new(Fresh(file)), &at.to_string(), &identity, &history)?;
-        keys = check(&journal, &identity, &history)?;
+        for (index, (ExpectedOwner { group, .. }, range)) in identity.journals().enumerate() {
+            let history = history::read(&archives, index).map_err(ExitError::wrong)?;
+            let founding = identity.standing == DeviceOrigin::Founding;
+            let mut history = if founding { history } else { history.decided_only() };
+            if identity.size != source.size {
+                former::condense(&mut history, &source, group, directory, identity.size)?;
+            }
+            let file = OpenOptions::new().read(true).write(true).open(&journal);
+            let file = file.map_err(|why| ExitError::usage(format!("{at} cannot be written: {why}")))?;
+            fill(&mut SyncDriver::new(Fresh(file, range)), &at.to_string(), &identity, group, &history)?;
+            let keys = check(&journal, range, &identity, &history)?;
+            let label = if identity.groups > 1 { format!("group {}: ", group.0) } else { String::new() };
+            summaries.push(format!(
+                "{label}everything below slot {}, {keys} keys; backups made at {}",
+                history.end,
+                times(&archives)
+            ));
+            summaries.extend(founding.then(|| label + &completeness(&source, &history)));
+        }
         Ok(())
     })?;
-    print_summary(options, &identity, &source, &archives, &history, keys);
+    print_summary(options, &identity, &summaries);
     Ok(())
 }
 
@@ -88,6 +103,8 @@ fn identity(
         members: cluster.clone(),
         media,
         size,
+        groups: source.groups,
+        version: if *replace { source.version } else { NEWEST_VERSION },
         standing,
         joined: false,
     };
@@ -98,7 +115,7 @@ fn identity(
             }
             let name = founded(name, archives);
             let size = size.unwrap_or(source.size);
-            Ok(made(cluster.id(Some(&name), size), Some(name), size, DeviceOrigin::Founding))
+            Ok(made(cluster.id(Some(&name), size, source.groups), Some(name), size, DeviceOrigin::Founding))
         }
         (None, true) => {
             if size.is_some_and(|size| size != source.size) {
@@ -107,7 +124,7 @@ fn identity(
                     size::print(source.size)
                 )));
             }
-            if cluster.id(source.name.as_deref(), source.size) != source.cluster {
+            if cluster.id(source.name.as_deref(), source.size, source.groups) != source.cluster {
                 return Err(ExitError::usage(format!(
                     "--cluster names another cluster than the one of the backup, which is {}: correct it, or found a \
                      new one with --found",
@@ -150,9 +167,10 @@ pub(crate) fn fill(
     hands: &mut SyncDriver<Fresh>,
     at: &str,
     identity: &DirectoryIdentity,
+    group: GroupId,
     history: &MergedBackups,
 ) -> Result<Metadata, ExitError> {
-    let expected = ExpectedOwner { cluster: identity.cluster, group: format::GROUP, node: identity.node };
+    let expected = ExpectedOwner { cluster: identity.cluster, group, node: identity.node };
     let (_, outcome) = dry::recover(hands, expected, &mut |_| ());
     let DryRunOutcome::Recovered(mut journal, _) = outcome else {
         return Err(ExitError::usage(format!("{at} cannot be read back")));
@@ -249,9 +267,15 @@ fn commit(hands: &mut SyncDriver<Fresh>, journal: &mut Journal, decided: u64) ->
 }
 
 /// Starts a replica on the new journal to check it. Returns the number of its keys.
-fn check(path: &Path, identity: &DirectoryIdentity, history: &MergedBackups) -> Result<usize, ExitError> {
+fn check(
+    path: &Path,
+    range: Range,
+    identity: &DirectoryIdentity,
+    history: &MergedBackups,
+) -> Result<usize, ExitError> {
     let at = path.display();
     let source = LockedFile::open(path).map_err(|why| ExitError::usage(why.to_string()))?;
+    let source = GroupJournal(&source, range);
     let examined = super::examine::examine(&at.to_string(), &source, None, None, &mut |_| ());
     let Some(metadata) = examined.metadata.filter(|_| examined.report.sound) else {
         return Err(ExitError::wrong(format!("{at} was restored and fails verification: report this bug")));
@@ -272,17 +296,10 @@ fn check(path: &Path, identity: &DirectoryIdentity, history: &MergedBackups) -> 
     }
 }
 
-fn print_summary(
-    options: &cli::Restore,
-    identity: &DirectoryIdentity,
-    source: &DirectoryIdentity,
-    archives: &[Archive],
-    history: &MergedBackups,
-    keys: usize,
-) {
+fn print_summary(options: &cli::Restore, identity: &DirectoryIdentity, groups: &[String]) {
     let data = options.data.display();
     print_line!("{data}: replica {} of cluster {:032x}", identity.node.0, identity.cluster.0);
-    print_line!("everything below slot {}, {keys} keys; backups made at {}", history.end, times(archives));
+    groups.iter().for_each(|line| print_line!("{line}"));
     if identity.standing == DeviceOrigin::Replacement {
         print_line!("it takes the place of a lost replica: it learns from the others, and never votes");
         return;
@@ -292,6 +309,10 @@ fn print_summary(
          --cluster, once; one that is lost later is made with `format --replacement` or `restore --replace`",
         identity.name.as_deref().unwrap_or_default()
     );
+}
+
+/// Returns the sentence that states whether a history contains every acknowledged write.
+fn completeness(source: &DirectoryIdentity, history: &MergedBackups) -> String {
     // A stop-sign that is not known to be decided leaves open which configuration acknowledged the last writes.
     let voters_at = |slot| history.members_at(slot).map_or(source.members.voters(), |members| members.voters);
     let shares = (history.decided..=history.end)
@@ -299,15 +320,15 @@ fn print_summary(
         .map(|voters| (history.voters.and(voters).len(), voters.len()));
     let (of, members) = shares.min_by_key(|(of, members)| *of > members / 2).unwrap_or_default();
     if of > members / 2 {
-        print_line!(
+        format!(
             "{of} of {members} replicas: every write acknowledged before the first backup was made is included"
-        );
+        )
     } else {
-        print_line!(
+        format!(
             "{of} of {members} replicas, which is not a majority: {} values are treated as decided although that is not \
              certain, and writes that other replicas acknowledged may be missing; use backups of a majority to avoid this",
             history.end - history.decided
-        );
+        )
     }
 }
 

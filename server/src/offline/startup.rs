@@ -72,8 +72,7 @@ impl<M: WritableSource> OfflineReplica<M> {
     /// The reason why it cannot start.
     pub(crate) fn begin(medium: M, metadata: &Metadata) -> Result<(Self, ReplicaStatus), String> {
         let identity = metadata.identity;
-        let mut config = format::config(metadata.capacity, PeerSet::one(identity.node));
-        config.group = identity.group;
+        let mut config = format::config(metadata.capacity, identity.group, PeerSet::one(identity.node));
         // A journal that this server did not format may have smaller segments; nothing is proposed here.
         config.batch_bytes =
             config.batch_bytes.min(metadata.layout.segment.saturating_sub(SPARE).max(1) as u32);

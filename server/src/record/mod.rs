@@ -17,18 +17,23 @@ use recordings::RecordingDirectory;
 pub(crate) use renew::again;
 use renew::{Renewal, is_again, is_worth};
 use seedfast_core::paxos::Config;
+use seedfast_core::process::Room;
 use seedfast_core::recording::{Recorder, RecordingEnd};
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
 use seedfast_core::transport::MeshView;
-use seedfast_core::{Input, NodeId, Now, Output, Start};
+use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process, Start};
 use seedfast_kv::{Limits, recorded};
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::task::Poll;
 use tape::Tape;
 use tracing::warn;
+
+/// The lowest limit of recordings, in bytes.
+const SMALLEST: u64 = 1 << 20;
 
 /// The options for recordings.
 #[derive(Args, Clone)]
@@ -60,15 +65,29 @@ pub(crate) struct Options {
     restart: Option<u32>,
 }
 
+impl Options {
+    /// Returns the options for one of `groups` groups, which has a subdirectory and an equal share of the limit.
+    pub(crate) fn of_group(&self, group: GroupId, groups: u8) -> Self {
+        let own = |all: PathBuf| if groups > 1 { all.join(format!("group-{}", group.0)) } else { all };
+        Options {
+            directory: self.directory.clone().map(own),
+            limit: (self.limit / u64::from(groups)).max(SMALLEST),
+            ..*self
+        }
+    }
+}
+
 fn limit(text: &str) -> Result<u64, String> {
     match size::parse(text)? {
-        bytes @ 0x10_0000.. => Ok(bytes),
+        bytes @ SMALLEST.. => Ok(bytes),
         _ => Err("a recording needs at least 1MiB".into()),
     }
 }
 
-/// Observes one run of a replica, and records it if the options ask for that.
-pub(crate) struct RecordingTap {
+/// The replica of one group, whose run is recorded if the options ask for that. The recording contains only this
+/// group, so it is replayed in the same way however many share the process.
+pub(crate) struct RecordedReplica {
+    options: Options,
     recorder: Option<Recorder<Tape>>,
     shared: SharedReplica,
     /// Whether the recording became full while the replica served, so that a restart is worthwhile.
@@ -77,13 +96,13 @@ pub(crate) struct RecordingTap {
     over: bool,
 }
 
-impl RecordingTap {
+impl RecordedReplica {
     /// Begins to record the run that begins with `start`.
     ///
     /// # Errors
     /// The directory cannot be used.
     pub(crate) fn begin(
-        options: &Options,
+        options: Options,
         config: &Config,
         limits: Limits,
         start: &Start,
@@ -102,19 +121,18 @@ impl RecordingTap {
         };
         let header = || recorded::header(config, limits, start, now.wall);
         let recorder = tape.map(|tape| Recorder::new(&header(), tape));
-        Ok(RecordingTap { recorder, shared, full: Rc::default(), over: false })
+        Ok(RecordedReplica { options, recorder, shared, full: Rc::default(), over: false })
     }
 
     /// Returns a future that completes once the replica should restart because its recording is full. It never
     /// completes if the options do not ask for restarts.
     pub(crate) fn renewal(
         &self,
-        options: &Options,
         runtime: &RealRuntime,
         node: NodeId,
         mesh: MeshView<RealRuntime>,
-    ) -> impl Future<Output = ()> + 'static {
-        let (options, shared, full) = (options.clone(), self.shared.clone(), self.full.clone());
+    ) -> impl Future<Output = ()> + use<> {
+        let (options, shared, full) = (self.options.clone(), self.shared.clone(), self.full.clone());
         Renewal { options, shared, full, node, mesh }.due(runtime.clone())
     }
 
@@ -129,21 +147,18 @@ impl RecordingTap {
     }
 }
 
-impl Tap for RecordingTap {
-    fn input(&mut self, now: Now, input: &Input) {
-        if let Some(recorder) = &mut self.recorder {
-            recorder.input(now, input);
+impl Process for RecordedReplica {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let (is_last, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
+        self.recorder.iter_mut().for_each(|recorder| recorder.input(now, &input));
+        self.shared.turn(now, input, out);
+        if is_last {
+            self.shared.publish();
         }
-    }
-
-    fn outputs(&mut self, outputs: &[Output]) {
-        if let Some(recorder) = &mut self.recorder {
-            recorder.outputs(outputs);
-        }
-    }
-
-    fn burst(&mut self) {
-        if let Some(recorder) = &mut self.recorder {
+        let Some(recorder) = &mut self.recorder else { return };
+        let outputs = &out.outputs()[earlier..];
+        recorder.outputs(outputs);
+        if is_last {
             recorder.burst();
             if let Some(end) = recorder.ended().filter(|_| !self.over) {
                 self.over = true;
@@ -151,4 +166,25 @@ impl Tap for RecordingTap {
             }
         }
     }
+
+    fn room(&self, group: GroupId) -> Room {
+        self.shared.get().room(group)
+    }
+
+    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
+        self.shared.get().response_size(group, request)
+    }
+}
+
+/// Completes as soon as one of the [renewals](RecordedReplica::renewal) does.
+pub(crate) async fn first_of(renewals: Vec<impl Future<Output = ()>>) {
+    let mut renewals: Vec<_> = renewals.into_iter().map(Box::pin).collect();
+    poll_fn(|cx| {
+        renewals
+            .iter_mut()
+            .map(|renewal| renewal.as_mut().poll(cx))
+            .find(Poll::is_ready)
+            .unwrap_or(Poll::Pending)
+    })
+    .await
 }

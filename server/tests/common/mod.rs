@@ -61,11 +61,11 @@ pub(crate) fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Returns `count` ports of loopback that were free a moment ago and that the kernel does not assign to outgoing
-/// connections.
+/// connections. The three ports after each are left for the native clients of further groups.
 pub(crate) fn free_ports(count: usize) -> Vec<u16> {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     let ports = std::iter::from_fn(|| {
-        let number = (std::process::id() % 250) * 40 + u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
+        let number = (std::process::id() % 250) * 40 + u32::from(TAKEN.fetch_add(4, Ordering::Relaxed));
         Some(22_000 + (number % 10_000) as u16)
     });
     ports.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect()
@@ -265,6 +265,18 @@ impl Cluster {
             node.child.is_some() && ask(node.clients, &["EXISTS", "nothing"]).is_ok_and(|reply| reply == "0")
         };
         until("a leader", || self.nodes.iter().position(serves))
+    }
+
+    /// Runs a command against the leader, and returns its exit code and everything that it printed.
+    pub(crate) fn tool(&self, words: &[&str]) -> (Option<i32>, String) {
+        let server = format!("127.0.0.1:{}", self.nodes[self.leader()].clients);
+        let output = run(&[words, &["--server", &server]].concat());
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
+    }
+
+    /// Repeats a command until it succeeds, as an operator would after a change of the leader.
+    pub(crate) fn succeed(&self, words: &[&str]) -> String {
+        until(&words.join(" "), || Some(self.tool(words)).filter(|(code, _)| *code == Some(0))).1
     }
 
     /// Returns the reply of a replica to `INFO`, or nothing if it cannot be reached.

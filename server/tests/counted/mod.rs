@@ -17,6 +17,7 @@ use seedfast_core::{
 };
 use seedfast_kv::native::{self, frame::put_request};
 use seedfast_kv::server::{self, Limits, Member, RespService, Settings};
+use seedfast_kv::slot_map::SlotMap;
 use seedfast_kv::{Command, Store, resp};
 use seedfast_runtime_real::device::create;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
@@ -107,8 +108,14 @@ async fn replica(runtime: RealRuntime, plan: Plan) {
         peer_port: peers[usize::from(index)],
     };
     let members = (0..NODES).map(member).collect();
-    let settings =
-        Settings { cluster: CLUSTER, node, group: GROUP, members, version: "0", limits: Limits::DEFAULT };
+    let settings = Settings {
+        cluster: CLUSTER,
+        node,
+        groups: SlotMap::single(GROUP),
+        members,
+        version: "0",
+        limits: Limits::DEFAULT,
+    };
     let service = RespService::new(settings, move || clock.now());
     let mut listener = runtime.listen(&address(&client_ports[me])).await.expect("a free address");
     let (host, shared) = (runtime.clone(), (service.clone(), clients.clone()));

@@ -10,6 +10,9 @@ use std::collections::BTreeSet;
 pub(crate) struct Mutant {
     /// Its name, unique in all lists.
     pub(crate) id: String,
+    /// The name of its list, without the extension.
+    #[serde(skip)]
+    pub(crate) list: String,
     /// The bug, in one sentence.
     pub(crate) bug: String,
     /// The source file, relative to the repository.
@@ -43,7 +46,8 @@ pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
         let file: MutantFile = toml::from_str(&shell::read(&path)?).map_err(|error| {
             TaskError::Cannot(format!("{} is not a valid list of mutants: {error}", shell::name(&path)))
         })?;
-        all.extend(file.mutant);
+        let list = path.file_stem().unwrap_or_default().to_string_lossy();
+        all.extend(file.mutant.into_iter().map(|mutant| Mutant { list: list.to_string(), ..mutant }));
     }
     let mut ids = BTreeSet::new();
     if let Some(twice) = all.iter().find(|mutant| !ids.insert(mutant.id.as_str())) {
@@ -52,10 +56,11 @@ pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
     if all.is_empty() { cannot("scenarios/mutants contains no mutant") } else { Ok(all) }
 }
 
-/// Selects the mutants with one of these ids or sources, or all if `names` is empty.
+/// Selects the mutants with one of these ids, lists or sources, or all if `names` is empty.
 pub(crate) fn choose(all: &[Mutant], names: &[String]) -> TaskResult<Vec<Mutant>> {
-    let is_called =
-        |mutant: &Mutant, name: &String| mutant.id == *name || mutant.source.as_ref() == Some(name);
+    let is_called = |mutant: &Mutant, name: &String| {
+        mutant.id == *name || mutant.list == *name || mutant.source.as_ref() == Some(name)
+    };
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|mutant| is_called(mutant, name))) {
         return cannot(format!("scenarios/mutants has no mutant `{unknown}`"));
     }

@@ -5,6 +5,7 @@
 //! interrupted search continues where it stopped, and only new mutants are run again.
 
 mod list;
+mod medians;
 mod plant;
 mod report;
 mod search;
@@ -33,8 +34,12 @@ pub(crate) fn run(options: &Options) -> TaskResult {
         return Ok(());
     }
     let copies = Copies::of_the_tree()?;
-    let binary = build(&all, &files, &copies)?;
+    let binary = build(&all, &files, &copies, Flavour::USUAL)?;
     let seeds = options.number("seeds", SEEDS)?;
+    if options.has("ranges") {
+        let binaries = [binary, build(&all, &files, &copies, Flavour::PRODUCTION)?];
+        return medians::run(&chosen, &binaries, seeds, options.number("ranges", 1)?);
+    }
     let mut kept = ResultCache::open(&copies);
     let search = MutantSearch { binary: &binary, seeds, jobs: options.value("jobs") };
     eprintln!("to run a single mutant: {}=ID {} run", search::SWITCH, shell::name(binary.path()));
@@ -88,12 +93,17 @@ fn plant(mutants: &[Mutant]) -> TaskResult<BTreeMap<String, String>> {
 }
 
 /// Builds the copy with all mutants and the switch that selects one.
-fn build(mutants: &[Mutant], files: &BTreeMap<String, String>, copies: &Copies) -> TaskResult<Binary> {
+fn build(
+    mutants: &[Mutant],
+    files: &BTreeMap<String, String>,
+    copies: &Copies,
+    flavour: Flavour,
+) -> TaskResult<Binary> {
     let mut change = String::new();
     files.iter().for_each(|(name, text)| change.extend([name, text.as_str()]));
     mutants.iter().for_each(|mutant| change.push_str(&mutant.id));
     // This binary runs hundreds of campaigns, so all optimisations pay.
-    let built = copies.build("mutants", Flavour::USUAL, &[], change.as_bytes(), |tree| {
+    let built = copies.build("mutants", flavour, &[], change.as_bytes(), |tree| {
         for (name, text) in files {
             shell::write(&tree.join(name), text)?;
         }

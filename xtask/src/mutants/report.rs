@@ -140,6 +140,7 @@ mod tests {
         let text = |text: &str| text.to_owned();
         let mutant = Mutant {
             id: text(id),
+            list: text("a"),
             bug: text("A bug."),
             file: text("a.rs"),
             function: None,

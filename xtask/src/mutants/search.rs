@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// The environment variable that selects the mutant in the copy's binary.
 pub(super) const SWITCH: &str = "SEEDFAST_MUTANT";
 /// The first seed. It is the same for all runs, so that mutants can be compared with the original.
-const FIRST: u64 = 1_000_003;
+pub(super) const FIRST: u64 = 1_000_003;
 /// Number of seeds of the explorer of crash images that are run with [`SEEDS`] seeds of the default mix.
 const EXPLORER_SEEDS: u64 = 40;
 /// Limit of a campaign's virtual memory in KiB; the original needs a tenth of it.
@@ -114,14 +114,21 @@ impl MutantSearch<'_> {
                 _ => {}
             }
         }
-        let found = self.run(mutant, scenario, limit)?;
+        let found = self.run(mutant, scenario, FIRST, limit)?;
         kept.put(key, found.clone())?;
         Ok(found)
     }
 
-    fn run(&self, mutant: Option<&Mutant>, scenario: &str, limit: u64) -> TaskResult<CampaignResult> {
+    /// Runs `limit` seeds from `first` on.
+    pub(super) fn run(
+        &self,
+        mutant: Option<&Mutant>,
+        scenario: &str,
+        first: u64,
+        limit: u64,
+    ) -> TaskResult<CampaignResult> {
         let output = |end: &str| shell::target().join(format!("bugs/mutant.{end}"));
-        let seeds = format!("{FIRST}..{}", FIRST + limit);
+        let seeds = format!("{first}..{}", first + limit);
         // The shell sets the memory limit. If its `ulimit` cannot, the campaign runs without one.
         let mut command = shell::command("sh");
         command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(self.binary.path());
@@ -149,7 +156,7 @@ impl MutantSearch<'_> {
                         shell::line(&command)
                     ))
                 })?;
-                read(&summary, scenario, limit)
+                read(&summary, scenario, first, limit)
             }
             None => Ok(caught("hang")),
             Some(Some(3)) => Ok(caught("mismatch")),
@@ -167,7 +174,7 @@ impl MutantSearch<'_> {
 }
 
 /// Reads a campaign's result from the JSON object that it printed.
-fn read(summary: &Value, scenario: &str, limit: u64) -> TaskResult<CampaignResult> {
+fn read(summary: &Value, scenario: &str, first: u64, limit: u64) -> TaskResult<CampaignResult> {
     let failure = if scenario == EXPLORER { explored_failure(summary)? } else { first_failure(summary) };
     let Some(FirstFailure { seed, invariant }) = failure else {
         return match summary["failures"].as_u64() {
@@ -182,7 +189,7 @@ fn read(summary: &Value, scenario: &str, limit: u64) -> TaskResult<CampaignResul
     let rows = summary["failed"].as_array().into_iter().flatten().chain([&summary["stuck"]]);
     let name = rows.filter(|row| row["seed"] == seed).find_map(|row| row["scenario"].as_str());
     let by = CaughtBy { scenario: name.unwrap_or(scenario).to_owned(), seed: Some(seed), invariant };
-    Ok(CampaignResult { seeds: seed - FIRST + 1, by: Some(by) })
+    Ok(CampaignResult { seeds: seed - first + 1, by: Some(by) })
 }
 
 /// Runs a command until it exits; `None` if it exceeded `limit` and was killed.
@@ -262,11 +269,11 @@ mod tests {
     fn the_number_of_seeds_is_read_from_the_json_result() {
         let failed = json!({ "seeds": 9, "failures": 1, "stuck": null,
             "failed": [{ "seed": FIRST + 7, "invariant": "I4", "scenario": "crashes" }] });
-        let found = read(&failed, "", 100).ok().expect("it is one");
+        let found = read(&failed, "", FIRST, 100).ok().expect("it is one");
         assert_eq!(found.seeds, 8);
         assert!(found.by.is_some_and(|by| by.scenario == "crashes" && by.invariant == "I4"));
         let held = json!({ "seeds": 50, "failures": 0, "stuck": null, "failed": [] });
-        let found = read(&held, "", 100).ok().expect("it is one");
+        let found = read(&held, "", FIRST, 100).ok().expect("it is one");
         assert!(found.seeds == 50 && found.by.is_none());
     }
 

@@ -88,6 +88,7 @@ pub(crate) struct ClusterSetup {
 pub(crate) struct TortureCluster {
     observed: bool,
     leases: bool,
+    groups: u64,
     binary: PathBuf,
     out: PathBuf,
     nodes: Vec<ReplicaProcess>,
@@ -182,6 +183,7 @@ impl TortureCluster {
         let cluster = TortureCluster {
             observed: setup.observed,
             leases: settings.leases,
+            groups: settings.groups,
             binary: binary.into(),
             out: settings.out.clone(),
             nodes,
@@ -193,17 +195,10 @@ impl TortureCluster {
         for node in &cluster.nodes {
             let (id, size) = (node.replica.id.to_string(), format!("{}KiB", setup.journal >> 10));
             let mut format = cluster.program();
-            format.args([
-                "format",
-                "--id",
-                &id,
-                "--cluster",
-                &node.list,
-                "--name",
-                "torture",
-                "--size",
-                &size,
-            ]);
+            format
+                .args(["format", "--id", &id, "--cluster", &node.list])
+                .args(["--name", "torture", "--size", &size]);
+            format.args(settings.other_binary.iter().flat_map(|_| ["--compatible", "1"]));
             if node.replica.id == 1 && setup.mapped {
                 format.arg("--nvm");
             }
@@ -289,7 +284,11 @@ impl TortureCluster {
         node.builds.reverse();
         let (id, native) = (node.replica.id.to_string(), format!("127.0.0.1:{}", node.replica.native));
         let peers = format!("127.0.0.1:{}", node.peers);
-        serve.args(["serve", "--id", &id, "--native", &native]);
+        serve.args(["serve", "--id", &id]);
+        // The ports that further groups would use belong to other replicas.
+        if self.groups == 1 {
+            serve.args(["--native", &native]);
+        }
         if !node.list.is_empty() {
             serve.args(["--cluster", &node.list]);
         }

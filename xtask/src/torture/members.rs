@@ -1,5 +1,8 @@
 //! Changes the members under load. A cluster grows from one replica to five and shrinks to three, and the pauses of
 //! its writers are measured. Then disks are lost and replaced, while replicas are killed in the middle of the change.
+//!
+//! With another build, the first part is an upgrade instead: five replicas are killed and change their builds back and
+//! forth, the version is raised, and two are removed.
 
 use super::cluster::{ClusterSetup, TortureCluster};
 use super::failover::{JOURNAL, WRITERS, conclude, wait_until_steady};
@@ -15,14 +18,35 @@ use std::time::{Duration, Instant};
 pub(super) fn run(settings: &TortureSettings, binary: &Path, replacements: u8) -> TaskResult {
     let setup = ClusterSetup { journal: JOURNAL, disks: false, mapped: false, observed: false };
     let mut cluster = TortureCluster::format(settings, binary, setup)?;
-    cluster.start_alone(JOURNAL)?;
+    match settings.other_binary {
+        Some(_) => (0..cluster.len()).try_for_each(|index| cluster.start(index))?,
+        None => cluster.start_alone(JOURNAL / settings.groups.next_power_of_two().min(16))?,
+    }
     let writers = Writers::begin(WRITERS, &cluster.replicas(), settings.value_bytes);
-    let changed = grow_and_shrink(&mut cluster, &writers).and_then(|()| {
+    let prepared = match settings.other_binary {
+        Some(_) => upgrade(&mut cluster, &writers, replacements, settings.seed),
+        None => grow_and_shrink(&mut cluster, &writers),
+    };
+    let changed = prepared.and_then(|()| {
         (6..6 + replacements).try_for_each(|id| replace(&mut cluster, &writers, id, settings.seed))?;
         println!("{replacements} lost disks were replaced, with {} kills", cluster.counts.kills);
         Ok(())
     });
     conclude(settings, cluster, writers, changed)
+}
+
+fn upgrade(cluster: &mut TortureCluster, writers: &Writers, rounds: u8, seed: u64) -> TaskResult {
+    for round in 0..u64::from(rounds) {
+        let victims = 1 << wait_until_steady(cluster, writers)? | mix(mix(seed) ^ round);
+        (0..cluster.len())
+            .filter(|index| victims >> index & 1 == 1)
+            .try_for_each(|index| cluster.kill(index))?;
+        (0..cluster.len()).try_for_each(|index| cluster.start(index))?;
+    }
+    println!("replicas changed their builds {} times", cluster.counts.kills);
+    cluster.finish_upgrade()?;
+    (0..2).try_for_each(|_| cluster.remove_first())?;
+    wait_until_steady(cluster, writers).map(drop)
 }
 
 fn grow_and_shrink(cluster: &mut TortureCluster, writers: &Writers) -> TaskResult {

@@ -42,10 +42,12 @@ pub(crate) struct TortureSettings {
     pub(crate) failover: Option<u64>,
     /// Whether the leader is asked to hand over during this measurement, and no replica is killed.
     pub(crate) planned: bool,
-    /// Another build of the server. Each replica changes between the two whenever it starts.
+    /// A build of the server with version 1. Each replica changes between the two whenever it starts.
     pub(crate) other_binary: Option<PathBuf>,
     /// Whether leaders serve reads under leases.
     pub(crate) leases: bool,
+    /// Number of groups.
+    pub(crate) groups: u64,
     /// Length in bytes of the values that are written during this measurement.
     pub(crate) value_bytes: usize,
     /// Time between the kill of the leader and the restart of all other replicas during this measurement.
@@ -56,7 +58,7 @@ pub(crate) struct TortureSettings {
 const LONGEST_VALUE: u64 = 255 << 10;
 
 /// The flags of the task, for [`Options::only`].
-pub(crate) const FLAGS: [&str; 19] = [
+pub(crate) const FLAGS: [&str; 20] = [
     "nodes",
     "for",
     "rounds",
@@ -74,6 +76,7 @@ pub(crate) const FLAGS: [&str; 19] = [
     "members",
     "other-binary",
     "leases",
+    "groups",
     "value-bytes",
     "restart-after",
 ];
@@ -107,6 +110,10 @@ impl TortureSettings {
             true => Some(options.number("failover", 1)?),
             false => None,
         };
+        let groups = options.number("groups", 1)?;
+        if groups > 1 && (!options.has("members") || options.has("other-binary")) {
+            return cannot("--groups needs --members, and no --other-binary");
+        }
         let out = options.value("out").map_or_else(
             || shell::target().join("torture").join(format!("{seed}-{}", std::process::id())),
             PathBuf::from,
@@ -124,6 +131,7 @@ impl TortureSettings {
             keep: options.has("keep"),
             failover,
             other_binary: options.value("other-binary").map(|path| shell::root().join(path)),
+            groups,
             leases: options.has("leases"),
             planned: options.has("planned"),
             value_bytes: value_bytes as usize,

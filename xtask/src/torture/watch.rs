@@ -36,7 +36,10 @@ fn poll(connection: &mut RespConnection, within: Duration) -> Option<ReportedSta
     let Ok(RespValue::Bytes(bytes)) = answer else { return None };
     let text = String::from_utf8_lossy(&bytes);
     let value = |name: &str| {
-        let named = |line: &str| Some(line.strip_prefix(name)?.strip_prefix(':')?.to_owned());
+        // Of several groups, the first one is watched.
+        let named = |line: &str| {
+            Some(line.trim_start_matches("group1_").strip_prefix(name)?.strip_prefix(':')?.to_owned())
+        };
         text.lines().find_map(named)
     };
     Some(ReportedStatus {

@@ -1,7 +1,7 @@
 //! The leader's side of a change of the members: it finishes its requests, and ends the configuration with a stop-sign.
 
 use super::Leader;
-use crate::id::{NodeId, PeerSet};
+use crate::id::NodeId;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch;
 use crate::paxos::log::Value;
@@ -36,14 +36,11 @@ impl Leader {
     ) -> Result<(), ChangeRefused> {
         let config = &acceptor.config;
         let is_open = matches!(self.closing, ChangePhase::Open { not_before } if not_before <= now.monotonic);
-        if !is_open || self.is_transferring() || acceptor.log.decided() <= self.barrier {
+        if !is_open || self.is_transferring() || !self.has_caught_up(acceptor) {
             return Err(ChangeRefused::Busy);
         }
-        // A configuration without a running quorum could not even undo the change. A peer that has not replied in this
-        // term has the time of the election as that of its last reply.
-        let is_recent = |at| self.begun < at && now.monotonic < at + config.election_min;
-        let silent: PeerSet =
-            self.peers.iter().filter(|peer| !is_recent(peer.last_reply)).map(|peer| peer.node).collect();
+        // A configuration without a running quorum could not even undo the change.
+        let silent = self.silent(acceptor, now);
         if next.voters.len() - next.voters.and(silent).len() < next.voters.majority() {
             let may_reply = now.monotonic < self.begun + config.election_min;
             return Err(if may_reply { ChangeRefused::Busy } else { ChangeRefused::NoQuorum });

@@ -95,13 +95,12 @@ impl Leader {
         }
     }
 
-    /// Gives up the leases of all rounds so far, so that a successor need not wait for their end.
+    /// Gives up the leases of all rounds so far, so that a successor need not wait for their end. A leader that uses
+    /// no leases does so too, because its followers may grant them.
     pub(crate) fn release_lease(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
-        if acceptor.config.has_leases() {
-            self.lease.rounds.clear();
-            self.peers.iter_mut().for_each(|peer| peer.lease.until = Instant::ZERO);
-            let release = Message::LeaseRelease(LeaseRelease { ballot: self.ballot, round: self.round });
-            acceptor.send(acceptor.config.voters, &release, turn.out);
-        }
+        self.lease.rounds.clear();
+        self.peers.iter_mut().for_each(|peer| peer.lease.until = Instant::ZERO);
+        let release = Message::LeaseRelease(LeaseRelease { ballot: self.ballot, round: self.round });
+        acceptor.send(acceptor.config.voters, &release, turn.out);
     }
 }

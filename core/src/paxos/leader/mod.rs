@@ -6,6 +6,7 @@ mod heartbeat;
 mod lease;
 mod propose;
 mod transfer;
+mod upgrade;
 
 use super::acceptor::Acceptor;
 use super::batch::{BatchBuilder, stop_sign};
@@ -26,6 +27,7 @@ use closing::ChangePhase;
 use lease::{LeaderLease, PeerLease};
 pub(crate) use propose::FRAME_BYTES;
 use transfer::LeaderTransfer;
+use upgrade::PendingUpgrade;
 
 /// The first read round of a term. Its value has no meaning; it starts just below 2^32, so that every longer term
 /// exercises rounds that need more than 32 bits. Each peer counts as having confirmed this round from the beginning,
@@ -70,6 +72,7 @@ pub(crate) struct Leader {
     failed_transfers: u32,
     closing: ChangePhase,
     lease: LeaderLease,
+    upgrade: Option<PendingUpgrade>,
 }
 
 /// A leader's record of one peer.
@@ -112,8 +115,15 @@ impl Leader {
     /// This leader cannot distinguish a decided value from one that only a minority voted for. Proposing the reported
     /// value again under the new ballot is right in both cases (I6). Without the no-ops for open slots, nothing after
     /// them could be applied (I11). The last no-op is needed for reads: they wait until it is applied, and with it
-    /// everything that earlier leaders decided. It also announces the new leader, so no heartbeat is sent yet.
-    pub(crate) fn begin(acceptor: &mut Acceptor, turn: &mut Turn<'_>, mut candidate: Candidate) -> Self {
+    /// everything that earlier leaders decided. It also announces the new leader to the voters.
+    ///
+    /// The first no-op contains `settings`. In a new group it is in slot 0, so they precede every command.
+    pub(crate) fn begin(
+        acceptor: &mut Acceptor,
+        turn: &mut Turn<'_>,
+        mut candidate: Candidate,
+        mut settings: Vec<u8>,
+    ) -> Self {
         let (now, config) = (turn.now, &acceptor.config);
         let end = candidate.end(&acceptor.log);
         let mut best = core::mem::take(&mut candidate.best);
@@ -149,6 +159,7 @@ impl Leader {
             failed_transfers: 0,
             closing: ChangePhase::Open { not_before: now.monotonic },
             lease: LeaderLease::default(),
+            upgrade: None,
             transfer: LeaderTransfer::None { not_before: now.monotonic },
         };
         let mut slot = from;
@@ -164,7 +175,7 @@ impl Leader {
                         // A quorum reported no vote here, and has promised to cast none under a lower ballot. So no
                         // value was or will be decided here under an earlier ballot, and any value is safe (I6).
                         turn.out.sometimes(true, "hole-filled");
-                        no_op(acceptor, now)
+                        no_op(acceptor, now, &mut settings)
                     }
                 };
                 // Votes in partial reports were respected as well, so the quorum depends on the slot.
@@ -178,7 +189,7 @@ impl Leader {
             // This leader only completes the change that its predecessor began. Nothing may follow it (C1).
             (leader.closing, leader.next) = (ChangePhase::Stopped, end);
         } else {
-            let barrier = no_op(acceptor, now);
+            let barrier = no_op(acceptor, now, &mut settings);
             leader.propose(acceptor, turn, end, barrier);
         }
         leader.send_proposals(acceptor, turn);
@@ -190,6 +201,18 @@ impl Leader {
             turn.out.timer(timer.id(), Some(now.monotonic + after));
         }
         leader
+    }
+
+    /// Whether this leader's first slot is decided, and with it everything of its predecessors.
+    pub(crate) fn has_caught_up(&self, acceptor: &Acceptor) -> bool {
+        acceptor.log.decided() > self.barrier
+    }
+
+    /// The peers that have not replied recently. One that has not replied in this term has the time of the election as
+    /// that of its last reply.
+    fn silent(&self, acceptor: &Acceptor, now: Now) -> PeerSet {
+        let is_recent = |at| self.begun < at && now.monotonic < at + acceptor.config.election_min;
+        self.peers.iter().filter(|peer| !is_recent(peer.last_reply)).map(|peer| peer.node).collect()
     }
 
     /// The slot of the next proposal: all slots below it were proposed.
@@ -298,9 +321,10 @@ impl Leader {
     }
 }
 
-/// Returns a batch without commands.
-fn no_op(acceptor: &mut Acceptor, now: Now) -> Value {
-    let time = acceptor.tick(now);
-    let (id, bytes) = BatchBuilder::new().seal(time, |bytes| acceptor.log.keep(bytes));
+/// Returns a batch without commands, into which `settings` are moved.
+fn no_op(acceptor: &mut Acceptor, now: Now, settings: &mut Vec<u8>) -> Value {
+    let (time, mut batch) = (acceptor.tick(now), BatchBuilder::new());
+    batch.end_with(&core::mem::take(settings));
+    let (id, bytes) = batch.seal(time, |bytes| acceptor.log.keep(bytes));
     Value { id, bytes }
 }

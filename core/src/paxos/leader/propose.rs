@@ -201,6 +201,7 @@ impl Leader {
             "slot {slot} lies outside the window"
         );
         self.wants_time = false;
+        self.attach_upgrade(acceptor, turn);
         let time = acceptor.tick(turn.now);
         let (id, bytes) = self.open.seal(time, |bytes| acceptor.log.keep(bytes));
         self.propose(acceptor, turn, slot, Value { id, bytes });

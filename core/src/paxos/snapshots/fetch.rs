@@ -362,7 +362,7 @@ impl Snapshots {
             // which also detects its own errors.
             let pieces = turn.storage.journal.draft().map_or(0, |draft| draft.pieces);
             let fetched = Some((name, fetching.digest));
-            return SnapshotTask::ReadingBack(ReadingBack::new(fetched, pieces, service));
+            return SnapshotTask::ReadingBack(ReadingBack::new(fetched, pieces, paxos, service));
         }
         if let Some(Range { start: offset, end: until }) = fetching.next_range() {
             // Nothing was outstanding, so the time since the last response does not show how slow the link is.

@@ -60,9 +60,11 @@ impl ReadingBack {
     pub(super) fn new<M: StateMachine>(
         fetched: Option<(SnapshotName, u64)>,
         pieces: u32,
+        paxos: &Paxos,
         service: &mut Service<M>,
     ) -> Self {
-        let reading = SnapshotReader::begin(&mut service.machine, &service.sessions);
+        let reading =
+            SnapshotReader::begin(paxos.acceptor.members.cluster, &mut service.machine, &service.sessions);
         ReadingBack { fetched, reading, ends: Vec::new(), pieces, waiting: false, arrived: None }
     }
 
@@ -115,6 +117,8 @@ impl Snapshots {
                 back.ends.push(back.ends.last().copied().unwrap_or(0) + bytes.len() as u64);
                 back.reading.take(&mut service.machine, &bytes).is_ok()
             });
+            // A snapshot of a newer version must stop this replica, and not count as damaged.
+            paxos.versions.current = paxos.versions.current.max(back.reading.version().unwrap_or_default());
             if !taken {
                 return (self.cannot_read(turn, &back), None);
             }

@@ -168,7 +168,7 @@ impl Snapshots {
         self.soon = false;
         if let Some(pieces) = self.state.take() {
             // This run starts with the state of the current snapshot.
-            self.work = SnapshotTask::ReadingBack(ReadingBack::new(None, pieces, service));
+            self.work = SnapshotTask::ReadingBack(ReadingBack::new(None, pieces, paxos, service));
         }
         let mut installed = None;
         // Most turns have no such work, and moving it out and back would cost them more than this check.

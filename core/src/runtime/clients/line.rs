@@ -2,7 +2,7 @@
 
 use super::limits::Limits;
 use crate::buffer::Buffer;
-use crate::id::{GroupId, SessionId};
+use crate::id::SessionId;
 use crate::process::Room;
 use crate::time::Instant;
 use alloc::collections::VecDeque;
@@ -13,7 +13,8 @@ const KEPT: usize = 128;
 
 /// A request that waits for the process.
 pub(super) struct QueuedRequest {
-    pub(super) group: GroupId,
+    /// The index of the gate of its group.
+    pub(super) gate: usize,
     pub(super) session: SessionId,
     pub(super) sequence: u64,
     pub(super) bytes: Buffer,
@@ -68,7 +69,7 @@ pub(super) enum Handed {
     All,
     /// The batch is full. The connection has more requests, and the others take their turns first.
     Most,
-    /// The process has no room for the next request, which is not a query.
+    /// The next request has to wait, but those of other connections may pass.
     NoRoom,
     /// The responses that are being produced have reached their limit.
     Busy,

@@ -10,20 +10,20 @@
 //! the client. Each task reports the bytes that it buffers itself ([`Connection::hold`]), so that one sum covers
 //! everything that a node holds for its clients.
 
+mod gate;
 mod limits;
 mod line;
 #[cfg(test)]
 mod tests;
 
+pub use gate::LONGEST_WAIT;
 pub use limits::Limits;
 pub use line::{BufferedBytes, Evicted};
 
 use super::remember;
 use crate::buffer::Buffer;
-use crate::client::is_query;
 use crate::id::{ConnectionId, GroupId, SessionId};
 use crate::input::{ControlCommand, Input};
-use crate::process::Room;
 use crate::time::Instant;
 use crate::{ensures, invariant};
 use alloc::collections::VecDeque;
@@ -31,7 +31,8 @@ use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::task::{Context, Poll, Waker};
-use line::{ConnectionState, Handed, QueuedRequest, Scheduling};
+use gate::GroupGate;
+use line::{ConnectionState, QueuedRequest, Scheduling};
 
 /// The generation of an index before its first use. Generations wrap around. Starting just below the maximum makes
 /// every run, simulated or real, exercise the wrap-around.
@@ -48,8 +49,8 @@ struct ClientTable {
     /// The indices of the connections that are queued for their turn.
     turns: VecDeque<u32>,
     driver: Option<Waker>,
-    /// Whether requests found no room in the process when it was last asked, and none that needs room was passed on.
-    is_shut: bool,
+    /// One for each group that has had a request.
+    gates: Vec<GroupGate>,
     lines: Vec<ConnectionState>,
     free: Vec<u32>,
     /// Requests without a response over all connections. A shutdown waits until there is none.
@@ -60,11 +61,6 @@ struct ClientTable {
     total: usize,
     /// Logical clock of client activity: it advances when any client completes a request or accepts a response.
     steps: u64,
-}
-
-/// Whether a request needs room in the process. Queries and requests that are too large for it do not.
-fn needs_room(request: &[u8], largest: usize) -> bool {
-    request.len() <= largest && !is_query(request)
 }
 
 /// The handle of a connection's task. Dropping it reports the connection to the process as closed.
@@ -94,7 +90,7 @@ impl Clients {
             news: VecDeque::new(),
             turns: VecDeque::new(),
             driver: None,
-            is_shut: false,
+            gates: Vec::new(),
             lines: Vec::new(),
             free: Vec::new(),
             under_way: 0,
@@ -123,75 +119,6 @@ impl Clients {
         );
         let id = ConnectionId(u64::from(generation) << 32 | u64::from(place));
         Connection { clients: self.clone(), id }
-    }
-
-    /// Appends at most `most` inputs from the connections; pending if there is none.
-    pub fn poll_requests(&self, cx: &mut Context<'_>, into: &mut Vec<Input>, most: usize) -> Poll<()> {
-        self.poll_within(cx, into, Room { requests: most, ..Room::ANY }, |_| 0)
-    }
-
-    /// Like [`poll_requests`](Self::poll_requests), but only as far as there is room in the process and for the
-    /// responses, whose sizes `response_size` estimates. Pending also if there is room for none. A request larger
-    /// than `room.largest` is passed on at once, to be refused: it would otherwise block everything behind it. Queries
-    /// need no bytes of the room, so that reads continue while the log is full.
-    pub fn poll_within(
-        &self,
-        cx: &mut Context<'_>,
-        into: &mut Vec<Input>,
-        room: Room,
-        response_size: impl Fn(&[u8]) -> usize,
-    ) -> Poll<()> {
-        let mut shared = self.0.borrow_mut();
-        let shared = &mut *shared;
-        let before = into.len();
-        let most = before.saturating_add(room.requests);
-        // An operator's command must reach a process that has no room, too.
-        let news = shared.news.len().min(room.requests.max(1));
-        into.extend(shared.news.drain(..news));
-        let mut left = room.bytes;
-        // The connections at the front whose next request finds no room. They keep their places, and from then on only
-        // queries are passed on, so that a small request does not overtake a large one again and again.
-        let mut blocked = 0;
-        while into.len() < most
-            && let Some(place) = shared.turns.get(blocked).copied()
-        {
-            match shared.hand_over(place, into, most, (&mut left, room.largest), &response_size) {
-                Handed::All => _ = shared.turns.remove(blocked),
-                Handed::Most => {
-                    shared.turns.remove(blocked);
-                    shared.turns.push_back(place);
-                }
-                Handed::NoRoom => {
-                    blocked += 1;
-                    left = 0;
-                }
-                // With unlimited room, requests are passed on to be refused, and small responses need not wait.
-                Handed::Busy if room.bytes == usize::MAX => blocked += 1,
-                Handed::Busy => break,
-            }
-        }
-        let had_room = |input: &Input| match input {
-            Input::Request { bytes, .. } => needs_room(bytes, room.largest),
-            _ => false,
-        };
-        shared.is_shut = blocked > 0 && !into[before..].iter().any(had_room);
-        if into.len() == before {
-            remember(&mut shared.driver, cx);
-            return Poll::Pending;
-        }
-        Poll::Ready(())
-    }
-
-    /// Whether any input waits for the process, and not only for its own client to read.
-    pub fn is_waiting(&self) -> bool {
-        let shared = self.0.borrow();
-        !shared.news.is_empty() || !shared.turns.is_empty()
-    }
-
-    /// Whether requests found no room when [`poll_within`](Self::poll_within) was last called, and none that needs room
-    /// was passed on.
-    pub fn is_shut(&self) -> bool {
-        self.0.borrow().is_shut
     }
 
     /// Delivers a response of the process. It is discarded if the connection is closed.
@@ -280,60 +207,6 @@ impl ClientTable {
         }
     }
 
-    /// Passes the requests of one connection to the process, as far as there is room.
-    fn hand_over(
-        &mut self,
-        place: u32,
-        into: &mut Vec<Input>,
-        most: usize,
-        (left, largest): (&mut usize, usize),
-        response_size: &impl Fn(&[u8]) -> usize,
-    ) -> Handed {
-        let line = &mut self.lines[place as usize];
-        let connection = ConnectionId(u64::from(line.generation) << 32 | u64::from(place));
-        while line.evicted.is_none()
-            && let Some(request) = line.requests.front()
-        {
-            if into.len() == most {
-                return Handed::Most;
-            }
-            let (weight, response) = (request.weight(), response_size(&request.bytes));
-            if !line.takes(response, &self.limits) {
-                line.turn = Scheduling::Blocked(response);
-                return Handed::All;
-            }
-            if response > 0 && self.producing > 0 && self.producing + response > self.limits.producing {
-                return Handed::Busy;
-            }
-            if needs_room(&request.bytes, largest) {
-                let Some(rest) = left.checked_sub(weight) else { return Handed::NoRoom };
-                *left = rest;
-            }
-            let Some(QueuedRequest { group, session, sequence, bytes }) = line.requests.pop_front() else {
-                break;
-            };
-            line.waiting -= weight;
-            // The task stopped reading at this limit. It would otherwise continue only after the next response.
-            if line.waiting < self.limits.requests && line.waiting + weight >= self.limits.requests {
-                line.wake();
-            }
-            let response = response.min(u32::MAX as usize);
-            line.expected.push_back(response as u32);
-            line.producing += response;
-            self.producing += response;
-            self.total = self.total - weight + response;
-            invariant!(
-                "I18",
-                line.ahead() == response + line.held.behind || line.ahead() <= self.limits.responses,
-                "{} bytes of responses are produced for a client that does not read them",
-                line.ahead()
-            );
-            into.push(Input::Request { group, connection, session, sequence, bytes });
-        }
-        line.turn = Scheduling::Idle;
-        Handed::All
-    }
-
     /// Evicts connections until the total is within its limit. Only connections with at least an equal share are
     /// evicted, so that few evictions suffice and none hits a connection that holds little.
     fn make_room(&mut self) {
@@ -384,13 +257,13 @@ impl Connection {
     }
 
     /// Submits a request; each gets a response. The limits are not enforced here: the caller must check
-    /// [`has_room`](Self::has_room) first.
+    /// [`has_room`](Self::has_room) first. Each group takes some memory for good, so clients must not choose it freely.
     pub fn request(&self, group: GroupId, session: SessionId, sequence: u64, bytes: Buffer) {
         self.with(|shared, place| {
-            let active = shared.step();
+            let (active, gate) = (shared.step(), shared.gate_of(group));
             shared.under_way += 1;
             let is_first = shared.change(place, |line| {
-                let request = QueuedRequest { group, session, sequence, bytes };
+                let request = QueuedRequest { gate, session, sequence, bytes };
                 line.waiting += request.weight();
                 line.requests.push_back(request);
                 line.under_way += 1;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::client::{Request, Verb};
+use crate::process::Room;
 use crate::time::Duration;
 use alloc::vec;
 
@@ -17,6 +18,15 @@ fn answers(connection: &Connection) -> Vec<Buffer> {
     into
 }
 
+/// Whether requests wait for room, and the last poll has not brought them nearer to it.
+fn is_shut(clients: &Clients) -> bool {
+    clients.update_waits(|| Instant::ZERO).is_some()
+}
+
+fn is_waiting(clients: &Clients) -> bool {
+    !clients.0.borrow().turns.is_empty()
+}
+
 fn ask(connection: &Connection, sequence: u64, bytes: usize) {
     connection.request(GroupId(0), SessionId::NONE, sequence, Buffer::copy_from(&vec![0; bytes]));
 }
@@ -25,7 +35,7 @@ fn ask(connection: &Connection, sequence: u64, bytes: usize) {
 /// `response` bytes.
 fn handed_over(clients: &Clients, response: usize) -> Vec<u64> {
     let mut inputs = Vec::new();
-    let _ = context(|cx| clients.poll_within(cx, &mut inputs, Room::ANY, |_| response));
+    let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| Room::ANY, |_, _| response));
     let sequence = |input| match input {
         Input::Request { sequence, .. } => Some(sequence),
         _ => None,
@@ -143,7 +153,8 @@ fn a_request_that_can_never_fit_does_not_wait() {
     [101, 100, 101].into_iter().for_each(|length| ask(&connection, 1, length));
     let mut inputs = Vec::new();
     let room = Room { requests: 9, bytes: 0, largest: 100 };
-    let mut within = |room| context(|cx| clients.poll_within(cx, &mut inputs, room, |_| 0)).is_ready();
+    let mut within =
+        |room| context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0)).is_ready();
     assert!(within(room));
     assert!(!within(room), "the next request could fit later, and waits");
     assert!(!within(Room { requests: 1, ..room }));
@@ -158,8 +169,8 @@ fn a_request_that_can_never_fit_does_not_show_that_there_is_room() {
     ask(&other, 2, 101);
     let mut inputs = Vec::new();
     let room = Room { requests: 9, bytes: 0, largest: 100 };
-    assert!(context(|cx| clients.poll_within(cx, &mut inputs, room, |_| 0)).is_ready());
-    assert_eq!((inputs.len(), clients.is_shut()), (1, true));
+    assert!(context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0)).is_ready());
+    assert_eq!((inputs.len(), is_shut(&clients)), (1, true));
 }
 
 #[test]
@@ -172,17 +183,17 @@ fn requests_wait_for_room_in_order_and_closed_connections_are_reported_at_once()
     let mut within = |requests, bytes| {
         inputs.clear();
         let room = Room { requests, bytes, ..Room::ANY };
-        let ready = context(|cx| clients.poll_within(cx, &mut inputs, room, |_| 0)).is_ready();
+        let ready = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0)).is_ready();
         assert_eq!(ready, !inputs.is_empty());
         inputs.len()
     };
     assert_eq!(within(9, 100 + Room::EACH - 1), 0, "the second request would fit, but waits for the first");
     assert_eq!(within(0, usize::MAX), 0);
-    assert!(clients.is_waiting());
+    assert!(is_waiting(&clients));
     assert_eq!(within(9, 100 + Room::EACH), 1);
     drop(second);
     assert_eq!(within(9, 10 + Room::EACH), 2, "the input for a closed connection needs no room");
-    assert!(!clients.is_waiting());
+    assert!(!is_waiting(&clients));
 }
 
 #[test]
@@ -201,12 +212,12 @@ fn queries_need_no_room_and_pass_requests_that_wait_for_it() {
     let within = |bytes| {
         let mut inputs = Vec::new();
         let room = Room { requests: 9, bytes, ..Room::ANY };
-        let _ = context(|cx| clients.poll_within(cx, &mut inputs, room, |_| 0));
+        let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0));
         let sequence = |input: &Input| match input {
             Input::Request { sequence, .. } => *sequence,
             other => panic!("{other:?}"),
         };
-        (inputs.iter().map(sequence).collect::<Vec<_>>(), clients.is_shut())
+        (inputs.iter().map(sequence).collect::<Vec<_>>(), is_shut(&clients))
     };
     assert_eq!(within(50), (vec![3], true), "the smaller request of another client waits as well");
     assert_eq!(within(50), (vec![], true));
@@ -221,7 +232,7 @@ fn responses_for_a_slow_client_are_limited_and_others_continue() {
     assert_eq!(handed_over(&clients, 400), [1, 2], "three responses would exceed the limit");
     ask(&other, 100, 0);
     assert_eq!(handed_over(&clients, 400), [100]);
-    assert!(!clients.is_waiting(), "requests that wait for their own client do not wait for the process");
+    assert!(!is_waiting(&clients), "requests that wait for their own client do not wait for the process");
     let response = Buffer::copy_from(&[0; 400]);
     (0..2).for_each(|_| clients.respond(stalled.id(), response.clone()));
     assert!(
@@ -254,7 +265,7 @@ fn responses_in_production_are_limited_except_for_a_single_large_one() {
     assert!(handed_over(&clients, 501).is_empty());
     clients.respond(connections[1].id(), Buffer::new());
     assert_eq!(handed_over(&clients, 5000), [3]);
-    assert!(clients.is_waiting());
+    assert!(is_waiting(&clients));
     assert_eq!(handed_over(&clients, 0), [4]);
 }
 
@@ -266,8 +277,8 @@ fn requests_that_are_refused_do_not_wait_for_responses_in_production() {
     let passed_on = |room| {
         let mut inputs = Vec::new();
         // The shortest request is refused, and the responses to the others are as long as they are.
-        let response = |request: &[u8]| if request.len() == 1 { 0 } else { request.len() };
-        let _ = context(|cx| clients.poll_within(cx, &mut inputs, room, response));
+        let response = |_, request: &[u8]| if request.len() == 1 { 0 } else { request.len() };
+        let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, response));
         inputs.len()
     };
     assert_eq!(passed_on(Room { bytes: 9000, ..Room::ANY }), 1);
@@ -328,4 +339,24 @@ fn a_request_that_stays_incomplete_closes_its_connection_after_a_timeout() {
     assert_eq!(slow.evicted(), None);
     clients.expire(at(end));
     assert_eq!([&slow, &steady, &idle].map(Connection::evicted), [Some(Evicted::HalfSent), None, None]);
+}
+
+#[test]
+fn a_group_without_room_holds_up_no_other_and_its_wait_ends_although_others_are_served() {
+    for full in [Room { requests: 0, ..Room::ANY }, Room { bytes: 0, ..Room::ANY }] {
+        let clients = Clients::new(9);
+        let (waiting, other) = (clients.connect(), clients.connect());
+        ask(&waiting, 1, 10);
+        let poll = |now: Instant| {
+            other.request(GroupId(1), SessionId::NONE, 2, Buffer::copy_from(&[0; 10]));
+            let (mut inputs, room) = (Vec::new(), |group| if group == GroupId(0) { full } else { Room::ANY });
+            clients.stop_waiting(now);
+            let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, room, |_, _| 0));
+            (inputs.len(), clients.update_waits(|| now))
+        };
+        let end = Instant::ZERO + LONGEST_WAIT;
+        assert_eq!(poll(Instant::ZERO), (1, Some(end)));
+        assert_eq!(poll(Instant::from_nanos(7)), (1, Some(end)));
+        assert_eq!(poll(end), (2, None));
+    }
 }

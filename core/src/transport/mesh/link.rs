@@ -143,7 +143,6 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Str
         Ok(theirs) => {
             state.counts.links += 1;
             state.peer_mut(node)?.frame_limit = theirs.frame_limit;
-            state.peer_mut(node)?.version = Some(theirs.versions.0);
             Some(stream)
         }
         Err(why) => {

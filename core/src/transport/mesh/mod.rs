@@ -135,11 +135,6 @@ impl<R: Runtime> MeshView<R> {
         self.0.state.borrow().connected_peers()
     }
 
-    /// The newest version that `node` supported when this node last connected to it.
-    pub fn version_of(&self, node: NodeId) -> Option<u16> {
-        self.0.state.borrow().peer(node)?.version
-    }
-
     /// Whether a peer has refused this node because it was removed from the cluster.
     pub fn is_removed(&self) -> bool {
         self.0.state.borrow().removed.contains(self.0.me)

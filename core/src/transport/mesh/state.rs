@@ -46,8 +46,6 @@ pub(super) struct Peer<R: Runtime> {
     pub(super) link: LinkState,
     /// Maximum length in bytes of a frame that the peer accepts.
     pub(super) frame_limit: u32,
-    /// The newest version that the peer supported when this node last connected to it.
-    pub(super) version: Option<u16>,
     /// Whether a stream from the peer was admitted since the last attempt to connect to it began.
     pub(super) admitted: bool,
     /// Bytes of the peer's frames that wait for the process.
@@ -81,7 +79,6 @@ impl<R: Runtime> Peer<R> {
             outgoing: Outgoing::new(limits.outgoing),
             link: LinkState::Wanted,
             frame_limit: limits.frame,
-            version: None,
             admitted: false,
             unread: 0,
             incoming: limits.incoming,

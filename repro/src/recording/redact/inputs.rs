@@ -7,7 +7,7 @@ use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{
     Accept, Address, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
-    SnapshotPiece,
+    SnapshotPiece, newest_of,
 };
 use seedfast_core::paxos::{MemberChange, Members, Slot, ValueId};
 use seedfast_core::{Buffer, ClusterId, Completion, GroupId, Input, Kind, NodeId, Range};
@@ -121,7 +121,7 @@ impl Learned<'_> {
             | Message::HeartbeatReply(_)
             | Message::CatchUp(_) => {}
         }
-        message.encode(&address, sender, &mut self.out)
+        message.encode_as(&address, sender, newest_of(frame), &mut self.out)
     }
 
     fn entry(&self, entry: &mut Entry) {
@@ -167,7 +167,8 @@ impl Learned<'_> {
             redacted.extend_from_slice(&(payload.len() as u32).to_le_bytes());
             redacted.extend(self.secret.payload(payload));
         }
-        redacted.resize(value.len(), BLANK);
+        // The settings of the group may follow, which are no data of clients either.
+        redacted.extend_from_slice(&value[fields.position()..]);
         Ok(redacted)
     }
 }

@@ -134,6 +134,23 @@ impl<M: StateMachine> StateMachine for ResultRecorder<M> {
         is_outdated
     }
 
+    fn settings(&self) -> Vec<u8> {
+        let settings = self.machine.settings();
+        self.note(REPLY, settings.len() as u64);
+        settings.iter().for_each(|byte| self.note(FLAG, (*byte).into()));
+        settings
+    }
+
+    fn configure(&mut self, settings: &[u8]) {
+        self.machine.configure(settings);
+    }
+
+    fn version_of(&self, command: &[u8]) -> u8 {
+        let version = self.machine.version_of(command);
+        self.note(FLAG, version.into());
+        version
+    }
+
     fn digest(&self) -> u64 {
         let digest = self.machine.digest();
         let answers = &mut *self.answers.borrow_mut();
@@ -234,6 +251,14 @@ impl StateMachine for ReplayedMachine {
 
     fn is_outdated(&self, _: WallTime, _: Option<&[u8]>) -> bool {
         self.next(&[FLAG]).1 == 1
+    }
+
+    fn settings(&self) -> Vec<u8> {
+        (0..self.next(&[REPLY]).1).map(|_| self.next(&[FLAG]).1 as u8).collect()
+    }
+
+    fn version_of(&self, _: &[u8]) -> u8 {
+        self.next(&[FLAG]).1 as u8
     }
 
     /// Returns 0 if the replica did not read the digest here when it was recorded.

@@ -2,7 +2,6 @@
 
 use super::{TIMEOUT, TortureCluster, io};
 use crate::{TaskResult, failed, shell};
-use serde_json::Value;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -33,6 +32,7 @@ impl TortureCluster {
             "--size",
             &format!("{}KiB", journal >> 10),
         ]);
+        format.args(["--groups", &self.groups.to_string()]);
         shell::text(format.arg("--data").arg(&self.nodes[0].data))?;
         self.start(0)
     }
@@ -56,14 +56,23 @@ impl TortureCluster {
         Ok(())
     }
 
-    /// Waits until a leader has `count` members, all of which vote.
+    /// Restarts each replica with the new build for good, and raises the version of the cluster.
+    pub(crate) fn finish_upgrade(&mut self) -> TaskResult {
+        for index in 0..self.len() {
+            self.nodes[index].builds.fill(self.binary.clone());
+            self.kill(index)?;
+            self.start(index)?;
+        }
+        self.until(&["upgrade"], |_| true)
+    }
+
+    /// Waits until the leader of each group has `count` members, all of which vote.
     pub(crate) fn wait_for_voters(&mut self, count: usize) -> TaskResult {
-        self.until(&["status"], |text| {
-            let status: Value = serde_json::from_str(text).unwrap_or_default();
-            let all_vote = |members: &Vec<Value>| {
-                members.len() == count && members.iter().all(|member| member["votes"] == true)
-            };
-            status["role"] == "leader" && status["members"].as_array().is_some_and(all_vote)
+        let groups = self.groups as usize;
+        self.until(&["member", "list"], |text| {
+            let counts =
+                ["according to a leader", "  voter", "  learner"].map(|word| text.matches(word).count());
+            counts == [groups, groups * (count - 1), 0]
         })
     }
 

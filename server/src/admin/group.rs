@@ -1,21 +1,20 @@
-//! Operator's commands for a running replica: `SEEDFAST SNAPSHOT`, `TRANSFER`, `DRAIN`, `UNDRAIN`, `PRIORITY` and
-//! `MEMBER`. (`SEEDFAST STATUS` is part of the service.)
+//! Runs an operator's command in one group, and waits for its result.
 
 use crate::cluster;
 use crate::roster::{self, Roster};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::client::{Response, Status};
+use seedfast_core::groups::addressed;
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::{MemberChange, Members, ReplicaStatus, Slot};
+use seedfast_core::paxos::{MemberChange, Members, NEWEST_VERSION, ReplicaStatus, Slot};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
-use seedfast_core::transport::{MeshView, WITH_RECONFIGURATION};
 use seedfast_core::{Buffer, Duration, NodeId};
-use seedfast_kv::server::RespService;
 use seedfast_runtime_real::RealRuntime;
+use std::cell::Cell;
+use std::fmt::Display;
 use std::future::poll_fn;
-use std::rc::Rc;
-use tracing::{info, warn};
+use tracing::info;
 
 /// The interval at which the progress of a command is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -26,65 +25,21 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time to wait until a change of the members is decided and the new configuration has a leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Each command with the arguments that it takes, and its summary.
-const COMMANDS: [(&str, &str, &str); 5] = [
-    ("SNAPSHOT", "none", "Takes a snapshot now, and answers when it is durable."),
-    (
-        "TRANSFER",
-        "a replica's id or none",
-        "Hands leadership over to the replica with the given id, or to any other.",
-    ),
-    (
-        "DRAIN",
-        "none",
-        "Hands leadership over, and keeps it away from this replica until UNDRAIN or a restart.",
-    ),
-    ("UNDRAIN", "none", "Lets this replica lead again."),
-    (
-        "PRIORITY",
-        "a number from 0 to 255",
-        "Sets the priority, 0 to 255, with which this replica is preferred as leader.",
-    ),
-];
-
 /// Sends an operator's commands to the replica, and waits for their results.
-#[derive(Clone)]
-pub(crate) struct Admin {
-    pub(crate) runtime: RealRuntime,
-    pub(crate) clients: Clients,
-    pub(crate) replica: SharedReplica,
-    pub(crate) me: NodeId,
-    pub(crate) roster: Roster,
-    pub(crate) mesh: Rc<MeshView<RealRuntime>>,
+pub(super) struct GroupAdmin {
+    pub(super) runtime: RealRuntime,
+    pub(super) clients: Clients,
+    pub(super) replica: SharedReplica,
+    pub(super) me: NodeId,
+    pub(super) roster: Roster,
+    /// The priority that an operator has chosen.
+    pub(super) priority: Cell<Option<u8>>,
 }
 
-impl Admin {
-    /// Adds the commands to the service.
-    pub(crate) fn register(&self, service: &RespService) {
-        for (name, arguments, summary) in COMMANDS {
-            let admin = self.clone();
-            service.add_operation(name, summary, move |mut words| {
-                let (admin, name) = (admin.clone(), name.to_lowercase());
-                words.insert(0, name.clone().into_bytes());
-                Box::pin(async move {
-                    let usage =
-                        || format!("wrong arguments for 'seedfast|{name}' command: it takes {arguments}");
-                    admin.run(Control::parse(&words.join(&b' ')).ok_or_else(usage)?).await
-                })
-            });
-        }
-        let admin = self.clone();
-        service.add_operation(
-            "MEMBER",
-            "Changes the members; `seedfast-kv member` sends it.",
-            move |words| Box::pin(admin.clone().change_members(words)),
-        );
-    }
-
+impl GroupAdmin {
     /// Returns the change that the arguments of `SEEDFAST MEMBER` request.
-    fn requested_change(&self, words: &[Vec<u8>], members: &Members) -> Result<MemberChange, String> {
-        let mut words: Vec<String> =
-            words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
+    fn requested_change(&self, words: &[String], members: &Members) -> Result<MemberChange, String> {
+        let mut words = words.to_vec();
         words.iter_mut().take(1).for_each(|verb| verb.make_ascii_lowercase());
         let new =
             words.pop_if(|last| last.contains('=')).map(|entry| cluster::replica(&entry)).transpose()?;
@@ -92,45 +47,29 @@ impl Admin {
         match (MemberChange::parse(words.join(" ").as_bytes()), new) {
             (Some(change @ MemberChange::Remove(_)), None) => Ok(change),
             (Some(change @ MemberChange::Add { node, replaces, .. }), Some(new)) => {
-                let mut staying = self.roster.list(members).into_iter().filter(|old| old.node != node && Some(old.node) != replaces);
+                let mut staying = self
+                    .roster
+                    .list(members)
+                    .into_iter()
+                    .filter(|old| old.node != node && Some(old.node) != replaces);
                 match staying.find(|old| old.shares_address(&new)) {
-                    Some(old) => Err(format!("replica {} has this address: choose another one, or replace it", old.node.0)),
+                    Some(old) => Err(format!(
+                        "replica {} has this address: choose another one, or replace it",
+                        old.node.0
+                    )),
                     None => Ok(change),
                 }
             }
-            _ => Err("wrong arguments for 'seedfast|member' command: it takes ADD id=host:port, REPLACE id id=host:port \
-                      or REMOVE id".into()),
+            _ => Err(super::usage("MEMBER")),
         }
     }
 
     /// Requests a change, and waits until the new configuration has a leader. A removed replica may be stopped then.
-    async fn change_members(self, words: Vec<Vec<u8>>) -> Result<String, String> {
+    pub(super) async fn change_members(&self, words: &[String]) -> Result<String, String> {
         let members = self.replica.members().ok_or(STARTING)?;
-        let change = self.requested_change(&words, &members)?;
-        // Such a replica refuses the stop-sign, and nothing can be decided after that without a quorum for it.
-        let is_old =
-            |node: &NodeId| self.mesh.version_of(*node).is_some_and(|version| version < WITH_RECONFIGURATION);
-        if let Some(NodeId(old)) = members.all().and(self.mesh.connected_peers()).iter().find(is_old) {
-            return Err(format!("replica {old} runs a build that cannot change members: upgrade it first"));
-        }
-        let until = self.runtime.now().monotonic + TRANSFER_TIMEOUT;
-        loop {
-            let answer = self.exchange(change.to_string().into_bytes().into()).await;
-            let (response, now) = (
-                Response::decode(&answer).expect("the replica encodes valid responses"),
-                self.runtime.now().monotonic,
-            );
-            match (response.status, response.leader) {
-                (Status::Done, _) => break,
-                // The election after the last change may not be over.
-                (Status::Overloaded, _) | (Status::NotLeader, None) if now < until => {
-                    self.runtime.sleep(now + POLL_INTERVAL).await
-                }
-                (Status::NotLeader, leader) => return Err(not_leader(leader)),
-                _ => return Err(String::from_utf8_lossy(response.payload).into_owned()),
-            }
-        }
-        info!(%change, "a change of the members was accepted");
+        let change = self.requested_change(words, &members)?;
+        self.request(&change).await?;
+        info!(group = self.replica.label(), %change, "a change of the members was accepted");
         let is_made = |members: Members| match change {
             MemberChange::Add { node, .. } => members.all().contains(node),
             MemberChange::Remove(node) => members.retired.contains(node),
@@ -146,38 +85,55 @@ impl Admin {
             MemberChange::Add { node, .. } => {
                 format!("replica {} was added, and votes once it has caught up", node.0)
             }
-            MemberChange::Remove(node) => format!("replica {} was removed, and may be stopped", node.0),
+            MemberChange::Remove(node) => match self.replica.label() {
+                Some(_) => format!(
+                    "replica {} was removed, and may be stopped when all groups have removed it",
+                    node.0
+                ),
+                None => format!("replica {} was removed, and may be stopped", node.0),
+            },
         })
     }
 
-    async fn exchange(&self, command: Buffer) -> Buffer {
+    /// Requests a change that only the leader can make, again if it is busy with another one.
+    async fn request(&self, change: impl Display) -> Result<(), String> {
+        let until = self.runtime.now().monotonic + TRANSFER_TIMEOUT;
+        loop {
+            let answer = self.exchange(&change).await;
+            let (response, now) = (
+                Response::decode(&answer).expect("the replica encodes valid responses"),
+                self.runtime.now().monotonic,
+            );
+            match (response.status, response.leader) {
+                (Status::Done, _) => return Ok(()),
+                // The election after the last change may not be over.
+                (Status::Overloaded, _) | (Status::NotLeader, None) if now < until => {
+                    self.runtime.sleep(now + POLL_INTERVAL).await
+                }
+                (Status::NotLeader, leader) => return Err(not_leader(leader)),
+                _ => return Err(String::from_utf8_lossy(response.payload).into_owned()),
+            }
+        }
+    }
+
+    async fn exchange(&self, command: impl Display) -> Buffer {
+        let text = match self.replica.label() {
+            Some(_) => addressed(self.replica.group(), command),
+            None => command.to_string(),
+        };
         let connection = self.clients.connect();
-        connection.control(command);
+        connection.control(text.into_bytes().into());
         let mut answers = Vec::new();
         poll_fn(|cx| connection.poll_answers(cx, &mut answers)).await;
         answers.swap_remove(0)
     }
 
-    /// Sets the priority as soon as the replica has read its journal.
-    pub(crate) async fn set_priority(self, priority: u8) {
-        while self.replica.status().is_none() || self.run(Control::Priority(priority)).await.is_err() {
-            self.runtime.sleep(self.runtime.now().monotonic + POLL_INTERVAL).await;
-        }
-    }
-
-    /// Hands the leadership over before a shutdown. A follower is drained too, so that it does not take over from a
-    /// leader that shuts down at the same time.
-    pub(crate) async fn prepare_shutdown(&self) {
-        if self.replica.status().is_some()
-            && let Err(why) = self.run(Control::Drain).await
-        {
-            warn!("{why}");
-        }
-    }
-
-    async fn run(&self, command: Control) -> Result<String, String> {
-        let applied = self.send(command).await?;
-        info!(%command, "a command was accepted");
+    pub(super) async fn run(&self, command: Control) -> Result<String, String> {
+        let applied = match command {
+            Control::Upgrade { .. } => self.request(command).await.map(|()| Slot(0))?,
+            _ => self.send(command).await?,
+        };
+        info!(group = self.replica.label(), %command, "a command was accepted");
         match command {
             Control::Snapshot => {
                 let durable =
@@ -191,6 +147,11 @@ impl Admin {
             }
             Control::Transfer(to) => match (self.next_leader().await?, to) {
                 (Some(leader), _) if to.map_or(leader != self.me, |to| to == leader) => {
+                    // As the preferred leader of this group, this replica would take over again.
+                    if leader != self.me && self.priority.get().is_none() {
+                        self.priority.set(Some(0));
+                        self.send(Control::Priority(0)).await?;
+                    }
                     Ok(format!("replica {} leads", leader.0))
                 }
                 (Some(leader), Some(to)) => Err(format!(
@@ -218,13 +179,25 @@ impl Admin {
                 Ok("this replica is drained and does not lead".into())
             }
             Control::Undrain => Ok("this replica may lead".into()),
-            Control::Priority(priority) => Ok(format!("the priority of this replica is {priority}")),
+            Control::Priority(priority) => {
+                self.priority.set(Some(priority));
+                Ok(format!("the priority of this replica is {priority}"))
+            }
+            Control::Upgrade { .. } => {
+                let is_done = |_: &ReplicaStatus| self.replica.get().version() == NEWEST_VERSION;
+                if !is_done(&self.wait(CHANGE_TIMEOUT, is_done).await?) {
+                    return Err(
+                        "the upgrade may or may not take effect: repeat it, and start no older build".into(),
+                    );
+                }
+                Ok(format!("the version is {NEWEST_VERSION}"))
+            }
         }
     }
 
     /// Sends a command to the replica. Returns the first slot that it has not applied.
-    async fn send(&self, command: Control) -> Result<Slot, String> {
-        let answer = self.exchange(command.encode()).await;
+    pub(super) async fn send(&self, command: Control) -> Result<Slot, String> {
+        let answer = self.exchange(command).await;
         let response = Response::decode(&answer).expect("the replica encodes valid responses");
         Err(match (response.status, response.leader, response.payload.try_into()) {
             (.., Err(_)) => STARTING.into(),
@@ -261,10 +234,11 @@ impl Admin {
 
 fn not_leader(leader: Option<NodeId>) -> String {
     match leader {
-        Some(leader) => format!("this replica does not lead: send the command to replica {}", leader.0),
+        Some(leader) => format!("{NOT_LEADER}: send the command to replica {}", leader.0),
         None => "no leader is known to this replica: try again".into(),
     }
 }
 
+pub(crate) const NOT_LEADER: &str = "this replica does not lead";
 pub(crate) const STARTING: &str = "the replica is still reading its journal: try again when it is ready";
 const NO_SUCCESSOR: &str = "no other one runs, reaches a majority, has caught up, votes and is not drained";

@@ -1,0 +1,208 @@
+//! Passes waiting requests to the process, as far as their groups have room. A group without room holds up only the
+//! connections whose next request is for it.
+
+use super::line::{Handed, QueuedRequest, Scheduling};
+use super::{ClientTable, Clients};
+use crate::client::is_query;
+use crate::id::{ConnectionId, GroupId};
+use crate::input::Input;
+use crate::invariant;
+use crate::process::Room;
+use crate::runtime::remember;
+use crate::time::{Duration, Instant};
+use alloc::vec::Vec;
+use core::task::{Context, Poll};
+
+/// Maximum time that requests wait for room in the process. After it they are passed on, and the process has to refuse
+/// them.
+pub const LONGEST_WAIT: Duration = Duration::from_secs(5);
+
+/// The admission of requests to one group.
+pub(super) struct GroupGate {
+    group: GroupId,
+    /// What is left of the group's room in the current poll.
+    room: Room,
+    poll: GateCounts,
+    /// When requests stop waiting for room.
+    deadline: Option<Instant>,
+    /// Number of requests that have waited for too long and are passed on to be refused.
+    refusing: usize,
+}
+
+/// What happened at a gate in the last poll.
+#[derive(Default)]
+struct GateCounts {
+    is_unlimited: bool,
+    passed: usize,
+    /// Whether a request was passed on that needed room.
+    had_room: bool,
+    /// Whether a request found too few bytes.
+    lacked_room: bool,
+    /// Whether a connection still waits here.
+    is_awaited: bool,
+}
+
+impl Clients {
+    /// Appends at most `most` inputs from the connections; pending if there is none.
+    pub fn poll_requests(&self, cx: &mut Context<'_>, into: &mut Vec<Input>, most: usize) -> Poll<()> {
+        self.poll_within(cx, into, most, |_| Room::ANY, |_, _| 0)
+    }
+
+    /// Like [`poll_requests`](Self::poll_requests), but only as far as there is room in each group and for the
+    /// responses, whose sizes `response_size` estimates. Pending also if there is room for none. A request larger
+    /// than [`Room::largest`] is passed on at once, to be refused: it would otherwise block everything behind it.
+    /// Queries need no bytes of the room, so that reads continue while the log is full.
+    pub fn poll_within(
+        &self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<Input>,
+        most: usize,
+        room: impl Fn(GroupId) -> Room,
+        response_size: impl Fn(GroupId, &[u8]) -> usize,
+    ) -> Poll<()> {
+        let mut shared = self.0.borrow_mut();
+        let shared = &mut *shared;
+        let (before, news) = (into.len(), shared.news.len().min(most));
+        let most = before.saturating_add(most);
+        into.extend(shared.news.drain(..news));
+        for gate in &mut shared.gates {
+            gate.room =
+                if gate.refusing > 0 || shared.turns.is_empty() { Room::ANY } else { room(gate.group) };
+            gate.poll = GateCounts { is_unlimited: gate.room.bytes == usize::MAX, ..GateCounts::default() };
+        }
+        // The connections at the front whose next request finds no room. They keep their places.
+        let (mut blocked, mut producing) = (0, shared.limits.producing);
+        while into.len() < most
+            && shared.gates.iter().any(|gate| gate.room.requests > 0)
+            && let Some(place) = shared.turns.get(blocked).copied()
+        {
+            match shared.hand_over(place, into, most, producing, &response_size) {
+                Handed::All => _ = shared.turns.remove(blocked),
+                Handed::Most => {
+                    shared.turns.remove(blocked);
+                    shared.turns.push_back(place);
+                }
+                Handed::NoRoom => blocked += 1,
+                // Only small responses of other groups may overtake this one.
+                Handed::Busy => (blocked, producing) = (blocked + 1, 0),
+            }
+        }
+        if into.len() == before {
+            remember(&mut shared.driver, cx);
+            return Poll::Pending;
+        }
+        Poll::Ready(())
+    }
+
+    /// Lets the next polls pass on the requests that have waited for [`LONGEST_WAIT`] by `now`, without room.
+    pub fn stop_waiting(&self, now: Instant) {
+        let ClientTable { gates, under_way, .. } = &mut *self.0.borrow_mut();
+        for gate in gates {
+            if gate.deadline.take_if(|deadline| *deadline <= now).is_some() {
+                gate.refusing = *under_way;
+            }
+        }
+    }
+
+    /// Starts the wait of the groups that made no progress in the last poll, and ends that of the others. Returns when
+    /// [`stop_waiting`](Self::stop_waiting) is due.
+    pub fn update_waits(&self, now: impl Fn() -> Instant) -> Option<Instant> {
+        let ClientTable { gates, turns, lines, .. } = &mut *self.0.borrow_mut();
+        let mut next_requests = turns.iter().filter_map(|place| lines[*place as usize].requests.front());
+        while gates.iter().any(|gate| !gate.poll.is_awaited)
+            && let Some(request) = next_requests.next()
+        {
+            gates[request.gate].poll.is_awaited = true;
+        }
+        for GroupGate { poll, deadline, refusing, .. } in gates.iter_mut() {
+            // Every request that has waited that long is refused, in as many bursts as it takes, even if it is behind
+            // one for another group.
+            *refusing = if turns.is_empty() { 0 } else { refusing.saturating_sub(poll.passed) };
+            // Requests that need no room, such as queries, do not show that the others find room again.
+            let is_moving = poll.had_room || (poll.passed > 0 && !poll.lacked_room);
+            *deadline =
+                (poll.is_awaited && !is_moving).then(|| deadline.unwrap_or_else(|| now() + LONGEST_WAIT));
+        }
+        gates.iter().filter_map(|gate| gate.deadline).min()
+    }
+}
+
+impl ClientTable {
+    /// Returns the index of a group's gate.
+    pub(super) fn gate_of(&mut self, group: GroupId) -> usize {
+        self.gates.iter().position(|gate| gate.group == group).unwrap_or_else(|| {
+            let poll = GateCounts::default();
+            self.gates.push(GroupGate { group, room: Room::ANY, poll, deadline: None, refusing: 0 });
+            self.gates.len() - 1
+        })
+    }
+
+    /// Passes the requests of one connection to the process, as far as there is room. `producing` limits the bytes of
+    /// all responses in production.
+    fn hand_over(
+        &mut self,
+        place: u32,
+        into: &mut Vec<Input>,
+        most: usize,
+        producing: usize,
+        response_size: &impl Fn(GroupId, &[u8]) -> usize,
+    ) -> Handed {
+        let (line, before) = (&mut self.lines[place as usize], into.len());
+        let connection = ConnectionId(u64::from(line.generation) << 32 | u64::from(place));
+        while line.evicted.is_none()
+            && let Some(request) = line.requests.front()
+        {
+            let GroupGate { group, room, poll, refusing, .. } = &mut self.gates[request.gate];
+            if into.len() == most || room.requests == 0 {
+                return if into.len() > before { Handed::Most } else { Handed::NoRoom };
+            }
+            let (weight, is_query) = (request.weight(), is_query(&request.bytes));
+            // Requests that are to be refused get small responses. Queries are still served.
+            let response = if *refusing > 0 && !is_query { 0 } else { response_size(*group, &request.bytes) };
+            if !line.takes(response, &self.limits) {
+                line.turn = Scheduling::Blocked(response);
+                return Handed::All;
+            }
+            if response > 0 && self.producing > 0 && self.producing + response > producing {
+                // With unlimited room, requests are passed on to be refused, and small responses need not wait.
+                if poll.is_unlimited {
+                    poll.lacked_room = true;
+                    return Handed::NoRoom;
+                }
+                room.requests = 0;
+                return Handed::Busy;
+            }
+            if !is_query && request.bytes.len() <= room.largest {
+                if weight > room.bytes {
+                    // Only queries pass from now on, so that small requests do not overtake this one again and again.
+                    (room.bytes, poll.lacked_room) = (0, true);
+                    return Handed::NoRoom;
+                }
+                (room.bytes, poll.had_room) = (room.bytes - weight, true);
+            }
+            (room.requests, poll.passed) = (room.requests - 1, poll.passed + 1);
+            let Some(QueuedRequest { session, sequence, bytes, .. }) = line.requests.pop_front() else {
+                break;
+            };
+            line.waiting -= weight;
+            // The task stopped reading at this limit. It would otherwise continue only after the next response.
+            if line.waiting < self.limits.requests && line.waiting + weight >= self.limits.requests {
+                line.wake();
+            }
+            let response = response.min(u32::MAX as usize);
+            line.expected.push_back(response as u32);
+            line.producing += response;
+            self.producing += response;
+            self.total = self.total - weight + response;
+            invariant!(
+                "I18",
+                line.ahead() == response + line.held.behind || line.ahead() <= self.limits.responses,
+                "{} bytes of responses are produced for a client that does not read them",
+                line.ahead()
+            );
+            into.push(Input::Request { group: *group, connection, session, sequence, bytes });
+        }
+        line.turn = Scheduling::Idle;
+        Handed::All
+    }
+}

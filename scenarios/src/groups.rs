@@ -1,0 +1,235 @@
+//! Several groups in each process, on one network and one device.
+//!
+//! Each group has clients and oracles of its own, as if it were alone. Some frames arrive with the label of another
+//! group, as from a faulty transport (I17).
+
+use crate::paxos_scene::PaxosScene;
+use crate::probes;
+use crate::sampler::clients::clients;
+use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media, operator};
+use crate::workload::{self, Workload};
+use seedfast_core::groups::{Groups, addressed};
+use seedfast_core::random::mix;
+use seedfast_core::{
+    BufferMut, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox,
+    Process, Range,
+};
+use seedfast_sim::{
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Fault, Formatted, Plan, Probe, Progress, Scenario,
+    Scene, Seen, Violation,
+};
+use std::collections::BTreeMap;
+
+/// The type of [`GROUPS`].
+pub struct GroupsScenario;
+
+/// Two or three groups under crashes, partitions and faults of the shared device.
+pub const GROUPS: GroupsScenario = GroupsScenario;
+
+/// One of this many frames is also delivered with the label of the next group, which may not exist.
+const MISLABELLED: u64 = 50;
+
+impl Scenario for GroupsScenario {
+    fn name(&self) -> &'static str {
+        "groups"
+    }
+
+    fn about(&self) -> &'static str {
+        "several groups share each node's transport, device and timers"
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        let draw = &mut Draws::new("groups", seed).of("cluster");
+        let (groups, voters) = (draw.one_of(&[2, 2, 3]), draw.one_of(&[3, 3, 5]));
+        let mut sketch = Sketch::calm(voters + 1, 3, draw.between(60, 120), 3 * SECOND);
+        (sketch.workload.groups, sketch.workload.spares) = (groups, 1);
+        sketch.network = environment::unreliable(environment::network(draw), draw, 20_000);
+        (sketch.disk, sketch.turns) = (environment::disk(draw), environment::turns(draw));
+        media::journal(&mut sketch, draw);
+        sketch.workload.padding = draw.between(0, 1_500);
+        if draw.percent(40) {
+            media::small_journal(&mut sketch, draw);
+        }
+        clients(&mut sketch.workload, draw);
+        let when = 400 * MILLI..2_600 * MILLI;
+        media::torn_everywhere(&mut sketch, draw, &when);
+        let families = [
+            faults::leader_crash,
+            faults::crash_mid_write,
+            faults::isolation,
+            faults::partition,
+            faults::slow_device,
+            media::failed_sync,
+            media::full_disk,
+            operator::change_members,
+        ];
+        (0..draw.between(2, 5)).for_each(|_| draw.one_of(&families)(&mut sketch, draw, &when));
+        // The focus of faults is the leader of the last group.
+        for timed in &mut sketch.faults {
+            if let Fault::Control { command, .. } = &mut timed.fault {
+                *command = addressed(GroupId(groups as u32 - 1), &*command);
+            }
+        }
+        let mut plan = sketch.plan();
+        plan.schedule.clients *= groups as u8;
+        plan
+    }
+
+    fn calm(&self) -> BTreeMap<String, u64> {
+        Workload { groups: 2, ..workload::calm() }.to_plan()
+    }
+
+    fn probes(&self) -> Vec<Probe> {
+        probes::of_a_replica()
+    }
+
+    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        let (groups, mut own) = (Workload::from_plan(&plan.workload)?.groups as u8, plan.clone());
+        if groups < 2 || !plan.schedule.clients.is_multiple_of(groups) {
+            return Err("there must be at least two groups, each with the same number of clients".into());
+        }
+        own.schedule.clients /= groups;
+        let scenes =
+            (0..groups).map(|group| Ok(PaxosScene::new(&own, seed)?.sharing_as(GroupId(group.into()))));
+        let scenes = scenes.collect::<Result<_, String>>()?;
+        Ok(Box::new(GroupsScene { scenes, share: 0, exported: 0 }))
+    }
+}
+
+struct GroupsScene {
+    scenes: Vec<PaxosScene>,
+    /// Bytes of each group on a device.
+    share: u64,
+    /// The group whose history and events are exported: the one that failed, or the first.
+    exported: usize,
+}
+
+impl GroupsScene {
+    fn blame(&mut self, group: usize, violation: Violation) -> Violation {
+        self.exported = group;
+        Violation { what: format!("in group {group}, {}", violation.what), ..violation }
+    }
+}
+
+impl Scene for GroupsScene {
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        let processes = self.scenes.iter_mut().map(|scene| scene.process(node)).collect();
+        Box::new(Labelling { groups: Groups::new(GroupId(0), processes), frames: 0 })
+    }
+
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        let ranges: Formatted = self.scenes.iter_mut().flat_map(|scene| scene.devices(node)).collect();
+        let (geometry, mut contents) = (ranges[0].0, Vec::new());
+        self.share = geometry.capacity;
+        for (index, (_, writes)) in (0..).zip(ranges) {
+            contents.extend(writes.into_iter().map(|(at, bytes)| (index * self.share + at, bytes)));
+        }
+        vec![(Geometry { capacity: self.share * self.scenes.len() as u64, ..geometry }, contents)]
+    }
+
+    fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
+        let groups = self.scenes.len() as u8;
+        let (group, client) = (client.0 % groups, ClientId(client.0 / groups));
+        self.scenes[usize::from(group)].client(client, now, input, &mut GroupOutbox { out, group });
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        if seen.kind == ObservationKind::CONTRACT {
+            return self.scenes[0].observe(seen);
+        }
+        let (group, bytes) = (usize::from(seen.bytes[0]), &seen.bytes[1..]);
+        let devices = seen.devices.part(Range { at: group as u64 * self.share, length: self.share });
+        self.scenes[group].observe(Seen { bytes, devices, ..seen }).map_err(|found| self.blame(group, found))
+    }
+
+    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+        self.scenes.iter_mut().for_each(|scene| scene.lifecycle(at, node, incarnation, up));
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.scenes.iter_mut().for_each(|scene| scene.healed(at));
+    }
+
+    fn focus(&self) -> Option<NodeId> {
+        self.scenes.last()?.focus()
+    }
+
+    fn progress(&self) -> Progress {
+        if self.scenes.iter().all(|scene| scene.progress() == Progress::Done) {
+            Progress::Done
+        } else {
+            Progress::Continue
+        }
+    }
+
+    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
+        (0..self.scenes.len())
+            .try_for_each(|group| self.scenes[group].finish(at).map_err(|found| self.blame(group, found)))
+    }
+
+    fn effects(&self) -> BTreeMap<&'static str, u64> {
+        self.scenes[self.exported].effects()
+    }
+
+    fn history(&self) -> String {
+        self.scenes[self.exported].history()
+    }
+
+    fn events(&self) -> String {
+        self.scenes[self.exported].events()
+    }
+
+    fn collect_events(&mut self) {
+        self.scenes.iter_mut().for_each(Scene::collect_events);
+    }
+}
+
+/// Appends the group to a client's requests, because those of the simulated world have none.
+struct GroupOutbox<'a> {
+    out: &'a mut dyn ClientOutbox,
+    group: u8,
+}
+
+impl ClientOutbox for GroupOutbox<'_> {
+    fn buffer(&mut self) -> BufferMut {
+        self.out.buffer()
+    }
+
+    fn push(&mut self, mut output: ClientOutput) {
+        if let ClientOutput::Request { bytes, .. } = &mut output {
+            *bytes = [&bytes[..], &[self.group]].concat().into();
+        }
+        self.out.push(output);
+    }
+}
+
+/// Labels requests with the group that they end with, and copies of some frames with a wrong one.
+struct Labelling {
+    groups: Groups<Box<dyn Process>>,
+    frames: u64,
+}
+
+impl Process for Labelling {
+    fn turn(&mut self, now: Now, mut input: Input, out: &mut Outbox) {
+        match input {
+            Input::Request { ref mut group, ref mut bytes, .. } => {
+                let last = bytes.len() - 1;
+                (*group, *bytes) = (GroupId(bytes[last].into()), bytes.slice(0, last));
+            }
+            Input::Receive { from, kind, group, ref frame } => {
+                self.frames += 1;
+                if mix(self.frames).is_multiple_of(MISLABELLED) {
+                    let copy =
+                        Input::Receive { from, kind, group: GroupId(group.0 + 1), frame: frame.clone() };
+                    self.groups.turn(now, copy, out);
+                }
+            }
+            _ => {}
+        }
+        self.groups.turn(now, input, out);
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        self.groups.describe(kind, frame)
+    }
+}
