@@ -5,6 +5,7 @@ use crate::exit_error::ExitError;
 use crate::log::LogOptions;
 use crate::offline;
 use crate::record;
+use crate::security::SecurityOptions;
 use crate::size;
 use clap::{Args, Parser, Subcommand};
 use seedfast_core::NodeId;
@@ -30,7 +31,7 @@ pub(crate) enum ServerCommand {
     /// Create the data directory of a replica
     Format(FormatArgs),
     /// Run a replica on its data directory
-    Serve(Serve),
+    Serve(Box<Serve>),
     /// Format and run a complete cluster on this machine, for tests
     Local(Local),
     /// Steer the leadership of a running cluster
@@ -104,6 +105,12 @@ pub(crate) struct AnyReplica {
     /// Client address of any replica
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
     pub(crate) server: HostPort,
+    /// Use TLS, and trust the authorities in this file
+    #[arg(long, value_name = "PEM")]
+    pub(crate) tls_ca: Option<PathBuf>,
+    /// Send the first password in this file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) password_file: Option<PathBuf>,
 }
 
 /// A replica that joins a running cluster.
@@ -218,6 +225,8 @@ pub(crate) struct Serve {
     pub(crate) record: record::Options,
     #[command(flatten)]
     pub(crate) log: LogOptions,
+    #[command(flatten)]
+    pub(crate) security: SecurityOptions,
 }
 
 /// The arguments of `local`.

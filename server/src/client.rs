@@ -3,12 +3,12 @@
 //! [`ClientState`] manages sessions, retries and redirects; this module does the I/O. It is meant for tests and tools:
 //! a service that needs throughput keeps many commands in progress.
 
+use crate::access::{Access, BlockingStream};
 use seedfast_core::client::Verb;
 use seedfast_core::{Instant, NodeId};
 use seedfast_kv::native::client::{ClientAction, ClientState};
 pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{self, Read};
 use std::thread;
 use std::time::{self, Duration};
 
@@ -16,7 +16,8 @@ use std::time::{self, Duration};
 pub struct Client {
     addresses: Vec<(NodeId, String)>,
     state: ClientState,
-    stream: Option<(NodeId, TcpStream)>,
+    access: Access,
+    stream: Option<(NodeId, BlockingStream)>,
     came: Vec<u8>,
     began: time::Instant,
 }
@@ -37,7 +38,20 @@ impl Client {
     pub fn with_patience(addresses: Vec<(NodeId, String)>, patience: Patience) -> Self {
         let nodes = addresses.iter().map(|(node, _)| *node).collect();
         let state = ClientState::new(nodes, patience, &seedfast_runtime_real::entropy());
-        Client { addresses, state, stream: None, came: Vec::new(), began: time::Instant::now() }
+        Client {
+            addresses,
+            state,
+            access: Access::default(),
+            stream: None,
+            came: Vec::new(),
+            began: time::Instant::now(),
+        }
+    }
+
+    /// Uses TLS and a password for the next connections, as far as `access` has them.
+    #[must_use]
+    pub fn with_access(self, access: Access) -> Self {
+        Client { access, ..self }
     }
 
     /// Executes a command exactly once and returns the state machine's reply.
@@ -70,7 +84,6 @@ impl Client {
                 ClientAction::Ask { node, bytes, until } => {
                     let mut sent = false;
                     if let Err(why) = self.attempt(node, &bytes, until, &mut sent) {
-                        self.stream = None;
                         self.state.unanswered(sent, why.to_string());
                     }
                 }
@@ -104,26 +117,22 @@ impl Client {
 
     /// Sends a request and waits for its response. `sent` is set before any part of the request is written.
     fn attempt(&mut self, node: NodeId, request: &[u8], until: Instant, sent: &mut bool) -> io::Result<()> {
-        if self.stream.as_ref().is_none_or(|(to, _)| *to != node) {
-            self.stream = None;
-            self.came.clear();
-            let address = self.addresses.iter().find(|(known, _)| *known == node);
-            let (_, address) = address.expect("the state machine selects from the given nodes");
-            self.stream = Some((node, self.connect(address, until)?));
-        }
-        let timeout = self.timeout(until)?;
-        let Some((_, stream)) = &self.stream else { return Err(io::ErrorKind::NotConnected.into()) };
-        let mut stream: &TcpStream = stream;
-        stream.set_write_timeout(timeout)?;
+        // The stream is put back only after a response.
+        let mut stream = match self.stream.take() {
+            Some((to, stream)) if to == node => stream,
+            _ => self.connect(node, until)?,
+        };
+        stream.socket().set_write_timeout(self.timeout(until)?)?;
         *sent = true;
-        stream.write_all(request)?;
+        stream.send(request)?;
         let mut bytes = vec![0; 16 << 10];
         loop {
             let invalid = |_| io::Error::other("the received bytes are not a valid response");
             if self.state.receive(&mut self.came).map_err(invalid)? {
+                self.stream = Some((node, stream));
                 return Ok(());
             }
-            stream.set_read_timeout(self.timeout(until)?)?;
+            stream.socket().set_read_timeout(self.timeout(until)?)?;
             match stream.read(&mut bytes)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 count => self.came.extend_from_slice(&bytes[..count]),
@@ -131,19 +140,17 @@ impl Client {
         }
     }
 
-    fn connect(&self, address: &str, until: Instant) -> io::Result<TcpStream> {
-        let mut last = io::Error::other("the host name has no address");
-        for address in address.to_socket_addrs()? {
-            let left = self.timeout(until)?.unwrap_or_default();
-            match TcpStream::connect_timeout(&address, left) {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    return Ok(stream);
-                }
-                Err(why) => last = why,
-            }
+    fn connect(&mut self, node: NodeId, until: Instant) -> io::Result<BlockingStream> {
+        self.came.clear();
+        let address = self.addresses.iter().find(|(known, _)| *known == node);
+        let (_, address) = address.expect("the state machine selects from the given nodes");
+        let (mut stream, mut verdict) =
+            (self.access.connect(address, self.timeout(until)?.unwrap_or_default())?, [1]);
+        if let Some(password) = self.access.password() {
+            stream.send(&[&(password.len() as u32).to_le_bytes(), password.as_bytes()].concat())?;
+            stream.read_exact(&mut verdict)?;
         }
-        Err(last)
+        if verdict == [1] { Ok(stream) } else { Err(io::Error::other("the password was refused")) }
     }
 }
 
@@ -153,6 +160,8 @@ mod tests {
     use seedfast_core::SessionId;
     use seedfast_core::client::{Response, Status};
     use seedfast_kv::native::frame::put_answer;
+    use std::io::Write;
+    use std::net::TcpStream;
     use std::net::{Shutdown, TcpListener};
 
     /// Reads the next request and returns its session and sequence number. Accepts the client again if it has

@@ -2,4 +2,5 @@
 //!
 //! The server itself is the binary `seedfast-kv`.
 
+pub mod access;
 pub mod client;

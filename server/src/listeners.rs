@@ -2,20 +2,23 @@
 
 use crate::cluster::HostPort;
 use crate::exit_error::ExitError;
+use crate::security::{Audience, SecureListener, SecureRuntime, SecureStream};
 use seedfast_core::Duration;
 use seedfast_core::runtime::clients::Clients;
-use seedfast_core::runtime::race::race;
+use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Error, Runtime, Stream, Task, accept};
 use seedfast_kv::native::{self, Connections};
 use seedfast_kv::server::{self, RespService};
 use seedfast_kv::slot_map::GroupSlots;
-use seedfast_runtime_real::{RealListener, RealRuntime, RealStream, RealTask, open_more_files};
+use seedfast_runtime_real::{RealRuntime, RealTask, open_more_files};
 use std::future::Future;
 use std::pin::Pin;
 use tracing::{debug, warn};
 
 /// Maximum duration of an HTTP request for monitoring.
 const HTTP: Duration = Duration::from_secs(10);
+/// Maximum time until a native client has sent its password.
+const PASSWORD: Duration = Duration::from_secs(10);
 /// Maximum time to wait for a resource in use, then the interval between attempts.
 const RELEASE: Duration = Duration::from_secs(2);
 const GLANCE: Duration = Duration::from_millis(10);
@@ -36,12 +39,13 @@ type Visit = Pin<Box<dyn Future<Output = ()>>>;
 /// # Errors
 /// The address cannot be used.
 pub(crate) async fn listen(
-    runtime: &RealRuntime,
+    runtime: &SecureRuntime,
+    audience: Audience,
     whom: &str,
     address: &HostPort,
-) -> Result<RealListener, ExitError> {
+) -> Result<SecureListener, ExitError> {
     let address = address.to_string();
-    let listener = patiently(runtime, || runtime.listen(&address)).await;
+    let listener = patiently(&runtime.real, || runtime.listen_for(audience, &address)).await;
     listener.map_err(|why| listen_error(whom, &address, &why))
 }
 
@@ -50,16 +54,18 @@ pub(crate) async fn listen(
 /// # Errors
 /// One of the addresses cannot be used.
 pub(crate) async fn listen_native(
-    runtime: &RealRuntime,
+    runtime: &SecureRuntime,
     first: &HostPort,
     groups: u8,
-) -> Result<Vec<RealListener>, ExitError> {
+) -> Result<Vec<SecureListener>, ExitError> {
     let last = first.port.checked_add(u16::from(groups) - 1);
     let last = last
         .ok_or_else(|| ExitError::usage(format!("--native: {groups} ports are needed: name a lower one")))?;
     let mut listeners = Vec::new();
     for port in first.port..=last {
-        listeners.push(listen(runtime, "native clients", &HostPort { port, ..first.clone() }).await?);
+        listeners.push(
+            listen(runtime, Audience::Clients, "native clients", &HostPort { port, ..first.clone() }).await?,
+        );
     }
     Ok(listeners)
 }
@@ -102,7 +108,7 @@ impl Listeners {
     /// Starts to accept RESP clients.
     pub(crate) fn open(
         runtime: &RealRuntime,
-        listener: RealListener,
+        listener: SecureListener,
         service: &RespService,
         clients: &Clients,
     ) -> Self {
@@ -117,25 +123,27 @@ impl Listeners {
     pub(crate) fn native(
         &mut self,
         runtime: &RealRuntime,
-        listener: RealListener,
+        listener: SecureListener,
         group: GroupSlots,
         clients: &Clients,
     ) {
         let (host, clients, connections) = (runtime.clone(), clients.clone(), self.connections.clone());
-        let serve_stream = move |stream| -> Visit {
-            Box::pin(native::serve(
-                host.clone(),
-                stream,
-                clients.connect(),
-                group.clone(),
-                connections.clone(),
-            ))
+        let credentials = listener.credentials.clone();
+        let serve_stream = move |mut stream| -> Visit {
+            let (host, credentials, group) = (host.clone(), credentials.clone(), group.clone());
+            let (clients, connections) = (clients.clone(), connections.clone());
+            Box::pin(async move {
+                let late = host.sleep(host.now().monotonic + PASSWORD);
+                if let Either::First(true) = race(&host, credentials.admit_native(&mut stream), late).await {
+                    native::serve(host, stream, clients.connect(), group, connections).await;
+                }
+            })
         };
         self.tasks.push(accept_all(runtime, "a native client", listener, RESERVED, serve_stream));
     }
 
     /// Starts to accept HTTP connections for monitoring. This listener stays open until the process ends.
-    pub(crate) fn watchers(runtime: &RealRuntime, listener: RealListener, service: &RespService) {
+    pub(crate) fn watchers(runtime: &RealRuntime, listener: SecureListener, service: &RespService) {
         let (timer, service) = (runtime.clone(), service.clone());
         let serve_stream = move |stream| -> Visit {
             let (timer, service) = (timer.clone(), service.clone());
@@ -163,9 +171,9 @@ impl Listeners {
 fn accept_all(
     runtime: &RealRuntime,
     whom: &'static str,
-    mut listener: RealListener,
+    mut listener: SecureListener,
     reserved: u64,
-    mut serve_stream: impl FnMut(RealStream) -> Visit + 'static,
+    mut serve_stream: impl FnMut(SecureStream) -> Visit + 'static,
 ) -> RealTask {
     let host = runtime.clone();
     let usable = open_more_files().map_or(u64::MAX, |files| files - reserved.min(files / 2));

@@ -6,6 +6,7 @@
 //! - [`serve`]: a replica ([`shared`]) with its listeners ([`listeners`]), status and metrics ([`monitor`]), log messages
 //!   ([`log`]), serials of its peers ([`peers`]), operator's commands ([`admin`]), flight recorder ([`record`]) and
 //!   shutdown ([`ending`])
+//! - [`security`]: TLS and passwords
 //! - [`remote`], [`member`]: commands for a running cluster; [`roster`]: its members and its status document
 //! - [`local`]: a whole cluster on this machine, for trying out
 
@@ -35,6 +36,7 @@ mod peers;
 mod record;
 mod remote;
 mod roster;
+mod security;
 mod serve;
 mod shared_replica;
 mod size;
@@ -47,7 +49,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let done = match CommandLine::parse().command {
         ServerCommand::Format(options) => format::run(&options),
-        ServerCommand::Serve(options) => serve::run(options),
+        ServerCommand::Serve(options) => serve::run(*options),
         ServerCommand::Local(options) => local::run(options),
         ServerCommand::Leader(command) => remote::move_leader(command),
         ServerCommand::Member(command) => member::run(command),

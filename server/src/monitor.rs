@@ -7,6 +7,7 @@ mod metrics;
 use crate::identity::DirectoryIdentity;
 use crate::peers;
 use crate::roster::Roster;
+use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use changes::LoggedState;
@@ -41,7 +42,7 @@ pub(crate) struct Monitor(Rc<MonitorState>);
 struct MonitorState {
     runtime: RealRuntime,
     replicas: Vec<SharedReplica>,
-    mesh: MeshView<RealRuntime>,
+    mesh: MeshView<SecureRuntime>,
     means: WriteStrategy,
     identity: DirectoryIdentity,
     roster: Roster,
@@ -51,7 +52,7 @@ impl Monitor {
     pub(crate) fn new(
         runtime: RealRuntime,
         replicas: Vec<SharedReplica>,
-        mesh: MeshView<RealRuntime>,
+        mesh: MeshView<SecureRuntime>,
         means: WriteStrategy,
         identity: DirectoryIdentity,
         roster: Roster,

@@ -7,8 +7,8 @@ use crate::roster::{GroupDocument, StatusDocument};
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use seedfast_server::access::{Access, BlockingStream};
+use std::io::{self, Read};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn move_leader(LeaderCommand::Move { at, to, group }: LeaderCommand) -> Result<(), ExitError> {
     let id = to.map(|to| to.0.to_string());
     let words: Vec<&str> = ["TRANSFER"].into_iter().chain(id.as_deref()).collect();
-    let groups = status(&at.server.to_string())?.groups;
+    let groups = status(&at, &at.server.to_string())?.groups;
     let index = groups.iter().position(|found| group.map_or(groups.len() == 1, |id| id == found.id));
     let unknown = || {
         ExitError::usage(format!("this cluster has the groups 1 to {}: name one with --group", groups.len()))
@@ -36,18 +36,18 @@ pub(crate) fn move_leader(LeaderCommand::Move { at, to, group }: LeaderCommand) 
 /// A leader cannot be reached, or a replica may still run an older build.
 pub(crate) fn upgrade(at: &AnyReplica, force: bool) -> Result<(), ExitError> {
     let words: &[&str] = if force { &["UPGRADE", "FORCE"] } else { &["UPGRADE"] };
-    (0..status(&at.server.to_string())?.groups.len()).try_for_each(|index| at_leader(at, index, words))
+    (0..status(at, &at.server.to_string())?.groups.len()).try_for_each(|index| at_leader(at, index, words))
 }
 
 /// Prints the status document of a replica.
 pub(crate) fn print_status(at: &AnyReplica) -> Result<(), ExitError> {
-    print_line!("{}", operate(&at.server.to_string(), &["JSON"])?);
+    print_line!("{}", operate(at, &at.server.to_string(), &["JSON"])?);
     Ok(())
 }
 
 /// Returns the status of the replica at `address`, which has at least one group.
-fn status(address: &str) -> Result<StatusDocument, ExitError> {
-    let status: Option<StatusDocument> = serde_json::from_str(&operate(address, &["JSON"])?).ok();
+fn status(at: &AnyReplica, address: &str) -> Result<StatusDocument, ExitError> {
+    let status: Option<StatusDocument> = serde_json::from_str(&operate(at, address, &["JSON"])?).ok();
     status
         .filter(|status| (1..=MAX_GROUPS).contains(&status.groups.len()))
         .ok_or_else(|| not_a_replica(address))
@@ -62,10 +62,11 @@ fn leader(at: &AnyReplica, group: &GroupDocument) -> String {
 
 /// Returns the status of the cluster, with each group as its leader sees it.
 pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
-    let mut all = status(&at.server.to_string())?;
+    let mut all = status(at, &at.server.to_string())?;
     for (index, group) in all.groups.iter_mut().enumerate() {
         let address = leader(at, group);
-        *group = status(&address)?.groups.into_iter().nth(index).ok_or_else(|| not_a_replica(&address))?;
+        *group =
+            status(at, &address)?.groups.into_iter().nth(index).ok_or_else(|| not_a_replica(&address))?;
     }
     Ok(all)
 }
@@ -74,11 +75,11 @@ pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitE
 pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result<(), ExitError> {
     let (address, until) = (at.server.to_string(), Instant::now() + TIMEOUT);
     loop {
-        let groups = status(&address)?.groups;
+        let groups = status(at, &address)?.groups;
         let group = groups.get(index).ok_or_else(|| not_a_replica(&address))?;
         let id = group.id.to_string();
         let front: &[&str] = if groups.len() > 1 { &["GROUP", &id] } else { &[] };
-        match operate(&leader(at, group), &[front, words].concat()) {
+        match operate(at, &leader(at, group), &[front, words].concat()) {
             // The leader has changed since the status, and nothing was done.
             Err(why) if why.to_string().contains(NOT_LEADER) && Instant::now() < until => {
                 sleep(TIMEOUT / 200)
@@ -89,12 +90,15 @@ pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result
 }
 
 /// Sends a subcommand of `SEEDFAST`, and returns the text of its reply.
-fn operate(address: &str, words: &[&str]) -> Result<String, ExitError> {
+fn operate(at: &AnyReplica, address: &str, words: &[&str]) -> Result<String, ExitError> {
     let words: Vec<&[u8]> = ["SEEDFAST"].iter().chain(words).map(|word| word.as_bytes()).collect();
-    match request(address, &words)? {
+    match request(at, address, &words)? {
         RespValue::Bytes(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
         RespValue::Error(why) if why.starts_with("ERR unknown subcommand") => {
             Err(ExitError::wrong(format!("{address} runs an older build: restart it with this one first")))
+        }
+        RespValue::Error(why) if why.starts_with("NOAUTH") => {
+            Err(ExitError::usage(format!("{address} requires a valid password: check --password-file")))
         }
         RespValue::Error(why) => {
             Err(ExitError::wrong(format!("{address}: {}", why.trim_start_matches("ERR "))))
@@ -107,23 +111,27 @@ pub(crate) fn not_a_replica(address: &str) -> ExitError {
     ExitError::usage(format!("{address} is not a replica of seedfast-kv: check --server"))
 }
 
-fn request(address: &str, words: &[&[u8]]) -> Result<RespValue, ExitError> {
-    exchange(address, words).map_err(|why| {
+fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue, ExitError> {
+    let access =
+        Access::from_files(at.tls_ca.as_deref(), at.password_file.as_deref()).map_err(ExitError::usage)?;
+    let reply = access.connect(address, TIMEOUT).and_then(|mut stream| {
+        // If the password is wrong, the reply to the request shows that too.
+        if let Some(password) = access.password() {
+            exchange(&mut stream, &[b"AUTH", password.as_bytes()])?;
+        }
+        exchange(&mut stream, words)
+    });
+    reply.map_err(|why| {
         ExitError::usage(format!(
-            "{address} did not reply ({why}): check that it is the client address of a running replica"
+            "{address} did not reply ({why}): check that it is the client address of a running replica, and --tls-ca"
         ))
     })
 }
 
-fn exchange(address: &str, words: &[&[u8]]) -> io::Result<RespValue> {
-    let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
-    for address in address.to_socket_addrs()? {
-        stream = stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIMEOUT));
-    }
-    let (mut stream, mut bytes) = (stream?, Vec::new());
-    stream.set_read_timeout(Some(TIMEOUT))?;
+fn exchange(stream: &mut BlockingStream, words: &[&[u8]]) -> io::Result<RespValue> {
+    let mut bytes = Vec::new();
     ask::words(words, &mut bytes);
-    stream.write_all(&bytes)?;
+    stream.send(&bytes)?;
     bytes.clear();
     loop {
         let mut piece = [0; 512];

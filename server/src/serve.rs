@@ -15,12 +15,13 @@ use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
 use crate::roster::{self, Roster};
+use crate::security::{Audience, Credentials, SecureRuntime};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::groups::Groups;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
-use seedfast_core::runtime::{Error, Membership, Runtime};
+use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
 use seedfast_kv::Store;
 use seedfast_kv::server::{self, RespService, Settings};
@@ -137,17 +138,20 @@ async fn node(
     roster.0.sort_by_key(|member| member.node);
     roster.0.dedup_by_key(|member| member.node);
     let me = roster.0.iter().find(|member| member.node == *id).expect("the list was checked");
+    let secure = SecureRuntime { real: runtime.clone(), credentials: options.security.watch()? };
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
     let identification = peers::identification(data, &mut device).await?;
     let here = options.listen.as_ref().unwrap_or(&me.clients);
-    let listener = listeners::listen(&runtime, "clients", here).await?;
+    let listener = listeners::listen(&secure, Audience::Clients, "clients", here).await?;
     let native = match &options.native {
-        Some(address) => listeners::listen_native(&runtime, address, identity.groups).await?,
+        Some(address) => listeners::listen_native(&secure, address, identity.groups).await?,
         None => Vec::new(),
     };
     let watchers = match &options.metrics {
-        Some(address) => Some(listeners::listen(&runtime, "monitoring clients", address).await?),
+        Some(address) => {
+            Some(listeners::listen(&secure, Audience::Monitoring, "monitoring clients", address).await?)
+        }
         None => None,
     };
     let own = options.listen_peers.as_ref().unwrap_or(&me.peers).to_string();
@@ -157,7 +161,7 @@ async fn node(
     let members = roster.0.iter().map(place).collect();
     let membership = Membership { cluster: identity.cluster, me: *id, members };
     let endpoint = listeners::patiently(&runtime, || {
-        Mesh::open_identified(&runtime, membership.clone(), Limits::DEFAULT, identification.clone())
+        Mesh::open_identified(&secure, membership.clone(), Limits::DEFAULT, identification.clone())
     });
     let endpoint = endpoint.await;
     let mut endpoint = endpoint.map_err(|why| match why {
@@ -165,15 +169,23 @@ async fn node(
         Error::Invalid(what) => ExitError::usage(what),
         why => listeners::listen_error("the other replicas", &own, &why),
     })?;
+    // No connection is accepted before this task next waits.
+    options.security.check(Audience::Peers, endpoint.address())?;
+    for listener in [&listener].into_iter().chain(&native) {
+        options.security.check(Audience::Clients, &listener.address())?;
+    }
     endpoint.pin(roster.0.iter().map(|member| member.node).collect());
 
     let clients = Clients::with_limits(clients::Limits::SHIPPED);
     let clock = runtime.clone();
     let service = RespService::new(settings(&roster, &identity), move || clock.now());
+    if let Some(credentials) = Some(secure.credentials.clone()).filter(Credentials::has_password) {
+        service.require_password(move |password| credentials.accepts(password));
+    }
     let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
     let means = device.means();
     let devices = vec![device];
-    let start = start(&runtime, identity.cluster, *id, &endpoint, &devices);
+    let start = start(&secure, identity.cluster, *id, &endpoint, &devices);
     let (mut replicas, mut processes) = (Vec::new(), Vec::new());
     for GroupSlots { id: group, .. } in identity.slot_map().iter() {
         let (clock_drift, limits) = (options.clock_drift.unwrap_or(0), limits(identity.size));
@@ -229,7 +241,7 @@ async fn node(
     let mesh = endpoint.watch();
     let mut ports = Ports { endpoint, devices, clients, stop };
     let mut groups = Groups::new(identity.slot_map().first, processes);
-    let ended = drive(&runtime, &mut groups, start, &mut ports, &mut ()).await;
+    let ended = drive(&secure, &mut groups, start, &mut ports, &mut ()).await;
     groups.into_inner().into_iter().for_each(|process| process.end(&ended));
     let path = journal(data);
     if let Some(why) = mesh.reformatted() {

@@ -262,7 +262,7 @@ pub const COMMANDS: [Spec; 52] = [
         &HELLO,
     ),
     taking(
-        spec(Auth, "auth", -2, "Accepts the user `default` with any password: passwords are not supported."),
+        spec(Auth, "auth", -2, "Authenticates the connection. The only user is `default`."),
         &[optional(argument("username", "string")), argument("password", "string")],
     ),
     about(

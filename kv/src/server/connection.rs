@@ -29,6 +29,7 @@ pub async fn serve<S: Stream>(service: RespService, stream: S, connection: Conne
         starved: true,
         requests: 0,
         finished: false,
+        is_stranger: true,
     };
     poll_fn(|cx| task.poll(cx)).await;
 }
@@ -48,6 +49,8 @@ struct ConnectionTask<S> {
     requests: u64,
     /// Whether the client has closed its half.
     finished: bool,
+    /// Whether the client was never admitted. After a `RESET` it may still be owed large replies.
+    is_stranger: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +73,8 @@ struct Over;
 const ROUNDS: usize = 4;
 /// The maximum number of bytes that are read and discarded after this end has closed.
 const LINGER: usize = 1 << 20;
+/// The maximum number of bytes of requests and replies that are held for a client without a password.
+const STRANGER: usize = 16 << 10;
 /// The capacity, in bytes, above which an empty buffer is released.
 const LARGEST_KEPT: usize = 16 << 10;
 
@@ -103,7 +108,12 @@ impl<S: Stream> ConnectionTask<S> {
             received: self.stream.unread() + input + batch.held() + transaction.held(),
             unsent: out.len() + self.stream.backlog(),
             behind: replies.held(),
-            partial: is_partial.then_some(self.requests),
+            // A missing password has the same time limit, however many requests are sent meanwhile.
+            partial: if self.handler.client.is_admitted.get() {
+                is_partial.then_some(self.requests)
+            } else {
+                Some(u64::MAX)
+            },
         }
     }
 
@@ -147,6 +157,12 @@ impl<S: Stream> ConnectionTask<S> {
         progress |= self.release(cx)?;
         progress |= self.take_requests();
         progress |= self.send(cx)?;
+        // A few strangers could otherwise use up the memory for clients, and evict those that have a password.
+        self.is_stranger &= !self.handler.client.is_admitted.get();
+        if self.is_stranger && self.input.len() + self.parser.held() + self.stream.backlog() > STRANGER {
+            self.stream.abort();
+            return Err(Over);
+        }
         progress |= self.read(cx)?;
         Ok(progress)
     }

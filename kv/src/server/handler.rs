@@ -62,6 +62,15 @@ impl RequestHandler {
         let name = args.get(0);
         let Some(spec) = table::find(name) else { return self.unknown(args) };
         self.client.last.set(spec.name);
+        if !self.client.is_admitted.get()
+            && !matches!(
+                spec.verb,
+                CommandName::Auth | CommandName::Hello | CommandName::Quit | CommandName::Reset
+            )
+        {
+            self.reply(|out| out.error(local::NOT_ADMITTED));
+            return After::KeepOpen;
+        }
         if !spec.takes(args.len()) {
             return self.reject(spec, WrongWords(spec.name));
         }

@@ -26,12 +26,7 @@ pub(super) enum AfterCommand {
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. \
                            Are you sure your configuration is correct?";
-const WRONG_USER: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-
-/// Passwords are not supported, so the only user, `default`, is accepted with any password.
-fn authenticate(user: &[u8]) -> Result<(), &'static str> {
-    if user == b"default" { Ok(()) } else { Err(WRONG_USER) }
-}
+pub(super) const NOT_ADMITTED: &str = "NOAUTH Authentication required.";
 
 /// Replies to a command that needs no replica.
 pub(super) fn answer(
@@ -48,6 +43,7 @@ pub(super) fn answer(
     if verb == CommandName::Reset {
         client.version.set(RespVersion::Resp2);
         client.name.borrow_mut().clear();
+        client.is_admitted.set(!service.has_password());
     }
     let out = &mut ReplyWriter::new(out, client.version.get());
     match verb {
@@ -56,11 +52,14 @@ pub(super) fn answer(
         CommandName::Ping => out.simple("PONG"),
         CommandName::Echo => out.bulk(args.get(1)),
         CommandName::Auth if args.len() > 3 => out.error("ERR syntax error"),
-        CommandName::Auth if args.len() == 2 => out.error(NO_PASSWORD),
-        CommandName::Auth => match authenticate(args.get(1)) {
-            Ok(()) => out.ok(),
-            Err(error) => out.error(error),
-        },
+        CommandName::Auth if args.len() == 2 && !service.has_password() => out.error(NO_PASSWORD),
+        CommandName::Auth => {
+            let user = if args.len() == 3 { args.get(1) } else { b"default" };
+            match service.authenticate(client, user, args.get(args.len() - 1)) {
+                Ok(()) => out.ok(),
+                Err(error) => out.error(error),
+            }
+        }
         CommandName::Client => return self::client(args, service, client, out),
         CommandName::Command => command(args, out),
         CommandName::Config => config(args, service, out),
@@ -111,8 +110,7 @@ fn hello(args: Args<'_>, service: &RespService, client: &ClientInfo, out: &mut V
         let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
         if is("AUTH") && words.len() >= 2 {
             let user = words.next().unwrap_or_default();
-            words.next();
-            if let Err(error) = authenticate(user) {
+            if let Err(error) = service.authenticate(client, user, words.next().unwrap_or_default()) {
                 return ReplyWriter::new(out, client.version.get()).error(error);
             }
         } else if is("SETNAME") && words.len() >= 1 {
@@ -125,6 +123,9 @@ fn hello(args: Args<'_>, service: &RespService, client: &ClientInfo, out: &mut V
             let error = format_args!("ERR Syntax error in HELLO option '{word}'");
             return ReplyWriter::new(out, client.version.get()).error(error);
         }
+    }
+    if !client.is_admitted.get() {
+        return ReplyWriter::new(out, client.version.get()).error(NOT_ADMITTED);
     }
     if let Some(name) = name {
         *client.name.borrow_mut() = name;

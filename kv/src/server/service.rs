@@ -103,6 +103,7 @@ counters! {
     Busy "busy" "Commands refused for lack of room."
     Unknown "unknown_outcomes" "Commands whose outcome is unknown to this node."
     ProtocolErrors "protocol_errors" "Connections closed because of an invalid request."
+    WrongPasswords "wrong_passwords" "Attempts to authenticate that were refused."
     Evicted "evicted_clients" "Connections closed because all clients together used too much memory."
     HalfSent "half_sent_closed" "Connections closed because a request was not complete in time."
     BytesIn "net_input_bytes" "Bytes read from clients."
@@ -119,6 +120,7 @@ struct AdminCommand {
 }
 
 type ReadinessCheck = Box<dyn Fn() -> Result<(), String>>;
+type PasswordCheck = Box<dyn Fn(&[u8]) -> bool>;
 type TextSource = Box<dyn Fn(&mut String)>;
 
 /// State of one connection for `CLIENT` commands.
@@ -133,6 +135,8 @@ pub(super) struct ClientInfo {
     pub(super) name: RefCell<String>,
     pub(super) library: RefCell<[String; 2]>,
     pub(super) last: Cell<&'static str>,
+    /// Whether the client has sent a password, or needs none.
+    pub(super) is_admitted: Cell<bool>,
     task: RefCell<Option<Waker>>,
 }
 
@@ -172,6 +176,7 @@ struct ServiceState {
     statuses: RefCell<Vec<TextSource>>,
     operations: RefCell<Vec<AdminCommand>>,
     ready: RefCell<Option<ReadinessCheck>>,
+    password: RefCell<Option<PasswordCheck>>,
 }
 
 /// The maximum number of spare buffers that a node keeps for requests and replies.
@@ -196,6 +201,7 @@ impl RespService {
             statuses: RefCell::default(),
             operations: RefCell::default(),
             ready: RefCell::default(),
+            password: RefCell::default(),
         }))
     }
 
@@ -232,6 +238,31 @@ impl RespService {
     /// Sets the condition for readiness that is checked in addition to a known leader.
     pub fn set_ready(&self, ready: impl Fn() -> Result<(), String> + 'static) {
         *self.0.ready.borrow_mut() = Some(Box::new(ready));
+    }
+
+    /// Serves the clients that connect from now on only after they have sent a password that `is_right` accepts.
+    pub fn require_password(&self, is_right: impl Fn(&[u8]) -> bool + 'static) {
+        *self.0.password.borrow_mut() = Some(Box::new(is_right));
+    }
+
+    pub(super) fn has_password(&self) -> bool {
+        self.0.password.borrow().is_some()
+    }
+
+    /// Checks the password of the only user, `default`. If none is required, any is right.
+    pub(super) fn authenticate(
+        &self,
+        client: &ClientInfo,
+        user: &[u8],
+        password: &[u8],
+    ) -> Result<(), &'static str> {
+        if user != b"default" || self.0.password.borrow().as_ref().is_some_and(|is_right| !is_right(password))
+        {
+            self.add(Counter::WrongPasswords, 1);
+            return Err("WRONGPASS invalid username-password pair or user is disabled.");
+        }
+        client.is_admitted.set(true);
+        Ok(())
     }
 
     /// Stops serving. No connection accepts further requests, and each closes once its pending replies are sent.
@@ -376,6 +407,7 @@ impl RespService {
             name: RefCell::default(),
             library: RefCell::default(),
             last: Cell::new("NULL"),
+            is_admitted: Cell::new(!self.has_password()),
             task: RefCell::default(),
         });
         self.0.clients.borrow_mut().insert(client.id, client.clone());

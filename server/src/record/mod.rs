@@ -10,6 +10,7 @@ mod renew;
 mod tape;
 
 use crate::exit_error::ExitError;
+use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use clap::Args;
@@ -130,7 +131,7 @@ impl RecordedReplica {
         &self,
         runtime: &RealRuntime,
         node: NodeId,
-        mesh: MeshView<RealRuntime>,
+        mesh: MeshView<SecureRuntime>,
     ) -> impl Future<Output = ()> + use<> {
         let (options, shared, full) = (self.options.clone(), self.shared.clone(), self.full.clone());
         Renewal { options, shared, full, node, mesh }.due(runtime.clone())

@@ -3,6 +3,7 @@
 use super::Options;
 use super::recordings::RecordingDirectory;
 use crate::exit_error::ExitError;
+use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::recording::RecordingEnd;
 use seedfast_core::runtime::Runtime;
@@ -41,7 +42,7 @@ pub(super) struct Renewal {
     pub(super) shared: SharedReplica,
     pub(super) full: Rc<Cell<bool>>,
     pub(super) node: NodeId,
-    pub(super) mesh: MeshView<RealRuntime>,
+    pub(super) mesh: MeshView<SecureRuntime>,
 }
 
 impl Renewal {

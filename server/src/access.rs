@@ -1,0 +1,169 @@
+//! Blocking connections to a replica, with TLS and a password if it requires them.
+
+use rustls::client::WantsClientCert;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, ConfigBuilder, RootCertStore, StreamOwned};
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum length of a password in bytes.
+pub const LONGEST_PASSWORD: usize = 512;
+
+/// What a client needs to be admitted. The default is a plain connection without a password.
+#[derive(Clone, Default)]
+pub struct Access {
+    tls: Option<Arc<ClientConfig>>,
+    password: Option<String>,
+}
+
+impl Access {
+    /// Reads the certificates of the authorities to trust, and the first password of a password file.
+    ///
+    /// # Errors
+    /// Which file cannot be used and why, in one sentence.
+    pub fn from_files(authorities: Option<&Path>, passwords: Option<&Path>) -> Result<Self, String> {
+        let anonymous = |roots| Arc::new(trusting(roots).with_no_client_auth());
+        Ok(Access {
+            tls: authorities.map(read_authorities).transpose()?.map(anonymous),
+            password: passwords.map(read_passwords).transpose()?.and_then(|all| all.into_iter().next()),
+        })
+    }
+
+    /// The password, which each protocol sends in its own way.
+    pub fn password(&self) -> Option<&str> {
+        self.password.as_deref()
+    }
+
+    /// Connects to `host:port` and completes the handshake. `timeout` applies to each step, and to later reads and writes.
+    ///
+    /// # Errors
+    /// The replica cannot be reached, or its certificate is not valid for that host.
+    pub fn connect(&self, address: &str, timeout: Duration) -> io::Result<BlockingStream> {
+        let mut socket = Err(io::Error::other("the host name has no address"));
+        for address in address.to_socket_addrs()? {
+            socket = socket.or_else(|_| TcpStream::connect_timeout(&address, timeout));
+        }
+        let mut socket = socket?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(timeout))?;
+        socket.set_write_timeout(Some(timeout))?;
+        let Some(config) = self.tls.clone() else { return Ok(BlockingStream::Plain(socket)) };
+        let mut tls = client_of(config, address).map_err(io::Error::other)?;
+        tls.complete_io(&mut socket)?;
+        Ok(BlockingStream::Tls(Box::new(StreamOwned::new(tls, socket))))
+    }
+}
+
+/// A connection that [`Access::connect`] has opened.
+pub enum BlockingStream {
+    /// Without TLS.
+    Plain(TcpStream),
+    /// With TLS.
+    Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
+}
+
+impl BlockingStream {
+    /// The socket, for its timeouts.
+    pub fn socket(&self) -> &TcpStream {
+        match self {
+            BlockingStream::Plain(socket) => socket,
+            BlockingStream::Tls(stream) => &stream.sock,
+        }
+    }
+
+    /// Sends all of `bytes`.
+    ///
+    /// # Errors
+    /// The connection is broken, or the timeout has passed.
+    pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            BlockingStream::Plain(socket) => socket.write_all(bytes),
+            BlockingStream::Tls(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
+        }
+    }
+}
+
+impl Read for BlockingStream {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match self {
+            BlockingStream::Plain(socket) => socket.read(into),
+            BlockingStream::Tls(stream) => stream.read(into),
+        }
+    }
+}
+
+/// Returns the cryptographic library.
+#[expect(
+    deprecated,
+    reason = "`ring` has no post-quantum key exchange; docs/dependencies.md explains the choice"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Begins the configuration of a client that trusts these authorities.
+pub fn trusting(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    builder.expect("the default provider has the default versions").with_root_certificates(roots)
+}
+
+/// Begins a TLS connection that accepts only a certificate for the host in `host:port`.
+///
+/// # Errors
+/// The host is neither a name nor an IP address.
+pub fn client_of(config: Arc<ClientConfig>, address: &str) -> Result<ClientConnection, String> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    let name = ServerName::try_from(host.to_owned()).map_err(|why| format!("{host}: {why}"))?;
+    ClientConnection::new(config, name).map_err(|why| why.to_string())
+}
+
+/// Reads the certificates in a PEM file.
+///
+/// # Errors
+/// The file cannot be read, or has none.
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Ok(all) if all.is_empty() => {
+            Err(format!("{} contains no certificate: name a PEM file with one", path.display()))
+        }
+        read => read.map_err(|why| {
+            format!("{} cannot be read ({why}): name a PEM file with certificates", path.display())
+        }),
+    }
+}
+
+/// Reads the certificates of authorities from a PEM file.
+///
+/// # Errors
+/// As [`read_certificates`], or one of them is invalid.
+pub fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
+    let mut roots = RootCertStore::empty();
+    for certificate in read_certificates(path)? {
+        roots
+            .add(certificate)
+            .map_err(|why| format!("{} has an invalid certificate: {why}", path.display()))?;
+    }
+    Ok(roots)
+}
+
+/// Reads a file with one password on each line.
+///
+/// # Errors
+/// The file cannot be read, has no password, or one that is too long.
+pub fn read_passwords(path: &Path) -> Result<Vec<String>, String> {
+    let text =
+        std::fs::read_to_string(path).map_err(|why| format!("{} cannot be read: {why}", path.display()))?;
+    let all: Vec<String> = text.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
+    if all.is_empty() || all.iter().any(|password| password.len() > LONGEST_PASSWORD) {
+        return Err(format!(
+            "{} needs a password of 1 to {LONGEST_PASSWORD} bytes on each line",
+            path.display()
+        ));
+    }
+    Ok(all)
+}

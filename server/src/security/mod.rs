@@ -1,0 +1,248 @@
+//! Who may connect: certificates for peers, TLS and passwords for clients (`docs/server.md`, "Security").
+//!
+//! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
+//! nor the connections of clients depend on it.
+
+mod runtime;
+mod stream;
+
+use crate::exit_error::ExitError;
+use clap::Args;
+pub(crate) use runtime::{SecureListener, SecureRuntime};
+use rustls::client::Resumption;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{PrivateKeyDer, UnixTime};
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
+use seedfast_core::runtime::{Stream, read, write_all};
+use seedfast_server::access::{
+    LONGEST_PASSWORD, provider, read_authorities, read_certificates, read_passwords, trusting,
+};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+pub(crate) use stream::SecureStream;
+use subtle::ConstantTimeEq;
+use tracing::{info, warn};
+
+/// The interval at which the files are checked for changes.
+const RELOAD: Duration = Duration::from_secs(1);
+
+/// The files with certificates, keys and passwords.
+#[derive(Args, Clone)]
+#[command(next_help_heading = "Security (changed files are reloaded)")]
+pub(crate) struct SecurityOptions {
+    /// The authority of the peers' certificates; everything that it has signed counts as a replica
+    #[arg(long, value_name = "PEM", requires_all = ["peer_cert", "peer_key"])]
+    peer_ca: Option<PathBuf>,
+    /// This replica's certificate for its peers, valid for its host in --cluster
+    #[arg(long, value_name = "PEM", requires = "peer_ca")]
+    peer_cert: Option<PathBuf>,
+    /// The private key of --peer-cert
+    #[arg(long, value_name = "PEM", requires = "peer_ca")]
+    peer_key: Option<PathBuf>,
+    /// This replica's certificate for clients, which must use TLS then
+    #[arg(long, value_name = "PEM", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert
+    #[arg(long, value_name = "PEM", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Clients must send one of the passwords in this file, which has one on each line
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// Listen beyond loopback without authentication: anyone who reaches a port can read and change all data
+    #[arg(long)]
+    insecure: bool,
+}
+
+/// Who connects to a port.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Audience {
+    Peers,
+    Clients,
+    /// Monitoring gets no keys or values, and is not authenticated.
+    Monitoring,
+}
+
+/// The contents of the files.
+#[derive(Default)]
+struct Secrets {
+    from_peers: Option<Arc<ServerConfig>>,
+    to_peers: Option<Arc<ClientConfig>>,
+    from_clients: Option<Arc<ServerConfig>>,
+    passwords: Option<Vec<String>>,
+}
+
+/// The last valid contents of the files. Connections that are open keep those with which they began.
+#[derive(Clone)]
+pub(crate) struct Credentials(Arc<Mutex<Secrets>>);
+
+impl SecurityOptions {
+    /// Reads the files, and from then on again whenever they change.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub(crate) fn watch(&self) -> Result<Credentials, ExitError> {
+        let (options, mut loaded) = (self.clone(), self.contents());
+        let credentials = Credentials(Arc::new(Mutex::new(self.load().map_err(ExitError::usage)?)));
+        let (shared, has_files) = (credentials.clone(), !loaded.is_empty());
+        // A file system that hangs must not stop the replica, so this has a thread of its own.
+        let reload = move || {
+            let (mut seen, mut refused) = (loaded.clone(), Vec::new());
+            loop {
+                std::thread::sleep(RELOAD);
+                // Files that are still changing are not used: half of a password would be a valid one.
+                if std::mem::replace(&mut seen, options.contents()) != seen || seen == loaded {
+                    continue;
+                }
+                match options.load() {
+                    Ok(secrets) if options.contents() == seen => {
+                        (*shared.current(), loaded, refused) = (secrets, seen.clone(), Vec::new());
+                        info!("certificates and passwords were reloaded");
+                    }
+                    // The attempt is repeated, because the reason may pass, but not the warning.
+                    Err(why) if seen != refused => {
+                        warn!("the previous certificates and passwords stay in use: {why}");
+                        refused.clone_from(&seen);
+                    }
+                    _ => {}
+                }
+            }
+        };
+        if has_files {
+            let started = std::thread::Builder::new().name("reload".into()).spawn(reload);
+            started.map_err(|why| {
+                ExitError::usage(format!("the thread that reloads certificates cannot start: {why}"))
+            })?;
+        }
+        Ok(credentials)
+    }
+
+    fn contents(&self) -> Vec<Option<Vec<u8>>> {
+        let SecurityOptions { peer_ca, peer_cert, peer_key, tls_cert, tls_key, password_file, insecure: _ } =
+            self;
+        let files = [peer_ca, peer_cert, peer_key, tls_cert, tls_key, password_file];
+        files.into_iter().flatten().map(|path| std::fs::read(path).ok()).collect()
+    }
+
+    fn load(&self) -> Result<Secrets, String> {
+        let passwords = self.password_file.as_deref().map(read_passwords).transpose()?;
+        let mut secrets = Secrets { passwords, ..Secrets::default() };
+        let unusable = |certificate: &Path, why| {
+            format!("{} cannot be used with its key ({why}): check both files", certificate.display())
+        };
+        if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
+            let server = server_builder()
+                .with_no_client_auth()
+                .with_single_cert(read_certificates(certificate)?, read_key(key)?);
+            secrets.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
+        }
+        if let (Some(authorities), Some(certificate), Some(key)) =
+            (&self.peer_ca, &self.peer_cert, &self.peer_key)
+        {
+            let (roots, chain, key) =
+                (read_authorities(authorities)?, read_certificates(certificate)?, read_key(key)?);
+            let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
+                .build()
+                .map_err(|why| why.to_string())?;
+            // Open connections would hide such a mistake until all replicas have it.
+            verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).map_err(|why| {
+                format!(
+                    "peers would refuse {} ({why}): check its dates and its authority",
+                    certificate.display()
+                )
+            })?;
+            let server = server_builder()
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain.clone(), key.clone_key());
+            let client = trusting(roots).with_client_auth_cert(chain, key);
+            let (mut server, mut client) =
+                server.and_then(|server| Ok((server, client?))).map_err(|why| unusable(certificate, why))?;
+            // A resumed session would outlive the certificate that it began with.
+            (server.session_storage, client.resumption) =
+                (Arc::new(NoServerSessionStorage {}), Resumption::disabled());
+            (secrets.from_peers, secrets.to_peers) = (Some(Arc::new(server)), Some(Arc::new(client)));
+        }
+        Ok(secrets)
+    }
+
+    /// Checks that a port with the bound `address` may be served.
+    ///
+    /// # Errors
+    /// Other machines can reach it without authentication, and the operator has not asked for that.
+    pub(crate) fn check(&self, audience: Audience, address: &str) -> Result<(), ExitError> {
+        if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback()) {
+            return Ok(());
+        }
+        let (whom, flags) = match audience {
+            Audience::Peers if self.peer_ca.is_none() => ("peers", "--peer-ca, --peer-cert and --peer-key"),
+            Audience::Clients if self.password_file.is_none() => ("clients", "--password-file"),
+            Audience::Clients if self.tls_cert.is_none() => {
+                warn!(
+                    address,
+                    "passwords and data of clients are not encrypted: add --tls-cert and --tls-key"
+                );
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        let danger = format!(
+            "{whom} at {address} are not authenticated, so anyone who reaches it can change all data"
+        );
+        if !self.insecure {
+            return Err(ExitError::usage(format!(
+                "{danger}: add {flags}, or --insecure on a trusted network"
+            )));
+        }
+        warn!("INSECURE, as requested: {danger}");
+        Ok(())
+    }
+}
+
+fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    builder.expect("the default provider has the default versions")
+}
+
+fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_file(path).map_err(|why| {
+        format!("{} cannot be read ({why}): name a PEM file with an unencrypted private key", path.display())
+    })
+}
+
+impl Credentials {
+    fn current(&self) -> MutexGuard<'_, Secrets> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether clients need a password.
+    pub(crate) fn has_password(&self) -> bool {
+        self.current().passwords.is_some()
+    }
+
+    /// Whether this is one of the passwords. The time that it takes does not show how much of one is right.
+    pub(crate) fn accepts(&self, password: &[u8]) -> bool {
+        self.current().passwords.iter().flatten().any(|known| known.as_bytes().ct_eq(password).into())
+    }
+
+    /// Returns whether a native client may continue. If there are passwords, its stream begins with one, after a length
+    /// in four bytes, and the reply is one byte: 1 if it is right.
+    pub(crate) async fn admit_native(&self, stream: &mut impl Stream) -> bool {
+        if !self.has_password() {
+            return true;
+        }
+        let mut bytes = Vec::new();
+        loop {
+            let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
+            let missing = 4 + length - bytes.len();
+            if missing == 0 {
+                let is_right = self.accepts(&bytes[4..]);
+                return write_all(stream, &[is_right.into()]).await.is_ok() && is_right;
+            }
+            if length > LONGEST_PASSWORD || !matches!(read(stream, &mut bytes, missing).await, Ok(1..)) {
+                return false;
+            }
+        }
+    }
+}

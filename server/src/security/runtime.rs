@@ -1,0 +1,106 @@
+//! The real runtime, with TLS around its streams wherever there is a certificate for them.
+
+use super::{Audience, Credentials, SecureStream};
+use rustls::ServerConnection;
+use seedfast_core::Now;
+use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
+use seedfast_core::transport::{Limits, Mesh};
+use seedfast_runtime_real::{RealDevice, RealListener, RealRuntime, RealTask};
+use seedfast_server::access::client_of;
+use std::task::{Context, Poll, ready};
+
+/// The runtime of the transport: it listens for peers and connects to them.
+#[derive(Clone)]
+pub(crate) struct SecureRuntime {
+    pub(crate) real: RealRuntime,
+    pub(crate) credentials: Credentials,
+}
+
+pub(crate) struct SecureListener {
+    listener: RealListener,
+    audience: Audience,
+    pub(crate) credentials: Credentials,
+}
+
+impl SecureRuntime {
+    /// Listens at `address` with the certificate for `audience`.
+    pub(crate) async fn listen_for(
+        &self,
+        audience: Audience,
+        address: &str,
+    ) -> Result<SecureListener, Error> {
+        Ok(SecureListener {
+            listener: self.real.listen(address).await?,
+            audience,
+            credentials: self.credentials.clone(),
+        })
+    }
+}
+
+impl Listener for SecureListener {
+    type Stream = SecureStream;
+
+    fn address(&self) -> String {
+        self.listener.address()
+    }
+
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<Result<SecureStream, Error>> {
+        let socket = ready!(self.listener.poll_accept(cx))?;
+        let config = match self.audience {
+            Audience::Peers => self.credentials.current().from_peers.clone(),
+            Audience::Clients => self.credentials.current().from_clients.clone(),
+            Audience::Monitoring => None,
+        };
+        let tls =
+            config.map(ServerConnection::new).transpose().map_err(|why| Error::Invalid(why.to_string()))?;
+        Poll::Ready(Ok(SecureStream::new(socket, tls.map(Into::into))))
+    }
+}
+
+impl Runtime for SecureRuntime {
+    type Alarm = <RealRuntime as Runtime>::Alarm;
+    type Task = RealTask;
+    type Endpoint = Mesh<Self>;
+    type Device = RealDevice;
+    type Listener = SecureListener;
+    type Stream = SecureStream;
+
+    async fn listen(&self, address: &str) -> Result<SecureListener, Error> {
+        self.listen_for(Audience::Peers, address).await
+    }
+
+    async fn connect(&self, address: &str) -> Result<SecureStream, Error> {
+        let socket = self.real.connect(address).await?;
+        let config = self.credentials.current().to_peers.clone();
+        let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;
+        Ok(SecureStream::new(socket, tls.map(Into::into)))
+    }
+
+    async fn endpoint(&self, membership: Membership) -> Result<Mesh<Self>, Error> {
+        Mesh::open(self, membership, Limits::DEFAULT).await
+    }
+
+    async fn device(&self, name: &str) -> Result<RealDevice, Error> {
+        self.real.device(name).await
+    }
+
+    fn now(&self) -> Now {
+        self.real.now()
+    }
+
+    fn entropy(&self) -> [u8; 32] {
+        self.real.entropy()
+    }
+
+    fn choose(&self, of: usize) -> usize {
+        self.real.choose(of)
+    }
+
+    fn alarm(&self) -> Self::Alarm {
+        self.real.alarm()
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + 'static) -> RealTask {
+        self.real.spawn(task)
+    }
+}

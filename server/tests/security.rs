@@ -1,0 +1,135 @@
+//! Certificates and passwords on real processes.
+
+#[allow(dead_code, reason = "each test program uses a part of it")]
+mod common;
+
+use common::{Cluster, ask, ended, run, until};
+use seedfast_core::transport::Hello;
+use seedfast_core::{ClusterId, NodeId};
+use seedfast_kv::Command;
+use seedfast_server::access::Access;
+use seedfast_server::client::{Client, Failed};
+use std::fs;
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Writes a certificate for loopback that is its own authority, and returns its path and that of its key.
+fn certificate(cluster: &Cluster, name: &str) -> [String; 2] {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    [("pem", made.cert.pem()), ("key", made.signing_key.serialize_pem())].map(|(ending, text)| {
+        let path = cluster.directory.path(&format!("{name}.{ending}"));
+        fs::write(&path, text).unwrap();
+        path
+    })
+}
+
+fn serve(cluster: &mut Cluster, index: usize, flags: &[&str]) {
+    cluster.more = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    cluster.serve(index);
+}
+
+fn access(authority: &str, passwords: Option<&str>) -> Access {
+    Access::from_files(Some(Path::new(authority)), passwords.map(Path::new)).unwrap()
+}
+
+/// Returns everything that a replica sends in reply to `bytes` until it closes the connection.
+fn exchange(access: &Access, address: &str, bytes: &[u8]) -> String {
+    let mut reply = Vec::new();
+    let _ = access
+        .connect(address, TIMEOUT)
+        .and_then(|mut stream| stream.send(bytes).and(stream.read_to_end(&mut reply)));
+    String::from_utf8_lossy(&reply).into()
+}
+
+#[test]
+fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart() {
+    let mut cluster = Cluster::formatted(3);
+    let (good, bad) = (certificate(&cluster, "good"), certificate(&cluster, "bad"));
+    serve(&mut cluster, 2, &["--peer-ca", &good[0], "--peer-cert", &bad[0], "--peer-key", &bad[1]]);
+    assert_eq!(ended(cluster.nodes[2].child.as_mut().unwrap()), Some(2));
+    let both = cluster.directory.path("both.pem");
+    fs::write(&both, [&good[0], &bad[0]].map(|path| fs::read(path).unwrap()).concat()).unwrap();
+    for (index, [own, key]) in [&good, &good, &bad].into_iter().enumerate() {
+        serve(
+            &mut cluster,
+            index,
+            &["--peer-ca", if index == 2 { &both } else { &good[0] }, "--peer-cert", own, "--peer-key", key],
+        );
+    }
+    let value = "x".repeat(200_000);
+    assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
+    until("the refusal", || cluster.log(0).contains("invalid peer certificate").then_some(()));
+    until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
+    // Without authentication, a replica replies to any hello with its own.
+    let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
+    Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
+    for stranger in [Access::default(), access(&good[0], None)] {
+        assert!(!exchange(&stranger, peers, &hello).contains("SEEDFAST"));
+    }
+    fs::copy(&good[0], &bad[0]).unwrap();
+    until("the wrong key", || cluster.log(2).contains("stay in use").then_some(()));
+    fs::copy(&good[1], &bad[1]).unwrap();
+    cluster.succeed(&["leader", "move", "--to", "3"]);
+    assert!(cluster.ask(&["GET", "large"]) == value);
+}
+
+#[test]
+fn clients_of_both_protocols_and_the_tools_need_tls_and_a_password() {
+    let mut cluster = Cluster::formatted(1);
+    let ([own, key], [right, wrong]) =
+        (certificate(&cluster, "server"), ["right", "wrong"].map(|name| cluster.directory.path(name)));
+    fs::write(&right, "secret\nolder\n").and(fs::write(&wrong, "secre")).unwrap();
+    serve(&mut cluster, 0, &["--tls-cert", &own, "--tls-key", &key, "--password-file", &right]);
+    let [resp, native] =
+        [cluster.nodes[0].clients, cluster.nodes[0].native].map(|port| format!("127.0.0.1:{port}"));
+    let append = |passwords: Option<&str>, within| {
+        let mut command = Vec::new();
+        Command::Append { key: b"k", suffix: b"v" }.encode(&mut command);
+        Client::new(vec![(NodeId(1), native.clone())])
+            .with_access(access(&own, passwords))
+            .command(&command, within)
+    };
+    assert!(append(Some(&right), TIMEOUT).is_ok());
+    for passwords in [None, Some(&*wrong)] {
+        assert!(matches!(append(passwords, Duration::from_millis(300)), Err(Failed::Refused(_))));
+    }
+
+    let talk = |commands: &str| {
+        let replies =
+            exchange(&access(&own, None), &resp, format!("{commands};QUIT;").replace(';', "\r\n").as_bytes());
+        replies.lines().filter_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(
+        talk("SET k x;MULTI;SEEDFAST DRAIN;HELLO 3;AUTH secre;AUTH other secret;INFO"),
+        "-NOAUTH -NOAUTH -NOAUTH -NOAUTH -WRONGPASS -WRONGPASS -NOAUTH +OK"
+    );
+    assert_eq!(talk("AUTH older;GET k;RESET;GET k"), "+OK $1 v +RESET -NOAUTH +OK");
+    assert!(talk("HELLO 3 AUTH default secret;GET k").ends_with("$1 v +OK"));
+    assert_eq!(talk(&format!("*2;$4;AUTH;$100000;{}", "x".repeat(100_000))), "");
+    assert!(!exchange(&Access::default(), &resp, b"AUTH secret\r\nQUIT\r\n").contains("OK"));
+    let status = |passwords: &str| {
+        run(&["status", "--server", &resp, "--tls-ca", &own, "--password-file", passwords]).status.code()
+    };
+    assert_eq!([status(&right), status(&wrong)], [Some(0), Some(2)]);
+
+    certificate(&cluster, "server");
+    fs::write(&right, "newer").unwrap();
+    until("the reload", || (talk("AUTH secret;AUTH newer") == "-WRONGPASS +OK +OK").then_some(()));
+}
+
+#[test]
+fn without_authentication_a_replica_listens_beyond_loopback_only_on_request() {
+    let mut cluster = Cluster::formatted(1);
+    for (flag, advice) in [("--listen", "--password-file"), ("--listen-peers", "--peer-ca")] {
+        serve(&mut cluster, 0, &[flag, "0.0.0.0:0"]);
+        assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+        assert!(cluster.log(0).contains(advice));
+    }
+    serve(&mut cluster, 0, &["--listen-peers", "0.0.0.0:0", "--insecure"]);
+    until("the warning", || {
+        ask(cluster.nodes[0].clients, &["PING"]).ok().filter(|_| cluster.log(0).contains("INSECURE"))
+    });
+}
