@@ -153,6 +153,8 @@ impl ObservationKind {
     pub const PROBE: ObservationKind = ObservationKind(255);
     /// A contract did not hold: the bytes are the broken rule's number and text in UTF-8.
     pub const CONTRACT: ObservationKind = ObservationKind(254);
+    /// A line that the process logged, in UTF-8. Traces and pictures show it as text.
+    pub const LOG: ObservationKind = ObservationKind(253);
 }
 
 #[cfg(test)]

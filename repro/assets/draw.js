@@ -251,6 +251,7 @@ class Painter extends Ground {
     for (const member of run.members.of(k)) {
       const code = run.code(member);
       if (code === 'halt') words.push('halts');
+      if (code === 'log') words.push(brief(run.text(member)).replace(/^log /, ''));
       if (code !== 'observe') continue;
       const step = run.stepOf.get(member);
       if (step === undefined) { words.push(brief(run.text(member)).replace(/^observe kind (\d+), \d+ bytes ?/, 'obs $1: ')); continue; }

@@ -108,7 +108,7 @@ function stateTable(run, view, record) {
   const table = element('table', {}, element('thead', {}, head));
   const body = element('tbody');
   states.forEach((state, node) => {
-    const row = element('tr', { class: node === run.lane[record] ? 'here' : '' }, element('th', { scope: 'row' }, `n${node}`));
+    const row = element('tr', { class: node === run.lane[record] ? 'here' : '' }, element('th', { scope: 'row' }, laneName(run, node)));
     for (const [, , format] of columns) row.append(element('td', {}, format(state)));
     body.append(row);
   });

@@ -2,6 +2,7 @@
 
 function laneName(run, lane) {
   if (lane < 0) return 'world';
+  if (lane < run.head.names.length) return `n${lane} ${run.head.names[lane]}`;
   return lane < run.nodes ? `n${lane}` : `c${lane - run.nodes}`;
 }
 
@@ -43,7 +44,7 @@ function momentLine(run, moment) {
   let line = brief(run.text(record));
   const observed = [];
   for (const member of run.members.of(moment)) {
-    if (run.stepOf.has(member)) observed.push(brief(run.text(member)).replace(/^observe /, ''));
+    if (run.stepOf.has(member) || run.code(member) === 'log') observed.push(brief(run.text(member)).replace(/^(observe|log) /, ''));
   }
   if (observed.length) line += ` → ${observed.join('; ')}`;
   return line;

@@ -10,7 +10,7 @@ use crate::seeds::SeedRange;
 use crate::tally::Tally;
 use crate::user_error::UserError;
 use crate::worker::{self, FailedSeed};
-use seedfast_sim::{Probe, Scenario};
+use seedfast_sim::{Probe, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -181,10 +181,11 @@ impl Findings {
         self
     }
 
-    /// Returns 0 if all invariants held, 1 if one broke, 3 if two runs of one seed differed.
+    /// Returns 0 if all invariants held, 1 if one broke, 3 if two runs of one seed differed or may differ.
     pub fn exit_code(&self) -> u8 {
         match (self.total.rerun_mismatches, self.total.failures) {
             (1.., _) => 3,
+            _ if self.signatures.values().any(|one| one.quickest.invariant == Violation::NONDETERMINISM) => 3,
             (0, 1..) => 1,
             (0, 0) => u8::from(self.stuck.is_some()),
         }

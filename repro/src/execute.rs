@@ -4,7 +4,7 @@ use crate::identity;
 use crate::panics::quietly;
 use crate::user_error::UserError;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Outcome, Plan, Scenario, Scene, World};
+use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
 
 /// Runs `plan`, drawn for `seed` or read from a bundle, and writes the trace to `sink`.
 ///
@@ -17,8 +17,25 @@ pub fn execute(
     plan: &Plan,
     sink: &mut dyn TraceSink,
 ) -> Result<Outcome, UserError> {
-    let mut scene = scene(scenario, seed, plan)?;
-    Ok(world.run(seed, &plan.schedule, &mut *scene, sink))
+    Ok(run(world, scenario, RunRequest::whole(seed, plan), sink)?.outcome)
+}
+
+/// Runs a plan as far as it is requested: in `world`, unless the scenario has an executor of its own.
+///
+/// # Errors
+/// As [`execute`].
+pub fn run(
+    world: &mut World,
+    scenario: &dyn Scenario,
+    request: RunRequest<'_>,
+    sink: &mut dyn TraceSink,
+) -> Result<RunOutput, UserError> {
+    match scenario.executor() {
+        Some(executor) => {
+            executor.execute(request, sink).map_err(|why| refused(scenario, request.seed, &why))
+        }
+        None => Ok(world.run_plan(request, &mut *scene(scenario, request.seed, request.plan)?, sink)),
+    }
 }
 
 /// Returns the plan that the scenario draws for `seed`.
@@ -36,12 +53,13 @@ pub fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
 pub fn scene(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<Box<dyn Scene>, UserError> {
     match quietly(|| scenario.scene(plan, seed)) {
         Ok(Ok(scene)) => Ok(scene),
-        Ok(Err(why)) => Err(UserError::new(format!(
-            "scenario `{}` cannot run the plan of seed {seed}: {why}",
-            scenario.name()
-        ))),
+        Ok(Err(why)) => Err(refused(scenario, seed, &why)),
         Err(panic) => Err(panicked(scenario, seed, "created its scene", &panic)),
     }
+}
+
+fn refused(scenario: &dyn Scenario, seed: u64, why: &str) -> UserError {
+    UserError::new(format!("scenario `{}` cannot run the plan of seed {seed}: {why}", scenario.name()))
 }
 
 fn panicked(scenario: &dyn Scenario, seed: u64, doing: &str, panic: &str) -> UserError {

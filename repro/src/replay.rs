@@ -6,7 +6,6 @@ use crate::events::{self, Descriptions, Filter, LEGEND};
 use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
-use crate::panics::quietly;
 use crate::recorded::{Comparison, RecordedEvents};
 use crate::report::{self, ReplayHint};
 use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
@@ -16,7 +15,7 @@ use crate::text::{Console, Paint};
 use crate::user_error::UserError;
 use seedfast_core::Instant;
 use seedfast_sim::trace::{Memory, NoTrace};
-use seedfast_sim::{Broken, Outcome, Plan, Scenario, Violation, World};
+use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
 use std::fmt::Write as _;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -141,7 +140,10 @@ pub(crate) fn replay(
     if options.check && is_another_build_s {
         return Ok(3);
     }
-    Ok(u8::from(replayed.outcome.broken.is_some()))
+    Ok(match &replayed.outcome.broken {
+        Some(broken) if broken.violation.invariant == Violation::NONDETERMINISM => 3,
+        broken => u8::from(broken.is_some()),
+    })
 }
 
 /// Interprets the arguments `SCENARIO SEED` or `BUNDLE` of a command.
@@ -230,39 +232,12 @@ fn run(
     collect: bool,
     until: Option<Duration>,
 ) -> Result<Replayed, UserError> {
-    let mut world = World::new();
+    let until = until.map(|until| Instant::from_nanos(u64::try_from(until.as_nanos()).unwrap_or(u64::MAX)));
+    let request = RunRequest { seed, plan, until, history: true, events: collect };
     let mut memory = Memory::default();
-    let cast = || -> Result<_, UserError> {
-        let mut scene = execute::scene(scenario, seed, plan)?;
-        if collect {
-            scene.collect_events();
-        }
-        Ok(scene)
-    };
-    let mut scene = cast()?;
-    let mut is_cut = false;
-    let outcome = match until {
-        None => world.run(seed, &plan.schedule, &mut *scene, &mut memory),
-        Some(until) => {
-            let at = Instant::from_nanos(u64::try_from(until.as_nanos()).unwrap_or(u64::MAX));
-            let reached = quietly(|| {
-                world.reset(seed, &plan.schedule, &mut *scene);
-                world.run_until(at, &mut *scene, &mut memory);
-            });
-            if reached.is_err() {
-                // A process or the scene panicked before the limit, so the whole run ends there as well, and is
-                // reported as usual.
-                (world, memory, scene) = (World::new(), Memory::default(), cast()?);
-                world.run(seed, &plan.schedule, &mut *scene, &mut memory)
-            } else if world.is_over() {
-                world.finish(&mut *scene, &mut memory)
-            } else {
-                is_cut = true;
-                world.stop(&mut *scene, &mut memory)
-            }
-        }
-    };
-    Ok(Replayed { outcome, trace: memory.0, history: scene.history(), events: scene.events(), is_cut })
+    let RunOutput { outcome, history, events, is_cut, .. } =
+        execute::run(&mut World::new(), scenario, request, &mut memory)?;
+    Ok(Replayed { outcome, trace: memory.0, history, events, is_cut })
 }
 
 /// Runs a plan in a new world, and again in one that has run other seeds of the scenario.

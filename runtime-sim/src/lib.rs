@@ -27,4 +27,4 @@ pub use device::SimDevice;
 pub use executor::SimTask;
 pub use node::AsyncNode;
 pub use runtime::{SimAlarm, SimRuntime};
-pub use stream::{SimListener, SimStream};
+pub use stream::{Pipe, SimListener, SimStream, StreamChunk, flag};

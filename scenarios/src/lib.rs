@@ -10,6 +10,7 @@ pub mod explore;
 pub mod full_stack;
 pub mod groups;
 pub mod history;
+pub mod judges;
 pub mod library;
 pub mod linearizable;
 pub mod numbering;

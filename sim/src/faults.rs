@@ -192,7 +192,10 @@ impl World {
         match loss {
             Loss::Process if was_up => self.orphan_storage(n),
             Loss::Process => {}
-            Loss::Power => self.lose_power(n),
+            Loss::Power => {
+                self.lose_power(n);
+                scene.power_lost(NodeId(n as u8));
+            }
         }
         self.nodes[n].tear = None;
         if was_up {

@@ -21,6 +21,7 @@ mod node;
 pub mod outcome;
 mod panics;
 mod queue;
+mod run;
 pub mod scene;
 pub mod schedule;
 mod storage;
@@ -33,6 +34,7 @@ mod world;
 pub use clock::WALL_EPOCH;
 pub use effects::Effect;
 pub use outcome::{Broken, Outcome};
+pub use run::{PlanExecutor, RunOutput, RunRequest};
 pub use scene::{
     ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, DamageKind, Devices, Formatted, Plan, Probe,
     Progress, Scenario, Scene, Seen, Violation,

@@ -21,6 +21,12 @@ pub struct Violation {
     pub what: String,
 }
 
+impl Violation {
+    /// The invariant of a run in which a process reached a source of nondeterminism. Like two runs that differ, it
+    /// outranks every other result.
+    pub const NONDETERMINISM: &'static str = "nondeterminism";
+}
+
 /// An observation that a process made, with its context.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
@@ -258,6 +264,9 @@ pub trait Scene {
     /// Reports that a node started its incarnation `_incarnation` or went down.
     fn lifecycle(&mut self, _at: Instant, _node: NodeId, _incarnation: Incarnation, _up: bool) {}
 
+    /// Reports that a node lost its power, whether or not a process was running on it.
+    fn power_lost(&mut self, _node: NodeId) {}
+
     /// Reports that the `Heal` fault struck; the liveness bound counts from this time.
     fn healed(&mut self, _at: Instant) {}
 
@@ -351,6 +360,16 @@ pub trait Scenario: Sync {
     /// is not listed moves towards 0.
     fn calm(&self) -> BTreeMap<String, u64> {
         BTreeMap::new()
+    }
+
+    /// Returns the names of the nodes for the picture of a run. Nodes without one are shown by their numbers.
+    fn node_names(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns what runs the plans, if that cannot be a world on a thread of the caller.
+    fn executor(&self) -> Option<&dyn crate::PlanExecutor> {
+        None
     }
 
     /// Creates the processes, clients and checks for one run of a plan.

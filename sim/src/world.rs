@@ -137,26 +137,6 @@ impl World {
         }
     }
 
-    /// Runs a seed from beginning to end. A panic of a process (or of the scene) ends the run and is reported as the
-    /// violation `panic`, or under the contract's number if a contract panicked.
-    pub fn run(
-        &mut self,
-        seed: u64,
-        schedule: &Schedule,
-        scene: &mut dyn Scene,
-        trace: &mut dyn TraceSink,
-    ) -> Outcome {
-        let ran = crate::panics::catch(|| {
-            self.reset(seed, schedule, scene);
-            while self.step(scene, trace) {}
-            self.judge(scene);
-        });
-        if let Err(panic) = ran {
-            self.panicked(&panic);
-        }
-        self.conclude(scene, trace)
-    }
-
     /// Prepares the world for a seed and starts all nodes and clients at true time zero. An invalid schedule is
     /// reported as the violation `schedule`.
     pub fn reset(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
@@ -400,7 +380,7 @@ impl World {
         self.conclude(scene, trace)
     }
 
-    fn judge(&mut self, scene: &mut dyn Scene) {
+    pub(crate) fn judge(&mut self, scene: &mut dyn Scene) {
         if self.broken.is_none()
             && let Err(violation) = scene.finish(Instant::from_nanos(self.now))
         {
@@ -409,7 +389,7 @@ impl World {
         self.over = true;
     }
 
-    fn conclude(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
+    pub(crate) fn conclude(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
         self.over = true;
         let (invariant, what) = match &self.broken {
             Some(broken) => (broken.violation.invariant.as_str(), broken.violation.what.as_str()),
@@ -443,7 +423,7 @@ impl World {
         }
     }
 
-    fn panicked(&mut self, panic: &str) {
+    pub(crate) fn panicked(&mut self, panic: &str) {
         let who = self.running.map_or("the scene".to_string(), |node| format!("n{node}"));
         let number = panic.strip_prefix("contract ").and_then(|rest| rest.split([' ', ':']).next());
         let invariant = number.unwrap_or("panic").to_string();

@@ -21,15 +21,13 @@ use crate::events::Descriptions;
 use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
-use crate::panics::quietly;
 use crate::replay::{self, ReplayTarget};
 use crate::scenarios::printed;
 use crate::text::Console;
 use crate::user_error::UserError;
 use picture::{MOST_RECORDS, Picture, RunResults};
-use seedfast_core::Instant;
-use seedfast_sim::trace::{Memory, NoTrace};
-use seedfast_sim::{Outcome, Plan, Scenario, World};
+use seedfast_sim::trace::Memory;
+use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -108,12 +106,10 @@ fn draw(
     most: usize,
 ) -> Result<RenderedPage, UserError> {
     let mut memory = Memory::default();
-    let mut scene = execute::scene(scenario, seed, plan)?;
-    scene.collect_events();
-    let outcome = World::new().run(seed, &plan.schedule, &mut *scene, &mut memory);
+    let request = RunRequest { events: true, ..RunRequest::whole(seed, plan) };
+    let RunOutput { outcome, events: lines, is_judged_at_end, .. } =
+        execute::run(&mut World::new(), scenario, request, &mut memory)?;
     let words = Descriptions::of(scenario, seed, plan);
-    let is_judged_at_end = outcome.broken.is_some() && breaks_at_end(scenario, seed, plan)?;
-    let lines = scene.events();
     let ran = RunResults {
         trace: &memory.0,
         lines: &lines,
@@ -127,19 +123,6 @@ fn draw(
     let title = format!("{} {seed}", scenario.name());
     let page = page::page(&title, &columns::encode(&picture, &head));
     Ok(RenderedPage { page, outcome, records: picture.records.len(), left_out: picture.left_out })
-}
-
-/// Whether a broken run breaks no invariant until it has ended, so that no single record is to blame.
-fn breaks_at_end(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<bool, UserError> {
-    let mut scene = execute::scene(scenario, seed, plan)?;
-    let mut world = World::new();
-    let ran = quietly(|| {
-        world.reset(seed, &plan.schedule, &mut *scene);
-        world.run_until(Instant::from_nanos(u64::MAX), &mut *scene, &mut NoTrace);
-        world.broken().is_none()
-    });
-    // A panic breaks a run where it happens, not at the end.
-    Ok(ran.unwrap_or(false))
 }
 
 /// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program
@@ -161,6 +144,7 @@ fn head(scenario: &dyn Scenario, seed: u64, plan: &Plan, outcome: &Outcome, at_e
         "commit": identity.short_commit(),
         "scenario": scenario.name(),
         "about": scenario.about(),
+        "names": scenario.node_names(),
         "planted": scenario.planted(),
         // JavaScript cannot represent every 64-bit number.
         "seed": seed.to_string(),

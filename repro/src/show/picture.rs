@@ -162,7 +162,7 @@ impl<'a> PictureBuilder<'a> {
                 let writes = writes.iter().map(image_write).collect();
                 picture.images.push(CrashImage { record: number, device: *device, writes });
             }
-            EventKind::Observe { kind, .. } if *kind < 254 => {
+            EventKind::Observe { kind, .. } if *kind < 253 => {
                 if let Actor::Node(node) = event.who {
                     let incarnation = event.incarnation;
                     self.seen.push(RawObservation { record: number, at, node, incarnation, kind: *kind });

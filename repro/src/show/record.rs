@@ -64,6 +64,7 @@ pub(crate) fn code(event: &Event<'_>, text: &str) -> String {
         EventKind::Respond { .. } => "respond",
         EventKind::Observe { kind: 255, .. } => "probe",
         EventKind::Observe { kind: 254, .. } => "contract",
+        EventKind::Observe { kind: 253, .. } => "log",
         EventKind::Observe { .. } => "observe",
         EventKind::Halt { .. } => "halt",
         EventKind::Stopped { .. } => "stopped",

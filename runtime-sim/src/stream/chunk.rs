@@ -14,42 +14,44 @@ const VERSION: u8 = 1;
 pub(crate) const HEADER: usize = 44;
 
 /// Flags of a chunk.
-pub(crate) mod flag {
+pub mod flag {
     /// The first chunk of a stream, which requests a connection to `port`.
-    pub(crate) const OPEN: u8 = 1;
+    pub const OPEN: u8 = 1;
     /// No byte follows after the payload.
-    pub(crate) const END: u8 = 2;
+    pub const END: u8 = 2;
     /// The stream does not exist, or no longer does.
-    pub(crate) const RESET: u8 = 4;
+    pub const RESET: u8 = 4;
     /// The receiver must respond at once.
-    pub(crate) const PROBE: u8 = 8;
+    pub const PROBE: u8 = 8;
 }
 
 /// One chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StreamChunk<'a> {
+pub struct StreamChunk<'a> {
     /// A combination of the flags in [`flag`].
-    pub(crate) flags: u8,
+    pub flags: u8,
     /// The port that the stream was opened to.
-    pub(crate) port: u16,
+    pub port: u16,
     /// Identifier of the stream, chosen by the end that opened it.
-    pub(crate) stream: u64,
+    pub stream: u64,
     /// The offset of the payload in the sender's half.
-    pub(crate) at: u64,
+    pub at: u64,
     /// The offset up to which the sender has received the other half, whose end counts as one byte.
-    pub(crate) received: u64,
+    pub received: u64,
     /// The offset up to which the sender accepts bytes of the other half.
-    pub(crate) limit: u64,
+    pub limit: u64,
     /// The bytes of the stream.
-    pub(crate) payload: &'a [u8],
+    pub payload: &'a [u8],
 }
 
 impl<'a> StreamChunk<'a> {
-    pub(crate) fn has(&self, flag: u8) -> bool {
+    /// Whether any of these flags is set.
+    pub fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+    /// Appends the encoding.
+    pub fn encode(&self, out: &mut Vec<u8>) {
         let start = out.len();
         out.reserve(HEADER + self.payload.len());
         out.u64(0);
@@ -65,7 +67,8 @@ impl<'a> StreamChunk<'a> {
         out[start..start + 8].copy_from_slice(&checksum.to_le_bytes());
     }
 
-    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
+    /// Decodes a chunk, unless it is damaged.
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(bytes);
         if fields.u64()? != xxh3_64(&bytes[8..]) || fields.u8()? != VERSION {
             return Err(Malformed);

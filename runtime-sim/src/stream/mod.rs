@@ -11,7 +11,8 @@ mod pipe;
 mod pipe_tests;
 mod table;
 
-pub(crate) use chunk::StreamChunk;
+pub use chunk::{StreamChunk, flag};
+pub use pipe::Pipe;
 pub(crate) use table::{Path, StreamKey, Streams};
 
 use crate::runtime::SimRuntime;

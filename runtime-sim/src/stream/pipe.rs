@@ -4,7 +4,7 @@
 //! acknowledges up to which offset it has received and advertises up to which offset it has room, so that a late or
 //! duplicated chunk changes nothing. Chunks after a gap are buffered until it is filled: messages overtake each
 //! other, and a receiver that dropped them would receive one in a round trip. What is not acknowledged in time is
-//! retransmitted from there on (go back N) with exponential backoff, and after [`TRIES`] attempts without a response
+//! retransmitted from there on (go back N) with exponential backoff, and after `TRIES` attempts without a response
 //! the stream is broken. Three duplicate acknowledgements mean that a chunk was lost (RFC 5681, section 3.2): then it
 //! is retransmitted at once. A sender without credit probes for it in the same way. The end of a half counts as one
 //! byte after its last one.
@@ -31,15 +31,16 @@ const DUPLICATES: u32 = 3;
 
 /// One end of a stream.
 #[derive(Debug)]
-pub(crate) struct Pipe {
+pub struct Pipe {
     stream: u64,
     port: u16,
     /// Whether this end opened the stream and has received nothing from the other end yet.
-    pub(crate) opening: bool,
+    pub opening: bool,
     /// Whether the other end has received a chunk of this end, if it opened the stream. Its first chunk was then not
     /// a late one of a stream that is gone.
-    pub(crate) confirmed: bool,
-    pub(crate) broken: bool,
+    pub confirmed: bool,
+    /// Whether the stream was reset or timed out.
+    pub broken: bool,
 
     /// Bytes taken from the writer and not acknowledged; they begin at offset `acknowledged`.
     outgoing: VecDeque<u8>,
@@ -52,21 +53,23 @@ pub(crate) struct Pipe {
     recovered: u64,
     limit: u64,
     /// Whether the writer has closed this half.
-    pub(crate) closed: bool,
+    pub closed: bool,
     end_sent: bool,
-    pub(crate) end_acknowledged: bool,
+    /// Whether the other end has received all of this half, including its end.
+    pub end_acknowledged: bool,
     resend_at: Option<Instant>,
     tries: u32,
 
     /// Bytes received in order and not read yet.
-    pub(crate) unread: VecDeque<u8>,
+    pub unread: VecDeque<u8>,
     received: u64,
     /// Chunks received after a gap: the bytes at each offset, and whether the half ends with them.
     ahead: BTreeMap<u64, (Vec<u8>, bool)>,
     window: u64,
     /// The last limit that was advertised to the other end.
     advertised: u64,
-    pub(crate) ended: bool,
+    /// Whether all of the other half has been received.
+    pub ended: bool,
     /// When the delayed acknowledgement is due.
     acknowledge_at: Option<Instant>,
     probe: bool,
@@ -103,12 +106,12 @@ impl Pipe {
     }
 
     /// Opens a stream from this end, which accepts up to `window` unread bytes.
-    pub(crate) fn open(stream: u64, port: u16, window: u64) -> Self {
+    pub fn open(stream: u64, port: u16, window: u64) -> Self {
         Pipe { opening: true, probe: true, ..Pipe::new(stream, port, window) }
     }
 
     /// Accepts a stream that the other end opened.
-    pub(crate) fn accept(chunk: &StreamChunk<'_>, window: u64, now: Instant) -> Self {
+    pub fn accept(chunk: &StreamChunk<'_>, window: u64, now: Instant) -> Self {
         let mut pipe = Pipe::new(chunk.stream, chunk.port, window);
         (pipe.confirmed, pipe.probe) = (false, true);
         pipe.arrive(chunk, now);
@@ -116,7 +119,7 @@ impl Pipe {
     }
 
     /// Receives a chunk of this stream. Returns whether anything changed that a reader or a writer may wait for.
-    pub(crate) fn arrive(&mut self, chunk: &StreamChunk<'_>, now: Instant) -> bool {
+    pub fn arrive(&mut self, chunk: &StreamChunk<'_>, now: Instant) -> bool {
         if self.broken {
             return false;
         }
@@ -221,7 +224,7 @@ impl Pipe {
     }
 
     /// Takes bytes to send from the writer.
-    pub(crate) fn write(&mut self, bytes: &mut Vec<u8>) {
+    pub fn write(&mut self, bytes: &mut Vec<u8>) {
         if !self.broken && !self.closed {
             self.outgoing.extend(bytes.iter());
         }
@@ -229,27 +232,32 @@ impl Pipe {
     }
 
     /// Whether the chunk contains bytes that this end does not have.
-    pub(crate) fn has_new_bytes(&self, chunk: &StreamChunk<'_>) -> bool {
+    pub fn has_new_bytes(&self, chunk: &StreamChunk<'_>) -> bool {
         !self.ended && chunk.at + chunk.payload.len() as u64 > self.received
     }
 
     /// The offset up to which this end has received the other half, including its end.
-    pub(crate) fn received(&self) -> u64 {
+    pub fn received(&self) -> u64 {
         self.received + u64::from(self.ended)
     }
 
     /// Number of bytes that were taken from the writer and not sent.
-    pub(crate) fn backlog(&self) -> usize {
+    pub fn backlog(&self) -> usize {
         self.outgoing.len() - self.sent
     }
 
+    /// Number of bytes that were taken from the writer and not acknowledged.
+    pub fn unacknowledged(&self) -> usize {
+        self.outgoing.len()
+    }
+
     /// Number of bytes that the other end still has room for.
-    pub(crate) fn credit(&self) -> usize {
+    pub fn credit(&self) -> usize {
         self.limit.saturating_sub(self.acknowledged + self.sent as u64) as usize
     }
 
     /// Moves at most `most` bytes to the reader.
-    pub(crate) fn read(&mut self, into: &mut Vec<u8>, most: usize, now: Instant) -> usize {
+    pub fn read(&mut self, into: &mut Vec<u8>, most: usize, now: Instant) -> usize {
         let count = self.unread.len().min(most);
         let (first, second) = self.unread.as_slices();
         let of_first = count.min(first.len());
@@ -268,7 +276,7 @@ impl Pipe {
     }
 
     /// When [`tick`](Self::tick) has to be called next.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    pub fn deadline(&self) -> Option<Instant> {
         if self.broken {
             return None;
         }
@@ -279,7 +287,7 @@ impl Pipe {
     }
 
     /// Handles expired timeouts. Returns whether the stream broke.
-    pub(crate) fn tick(&mut self, now: Instant) -> bool {
+    pub fn tick(&mut self, now: Instant) -> bool {
         if self.broken || self.resend_at.is_none_or(|at| at > now) {
             return false;
         }
@@ -296,13 +304,13 @@ impl Pipe {
 
     /// Whether the stream is open, has nothing to send, and waits for no timeout.
     #[inline]
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         !(self.broken || self.closed || self.probe) && self.backlog() == 0 && self.deadline().is_none()
     }
 
     /// Writes the next chunk that is to be sent now, if there is one. `cut` shortens a chunk: it receives the number
     /// of bytes that could be sent and returns how many are, at least one.
-    pub(crate) fn emit(&mut self, now: Instant, cut: impl Fn(usize) -> usize, out: &mut Vec<u8>) -> bool {
+    pub fn emit(&mut self, now: Instant, cut: impl Fn(usize) -> usize, out: &mut Vec<u8>) -> bool {
         if self.broken {
             return false;
         }

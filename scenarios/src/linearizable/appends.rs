@@ -149,7 +149,8 @@ fn positions(history: &History, lists: &[Witness]) -> Result<Vec<Option<u64>>, N
                         explained[usize::from(key)] += 1;
                         *position = Some(2 * at + 1);
                     }
-                    (None, Some((_, OperationEnd::Appended { .. }))) => {
+                    // Not every service returns the new length.
+                    (None, Some((_, OperationEnd::Appended { .. } | OperationEnd::Written))) => {
                         *position = Some(2 * list.length as u64 + 1)
                     }
                     (None, _) => {}

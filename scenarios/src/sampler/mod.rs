@@ -10,6 +10,7 @@ pub mod bounds;
 pub mod clients;
 pub mod environment;
 pub mod faults;
+pub mod generic;
 pub mod impaired;
 pub mod media;
 pub mod operator;

@@ -131,6 +131,9 @@ impl fmt::Display for EventKind<'_> {
             EventKind::Observe { kind: 255, bytes } => {
                 write!(f, "  probe       {}", String::from_utf8_lossy(bytes))
             }
+            EventKind::Observe { kind: 253, bytes } => {
+                write!(f, "  log         {}", String::from_utf8_lossy(bytes))
+            }
             EventKind::Observe { kind, bytes } => {
                 write!(f, "  observe     kind {kind}, {}", ShownBytes(bytes))
             }

@@ -7,6 +7,11 @@ use std::ops::ControlFlow;
 pub trait TraceSink {
     /// Receives the next bytes. `Break` stops the run.
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()>;
+
+    /// Whether the bytes are discarded, so that a run in another process need not send them.
+    fn discards(&self) -> bool {
+        false
+    }
 }
 
 /// Discards the trace, for runs that need only its hash.
@@ -16,6 +21,10 @@ pub struct NoTrace;
 impl TraceSink for NoTrace {
     fn write(&mut self, _bytes: &[u8]) -> ControlFlow<()> {
         ControlFlow::Continue(())
+    }
+
+    fn discards(&self) -> bool {
+        true
     }
 }
 

@@ -1,0 +1,115 @@
+//! One run from its plan to its results, in this process or elsewhere.
+
+use crate::outcome::Outcome;
+use crate::scene::{Plan, Scene};
+use crate::schedule::Schedule;
+use crate::trace::TraceSink;
+use crate::world::World;
+use seedfast_core::Instant;
+
+/// What to run, and which results are wanted beside the outcome.
+#[derive(Clone, Copy, Debug)]
+pub struct RunRequest<'a> {
+    /// The seed.
+    pub seed: u64,
+    /// The plan, drawn for the seed or read from a bundle.
+    pub plan: &'a Plan,
+    /// The true time after which the run is cut short, without its final check.
+    pub until: Option<Instant>,
+    /// Whether [`Scene::history`] is wanted.
+    pub history: bool,
+    /// Whether [`Scene::events`] is wanted.
+    pub events: bool,
+}
+
+impl<'a> RunRequest<'a> {
+    /// Requests a whole run, and only its outcome.
+    pub fn whole(seed: u64, plan: &'a Plan) -> Self {
+        RunRequest { seed, plan, until: None, history: false, events: false }
+    }
+}
+
+/// The results of a run.
+#[derive(Clone, Debug, Default)]
+pub struct RunOutput {
+    /// The verdict and the counts.
+    pub outcome: Outcome,
+    /// The history of the clients, if it was requested.
+    pub history: String,
+    /// The protocol trace, if it was requested.
+    pub events: String,
+    /// Whether [`RunRequest::until`] ended the run.
+    pub is_cut: bool,
+    /// Whether it was the final check that failed, so that no single event is to blame.
+    pub is_judged_at_end: bool,
+}
+
+/// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
+pub trait PlanExecutor {
+    /// Runs a plan as [`World::run_plan`] does.
+    ///
+    /// # Errors
+    /// One sentence that says why the plan cannot be run.
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String>;
+}
+
+impl World {
+    /// Runs a seed from beginning to end. A panic of a process (or of the scene) ends the run and is reported as the
+    /// violation `panic`, or under the contract's number if a contract panicked.
+    pub fn run(
+        &mut self,
+        seed: u64,
+        schedule: &Schedule,
+        scene: &mut dyn Scene,
+        trace: &mut dyn TraceSink,
+    ) -> Outcome {
+        self.run_at_most(None, seed, schedule, scene, trace).outcome
+    }
+
+    /// Runs a plan as [`run`](Self::run) does, as far as it is requested.
+    pub fn run_plan(
+        &mut self,
+        request: RunRequest<'_>,
+        scene: &mut dyn Scene,
+        trace: &mut dyn TraceSink,
+    ) -> RunOutput {
+        if request.events {
+            scene.collect_events();
+        }
+        let output = self.run_at_most(request.until, request.seed, &request.plan.schedule, scene, trace);
+        RunOutput {
+            history: if request.history { scene.history() } else { String::new() },
+            events: if request.events { scene.events() } else { String::new() },
+            ..output
+        }
+    }
+
+    fn run_at_most(
+        &mut self,
+        until: Option<Instant>,
+        seed: u64,
+        schedule: &Schedule,
+        scene: &mut dyn Scene,
+        trace: &mut dyn TraceSink,
+    ) -> RunOutput {
+        let (mut is_cut, mut held_until_end) = (false, false);
+        let ran = crate::panics::catch(|| {
+            self.reset(seed, schedule, scene);
+            match until {
+                Some(at) => self.run_until(at, scene, trace),
+                None => while self.step(scene, trace) {},
+            }
+            is_cut = until.is_some() && !self.over;
+            if !is_cut {
+                held_until_end = self.broken.is_none();
+                self.judge(scene);
+            }
+        });
+        if let Err(panic) = ran {
+            self.panicked(&panic);
+        }
+        let outcome = self.conclude(scene, trace);
+        let is_judged_at_end = held_until_end && outcome.broken.is_some();
+        RunOutput { outcome, is_cut, is_judged_at_end, ..RunOutput::default() }
+    }
+}
