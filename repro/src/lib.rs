@@ -29,7 +29,7 @@ mod junit;
 pub mod layout;
 mod markup;
 mod merge;
-mod names;
+pub mod names;
 mod panics;
 mod progress;
 pub mod recorded;

@@ -9,7 +9,7 @@ pub(crate) type Name = &'static str;
 
 /// Returns the same name with a static lifetime. Each name is leaked only once, so the leaked memory is bounded by the
 /// number of different names.
-pub(crate) fn kept(name: &str) -> &'static str {
+pub fn kept(name: &str) -> &'static str {
     static KEPT: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut all = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = all.get(name) {

@@ -1,0 +1,257 @@
+//! The description of a cluster: its programs, their settings, the faults and the judges.
+
+use crate::kernel::ProgramRole;
+use crate::sys_start::ProgramMain;
+use seedfast_scenarios::judges::{Judged, Judges};
+use seedfast_scenarios::sampler::generic::FaultFamily;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::process::{ExitCode, Termination};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The variable that holds a node's instance.
+pub(crate) const INSTANCE: &str = "SEEDFAST_INSTANCE";
+
+/// A program and its instances.
+pub(crate) struct ProgramSpec {
+    pub(crate) name: &'static str,
+    pub(crate) instances: u8,
+    pub(crate) role: ProgramRole,
+    pub(crate) main: ProgramMain,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) setup_arguments: Option<Vec<String>>,
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) files: Vec<(String, Vec<u8>)>,
+}
+
+/// The phases of a run, and the real time for which a thread may compute.
+pub(crate) struct ClusterTimes {
+    pub(crate) warm_up: Duration,
+    pub(crate) faults: Duration,
+    pub(crate) settle: Option<Duration>,
+    pub(crate) spin_limit: Duration,
+}
+
+/// A scenario whose nodes are whole programs.
+///
+/// Instance 1 of the program `shop` runs on the host `shop-1`, and the name `shop` resolves to all of its instances. A
+/// run has three phases: the servers start, faults strike for ten seconds while the clients run, and everything heals.
+/// It ends when all clients have succeeded.
+///
+/// A program that fails is restarted. Without any judge, a run fails if a thread panics, if a program still fails again
+/// and again after the heal, or if a client has not succeeded a minute after it.
+///
+/// A `main` has to be `Copy`: every node has its own memory, so that a closure cannot share a value with the test.
+/// Programs report to the judges by printing.
+#[must_use]
+pub struct Cluster {
+    pub(crate) name: &'static str,
+    pub(crate) programs: Vec<ProgramSpec>,
+    pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
+    pub(crate) families: Vec<FaultFamily>,
+    pub(crate) judges: Judges,
+    pub(crate) times: ClusterTimes,
+    pub(crate) allows_panics: bool,
+    pub(crate) syncs_names: bool,
+    /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
+    pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Cluster::new()
+    }
+}
+
+impl Judged for Cluster {
+    fn judges(&mut self) -> &mut Judges {
+        &mut self.judges
+    }
+}
+
+fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
+    texts.into_iter().map(Into::into).collect()
+}
+
+impl Cluster {
+    /// Creates a cluster without programs, under [`FaultFamily::DEFAULT`].
+    pub fn new() -> Self {
+        Cluster {
+            name: "cluster",
+            programs: Vec::new(),
+            numbers: Vec::new(),
+            families: FaultFamily::DEFAULT.to_vec(),
+            judges: Judges::default(),
+            times: ClusterTimes {
+                warm_up: Duration::from_millis(100),
+                faults: Duration::from_secs(10),
+                settle: None,
+                spin_limit: Duration::from_secs(5),
+            },
+            allows_panics: false,
+            syncs_names: false,
+            declared: Arc::default(),
+        }
+    }
+
+    /// Sets the name of the scenario, for the command line and for bundles.
+    pub fn named(mut self, name: &'static str) -> Self {
+        self.name = name;
+        self
+    }
+
+    /// Adds instances of a server. Faults strike these nodes.
+    pub fn programs<T: Termination>(
+        self,
+        name: &'static str,
+        instances: u8,
+        main: impl Fn() -> T + Copy + Send + Sync + 'static,
+    ) -> Self {
+        self.add(name, instances, ProgramRole::Server, main)
+    }
+
+    /// Adds instances of a client, which has to end with success. Faults strike only its links and clocks.
+    pub fn clients<T: Termination>(
+        self,
+        name: &'static str,
+        instances: u8,
+        main: impl Fn() -> T + Copy + Send + Sync + 'static,
+    ) -> Self {
+        self.add(name, instances, ProgramRole::Client, main)
+    }
+
+    /// Adds a client that starts when the faults and all other clients have ended, to examine the final state.
+    pub fn after_heal<T: Termination>(
+        self,
+        name: &'static str,
+        main: impl Fn() -> T + Copy + Send + Sync + 'static,
+    ) -> Self {
+        self.add(name, 1, ProgramRole::AfterHeal, main)
+    }
+
+    fn add<T: Termination>(
+        mut self,
+        name: &'static str,
+        instances: u8,
+        role: ProgramRole,
+        main: impl Fn() -> T + Send + Sync + 'static,
+    ) -> Self {
+        let main = Arc::new(move || {
+            let code = main().report();
+            (0..=u8::MAX).find(|status| ExitCode::from(*status) == code).map_or(1, i32::from)
+        });
+        let (arguments, environment, files) = Default::default();
+        self.programs.push(ProgramSpec {
+            name,
+            instances,
+            role,
+            main,
+            arguments,
+            setup_arguments: None,
+            environment,
+            files,
+        });
+        self
+    }
+
+    #[track_caller]
+    fn last(&mut self) -> &mut ProgramSpec {
+        self.programs.last_mut().expect("add a program before its arguments, variables and files")
+    }
+
+    /// Sets the arguments of the program that was added last. `{instance}` and `{host}` in them stand for those of the
+    /// node, as in variables.
+    ///
+    /// # Panics
+    /// If no program was added yet, as do [`setup`](Self::setup), [`env`](Self::env) and [`file`](Self::file).
+    #[track_caller]
+    pub fn args(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.last().arguments = strings(arguments);
+        self
+    }
+
+    /// Lets the program that was added last first run with these arguments on each new disk, until it succeeds.
+    #[track_caller]
+    pub fn setup(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.last().setup_arguments = Some(strings(arguments));
+        self
+    }
+
+    /// Sets a variable for the program that was added last. Programs see none of the test's own variables.
+    #[track_caller]
+    pub fn env(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.last().environment.push((name.into(), value.into()));
+        self
+    }
+
+    /// Puts a file on the disks of the program that was added last. Programs see none of the machine's files. They
+    /// start in `/srv`, to which a relative path refers.
+    #[track_caller]
+    pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
+        self.last().files.push((path.into(), contents.into()));
+        self
+    }
+
+    /// Sets a variable for all programs to a number that each seed draws. Shrinking lowers it.
+    pub fn number(mut self, variable: &'static str, range: RangeInclusive<u64>) -> Self {
+        self.numbers.push((variable, range));
+        self
+    }
+
+    /// Replaces the families of faults.
+    pub fn faults(mut self, families: impl IntoIterator<Item = FaultFamily>) -> Self {
+        self.families = families.into_iter().collect();
+        self
+    }
+
+    /// Removes a family of faults.
+    pub fn without(mut self, family: FaultFamily) -> Self {
+        self.families.retain(|other| *other != family);
+        self
+    }
+
+    /// Sets the time for which the servers run before clients and faults begin; 100 ms by default.
+    pub fn warm_up(mut self, time: Duration) -> Self {
+        self.times.warm_up = time;
+        self
+    }
+
+    /// Sets the time in which faults strike; 10 s by default.
+    pub fn faults_for(mut self, time: Duration) -> Self {
+        self.times.faults = time;
+        self
+    }
+
+    /// Sets the time from the heal to the end of the run at the latest; by default a minute, or 10 s without clients.
+    pub fn settle(mut self, time: Duration) -> Self {
+        self.times.settle = Some(time);
+        self
+    }
+
+    /// Sets the real processor time for which a thread may compute without a system call; 5 s by default.
+    pub fn spin_limit(mut self, time: Duration) -> Self {
+        self.times.spin_limit = time;
+        self
+    }
+
+    /// Lets a panic take its course, as in production: it ends its task or thread, or the program, which is restarted.
+    pub fn allow_panics(mut self) -> Self {
+        self.allows_panics = true;
+        self
+    }
+
+    /// Lets a sync of any file make all earlier changes of names durable, as ext4 does. By default only a sync of their
+    /// directory does, which is all that POSIX promises.
+    pub fn sync_names_with_files(mut self) -> Self {
+        self.syncs_names = true;
+        self
+    }
+
+    /// Returns the program and the instance of each node.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = (&ProgramSpec, u8)> {
+        self.programs
+            .iter()
+            .flat_map(|program| (0..program.instances).map(move |instance| (program, instance)))
+    }
+}

@@ -1,0 +1,206 @@
+//! Runs plans in a job process, one for each worker thread and cluster.
+//!
+//! The statics of a process can belong to only one node at a time, so worlds with programs cannot share it. A job is a
+//! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another.
+
+use crate::cluster::Cluster;
+use crate::imports;
+use crate::sys_job::JobProcess;
+use crate::sys_space::leave_nodes;
+use seedfast_core::Instant;
+use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
+use seedfast_sim::{
+    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Violation, World,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufReader, Read, Write};
+use std::ops::ControlFlow;
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+/// The number of runs after which a job is replaced. Memory that shared libraries allocate for a node is never freed.
+const RUNS_PER_JOB: u32 = 2_000;
+
+#[derive(Serialize, Deserialize)]
+struct JobRequest {
+    seed: u64,
+    plan: Plan,
+    until: Option<u64>,
+    wants_history: bool,
+    wants_trace: bool,
+}
+
+/// The results of a run. The bytes of its trace follow.
+#[derive(Serialize, Deserialize)]
+struct JobResponse {
+    /// The invariant, what happened, the time and the event.
+    broken: Option<(String, String, u64, u64)>,
+    trace_hash: u128,
+    /// The bytes of the trace, its events, the delivered messages and the simulated nanoseconds.
+    counts: [u64; 4],
+    effects: BTreeMap<String, u64>,
+    probes: BTreeMap<String, u64>,
+    declared: BTreeSet<String>,
+    history: String,
+    is_cut: bool,
+    is_judged_at_end: bool,
+    is_tainted: bool,
+}
+
+/// Keeps the trace, if it is wanted.
+struct JobSink<'a>(Option<&'a mut Memory>);
+
+impl TraceSink for JobSink<'_> {
+    fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
+        // However a run ends, the world writes its verdict here before it uses statics again.
+        leave_nodes();
+        self.0.as_mut().map_or(ControlFlow::Continue(()), |memory| memory.write(bytes))
+    }
+}
+
+struct ClusterJob {
+    cluster: Weak<Mutex<BTreeSet<&'static str>>>,
+    process: JobProcess,
+    runs: u32,
+}
+
+thread_local! {
+    static JOBS: RefCell<Vec<ClusterJob>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Sends a value and the bytes that belong to it.
+fn send(mut to: &UnixStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+    let value = serde_json::to_vec(value)?;
+    to.write_all(&[&value.len().to_ne_bytes()[..], &bytes.len().to_ne_bytes(), &value].concat())?;
+    to.write_all(bytes)
+}
+
+fn receive<T: DeserializeOwned>(from: &UnixStream) -> io::Result<(T, Vec<u8>)> {
+    // The two sides take turns, so that the buffer cannot read beyond this message.
+    let (mut from, mut lengths) = (BufReader::new(from), [[0; 8]; 2]);
+    from.read_exact(lengths.as_flattened_mut())?;
+    let [mut value, mut bytes] = lengths.map(|length| vec![0; usize::from_ne_bytes(length)]);
+    from.read_exact(&mut value)?;
+    from.read_exact(&mut bytes)?;
+    Ok((serde_json::from_slice(&value)?, bytes))
+}
+
+impl Cluster {
+    /// Runs in the job process until the worker closes the stream.
+    fn serve(&self, stream: &UnixStream, is_ready: &Result<(), String>) {
+        let mut world = World::new();
+        while let Ok((request, _)) = receive::<JobRequest>(stream) {
+            let mut trace = Memory::default();
+            let response = is_ready.clone().and_then(|()| self.run_here(&mut world, &request, &mut trace));
+            if send(stream, &response, &trace.0).is_err() {
+                return;
+            }
+        }
+    }
+
+    fn run_here(
+        &self,
+        world: &mut World,
+        request: &JobRequest,
+        trace: &mut Memory,
+    ) -> Result<JobResponse, String> {
+        let mut scene = self.program_scene(&request.plan)?;
+        let until = request.until.map(Instant::from_nanos);
+        let run = RunRequest {
+            until,
+            history: request.wants_history,
+            ..RunRequest::whole(request.seed, &request.plan)
+        };
+        let mut sink = JobSink(request.wants_trace.then_some(trace));
+        let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
+            world.run_plan(run, &mut scene, &mut sink);
+        let place = scene.state.place.take().map(|place| format!(", {place}")).unwrap_or_default();
+        Ok(JobResponse {
+            broken: outcome.broken.map(|Broken { violation, at, event }| {
+                (violation.invariant, violation.what + &place, at, event)
+            }),
+            trace_hash: outcome.trace_hash,
+            counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
+            effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+            probes: outcome.probes,
+            declared: scene.declared,
+            history,
+            is_cut,
+            is_judged_at_end,
+            is_tainted: scene.state.is_tainted.get(),
+        })
+    }
+
+    /// Removes this thread's job for the cluster from the list, or starts one.
+    fn take_job(&self, plan: &Plan) -> Result<ClusterJob, String> {
+        let cluster = Arc::downgrade(&self.declared);
+        let running = JOBS.with_borrow_mut(|jobs| {
+            jobs.retain(|job| job.cluster.strong_count() > 0);
+            jobs.iter().position(|job| job.cluster.ptr_eq(&cluster)).map(|index| jobs.swap_remove(index))
+        });
+        if let Some(job) = running {
+            return Ok(job);
+        }
+        imports::warn_once();
+        // The first world of a process installs a panic hook. A fork while another thread does that would inherit the
+        // lock, so an empty run makes sure that it is over.
+        World::new().run(0, &Schedule::default(), &mut *self.scene(plan, 0)?, &mut NoTrace);
+        let process =
+            JobProcess::start(self.times.spin_limit, |stream, is_ready| self.serve(&stream, &is_ready))
+                .map_err(|why| {
+                    format!("no process can be started for its programs ({why}); ask for fewer jobs")
+                })?;
+        Ok(ClusterJob { cluster, process, runs: 0 })
+    }
+}
+
+impl PlanExecutor for Cluster {
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        let mut job = self.take_job(request.plan)?;
+        let request = JobRequest {
+            seed: request.seed,
+            plan: request.plan.clone(),
+            until: request.until.map(Instant::as_nanos),
+            wants_history: request.history,
+            wants_trace: !trace.discards(),
+        };
+        let exchanged = send(&job.process.stream, &request, &[]).and_then(|()| receive(&job.process.stream));
+        let (response, bytes): (Result<JobResponse, String>, _) = exchanged.map_err(|_| {
+            let how = job.process.stop();
+            format!("the process of its programs ended ({how}); check whether the machine ran out of memory")
+        })?;
+        job.runs += 1;
+        if job.runs < RUNS_PER_JOB && !response.as_ref().is_ok_and(|response| response.is_tainted) {
+            JOBS.with_borrow_mut(|jobs| jobs.push(job));
+        }
+        let response = response?;
+        // The run is over, so it does not matter whether the sink wants more.
+        let _ = trace.write(&bytes);
+        let declared = response.declared.iter().map(|name| seedfast::names::kept(name));
+        self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
+        let [trace_bytes, events, delivered, sim_nanos] = response.counts;
+        let outcome = Outcome {
+            broken: response.broken.map(|(invariant, what, at, event)| Broken {
+                violation: Violation { invariant, what },
+                at,
+                event,
+            }),
+            trace_hash: response.trace_hash,
+            trace_bytes,
+            events,
+            delivered,
+            sim_nanos,
+            effects: response
+                .effects
+                .iter()
+                .map(|(name, count)| (seedfast::names::kept(name), *count))
+                .collect(),
+            probes: response.probes,
+        };
+        let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
+        Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })
+    }
+}

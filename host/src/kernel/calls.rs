@@ -1,0 +1,291 @@
+//! The table of system calls, and those that need no state beyond the clocks and the memory.
+
+use super::CallStop::{Errno, Refused};
+use super::descriptors::{IoBuffers, ObjectKind};
+use super::{CallResult, Kernel, SystemCall};
+use crate::sys_thread::ClockPage;
+use libc::*;
+
+/// Numbers for the functions of libc that have no system call of their own, and for the events that stop a thread.
+pub(crate) mod pseudo {
+    pub(crate) const SPAWN: i64 = 1_000;
+    pub(crate) const JOIN: i64 = 1_001;
+    pub(crate) const DETACH: i64 = 1_002;
+    pub(crate) const END_THREAD: i64 = 1_003;
+    pub(crate) const RESOLVE: i64 = 1_004;
+    pub(crate) const PANIC: i64 = 1_005;
+    pub(crate) const FAULT: i64 = 1_006;
+    pub(crate) const SPIN: i64 = 1_007;
+    pub(crate) const REAL_CLOCK: i64 = 1_008;
+}
+
+/// The process id of every program. Its threads have the following ones.
+pub(super) const PROCESS_ID: i64 = 1_000;
+const SECOND: i64 = 1_000_000_000;
+
+/// Reads a clock as seconds and nanoseconds. No two readings are equal, as on a real machine.
+#[inline(always)]
+pub(crate) fn read_clock(page: &mut ClockPage, clock: i32) -> (i64, i64) {
+    page.monotonic += 1;
+    let nanos =
+        if is_wall(clock) { (page.monotonic as i64 + page.wall_offset) as u64 } else { page.monotonic };
+    ((nanos / SECOND as u64) as i64, (nanos % SECOND as u64) as i64)
+}
+
+#[inline(always)]
+fn is_wall(clock: i32) -> bool {
+    matches!(clock, CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI)
+}
+
+fn millis(timeout: usize) -> Option<u64> {
+    u64::try_from(timeout as i32).ok().map(|millis| millis * 1_000_000)
+}
+
+impl Kernel {
+    /// Attempts a call of a thread.
+    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+    pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
+        let [a, b, c, d, e, f] = call.arguments;
+        let (fd, here) = (a as i32, AT_FDCWD);
+        match call.number {
+            SYS_read => self.read(fd, IoBuffers::One(b, c), None),
+            SYS_readv => self.read(fd, IoBuffers::vector(b, c), None),
+            SYS_pread64 => self.read(fd, IoBuffers::One(b, c), Some(d as u64)),
+            SYS_preadv => self.read(fd, IoBuffers::vector(b, c), Some(d as u64)),
+            SYS_write => self.write(fd, IoBuffers::One(b, c), None),
+            SYS_writev => self.write(fd, IoBuffers::vector(b, c), None),
+            SYS_pwrite64 => self.write(fd, IoBuffers::One(b, c), Some(d as u64)),
+            SYS_pwritev => self.write(fd, IoBuffers::vector(b, c), Some(d as u64)),
+            SYS_close => self.close(fd),
+            SYS_dup => self.fcntl(fd, F_DUPFD, 0),
+            SYS_dup2 | SYS_dup3 => self.duplicate_to(fd, b as i32),
+            SYS_fcntl => self.fcntl(fd, b as i32, c),
+            SYS_ioctl => self.ioctl(fd, b as u32, c),
+            SYS_pipe => self.pipe(a, 0),
+            SYS_pipe2 => self.pipe(a, b as i32),
+            SYS_socketpair => self.pipe(d, b as i32),
+            SYS_eventfd2 => {
+                let is_semaphore = b as i32 & EFD_SEMAPHORE != 0;
+                self.open_object(ObjectKind::Counter { count: u64::from(a as u32), is_semaphore }, b as i32)
+            }
+            SYS_timerfd_create => {
+                self.open_object(ObjectKind::Timer { clock: a as i32, due: None, period: 0 }, b as i32)
+            }
+            SYS_timerfd_settime => self.set_timer_object(fd, b as i32, c, d),
+
+            SYS_epoll_create | SYS_epoll_create1 => self.open_object(ObjectKind::Epoll(Vec::new()), 0),
+            SYS_epoll_ctl => self.epoll_control(fd, b as i32, c as i32, d),
+            SYS_epoll_wait | SYS_epoll_pwait => self.epoll_wait(fd, b, c as i32, millis(d)),
+            SYS_epoll_pwait2 => {
+                self.get_time(d).and_then(|timeout| self.epoll_wait(fd, b, c as i32, timeout))
+            }
+            SYS_poll => self.poll(a, b, millis(c)),
+            SYS_ppoll => self.get_time(c).and_then(|timeout| self.poll(a, b, timeout)),
+            SYS_io_uring_setup => self.ring_setup(a as u32, b),
+            SYS_io_uring_enter => self.ring_enter(fd, b as u32, c as u32, d as u32, e),
+            SYS_io_uring_register => self.ring_register(fd, b as u32, c),
+
+            SYS_socket => self.socket(a as i32, b as i32),
+            SYS_bind => self.bind(fd, b, c as u32),
+            SYS_listen => self.listen(fd),
+            SYS_accept => self.accept(fd, b, c, 0),
+            SYS_accept4 => self.accept(fd, b, c, d as i32),
+            SYS_connect => self.connect(fd, b, c as u32),
+            SYS_shutdown => self.shutdown(fd, b as i32),
+            SYS_getsockname => self.socket_name(fd, b, c, false),
+            SYS_getpeername => self.socket_name(fd, b, c, true),
+            SYS_setsockopt => self.set_option(fd, b as i32, c as i32, d),
+            SYS_getsockopt => self.get_option(fd, b as i32, c as i32, d, e),
+            SYS_sendto => self.send(fd, IoBuffers::One(b, c), d as i32, (e, f as u32)),
+            SYS_recvfrom => self.recv(fd, IoBuffers::One(b, c), d as i32, (e, f)),
+            SYS_sendmsg => self.transfer_message(fd, b, c as i32, true),
+            SYS_recvmsg => self.transfer_message(fd, b, c as i32, false),
+            SYS_sendmmsg => self.transfer_first_message(fd, b, d as i32, true),
+            SYS_recvmmsg => self.transfer_first_message(fd, b, d as i32, false),
+            pseudo::RESOLVE => self.resolve(a, b),
+
+            SYS_open => self.open(here, a, b as i32),
+            SYS_openat => self.open(fd, b, c as i32),
+            SYS_creat => self.open(here, a, O_CREAT | O_WRONLY | O_TRUNC),
+            SYS_lseek => self.seek(fd, b as i64, c as i32),
+            SYS_fsync | SYS_fdatasync => self.object_id(fd).and_then(|object| self.sync(object)),
+            SYS_ftruncate => self.resize(fd, b as u64, true),
+            SYS_fallocate if b as i32 == 0 => self.resize(fd, (c as u64).saturating_add(d as u64), false),
+            SYS_fallocate => Err(Errno(EOPNOTSUPP)),
+            SYS_fadvise64 => self.advise(fd, d as i32),
+            SYS_mkdir => self.make_directory(here, a),
+            SYS_mkdirat => self.make_directory(fd, b),
+            SYS_unlink => self.remove(here, a, false),
+            SYS_rmdir => self.remove(here, a, true),
+            SYS_unlinkat => self.remove(fd, b, c as i32 & AT_REMOVEDIR != 0),
+            SYS_rename => self.rename((here, a), (here, b), 0),
+            SYS_renameat => self.rename((fd, b), (c as i32, d), 0),
+            SYS_renameat2 => self.rename((fd, b), (c as i32, d), e as u32),
+            SYS_link => self.link((here, a), (here, b)),
+            SYS_linkat => self.link((fd, b), (c as i32, d)),
+            SYS_getdents64 => self.list(fd, b, c as u32 as usize),
+            SYS_stat | SYS_lstat => self.status(here, a, b, false),
+            SYS_fstat => self.status(fd, 0, b, false),
+            SYS_newfstatat => self.status(fd, b, c, false),
+            SYS_statx => self.status(fd, b, e, true),
+            SYS_statfs | SYS_fstatfs => self.file_system_status(b),
+            SYS_access | SYS_chmod | SYS_chown => self.find(here, a).map(|_| 0),
+            SYS_faccessat | SYS_faccessat2 | SYS_fchmodat => self.find(fd, b).map(|_| 0),
+            SYS_readlink => self.find(here, a).and(Err(Errno(EINVAL))),
+            SYS_readlinkat => self.find(fd, b).and(Err(Errno(EINVAL))),
+            SYS_getcwd => self.working_directory(a, b),
+            SYS_chdir => self.change_directory(a),
+            // A node runs one process, so that no lock of a file is ever contended.
+            SYS_flock | SYS_fchmod | SYS_fchown | SYS_sync_file_range => self.object_id(fd).map(|_| 0),
+
+            SYS_futex => self.futex(thread, a, b as i32, c as u32, d),
+            SYS_sched_yield => self.give_way(),
+            SYS_gettid => Ok(PROCESS_ID + thread as i64),
+            pseudo::SPAWN => self.spawn(thread, a, b, c),
+            pseudo::JOIN => self.join(a, b),
+            pseudo::DETACH => self.detach(a),
+            pseudo::END_THREAD => self.end_thread(thread, a),
+            SYS_exit_group => self.exit(a as i32 & 255),
+            pseudo::PANIC => self.panic(a, b),
+            pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => Err(self.stopped(thread, call)),
+
+            SYS_rt_sigaction => self.set_action(a as i32, b, c),
+            SYS_rt_sigprocmask => self.set_mask(thread, a as i32, b, c),
+            SYS_rt_sigtimedwait => self.wait_for_signal(a, b, c),
+            SYS_signalfd4 => {
+                self.get_word(b).and_then(|set| self.open_object(ObjectKind::Signals(set as u64), d as i32))
+            }
+            SYS_pause | SYS_rt_sigsuspend => self.wait_for_handler(),
+            SYS_kill | SYS_tkill => self.raise(b as i32),
+            SYS_tgkill => self.raise(c as i32),
+
+            SYS_mmap => self.map(a, b, c as i32, d as i32, e as i32, f),
+            SYS_munmap => {
+                self.space.map(Some(a), b, PROT_NONE);
+                Ok(0)
+            }
+            SYS_mprotect => {
+                self.space.protect(a, b, c as i32);
+                Ok(0)
+            }
+            SYS_madvise => {
+                if c as i32 == MADV_DONTNEED {
+                    self.space.discard(a, b);
+                }
+                Ok(0)
+            }
+            SYS_mremap => Err(Errno(ENOMEM)),
+
+            SYS_clock_gettime => {
+                let (seconds, nanos) = read_clock(self.space.clock(), a as i32);
+                self.put_fields(b, 16, &[(0, &seconds.to_ne_bytes()), (8, &nanos.to_ne_bytes())])
+            }
+            SYS_clock_getres => self.put_fields(b, 16, &[(8, &[1])]),
+            SYS_nanosleep => self.sleep(CLOCK_MONOTONIC, 0, a),
+            SYS_clock_nanosleep => self.sleep(a as i32, b as i32, c),
+            SYS_getrandom => self.fill_randomly(a, b),
+            _ => self.describe_machine(call),
+        }
+    }
+
+    /// Attempts the calls that only ask about the machine, or set what is not simulated.
+    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+    fn describe_machine(&mut self, call: &SystemCall) -> CallResult {
+        let [a, b, c, d, ..] = call.arguments;
+        match call.number {
+            SYS_getpid => Ok(PROCESS_ID),
+            SYS_getppid => Ok(1),
+            SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid => Ok(1_000),
+            SYS_umask => Ok(0o022),
+            // Every node has two processors.
+            SYS_sched_getaffinity => self.put_fields(c, 8, &[(0, &[0b11])]).map(|_| 8),
+            SYS_uname => {
+                let name = self.cluster.names[usize::from(self.setup.node)].clone();
+                let fields = [(0, &b"Linux"[..]), (65, name.as_bytes()), (130, b"6.1.0"), (260, b"x86_64")];
+                self.put_fields(a, size_of::<utsname>(), &fields)
+            }
+            SYS_getrlimit => self.limit(a as u32, b),
+            SYS_prlimit64 => self.limit(b as u32, d),
+            SYS_getrusage => self.put_fields(b, size_of::<rusage>(), &[]),
+            SYS_sysinfo => {
+                let memory = (16u64 << 30).to_ne_bytes();
+                self.put_fields(a, size_of::<sysinfo>(), &[(32, &memory), (40, &memory), (104, &[1])])
+            }
+            // Only one thread runs at a time, so that no barrier is needed, but the query has to offer one.
+            SYS_membarrier => Ok(if a as i32 == 0 { 0xff } else { 0 }),
+            SYS_sigaltstack
+            | SYS_prctl
+            | SYS_setrlimit
+            | SYS_sched_setaffinity
+            | SYS_setpriority
+            | SYS_utimensat
+            | SYS_mlock
+            | SYS_munlock
+            | SYS_mlockall
+            | SYS_set_robust_list
+            | SYS_msync => Ok(0),
+            // Callers have to cope with kernels that lack these, and then use calls that are simulated.
+            SYS_copy_file_range | SYS_sendfile | SYS_splice | SYS_openat2 | SYS_getcpu | SYS_mbind
+            | SYS_get_mempolicy | SYS_rseq | SYS_preadv2 | SYS_pwritev2 | SYS_mincore => Err(Errno(ENOSYS)),
+            SYS_fork | SYS_vfork | SYS_clone | SYS_clone3 | SYS_execve | SYS_execveat => {
+                Err(Refused("a child process"))
+            }
+            SYS_symlink | SYS_symlinkat => Err(Refused("a symbolic link")),
+            SYS_select | SYS_pselect6 => Err(Refused("`select`")),
+            SYS_inotify_init | SYS_inotify_init1 => Err(Refused("inotify")),
+            _ => Err(Refused("a system call")),
+        }
+    }
+
+    fn limit(&mut self, resource: u32, to: usize) -> CallResult {
+        let limit = match resource {
+            RLIMIT_NOFILE => super::descriptors::DESCRIPTORS as u64,
+            RLIMIT_STACK => 8 << 20,
+            _ => RLIM_INFINITY,
+        };
+        if to == 0 {
+            Ok(0)
+        } else {
+            self.put_fields(to, 16, &[(0, &limit.to_ne_bytes()), (8, &limit.to_ne_bytes())])
+        }
+    }
+
+    fn map(
+        &mut self,
+        at: usize,
+        length: usize,
+        protection: i32,
+        flags: i32,
+        fd: i32,
+        offset: usize,
+    ) -> CallResult {
+        if flags & MAP_ANONYMOUS == 0 {
+            return self.ring_memory(fd, offset)?.ok_or(Refused("a mapped file"));
+        }
+        let fixed = (flags & MAP_FIXED != 0).then_some(at);
+        self.space.map(fixed, length, protection).map(|start| start as i64).ok_or(Errno(ENOMEM))
+    }
+
+    /// Returns the time that is left until a clock has this reading.
+    pub(super) fn until(&mut self, clock: i32, reading: u64) -> u64 {
+        let page = *self.space.clock();
+        reading.saturating_sub(page.monotonic.saturating_add_signed(if is_wall(clock) {
+            page.wall_offset
+        } else {
+            0
+        }))
+    }
+
+    fn sleep(&mut self, clock: i32, flags: i32, time: usize) -> CallResult {
+        let time = self.get_time(time)?.ok_or(Errno(EFAULT))?;
+        let timeout = if flags & TIMER_ABSTIME == 0 { time } else { self.until(clock, time) };
+        self.wait_at_most(Some(timeout)).map(|()| 0)
+    }
+
+    pub(super) fn fill_randomly(&mut self, to: usize, length: usize) -> CallResult {
+        for chunk in self.space.bytes(to, length)?.chunks_mut(8) {
+            chunk.copy_from_slice(&self.random.next().to_le_bytes()[..chunk.len()]);
+        }
+        Ok(length as i64)
+    }
+}

@@ -1,0 +1,88 @@
+//! What programs print, and what the kernel reports about them. Every line is an observation.
+
+use super::Kernel;
+use seedfast_core::ObservationKind;
+use std::fmt;
+use std::io::Write;
+
+/// The beginning of the lines that the kernel logs.
+pub(crate) const NOTICE: &str = "[seedfast] ";
+/// A violation that the kernel detected: the invariant and what happened, separated by a line break.
+pub(crate) const VIOLATION: ObservationKind = ObservationKind(1);
+/// A line of JSON that the Antithesis SDK wrote.
+pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(2);
+/// The file to which that SDK is configured to write.
+pub(crate) const ANTITHESIS_PATH: &str = "/dev/antithesis";
+/// The length from which an incomplete line is logged, so that memory is bounded.
+const LONGEST_LINE: usize = 1 << 20;
+
+/// A file whose lines become observations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ConsoleKind {
+    Output,
+    Errors,
+    Antithesis,
+}
+
+/// Appends text without the escape sequences for colours, which would break the patterns of judges.
+fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
+    while let Some(escape) = line.windows(2).position(|pair| pair == b"\x1b[") {
+        to.extend_from_slice(&line[..escape]);
+        let sequence = &line[escape + 2..];
+        line = &sequence
+            [sequence.iter().position(u8::is_ascii_alphabetic).map_or(sequence.len(), |last| last + 1)..];
+    }
+    to.extend_from_slice(line);
+}
+
+impl Kernel {
+    /// Prints the bytes in `scratch`.
+    pub(super) fn print(&mut self, console: ConsoleKind) {
+        let kind = if console == ConsoleKind::Antithesis { ANTITHESIS } else { ObservationKind::LOG };
+        let line = &mut self.program.lines[console as usize];
+        for piece in self.scratch.split_inclusive(|byte| *byte == b'\n') {
+            line.extend_from_slice(piece);
+            if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
+                self.out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
+                if kind == ANTITHESIS
+                    && let Some(probe) = crate::antithesis::probe(line)
+                {
+                    self.out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                }
+                line.clear();
+            }
+        }
+    }
+
+    /// Logs the incomplete last lines of a program that ends.
+    pub(super) fn flush_console(&mut self) {
+        for console in [ConsoleKind::Output, ConsoleKind::Errors] {
+            if !self.program.lines[console as usize].is_empty() {
+                self.scratch.clear();
+                self.scratch.push(b'\n');
+                self.print(console);
+            }
+        }
+    }
+
+    pub(super) fn notice(&mut self, text: fmt::Arguments<'_>) {
+        self.out.observe(ObservationKind::LOG, |to| {
+            write!(to, "{NOTICE}{text}").expect("a vector takes all bytes")
+        });
+    }
+
+    pub(super) fn violate(&mut self, invariant: &str, what: &str) {
+        self.out
+            .observe(VIOLATION, |to| write!(to, "{invariant}\n{what}").expect("a vector takes all bytes"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn colours_are_removed() {
+        let mut plain = Vec::new();
+        super::without_colours(b"\x1b[32m INFO\x1b[0m term=\x1b[1;3m7\x1b[", &mut plain);
+        assert_eq!(plain, b" INFO term=7");
+    }
+}

@@ -1,0 +1,281 @@
+//! The simulated kernel of one node: a model of Linux that turns system calls into outputs of the world.
+//!
+//! A turn passes one input to the kernel and runs the program's threads until all of them wait. Exactly one thread
+//! runs at a time, and another is drawn only when it waits.
+//!
+//! A call that cannot complete returns [`CallStop::Wait`], and is attempted again from its beginning whenever anything
+//! has changed. What it has done so far is in its [`CallState`]. There are no wait queues, so no wake-up can be lost.
+//!
+//! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
+//! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
+
+mod calls;
+mod console;
+mod descriptors;
+mod files;
+mod network;
+mod poll;
+mod ring;
+mod signals;
+mod supervisor;
+mod threads;
+
+pub(crate) use calls::{pseudo, read_clock};
+pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub(crate) use files::WORKING_DIRECTORY;
+pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
+pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramRole};
+
+use crate::sys_space::AddressSpace;
+use seedfast_core::random::Random;
+use seedfast_core::{Incarnation, Input, Instant, Now, Outbox, TimerId};
+use std::rc::Rc;
+
+/// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.
+const CALLS_PER_TURN: i32 = 4_000;
+
+/// A system call of Linux on x86-64, or one of [`pseudo`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SystemCall {
+    pub(crate) number: i64,
+    pub(crate) arguments: [usize; 6],
+    pub(crate) may_be_preempted: bool,
+}
+
+impl SystemCall {
+    #[inline(always)]
+    pub(crate) fn new(number: i64, given: &[usize]) -> Self {
+        let mut arguments = [0; 6];
+        arguments[..given.len()].copy_from_slice(given);
+        SystemCall { number, arguments, may_be_preempted: true }
+    }
+}
+
+/// Why a call returns no value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CallStop {
+    /// It failed with this error number.
+    Errno(i32),
+    /// It has to be attempted again.
+    Wait,
+    /// It asks for something that is not simulated, which the text names.
+    Refused(&'static str),
+    /// The thread or its program has ended.
+    Ended,
+}
+
+type CallResult<T = i64> = Result<T, CallStop>;
+
+/// The progress of a call that waits.
+#[derive(Clone, Copy, Debug, Default)]
+struct CallState {
+    /// The number of steps that are done. Their meaning depends on the call.
+    stage: u8,
+    /// The number of bytes that were transferred.
+    progress: usize,
+    /// When the call's timeout expires.
+    deadline: Option<u64>,
+    /// The call continues only after this turn and at this time.
+    paused: Option<(u64, u64)>,
+    /// The call continues only when this task of the disk has ended.
+    ticket: Option<u64>,
+}
+
+impl CallState {
+    fn next_attempt(&self) -> Option<u64> {
+        match (self.ticket, self.paused) {
+            (Some(_), _) => None,
+            (_, Some((_, until))) => Some(until),
+            _ => self.deadline,
+        }
+    }
+}
+
+/// Everything that ends with the program.
+#[derive(Default)]
+struct RunningProgram {
+    threads: threads::ThreadTable,
+    descriptors: descriptors::DescriptorTable,
+    signals: signals::SignalTable,
+    /// The incomplete last line of each kind of console.
+    lines: [Vec<u8>; 3],
+    working_directory: files::InodeId,
+}
+
+/// The state of the current turn.
+#[derive(Default)]
+struct KernelTurn {
+    number: u64,
+    incarnation: Incarnation,
+    /// Whether a call that waits might complete now.
+    has_changed: bool,
+    /// When the node's only timer is due.
+    timer: Option<u64>,
+}
+
+/// The kernel of one node.
+pub(crate) struct Kernel {
+    setup: NodeSetup,
+    cluster: Rc<ClusterState>,
+    space: AddressSpace,
+    program: RunningProgram,
+    supervisor: supervisor::Supervisor,
+    network: network::NetworkStack,
+    files: files::FileSystem,
+    turn: KernelTurn,
+    /// The state of the call that is being attempted.
+    call: CallState,
+    random: Random,
+    /// The world's outbox, during a turn.
+    out: Outbox,
+    /// The bytes that a call transfers.
+    scratch: Vec<u8>,
+}
+
+impl Kernel {
+    pub(crate) fn new(setup: NodeSetup, cluster: Rc<ClusterState>) -> Self {
+        Kernel {
+            space: AddressSpace::new(setup.node),
+            files: files::FileSystem::default(),
+            setup,
+            cluster,
+            program: RunningProgram::default(),
+            supervisor: supervisor::Supervisor::default(),
+            network: network::NetworkStack::default(),
+            turn: KernelTurn::default(),
+            call: CallState::default(),
+            random: Random::from_seed(0),
+            out: Outbox::new(true),
+            scratch: Vec::new(),
+        }
+    }
+
+    /// Processes one input of the world.
+    pub(crate) fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if matches!(input, Input::EndOfBurst) {
+            return;
+        }
+        std::mem::swap(&mut self.out, out);
+        self.turn.number += 1;
+        let (clock, monotonic) = (self.space.clock(), now.monotonic.as_nanos());
+        // Readings advance the clock by a nanosecond each, so it may be ahead of the world's.
+        clock.monotonic =
+            if matches!(input, Input::Start(_)) { monotonic } else { monotonic.max(clock.monotonic) };
+        (clock.wall_offset, clock.budget) = (now.wall.0.wrapping_sub(monotonic as i64), CALLS_PER_TURN);
+        match input {
+            Input::Start(start) => {
+                (self.random, self.turn.incarnation) = (Random::new(&start.entropy), start.incarnation);
+                self.turn.timer = None;
+                self.boot();
+            }
+            Input::Receive { from, kind, frame, .. } => self.receive(from.0, kind, &frame),
+            Input::Timer { .. } => {
+                self.turn.timer = None;
+                self.expire_connections();
+            }
+            Input::Completed { result, .. } => self.files.completed(&result),
+            Input::Control(command) => self.command(&command.bytes),
+            _ => {}
+        }
+        self.supervise();
+        self.turn.has_changed = true;
+        self.run_threads();
+        let now = self.now();
+        self.files.submit(now, self.turn.incarnation, &mut self.out);
+        self.set_timer();
+        std::mem::swap(&mut self.out, out);
+    }
+
+    /// Sets the timer, unless it is due early enough: one turn in vain costs less than moving it with every message.
+    fn set_timer(&mut self) {
+        let deadlines = [
+            self.program.threads.next_attempt(),
+            self.descriptors_deadline(),
+            self.network.deadline(),
+            self.files.deadline(),
+            self.supervisor.deadline(),
+        ];
+        if let Some(due) = deadlines.into_iter().flatten().min()
+            && self.turn.timer.is_none_or(|set| due < set)
+        {
+            self.turn.timer = Some(due);
+            self.out.timer(TimerId(0), Some(Instant::from_nanos(due)));
+        }
+    }
+
+    /// The reading of the monotonic clock.
+    #[inline]
+    fn now(&mut self) -> u64 {
+        self.space.clock().monotonic
+    }
+
+    /// Waits until `timeout` nanoseconds after the first attempt, or forever without one. Returns when they are over.
+    #[inline]
+    fn wait_at_most(&mut self, timeout: Option<u64>) -> CallResult<()> {
+        let now = self.now();
+        match timeout.map(|timeout| *self.call.deadline.get_or_insert(now.saturating_add(timeout))) {
+            Some(deadline) if deadline <= now => Ok(()),
+            _ => Err(CallStop::Wait),
+        }
+    }
+
+    /// Continues the call in a later turn, at least `nanos` from now.
+    fn pause(&mut self, nanos: u64) -> CallStop {
+        self.call.paused = Some((self.turn.number, self.now() + nanos));
+        CallStop::Wait
+    }
+
+    /// Returns when the call's pause is over and its task of the disk has succeeded.
+    #[inline]
+    fn may_continue(&mut self) -> CallResult<()> {
+        if let Some((turn, until)) = self.call.paused {
+            if turn == self.turn.number || self.now() < until {
+                return Err(CallStop::Wait);
+            }
+            self.call.paused = None;
+        }
+        if let Some(ticket) = self.call.ticket {
+            let result = self.files.take_result(ticket).ok_or(CallStop::Wait)?;
+            self.call.ticket = None;
+            result.map_err(CallStop::Errno)?;
+        }
+        Ok(())
+    }
+
+    /// Reads `N` bytes of the program's memory.
+    #[inline]
+    fn get<const N: usize>(&mut self, address: usize) -> CallResult<[u8; N]> {
+        Ok((*self.space.bytes(address, N)?).try_into().expect("the length was requested"))
+    }
+
+    fn get_u32(&mut self, address: usize) -> CallResult<u32> {
+        self.get(address).map(u32::from_ne_bytes)
+    }
+
+    fn get_word(&mut self, address: usize) -> CallResult<usize> {
+        self.get(address).map(usize::from_ne_bytes)
+    }
+
+    /// Reads a `timespec` as nanoseconds, or `None` for a null pointer.
+    fn get_time(&mut self, address: usize) -> CallResult<Option<u64>> {
+        if address == 0 {
+            return Ok(None);
+        }
+        let (seconds, nanos) = (self.get_word(address)? as u64, self.get_word(address + 8)? as u64);
+        Ok(Some(seconds.saturating_mul(1_000_000_000).saturating_add(nanos)))
+    }
+
+    /// Writes to the program's memory.
+    #[inline]
+    fn put(&mut self, address: usize, bytes: &[u8]) -> CallResult<()> {
+        self.space.bytes(address, bytes.len())?.copy_from_slice(bytes);
+        Ok(())
+    }
+
+    /// Writes a structure of `length` bytes that consists of zeros and of these values at their offsets.
+    fn put_fields(&mut self, address: usize, length: usize, fields: &[(usize, &[u8])]) -> CallResult {
+        self.space.bytes(address, length)?.fill(0);
+        fields.iter().try_for_each(|(offset, bytes)| self.put(address + offset, bytes))?;
+        Ok(0)
+    }
+}

@@ -1,0 +1,246 @@
+//! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
+
+use super::CallStop::{self, Ended};
+use super::{CallResult, Kernel, PortDirectory, RunningProgram, SystemCall, pseudo};
+use crate::place;
+use crate::sys_start::{Launch, PANICKED};
+use seedfast_sim::Violation;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+const MILLI: u64 = 1_000_000;
+/// The interval in which a program that waits for the heal checks for it.
+const POLL: u64 = 250 * MILLI;
+/// The time from SIGTERM to SIGKILL.
+const GRACE: u64 = 2_000 * MILLI;
+/// The number of failures after the heal from which a program counts as unable to run.
+const CRASH_LOOP: u32 = 5;
+
+/// When a program starts, and whether faults strike it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProgramRole {
+    Server,
+    Client,
+    AfterHeal,
+}
+
+/// What a node runs.
+pub(crate) struct NodeSetup {
+    pub(crate) node: u8,
+    pub(crate) role: ProgramRole,
+    /// `None` if the plan leaves this node without a program.
+    pub(crate) launch: Option<Rc<Launch>>,
+    /// What has to succeed once on a new disk before `launch`.
+    pub(crate) preparation: Option<Rc<Launch>>,
+    /// The paths and contents of the files that exist from the beginning.
+    pub(crate) files: Vec<(String, Vec<u8>)>,
+}
+
+/// What the kernels of one run share with each other and with the scene.
+#[derive(Default)]
+pub(crate) struct ClusterState {
+    /// The host name of each node.
+    pub(crate) names: Vec<String>,
+    pub(crate) ports: RefCell<PortDirectory>,
+    /// The time for which clients let the servers start, in nanoseconds.
+    pub(crate) warm_up: u64,
+    /// The time from the end of a program to its restart, in nanoseconds.
+    pub(crate) restart_delay: u64,
+    /// The probability that TCP cuts the data of a write in two.
+    pub(crate) split_percent: u64,
+    /// The time after which written data goes to the disk without a sync, in nanoseconds.
+    pub(crate) write_back_delay: Option<u64>,
+    pub(crate) allows_panics: bool,
+    /// Whether a sync of any file makes all earlier changes of names durable, as on ext4.
+    pub(crate) syncs_names: bool,
+    pub(crate) is_healed: Cell<bool>,
+    /// The nodes whose program is a client that has not succeeded yet, by role.
+    pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
+    /// The place in the code of a program at which it was stopped. It depends on the debug information and, for a
+    /// loop, on the real time, so it is kept out of the trace.
+    pub(crate) place: RefCell<Option<String>>,
+    /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
+    pub(crate) is_tainted: Cell<bool>,
+}
+
+#[derive(Default)]
+pub(super) struct Supervisor {
+    pub(super) is_running: bool,
+    start_at: Option<u64>,
+    /// When a program that was asked to terminate is killed.
+    pub(super) kill_at: Option<u64>,
+    /// The number of changes to files after which the program is killed.
+    changes_left: Option<u32>,
+    failures_since_heal: u32,
+}
+
+impl Supervisor {
+    pub(super) fn deadline(&self) -> Option<u64> {
+        self.start_at.or(self.kill_at)
+    }
+}
+
+impl Kernel {
+    /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
+    pub(super) fn boot(&mut self) {
+        (self.program, self.supervisor) = (RunningProgram::default(), Supervisor::default());
+        self.cluster.place.take();
+        self.reset_connections();
+        self.files.mount(&mut self.random);
+        let delay = match (self.turn.incarnation.0, self.setup.role) {
+            (1, ProgramRole::Server) => 0,
+            (1, _) => self.cluster.warm_up,
+            _ => self.cluster.restart_delay,
+        };
+        self.supervisor.start_at = self.setup.launch.is_some().then_some(self.now() + delay);
+    }
+
+    /// Discards what a loss of power destroys.
+    pub(crate) fn lose_power(&mut self) {
+        self.network.lose_power();
+        self.files.lose_power();
+    }
+
+    pub(super) fn supervise(&mut self) {
+        let now = self.now();
+        if self.supervisor.kill_at.is_some_and(|at| at <= now) {
+            self.kill("SIGKILL");
+        }
+        if self.supervisor.start_at.is_none_or(|at| now < at) {
+            return;
+        }
+        let clients_run =
+            self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
+        if self.setup.role == ProgramRole::AfterHeal && (clients_run || !self.cluster.is_healed.get()) {
+            self.supervisor.start_at = Some(now + POLL);
+        } else if let Some(launch) = self.setup.launch.clone() {
+            (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
+            let preparation = self.setup.preparation.clone().filter(|_| !self.files.is_prepared);
+            let handle = self.space.start(preparation.unwrap_or(launch));
+            self.program.threads.insert(0, handle, 0);
+            self.program.working_directory = self.files.home();
+            self.open_console();
+            self.notice(format_args!("started"));
+        }
+    }
+
+    /// Carries out a command of the schedule: `signal NUMBER`, or `kill after COUNT` changes to files.
+    pub(super) fn command(&mut self, command: &[u8]) {
+        let command = String::from_utf8_lossy(command);
+        let number = |verb: &str| command.strip_prefix(verb)?.parse::<u8>().ok();
+        match (number("signal "), number("kill after ")) {
+            _ if !self.supervisor.is_running => {}
+            (Some(signal @ 1..=64), _) => {
+                if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {
+                    let at = self.now() + GRACE;
+                    self.supervisor.kill_at.get_or_insert(at);
+                }
+                self.notice(format_args!("received signal {signal}"));
+                // It does not matter here whether the signal ends the program.
+                let _ = self.raise(signal.into());
+            }
+            (_, Some(count)) => self.supervisor.changes_left = Some(count.into()),
+            _ => self.violate(
+                "schedule",
+                &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT`"),
+            ),
+        }
+    }
+
+    /// Counts a change to the files that is about to happen, and kills the program if the schedule asked for that.
+    pub(super) fn count_change(&mut self) -> CallResult<()> {
+        match &mut self.supervisor.changes_left {
+            Some(0) if !self.cluster.is_healed.get() => Err(self.kill("SIGKILL")),
+            Some(left) => {
+                *left = left.saturating_sub(1);
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn kill(&mut self, signal: &str) -> CallStop {
+        self.end_program(true);
+        self.notice(format_args!("killed by {signal}"));
+        Ended
+    }
+
+    pub(super) fn exit(&mut self, status: i32) -> CallResult {
+        let was_asked = self.supervisor.kill_at.is_some();
+        let has_prepared = status == 0 && self.setup.preparation.is_some() && !self.files.is_prepared;
+        self.files.is_prepared |= has_prepared;
+        self.end_program(status != 0 || was_asked);
+        self.notice(format_args!("exited with status {status}"));
+        if status == PANICKED && !self.cluster.allows_panics {
+            // The program has a panic hook of its own.
+            self.violate("panic", "its main thread panicked");
+        } else if status != 0 && !was_asked && self.cluster.is_healed.get() {
+            self.supervisor.failures_since_heal += 1;
+            if self.supervisor.failures_since_heal == CRASH_LOOP {
+                let what = format!(
+                    "failed {CRASH_LOOP} times after all faults had ended, last with status {status}"
+                );
+                self.violate("crash loop", &what);
+            }
+        } else if has_prepared {
+            self.supervisor.start_at = Some(self.now());
+        } else if status == 0 {
+            self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
+        }
+        Err(Ended)
+    }
+
+    fn end_program(&mut self, restarts: bool) {
+        self.flush_console();
+        self.close_all();
+        self.program = RunningProgram::default();
+        let start_at = restarts.then_some(self.now() + self.cluster.restart_delay);
+        self.supervisor = Supervisor {
+            start_at,
+            failures_since_heal: self.supervisor.failures_since_heal,
+            ..Supervisor::default()
+        };
+    }
+
+    pub(super) fn panic(&mut self, text: usize, length: usize) -> CallResult {
+        let text = String::from_utf8_lossy(self.space.bytes(text, length)?).into_owned();
+        if self.cluster.allows_panics {
+            self.notice(format_args!("panicked: {text}"));
+            return Ok(0);
+        }
+        self.end_program(false);
+        self.violate("panic", &text);
+        Err(Ended)
+    }
+
+    /// Reports a thread that was stopped by a signal of the real machine.
+    pub(super) fn stopped(&mut self, thread: usize, call: &SystemCall) -> CallStop {
+        let (invariant, what) = match (call.number, call.arguments[0] as i32) {
+            (pseudo::SPIN, _) => {
+                ("spin", "a thread computes without a system call, so that no other thread can run")
+            }
+            (pseudo::REAL_CLOCK, _) => {
+                (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
+            }
+            (_, libc::SIGABRT) if self.cluster.allows_panics => return self.kill("SIGABRT"),
+            (_, libc::SIGABRT) => ("crash", "the program aborted"),
+            (_, libc::SIGSEGV | libc::SIGBUS) => ("crash", "a segmentation fault or a stack overflow"),
+            _ => ("crash", "an illegal instruction"),
+        };
+        self.cluster.is_tainted.set(true);
+        self.stop_at(thread, invariant, what);
+        Ended
+    }
+
+    pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
+        let what = format!("asked for {what} that is not simulated (system call {})", call.number);
+        self.stop_at(thread, "unsupported", &what);
+    }
+
+    fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
+        let backtrace = self.space.backtrace(thread);
+        self.cluster.place.replace(place::in_program(&backtrace));
+        self.end_program(false);
+        self.violate(invariant, what);
+    }
+}

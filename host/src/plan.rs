@@ -1,0 +1,226 @@
+//! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
+
+use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
+use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKING_DIRECTORY};
+use crate::scene::ProgramScene;
+use crate::sys_start::Launch;
+use seedfast_scenarios::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_scenarios::sampler::{Draws, MICRO, MILLI};
+use seedfast_sim::{Fault, Loss, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene, Target, Timed};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+/// The time from the end of a program to its restart.
+const RESTART: &str = "restart-millis";
+/// The share of writes to a stream that arrive in two pieces.
+const SPLIT: &str = "split-percent";
+/// The time after which written data goes to the disk without a sync; 0 stands for never.
+const WRITE_BACK: &str = "write-back-micros";
+const MOST_NODES: usize = 64;
+
+fn nanos(time: Duration) -> Nanos {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
+}
+
+fn instances_key(program: &ProgramSpec) -> String {
+    format!("instances.{}", program.name)
+}
+
+impl Cluster {
+    /// Returns the time from the heal to the end of a run.
+    pub(crate) fn settle_time(&self) -> Nanos {
+        let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
+        let usual = Duration::from_secs(if has_clients { 60 } else { 10 });
+        nanos(self.times.settle.unwrap_or(usual).max(self.judges.longest_wait() + Duration::from_millis(1)))
+    }
+
+    /// Returns every number of the workload with its range.
+    fn ranges(&self) -> BTreeMap<String, RangeInclusive<u64>> {
+        let own = [(RESTART, 1..=60_000), (SPLIT, 0..=100), (WRITE_BACK, 0..=60_000_000)];
+        let named =
+            own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
+        named
+            .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
+            .collect()
+    }
+
+    fn check(&self, plan: &Plan) -> Result<(), String> {
+        let mut names = BTreeSet::new();
+        for ProgramSpec { name, instances, .. } in &self.programs {
+            if name.is_empty()
+                || !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
+                || name.len() > 60
+            {
+                return Err(format!(
+                    "`{name}` is not a host name: use up to 60 lower-case letters, digits and hyphens"
+                ));
+            }
+            if *instances == 0 || !names.insert(name) {
+                return Err(format!("the program `{name}` has to be added once, with at least one instance"));
+            }
+        }
+        let nodes = self.nodes().count();
+        if !(1..=MOST_NODES).contains(&nodes) {
+            return Err(format!(
+                "the cluster has {nodes} instances of programs, and needs 1 to {MOST_NODES}"
+            ));
+        }
+        if usize::from(plan.schedule.nodes) != nodes || plan.schedule.clients != 0 {
+            return Err(format!(
+                "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
+            ));
+        }
+        let ranges = self.ranges();
+        if let Some(name) = plan.workload.keys().find(|name| !ranges.contains_key(*name)) {
+            return Err(format!("the cluster has no number `{name}`"));
+        }
+        match ranges
+            .iter()
+            .find(|(name, range)| !plan.workload.get(*name).is_some_and(|value| range.contains(value)))
+        {
+            Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
+            None => Ok(()),
+        }
+    }
+
+    fn node_setup(&self, plan: &Plan, node: u8, program: &ProgramSpec, instance: u8) -> NodeSetup {
+        let host = format!("{}-{instance}", program.name);
+        let expand =
+            |text: &String| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
+        let mut environment = BTreeMap::from([
+            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
+            ("HOME", WORKING_DIRECTORY.to_owned()),
+            ("HOSTNAME", host.clone()),
+            (INSTANCE, instance.to_string()),
+            ("TZ", "UTC0".to_owned()),
+        ]);
+        environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
+        environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
+        let launch = |arguments: &Vec<String>| {
+            Rc::new(Launch {
+                main: program.main.clone(),
+                arguments: [program.name.to_owned()]
+                    .into_iter()
+                    .chain(arguments.iter().map(expand))
+                    .collect(),
+                environment: environment.iter().map(|(name, value)| format!("{name}={value}")).collect(),
+            })
+        };
+        let absolute = |path: &String| {
+            if path.starts_with('/') { path.clone() } else { format!("{WORKING_DIRECTORY}/{path}") }
+        };
+        NodeSetup {
+            node,
+            role: program.role,
+            launch: (u64::from(instance) < plan.workload[&instances_key(program)])
+                .then(|| launch(&program.arguments)),
+            preparation: program.setup_arguments.as_ref().map(launch),
+            files: program.files.iter().map(|(path, contents)| (absolute(path), contents.clone())).collect(),
+        }
+    }
+
+    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+        self.check(plan)?;
+        let nodes = self
+            .nodes()
+            .zip(0..)
+            .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
+        let state = ClusterState {
+            names: self.node_names(),
+            warm_up: nanos(self.times.warm_up),
+            restart_delay: plan.workload[RESTART] * MILLI,
+            split_percent: plan.workload[SPLIT],
+            write_back_delay: Some(plan.workload[WRITE_BACK] * MICRO).filter(|delay| *delay > 0),
+            allows_panics: self.allows_panics,
+            syncs_names: self.syncs_names,
+            ..ClusterState::default()
+        };
+        Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))
+    }
+}
+
+impl Scenario for Cluster {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        "unmodified programs as the nodes of a cluster"
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        let draws = Draws::new("cluster", seed);
+        let nodes = self.nodes().take(MOST_NODES).zip(0..);
+        let targets: Vec<u8> = nodes
+            .filter(|((program, _), _)| program.role == ProgramRole::Server)
+            .map(|(_, node)| node)
+            .collect();
+        let start = nanos(self.times.warm_up);
+        let mix = FaultMix {
+            nodes: self.nodes().take(MOST_NODES).count() as u8,
+            targets: &targets,
+            families: &self.families,
+            window: start..start + nanos(self.times.faults),
+            settle: self.settle_time(),
+        };
+        let mut schedule = mix.schedule(&draws);
+        let (mut draw, mut commands) = (draws.of("programs"), Vec::new());
+        for timed in &mut schedule.faults {
+            // The kernel outlasts a process, and has to reset its connections at once. The supervisor adds the delay.
+            if let Fault::Crash { loss: Loss::Process, restart_after, .. } = &mut timed.fault {
+                *restart_after = Some(0);
+                let command = match draw.between(0, 2) {
+                    0 => format!("signal {}", libc::SIGTERM),
+                    _ => format!("kill after {}", draw.between(0, 6)),
+                };
+                let fault = Fault::Control { target: Target::Node(draw.one_of(&targets)), command };
+                commands.push(Timed { at: mix.time(&mut draw), fault });
+            }
+        }
+        schedule.faults.splice(0..0, commands);
+        schedule.faults.sort_by_key(|timed| timed.at);
+        let splits = self.families.contains(&FaultFamily::Messages);
+        let mut workload = BTreeMap::from([
+            (RESTART.to_owned(), draw.one_of(&[10, 100, 1_000])),
+            (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
+            (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 5_000, 500_000])),
+        ]);
+        workload
+            .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
+        for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
+            let span = (range.end() - range.start()).min(u64::MAX - 1);
+            workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));
+        }
+        Plan { workload, schedule }
+    }
+
+    fn calm(&self) -> BTreeMap<String, u64> {
+        let mut calm: BTreeMap<_, _> =
+            self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect();
+        calm.insert(RESTART.to_owned(), 100);
+        calm
+    }
+
+    fn probes(&self) -> Vec<Probe> {
+        let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        declared
+            .iter()
+            .map(|name| Probe { name, meaning: "an assertion that has to be true in some run" })
+            .collect()
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        self.nodes().map(|(program, instance)| format!("{}-{instance}", program.name)).collect()
+    }
+
+    fn executor(&self) -> Option<&dyn PlanExecutor> {
+        Some(self)
+    }
+
+    fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {
+        Ok(Box::new(self.program_scene(plan)?))
+    }
+}

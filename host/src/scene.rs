@@ -1,0 +1,155 @@
+//! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
+
+use crate::antithesis;
+use crate::cluster::Cluster;
+use crate::history::RecordedHistory;
+use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
+use crate::sys_space::leave_nodes;
+use seedfast_core::{Geometry, Input, Instant, Kind, NodeId, Now, Outbox, Process};
+use seedfast_scenarios::judges::{LogJudge, LogLine};
+use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+/// One incarnation of a node.
+struct NodeProcess(Rc<RefCell<Kernel>>);
+
+impl Process for NodeProcess {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        self.0.borrow_mut().turn(now, input, out);
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        kernel::describe(kind, frame)
+    }
+}
+
+pub(crate) struct ProgramScene {
+    kernels: Vec<Rc<RefCell<Kernel>>>,
+    pub(crate) state: Rc<ClusterState>,
+    /// `None` if the cluster has no judges, so that no line has to be kept.
+    judge: Option<LogJudge>,
+    history: RecordedHistory,
+    /// The `sometimes` assertions that programs have declared.
+    pub(crate) declared: BTreeSet<String>,
+    has_clients: bool,
+    /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
+    is_complete: bool,
+    healed: Option<Instant>,
+    settle: Nanos,
+    end: Instant,
+}
+
+impl ProgramScene {
+    pub(crate) fn new(cluster: &Cluster, state: ClusterState, nodes: Vec<NodeSetup>, end: Nanos) -> Self {
+        let clients = nodes.iter().filter(|node| node.role != ProgramRole::Server && node.launch.is_some());
+        state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
+        let state = Rc::new(state);
+        let has_clients = !state.unfinished.borrow().is_empty();
+        ProgramScene {
+            has_clients,
+            is_complete: nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some()),
+            kernels: nodes
+                .into_iter()
+                .map(|node| Rc::new(RefCell::new(Kernel::new(node, state.clone()))))
+                .collect(),
+            state,
+            judge: (!cluster.judges.is_empty()).then(|| LogJudge::new(&cluster.judges)),
+            history: RecordedHistory::default(),
+            declared: BTreeSet::new(),
+            healed: None,
+            settle: cluster.settle_time(),
+            end: Instant::from_nanos(end),
+        }
+    }
+
+    fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
+        &self.kernels[usize::from(node.0)]
+    }
+
+    /// Returns the judge, with the statics loaded that its closures expect.
+    fn judge(&mut self) -> Option<&mut LogJudge> {
+        self.judge.as_mut().inspect(|_| leave_nodes())
+    }
+}
+
+impl Scene for ProgramScene {
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        Box::new(NodeProcess(self.kernel(node).clone()))
+    }
+
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        self.kernel(node).borrow_mut().format()
+    }
+
+    fn replacement_devices(&mut self, node: NodeId, _lost: &[Geometry]) -> Formatted {
+        self.devices(node)
+    }
+
+    fn power_lost(&mut self, node: NodeId) {
+        self.kernel(node).borrow_mut().lose_power();
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.state.is_healed.set(true);
+        if self.is_complete {
+            self.healed = Some(at);
+            self.judge().into_iter().for_each(|judge| judge.healed(at));
+        }
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        if self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes()) {
+            return Ok(());
+        }
+        let (text, name) = (String::from_utf8_lossy(seen.bytes), &self.state.names[usize::from(seen.node.0)]);
+        let violation = |invariant: &str, what: &str| {
+            Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}") })
+        };
+        match seen.kind {
+            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| violation(invariant, what)),
+            ANTITHESIS => {
+                let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
+                self.declared.extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
+                assertion.failure().map_or(Ok(()), |what| violation(&assertion.message, &what))
+            }
+            _ => {
+                self.history.line(seen.at, seen.node, &text).or_else(|what| violation("history", &what))?;
+                let (Seen { at, node, incarnation, .. }, name) = (seen, name.clone());
+                self.judge().map_or(Ok(()), |judge| {
+                    judge.line(LogLine { at, node, name, incarnation, text: text.into() })
+                })
+            }
+        }
+    }
+
+    fn progress(&self) -> Progress {
+        let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
+        if self.has_clients && self.state.unfinished.borrow().is_empty() && !is_waiting {
+            Progress::Done
+        } else {
+            Progress::Continue
+        }
+    }
+
+    fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
+        leave_nodes();
+        self.history.judge()?;
+        // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
+        if let Some((node, _)) = self.state.unfinished.borrow().first() {
+            if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
+                return Ok(());
+            }
+            let (name, waited) =
+                (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
+            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");
+            return Err(Violation { invariant: "clients finish".into(), what });
+        }
+        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end))
+    }
+
+    fn history(&self) -> String {
+        self.history.json_lines()
+    }
+}

@@ -1,0 +1,254 @@
+//! The names of libc that this crate defines. On a real thread each calls libc's function of the same name.
+//!
+//! On a simulated thread, most are only a faster way to the simulated kernel than the trap. The others are functions
+//! that make no system call, or that would leave state in libc, which all nodes share.
+//!
+//! All are declared with six words as arguments. On x86-64 these are registers, so that it does not matter how many the
+//! caller passes, and like Linux the kernel ignores the upper half of those that are `int`.
+#![expect(unsafe_code, reason = "functions of libc are replaced")]
+
+use crate::kernel::{SystemCall, node_address, pseudo};
+use crate::sys_start::destroy_later;
+use crate::sys_statics::environ;
+use crate::sys_thread::{Destructor, Fiber, KEYS, call, current, raw_call};
+use std::ffi::{CStr, c_char, c_void};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ptr;
+
+pub(crate) type LibcFunction = unsafe extern "C" fn(usize, usize, usize, usize, usize, usize) -> i64;
+
+/// Returns libc's own function of a name.
+macro_rules! real {
+    ($name:ident) => {{
+        use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+        static ADDRESS: AtomicUsize = AtomicUsize::new(0);
+        if ADDRESS.load(Relaxed) == 0 {
+            let name = concat!(stringify!($name), "\0").as_ptr().cast();
+            ADDRESS.store(libc::dlsym(libc::RTLD_NEXT, name) as usize, Relaxed);
+        }
+        std::mem::transmute::<usize, crate::sys_names::LibcFunction>(ADDRESS.load(Relaxed))
+    }};
+}
+pub(crate) use real;
+
+/// Defines names. Each body is the behaviour on a simulated thread.
+macro_rules! names {
+    ($($name:ident($fiber:pat, $arguments:pat) => $body:expr;)*) => {$(
+        #[unsafe(no_mangle)]
+        unsafe extern "C" fn $name(a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> i64 {
+            let fiber = current();
+            // SAFETY: the caller keeps the contract of libc's function.
+            unsafe {
+                if fiber.is_null() {
+                    return real!($name)(a, b, c, d, e, f);
+                }
+                let ($fiber, $arguments) = (fiber, [a, b, c, d, e, f]);
+                $body
+            }
+        }
+    )*};
+}
+
+/// Defines names whose arguments are those of a system call.
+macro_rules! system_calls {
+    ($($name:ident = $number:ident),* $(,)?) => {
+        names! { $($name(fiber, arguments) => with_errno(simulate(fiber, libc::$number, &arguments));)* }
+    };
+}
+
+#[inline(always)]
+unsafe fn simulate(fiber: *mut Fiber, number: i64, arguments: &[usize]) -> i64 {
+    // SAFETY: the caller passes the current fiber and valid arguments.
+    unsafe { call(fiber, SystemCall::new(number, arguments)) }
+}
+
+/// Converts the result of a system call to the convention of libc.
+#[inline(always)]
+fn with_errno(result: i64) -> i64 {
+    if !(-4095..0).contains(&result) {
+        return result;
+    }
+    // SAFETY: every thread has its `errno`.
+    unsafe { *libc::__errno_location() = -result as i32 };
+    -1
+}
+
+system_calls! {
+    read = SYS_read, write = SYS_write, readv = SYS_readv, writev = SYS_writev, close = SYS_close,
+    pread64 = SYS_pread64, pwrite64 = SYS_pwrite64, open64 = SYS_open, statx = SYS_statx, lseek64 = SYS_lseek,
+    fsync = SYS_fsync, fdatasync = SYS_fdatasync, fcntl = SYS_fcntl, ioctl = SYS_ioctl,
+    socket = SYS_socket, socketpair = SYS_socketpair, bind = SYS_bind, listen = SYS_listen, accept4 = SYS_accept4,
+    connect = SYS_connect, shutdown = SYS_shutdown, setsockopt = SYS_setsockopt, getsockopt = SYS_getsockopt,
+    getsockname = SYS_getsockname, getpeername = SYS_getpeername,
+    sendto = SYS_sendto, recvfrom = SYS_recvfrom, sendmsg = SYS_sendmsg, recvmsg = SYS_recvmsg,
+    epoll_create1 = SYS_epoll_create1, epoll_ctl = SYS_epoll_ctl, epoll_wait = SYS_epoll_wait, poll = SYS_poll,
+    eventfd = SYS_eventfd2, sched_yield = SYS_sched_yield, nanosleep = SYS_nanosleep, gettid = SYS_gettid,
+    getrandom = SYS_getrandom, exit = SYS_exit_group, fork = SYS_fork,
+}
+
+/// Keys below this were created by glibc, for a shared library.
+const FIRST_KEY: usize = 1 << 20;
+
+names! {
+    recv(fiber, [fd, to, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_recvfrom, &[fd, to, length, flags]));
+    send(fiber, [fd, from, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_sendto, &[fd, from, length, flags]));
+    // glibc's `clone3` cannot be unwound, so that the trap would not find the caller.
+    posix_spawn(fiber, _) => simulate(fiber, libc::SYS_fork, &[]);
+    posix_spawnp(fiber, _) => simulate(fiber, libc::SYS_fork, &[]);
+    abort(fiber, _) => simulate(fiber, pseudo::FAULT, &[libc::SIGABRT as usize]);
+
+    clock_gettime(fiber, [clock, to, ..]) => {
+        let (tv_sec, tv_nsec) = read_clock(fiber, clock as i32);
+        *(to as *mut libc::timespec) = libc::timespec { tv_sec, tv_nsec };
+        0
+    };
+    gettimeofday(fiber, [to, ..]) => {
+        let (tv_sec, nanos) = read_clock(fiber, libc::CLOCK_REALTIME);
+        if let Some(to) = (to as *mut libc::timeval).as_mut() {
+            *to = libc::timeval { tv_sec, tv_usec: nanos / 1_000 };
+        }
+        0
+    };
+    time(fiber, [to, ..]) => {
+        let (seconds, _) = read_clock(fiber, libc::CLOCK_REALTIME);
+        if let Some(to) = (to as *mut i64).as_mut() {
+            *to = seconds;
+        }
+        seconds
+    };
+    sched_getcpu(_, _) => 0;
+    // Without the vDSO, code that avoids libc reads the clock with a system call.
+    getauxval(fiber, [kind, ..]) => match kind as u64 {
+        libc::AT_SYSINFO_EHDR => 0,
+        libc::AT_RANDOM => {
+            let bytes = libc::malloc(16) as usize;
+            simulate(fiber, libc::SYS_getrandom, &[bytes, 16]);
+            bytes as i64
+        }
+        _ => real!(getauxval)(kind, 0, 0, 0, 0, 0),
+    };
+
+    pthread_create(fiber, [to, _, function, argument, ..]) => -simulate(fiber, pseudo::SPAWN, &[to, function, argument]);
+    pthread_join(fiber, [thread, to, ..]) => -simulate(fiber, pseudo::JOIN, &[thread, to]);
+    pthread_detach(fiber, [thread, ..]) => -simulate(fiber, pseudo::DETACH, &[thread]);
+    pthread_setname_np(_, _) => 0;
+    pthread_key_create(fiber, [to, destructor, ..]) => {
+        let shared = &mut *(*fiber).shared;
+        if shared.key_count == KEYS {
+            return libc::EAGAIN.into();
+        }
+        shared.keys[shared.key_count] = std::mem::transmute::<usize, Option<Destructor>>(destructor);
+        *(to as *mut u32) = (FIRST_KEY + shared.key_count) as u32;
+        shared.key_count += 1;
+        0
+    };
+    pthread_key_delete(fiber, [key, ..]) => own_key(key).map_or(0, |key| {
+        (*(*fiber).shared).keys[key] = None;
+        0
+    });
+    pthread_getspecific(fiber, [key, ..]) => match own_key(key) {
+        Some(key) => (*fiber).values[key] as i64,
+        None => real!(pthread_getspecific)(key, 0, 0, 0, 0, 0),
+    };
+    pthread_setspecific(fiber, [key, value, ..]) => match own_key(key) {
+        Some(key) => {
+            (*fiber).values[key] = value as *mut c_void;
+            0
+        }
+        None => real!(pthread_setspecific)(key, value, 0, 0, 0, 0),
+    };
+    __cxa_thread_atexit_impl(_, [destructor, value, ..]) => {
+        destroy_later(std::mem::transmute::<usize, Destructor>(destructor), value as *mut c_void);
+        0
+    };
+    // libc would keep these handlers beyond the end of the program.
+    __cxa_atexit(_, _) => 0;
+    __register_atfork(_, _) => 0;
+
+    // libc reuses one array for the variables that are added, so the node continues with a copy.
+    setenv(_, [name, value, replaces, ..]) => {
+        let result = real!(setenv)(name, value, replaces, 0, 0, 0);
+        let count = (0..).take_while(|index| !(*environ.add(*index)).is_null()).count() + 1;
+        let copy = libc::calloc(count, size_of::<usize>()).cast();
+        ptr::copy_nonoverlapping(environ, copy, count);
+        environ = copy;
+        result
+    };
+    getaddrinfo(fiber, [name, service, hints, to, ..]) => resolve(fiber, name, service, hints, to).into();
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn syscall(number: i64, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> i64 {
+    let (fiber, arguments) = (current(), [a, b, c, d, e, f]);
+    // SAFETY: the caller keeps the contract of the system call.
+    with_errno(unsafe {
+        if fiber.is_null() { raw_call(number, arguments) } else { simulate(fiber, number, &arguments) }
+    })
+}
+
+fn own_key(key: usize) -> Option<usize> {
+    (key as u32 as usize).checked_sub(FIRST_KEY).filter(|key| *key < KEYS)
+}
+
+/// Returns the address of the vDSO.
+pub(crate) fn vdso() -> usize {
+    // SAFETY: the function only reads what the loader received.
+    unsafe { real!(getauxval)(libc::AT_SYSINFO_EHDR as usize, 0, 0, 0, 0, 0) as usize }
+}
+
+/// Returns seconds and nanoseconds.
+#[inline(always)]
+unsafe fn read_clock(fiber: *mut Fiber, clock: i32) -> (i64, i64) {
+    // SAFETY: the kernel does not touch the page while one of the node's threads runs.
+    unsafe {
+        let page = &raw mut (*(*fiber).shared).clock;
+        (*page).budget -= 1;
+        if (*page).budget < 0 {
+            // Any call lets the kernel preempt a thread that waits by reading the clock.
+            simulate(fiber, libc::SYS_gettid, &[]);
+        }
+        crate::kernel::read_clock(&mut *page, clock)
+    }
+}
+
+/// Implements `getaddrinfo`. The list has the layout that libc's `freeaddrinfo` expects.
+unsafe fn resolve(fiber: *mut Fiber, name: usize, service: usize, hints: usize, to: usize) -> i32 {
+    // SAFETY: the arguments are those of `getaddrinfo`, and each entry is allocated with room for its address.
+    unsafe {
+        let text = |address: usize| {
+            (address != 0).then(|| CStr::from_ptr(address as *const c_char).to_string_lossy())
+        };
+        let Ok(port) = text(service).map_or(Ok(0), |service| service.parse()) else {
+            return libc::EAI_SERVICE;
+        };
+        let hints = (hints as *const libc::addrinfo).as_ref();
+        let addresses: Vec<IpAddr> = match text(name).as_deref() {
+            None if hints.is_some_and(|hints| hints.ai_flags & libc::AI_PASSIVE != 0) => {
+                vec![Ipv4Addr::UNSPECIFIED.into()]
+            }
+            None | Some("localhost") => vec![Ipv4Addr::LOCALHOST.into()],
+            Some(text) => text.parse().map(|address| vec![address]).unwrap_or_else(|_| {
+                let mut nodes = [0u8; 64];
+                let count = simulate(fiber, pseudo::RESOLVE, &[name, nodes.as_mut_ptr() as usize]);
+                nodes[..count as usize].iter().map(|node| node_address(*node).into()).collect()
+            }),
+        };
+        let mut list = ptr::null_mut();
+        for address in addresses.into_iter().rev() {
+            let bytes = crate::kernel::encode_address(SocketAddr::new(address, port));
+            let entry = libc::calloc(1, size_of::<libc::addrinfo>() + bytes.len()).cast::<libc::addrinfo>();
+            ptr::copy_nonoverlapping(bytes.as_ptr(), entry.add(1).cast(), bytes.len());
+            (*entry).ai_family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+            (*entry).ai_socktype = hints.map_or(0, |hints| hints.ai_socktype).max(libc::SOCK_STREAM);
+            ((*entry).ai_addr, (*entry).ai_addrlen) = (entry.add(1).cast(), bytes.len() as u32);
+            (*entry).ai_next = std::mem::replace(&mut list, entry);
+        }
+        *(to as *mut *mut libc::addrinfo) = list;
+        if list.is_null() { libc::EAI_NONAME } else { 0 }
+    }
+}
+
+/// Whether the caller is a thread of a simulated program.
+pub(crate) fn is_simulated() -> bool {
+    !current().is_null()
+}

@@ -1,0 +1,300 @@
+//! The memory and the threads of one program, behind an interface that the simulated kernel uses in safe code.
+//!
+//! Like a real kernel, this trusts the addresses that a program passes to a system call, except null. A wrong one
+//! ends the job process, which holds nothing but the run.
+#![expect(unsafe_code, reason = "the memory of programs is mapped and accessed by address")]
+
+use crate::kernel::{CallStop, SystemCall};
+use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
+use crate::sys_start::{Launch, ThreadEntry};
+use crate::sys_statics::{ExecutableLayout, Statics};
+use crate::sys_thread::{self, ClockPage, Fiber, JobControl, KEYS, NodeShared, Registers};
+use crate::sys_traps;
+use std::backtrace::Backtrace;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ffi::{CStr, c_void};
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+use std::{io, ptr, slice};
+
+pub(crate) const PAGE: usize = 4096;
+/// Maximum number of threads of one program.
+pub(crate) const THREADS: usize = 1024;
+/// The length of every stack, whatever the program requests. Only the touched pages use memory.
+const STACK: usize = 64 << 20;
+/// The inaccessible memory below a stack.
+const GUARD: usize = 1 << 20;
+/// The parts of a node's addresses, as offsets.
+const HEAP: Range<usize> = 0..16 << 30;
+const STACKS: Range<usize> = 64 << 30..(64 << 30) + THREADS * STACK;
+const MAPPINGS: Range<usize> = 128 << 30..NODE;
+const NODE: usize = 256 << 30;
+/// The addresses of all nodes. Linux, glibc, jemalloc and mimalloc place nothing there.
+pub(crate) const SIMULATED: Range<usize> = 0x3000_0000_0000..0x3000_0000_0000 + 64 * NODE;
+
+/// What a job process keeps from one run to the next.
+struct Loader {
+    control: JobControl,
+    statics: Statics,
+    layout: ExecutableLayout,
+    /// The stacks that glibc has set up, by address.
+    stacks: BTreeMap<usize, Registers>,
+    /// Bit `n` is set if the heap of node `n` is mapped, or if it has made mappings of its own.
+    has_heap: u64,
+    has_mappings: u64,
+    /// Whether the global allocator has statics, so that the simulator cannot run on those of a node.
+    swaps_always: bool,
+    /// The value of [`JobControl::ticks_left`] after each system call.
+    ticks: u32,
+}
+
+thread_local! {
+    /// Thread-local storage is not swapped with the statics.
+    static LOADER: Cell<*mut Loader> = const { Cell::new(ptr::null_mut()) };
+}
+
+/// Maps zeroed memory, in place of what was there unless `flags` forbid that.
+unsafe fn map(range: Range<usize>, protection: i32, flags: i32) -> io::Result<()> {
+    let flags = flags | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
+    // SAFETY: the caller owns the range.
+    let start = unsafe { libc::mmap(range.start as *mut c_void, range.len(), protection, flags, -1, 0) };
+    if start as usize == range.start { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Prepares this process for running programs.
+///
+/// # Safety
+/// The caller must be the only thread of the process, and call this once.
+pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
+    // SAFETY: the mapping replaces nothing, the loader is never freed, and the rest is the caller's promise.
+    unsafe {
+        map(SIMULATED, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|why| {
+            format!("16 TiB of addresses cannot be reserved for the nodes ({why}); remove the limit of `ulimit -v`")
+        })?;
+        // glibc returns the block that was freed last.
+        let first = std::hint::black_box(Box::into_raw(Box::new([0u8; 200])));
+        drop(Box::from_raw(first));
+        let second = __libc_malloc(200);
+        __libc_free(second);
+        let layout = ExecutableLayout::find();
+        let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
+        let loader = Box::into_raw(Box::new(Loader {
+            control: JobControl { simulator, ..JobControl::default() },
+            statics: Statics::new(layout.statics.clone()),
+            layout,
+            stacks: BTreeMap::new(),
+            has_heap: 0,
+            has_mappings: 0,
+            swaps_always: first.cast() != second,
+            ticks: spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32 + 1,
+        }));
+        LOADER.set(loader);
+        sys_traps::install(&raw mut (*loader).control.selector)
+    }
+}
+
+/// Loads the statics of the simulator. Code that uses statics, such as a user's judge, may run only after this.
+pub(crate) fn leave_nodes() {
+    // SAFETY: the loader belongs to this thread, and no simulated thread is running.
+    if let Some(loader) = unsafe { LOADER.get().as_mut() } {
+        loader.statics.load(Statics::SIMULATOR);
+    }
+}
+
+/// The memory and the threads of the program on one node.
+pub(crate) struct AddressSpace {
+    node: usize,
+    loader: *mut Loader,
+    shared: *mut NodeShared,
+    /// The threads by number. These are raw pointers because the threads change their own.
+    fibers: Vec<*mut Fiber>,
+    /// The addresses that no mapping has used yet.
+    unmapped: Range<usize>,
+    launch: Option<Rc<Launch>>,
+}
+
+impl AddressSpace {
+    /// Creates the space of a node. Nothing is mapped before a program starts.
+    pub(crate) fn new(node: u8) -> Self {
+        let (heap, clock) = (NodeHeap::new(0..0), ClockPage::default());
+        let shared = Box::into_raw(Box::new(NodeShared { heap, clock, keys: [None; KEYS], key_count: 0 }));
+        let (fibers, loader) = (Vec::new(), LOADER.get());
+        AddressSpace { node: node.into(), loader, shared, fibers, unmapped: 0..0, launch: None }
+    }
+
+    fn part(&self, part: Range<usize>) -> Range<usize> {
+        let base = SIMULATED.start + self.node * NODE;
+        base + part.start..base + part.end
+    }
+
+    #[inline]
+    pub(crate) fn clock(&mut self) -> &mut ClockPage {
+        // SAFETY: no thread of the node runs while the space is borrowed.
+        unsafe { &mut (*self.shared).clock }
+    }
+
+    /// Discards all memory and threads, and prepares thread 0 to run a program from its beginning. Returns its
+    /// `pthread_t`.
+    pub(crate) fn start(&mut self, launch: Rc<Launch>) -> usize {
+        assert!(!self.loader.is_null(), "programs run only through `Scenario::executor`, in a job process");
+        let (bit, writable) = (1 << self.node, libc::PROT_READ | libc::PROT_WRITE);
+        self.unmapped = self.part(MAPPINGS);
+        // SAFETY: the ranges belong to this node, whose former threads are never resumed.
+        unsafe {
+            let (loader, shared) = (&mut *self.loader, &mut *self.shared);
+            if loader.has_heap & bit == 0 {
+                map(self.part(HEAP), writable, libc::MAP_FIXED).expect("the heap can be mapped");
+            }
+            if loader.has_mappings & bit != 0 {
+                map(self.part(MAPPINGS), libc::PROT_NONE, libc::MAP_FIXED).expect("mappings can be removed");
+            }
+            (loader.has_heap, loader.has_mappings) = (loader.has_heap | bit, loader.has_mappings & !bit);
+            loader.statics.reset(Statics::FIRST_NODE + self.node);
+            (shared.heap, shared.key_count) = (NodeHeap::new(self.part(HEAP)), 0);
+        }
+        let entry = ThreadEntry::Main(Rc::as_ptr(self.launch.insert(launch)));
+        self.spawn(0, entry).expect("the main thread can be created")
+    }
+
+    /// Prepares the thread with this number, which is unused and at most one above all earlier ones. Returns its
+    /// `pthread_t`, or `None` if the machine allows no further thread.
+    pub(crate) fn spawn(&mut self, thread: usize, entry: ThreadEntry) -> Option<usize> {
+        let start = self.part(STACKS).start + thread * STACK;
+        let stack = start + GUARD..start + STACK;
+        // SAFETY: the stack belongs to this number, and with it the thread-local storage at its top.
+        unsafe {
+            let loader = self.loader;
+            let adopted = match (*loader).stacks.get(&start) {
+                Some(adopted) => *adopted,
+                None => {
+                    map(stack.clone(), libc::PROT_READ | libc::PROT_WRITE, libc::MAP_FIXED | libc::MAP_STACK)
+                        .ok()?;
+                    *(*loader).stacks.entry(start).or_insert(sys_thread::adopt(stack)?)
+                }
+            };
+            let ExecutableLayout { tls, tls_image, .. } = &(*loader).layout;
+            let locals = (adopted.tls - ((*loader).control.simulator.tls - tls.start)) as *mut u8;
+            ptr::write_bytes(locals, 0, tls.len());
+            ptr::copy_nonoverlapping(tls_image.start as *const u8, locals, tls_image.len());
+            let fiber = Fiber {
+                registers: sys_thread::prepare(adopted),
+                control: &raw mut (*loader).control,
+                shared: self.shared,
+                call: SystemCall::default(),
+                result: 0,
+                entry,
+                values: [ptr::null_mut(); KEYS],
+                backtrace: ptr::null_mut(),
+            };
+            match self.fibers.get(thread) {
+                Some(former) => former.write(fiber),
+                None => self.fibers.push(Box::into_raw(Box::new(fiber))),
+            }
+            Some(adopted.tls)
+        }
+    }
+
+    /// Runs a thread, whose last call returned `result`, until its next call.
+    #[inline(always)]
+    pub(crate) fn resume(&mut self, thread: usize, result: i64) -> SystemCall {
+        let (fiber, loader) = (self.fibers[thread], self.loader);
+        // SAFETY: the thread is suspended or new, and runs on its own statics.
+        unsafe {
+            (*loader).statics.load(Statics::FIRST_NODE + self.node);
+            (*fiber).result = result;
+            let control = &raw mut (*loader).control;
+            (&raw mut (*control).ticks_left).write_volatile((*loader).ticks);
+            (&raw mut (*control).selector).write_volatile(1);
+            sys_thread::switch(&raw mut (*control).simulator, &raw const (*fiber).registers);
+            (&raw mut (*control).selector).write_volatile(0);
+            if (*loader).swaps_always {
+                (*loader).statics.load(Statics::SIMULATOR);
+            }
+            (*fiber).call
+        }
+    }
+
+    /// Returns the backtrace of a thread that is suspended in a call. The thread must not be resumed afterwards.
+    pub(crate) fn backtrace(&mut self, thread: usize) -> String {
+        let (fiber, mut backtrace) = (self.fibers[thread], None::<Backtrace>);
+        // SAFETY: with a place for its backtrace, the thread runs only `capture`, which is code of the simulator.
+        unsafe {
+            // A test may have been printing a backtrace when this process was forked, and holds the lock for that in
+            // the simulator's statics. An allocator with statics leaves no choice.
+            let owner = if (*self.loader).swaps_always { Statics::SIMULATOR } else { Statics::BACKTRACES };
+            (*self.loader).statics.load(owner);
+            let simulator = &raw mut (*self.loader).control.simulator;
+            ((*fiber).backtrace, (*fiber).registers.tls) = (&raw mut backtrace, (*simulator).tls);
+            sys_thread::switch(simulator, &raw const (*fiber).registers);
+        }
+        backtrace.map(|backtrace| backtrace.to_string()).unwrap_or_default()
+    }
+
+    /// Returns memory that the program passed to a call.
+    #[inline]
+    pub(crate) fn bytes(&mut self, address: usize, length: usize) -> Result<&mut [u8], CallStop> {
+        if length == 0 {
+            return Ok(&mut []);
+        }
+        if address < PAGE || length > isize::MAX as usize {
+            return Err(CallStop::Errno(libc::EFAULT));
+        }
+        // SAFETY: the program lends this memory for the call, and none of its threads runs during the borrow.
+        unsafe {
+            let address = (*self.loader).statics.translate(Statics::FIRST_NODE + self.node, address);
+            Ok(slice::from_raw_parts_mut(address as *mut u8, length))
+        }
+    }
+
+    /// Returns a string that the program passed to a call, without its terminator.
+    pub(crate) fn string(&mut self, address: usize) -> Result<Vec<u8>, CallStop> {
+        let start = self.bytes(address, 1)?.as_ptr();
+        // SAFETY: the program passed a terminated string.
+        Ok(unsafe { CStr::from_ptr(start.cast()) }.to_bytes().to_vec())
+    }
+
+    /// Maps zeroed memory, at `fixed` if that is given, and returns its address.
+    pub(crate) fn map(&mut self, fixed: Option<usize>, length: usize, protection: i32) -> Option<usize> {
+        let start = fixed.unwrap_or(self.unmapped.start);
+        let range = self.mapping(start, length)?;
+        self.unmapped.start = self.unmapped.start.max(range.end);
+        // SAFETY: the range belongs to this node.
+        unsafe {
+            (*self.loader).has_mappings |= 1 << self.node;
+            map(range, protection, libc::MAP_FIXED).ok().map(|()| start)
+        }
+    }
+
+    /// Changes the protection of mappings that the program made. Other memory is left as it is.
+    pub(crate) fn protect(&mut self, start: usize, length: usize, protection: i32) {
+        if let Some(range) = self.mapping(start, length) {
+            // SAFETY: the range belongs to this node.
+            unsafe { libc::mprotect(start as *mut c_void, range.len(), protection) };
+        }
+    }
+
+    /// Replaces the pages of mappings that the program made with zeros.
+    pub(crate) fn discard(&mut self, start: usize, length: usize) {
+        if let Some(range) = self.mapping(start, length) {
+            // SAFETY: the range belongs to this node.
+            unsafe { libc::madvise(start as *mut c_void, range.len(), libc::MADV_DONTNEED) };
+        }
+    }
+
+    fn mapping(&self, start: usize, length: usize) -> Option<Range<usize>> {
+        let (all, end) = (self.part(MAPPINGS), start.checked_add(length.checked_next_multiple_of(PAGE)?)?);
+        (all.start <= start && end <= all.end).then_some(start..end)
+    }
+}
+
+impl Drop for AddressSpace {
+    fn drop(&mut self) {
+        // SAFETY: all were allocated as boxes, and the threads are never resumed.
+        unsafe {
+            self.fibers.iter().for_each(|fiber| drop(Box::from_raw(*fiber)));
+            drop(Box::from_raw(self.shared));
+        }
+    }
+}

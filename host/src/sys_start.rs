@@ -1,0 +1,147 @@
+//! What runs on a simulated thread before and after the code of the program.
+#![expect(unsafe_code, reason = "functions of the program are called by their addresses")]
+
+use crate::kernel::{SystemCall, pseudo};
+use crate::sys_statics::{constructors, environ};
+use crate::sys_thread::{Destructor, Fiber, call, current};
+use std::cell::Cell;
+use std::ffi::{c_char, c_int, c_void};
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::ptr;
+use std::sync::Arc;
+
+/// The `main` of a program, which returns its exit status.
+pub(crate) type ProgramMain = Arc<dyn Fn() -> i32 + Send + Sync>;
+
+/// The exit status of a Rust program whose main thread panicked.
+pub(crate) const PANICKED: i32 = 101;
+
+/// What `execve` would receive.
+pub(crate) struct Launch {
+    pub(crate) main: ProgramMain,
+    pub(crate) arguments: Vec<String>,
+    /// The variables as `NAME=value`.
+    pub(crate) environment: Vec<String>,
+}
+
+/// What a thread executes.
+#[derive(Clone, Copy)]
+pub(crate) enum ThreadEntry {
+    /// The whole program.
+    Main(*const Launch),
+    /// The function that was passed to `pthread_create`.
+    Spawned { function: usize, argument: usize },
+    /// A signal handler.
+    Handler { function: usize, signal: i32 },
+}
+
+/// Executes the entry of a thread and returns its result.
+///
+/// # Safety
+/// The caller must be a new simulated thread, and the entry valid.
+pub(crate) unsafe fn run(entry: ThreadEntry) -> usize {
+    type Spawned = unsafe extern "C" fn(usize) -> usize;
+    type Handler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut libc::ucontext_t);
+    // SAFETY: the program registered the addresses as functions of these types. Zeros are valid for both structures.
+    unsafe {
+        match entry {
+            ThreadEntry::Main(launch) => run_main(&*launch),
+            ThreadEntry::Spawned { function, argument } => {
+                std::mem::transmute::<usize, Spawned>(function)(argument)
+            }
+            ThreadEntry::Handler { function, signal } => {
+                let (mut info, mut context): (libc::siginfo_t, _) = (std::mem::zeroed(), std::mem::zeroed());
+                info.si_signo = signal;
+                std::mem::transmute::<usize, Handler>(function)(signal, &mut info, &mut context);
+                0
+            }
+        }
+    }
+}
+
+unsafe fn run_main(launch: &Launch) -> ! {
+    // SAFETY: the node's statics are pristine, so that the constructors run on them for the first time.
+    unsafe {
+        let arguments = c_strings(&launch.arguments);
+        environ = c_strings(&launch.environment);
+        for constructor in constructors() {
+            constructor(launch.arguments.len() as c_int, arguments.cast(), environ.cast());
+        }
+    }
+    std::panic::set_hook(Box::new(report_panic));
+    std::process::exit(catch_unwind(AssertUnwindSafe(|| (launch.main)())).unwrap_or(PANICKED))
+}
+
+/// Copies strings to the node's heap, as an array that ends with null. The program's own allocator may need its
+/// constructor first, so it is not used.
+unsafe fn c_strings(strings: &[String]) -> *mut *mut c_char {
+    // SAFETY: each allocation is zeroed and one element longer than what is copied into it.
+    unsafe {
+        let array = libc::calloc(strings.len() + 1, size_of::<usize>()).cast::<*mut c_char>();
+        for (index, string) in strings.iter().enumerate() {
+            let copy = libc::calloc(string.len() + 1, 1).cast::<c_char>();
+            ptr::copy_nonoverlapping(string.as_ptr().cast(), copy, string.len());
+            array.add(index).write(copy);
+        }
+        array
+    }
+}
+
+fn report_panic(info: &PanicHookInfo<'_>) {
+    let fiber = current();
+    if fiber.is_null() {
+        // The simulator panicked while a node's statics were loaded, so it cannot unwind reliably.
+        eprintln!("seedfast-host has a bug: {info}");
+        std::process::abort();
+    }
+    let mut text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
+    if let Some(place) = info.location() {
+        text += &format!(" ({}:{})", crate::place::portable(place.file()), place.line());
+    }
+    // SAFETY: the kernel only reads the text.
+    unsafe { call(fiber, SystemCall::new(pseudo::PANIC, &[text.as_ptr() as usize, text.len()])) };
+}
+
+/// A thread-local value with a destructor.
+struct LocalValue {
+    destructor: Destructor,
+    value: *mut c_void,
+    older: *mut LocalValue,
+}
+
+thread_local! {
+    static NEWEST: Cell<*mut LocalValue> = const { Cell::new(ptr::null_mut()) };
+}
+
+/// Has `destructor` called with `value` when the current simulated thread ends.
+pub(crate) unsafe fn destroy_later(destructor: Destructor, value: *mut c_void) {
+    // SAFETY: the allocation has the size of the value. A global allocator may call this, so it is not used.
+    unsafe {
+        let local = libc::malloc(size_of::<LocalValue>()).cast::<LocalValue>();
+        local.write(LocalValue { destructor, value, older: NEWEST.get() });
+        NEWEST.set(local);
+    }
+}
+
+/// Runs the destructors of the thread's local values and keys, in the order of glibc.
+///
+/// # Safety
+/// `fiber` must be the current one, and about to end.
+pub(crate) unsafe fn destroy_locals(fiber: *mut Fiber) {
+    // SAFETY: each destructor receives the value that it was registered for, once.
+    unsafe {
+        while let Some(&LocalValue { destructor, value, older }) = NEWEST.get().as_ref() {
+            libc::free(NEWEST.replace(older).cast());
+            destructor(value);
+        }
+        // A destructor may set a value again. POSIX requires at least four rounds.
+        for _ in 0..4 {
+            for key in 0..(*(*fiber).shared).key_count {
+                let value = ptr::replace(&raw mut (*fiber).values[key], ptr::null_mut());
+                if let (false, Some(destructor)) = (value.is_null(), (*(*fiber).shared).keys[key]) {
+                    destructor(value);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! Simulated threads. Each has a stack and thread-local storage of its own, and all run on the one thread of their job.
+//!
+//! A simulated thread is a coroutine that yields system calls. A switch replaces the stack pointer and the base of the
+//! thread-local storage, so that `thread_local!`, `errno` and `pthread_self` behave as on a real thread.
+#![expect(unsafe_code, reason = "stacks are switched")]
+
+use crate::kernel::{SystemCall, pseudo};
+use crate::sys_heap::NodeHeap;
+use crate::sys_start::{self, ThreadEntry};
+use std::arch::asm;
+use std::backtrace::Backtrace;
+use std::cell::Cell;
+use std::ffi::c_void;
+use std::ops::Range;
+use std::ptr;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// Maximum number of keys for thread-specific data in one program.
+pub(crate) const KEYS: usize = 128;
+
+/// A destructor of a thread-local value.
+pub(crate) type Destructor = unsafe extern "C" fn(*mut c_void);
+
+/// Where a suspended thread continues.
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Registers {
+    pub(crate) stack: usize,
+    /// The base of the thread-local storage, which is also the `pthread_t`.
+    pub(crate) tls: usize,
+}
+
+/// What the simulator shares with all simulated threads.
+#[derive(Default)]
+pub(crate) struct JobControl {
+    pub(crate) simulator: Registers,
+    /// 1 while system calls are trapped. The real kernel reads it.
+    pub(crate) selector: u8,
+    /// Number of further ticks of the watchdog for which the running thread may compute.
+    pub(crate) ticks_left: u32,
+}
+
+/// The clocks of a node, which its threads read without a system call.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ClockPage {
+    pub(crate) monotonic: u64,
+    /// The wall clock minus the monotonic one.
+    pub(crate) wall_offset: i64,
+    /// Number of calls and readings that are left until time has to pass.
+    pub(crate) budget: i32,
+}
+
+/// What the threads of one program share with each other and with their kernel.
+pub(crate) struct NodeShared {
+    pub(crate) heap: NodeHeap,
+    pub(crate) clock: ClockPage,
+    /// The destructors of the keys that were created.
+    pub(crate) keys: [Option<Destructor>; KEYS],
+    pub(crate) key_count: usize,
+}
+
+/// A simulated thread.
+#[repr(C)]
+pub(crate) struct Fiber {
+    /// This is the first field, so that `begin` receives the fiber in the register that pointed to it.
+    pub(crate) registers: Registers,
+    pub(crate) control: *mut JobControl,
+    pub(crate) shared: *mut NodeShared,
+    pub(crate) call: SystemCall,
+    pub(crate) result: i64,
+    pub(crate) entry: ThreadEntry,
+    /// The thread's value for each key.
+    pub(crate) values: [*mut c_void; KEYS],
+    /// If set, the thread is resumed only to store its backtrace here.
+    pub(crate) backtrace: *mut Option<Backtrace>,
+}
+
+thread_local! {
+    static CURRENT: Cell<*mut Fiber> = const { Cell::new(ptr::null_mut()) };
+}
+
+/// Returns the simulated thread that calls this, or null on a real thread.
+#[inline(always)]
+pub(crate) fn current() -> *mut Fiber {
+    CURRENT.get()
+}
+
+/// Suspends the caller into `from` and continues at `to`.
+///
+/// It jumps instead of returning, because a return to another stack would be mispredicted, and every later one too.
+///
+/// # Safety
+/// `to` must have been suspended here, or prepared by [`prepare`].
+#[inline(always)]
+pub(crate) unsafe fn switch(from: *mut Registers, to: *const Registers) {
+    // SAFETY: every register is saved on the stack or declared as clobbered.
+    unsafe {
+        asm!(
+            "push rbp", "push rbx", "lea rax, [rip + 2f]", "push rax",
+            "mov [rdi], rsp",
+            "mov rsp, [rsi]",
+            "mov rax, [rsi + 8]", "wrfsbase rax",
+            "pop rax", "jmp rax",
+            "2:", "pop rbx", "pop rbp",
+            in("rdi") from, in("rsi") to,
+            out("r12") _, out("r13") _, out("r14") _, out("r15") _, clobber_abi("C"),
+        );
+    }
+}
+
+/// Passes a system call to the simulated kernel and returns its result, or the negated error number.
+///
+/// # Safety
+/// `fiber` must be the current one, and the arguments valid for the call.
+#[inline(always)]
+pub(crate) unsafe fn call(fiber: *mut Fiber, call: SystemCall) -> i64 {
+    // SAFETY: the simulator is suspended while a simulated thread runs, and keeps the fiber allocated.
+    unsafe {
+        (*fiber).call = call;
+        switch(&raw mut (*fiber).registers, &raw const (*(*fiber).control).simulator);
+        if !(*fiber).backtrace.is_null() {
+            capture(fiber);
+        }
+        (*fiber).result
+    }
+}
+
+/// Runs on the stack of the fiber, but with the statics and the thread-local storage of the simulator.
+#[cold]
+#[inline(never)]
+unsafe fn capture(fiber: *mut Fiber) -> ! {
+    // SAFETY: the simulator provided the place and waits.
+    unsafe {
+        *(*fiber).backtrace = Some(Backtrace::force_capture());
+        switch(&raw mut (*fiber).registers, &raw const (*(*fiber).control).simulator);
+    }
+    unreachable!("a thread whose backtrace was taken is not resumed");
+}
+
+/// Runs `body` with real system calls.
+#[inline]
+pub(crate) fn untrapped<T>(body: impl FnOnce() -> T) -> T {
+    let fiber = current();
+    if fiber.is_null() {
+        return body();
+    }
+    // SAFETY: the control block is never freed. The real kernel reads the selector, so the stores must not be elided.
+    unsafe {
+        let selector = &raw mut (*(*fiber).control).selector;
+        selector.write_volatile(0);
+        let value = body();
+        selector.write_volatile(1);
+        value
+    }
+}
+
+/// Makes a system call without libc.
+///
+/// # Safety
+/// The arguments must be valid for the call.
+pub(crate) unsafe fn raw_call(number: i64, [a, b, c, d, e, f]: [usize; 6]) -> i64 {
+    let result;
+    // SAFETY: this is the calling convention of Linux on x86-64.
+    unsafe {
+        asm!("syscall", inlateout("rax") number => result, in("rdi") a, in("rsi") b, in("rdx") c, in("r10") d,
+            in("r8") e, in("r9") f, lateout("rcx") _, lateout("r11") _);
+    }
+    result
+}
+
+/// Returns the base of the caller's thread-local storage.
+pub(crate) fn tls_base() -> usize {
+    let base;
+    // SAFETY: the first word of a thread's control block is its own address.
+    unsafe { asm!("mov {}, fs:0", out(reg) base, options(nostack, readonly)) };
+    base
+}
+
+/// Has glibc set up a thread in `stack`, and returns the registers at which a simulated thread can start there.
+///
+/// The real thread ends at once, by the system call. To glibc it stays a running thread, so its control block and
+/// thread-local storage remain valid and can be used by one simulated thread after another.
+///
+/// # Safety
+/// `stack` must be writable memory that is never used for anything else.
+pub(crate) unsafe fn adopt(stack: Range<usize>) -> Option<Registers> {
+    struct Adoption {
+        registers: Registers,
+        /// The real kernel clears it when the thread has ended.
+        is_running: AtomicU32,
+    }
+    extern "C" fn report(adoption: *mut c_void) -> *mut c_void {
+        let adoption = adoption.cast::<Adoption>();
+        // SAFETY: `adopt` keeps the value until the flag is cleared, and does not read the registers before.
+        unsafe {
+            (*adoption).registers = Registers { stack: (&raw const adoption).addr() & !63, tls: tls_base() };
+            raw_call(libc::SYS_set_tid_address, [(*adoption).is_running.as_ptr() as usize, 0, 0, 0, 0, 0]);
+            raw_call(libc::SYS_exit, [0; 6]);
+        }
+        ptr::null_mut()
+    }
+    let mut adoption = Adoption { registers: Registers::default(), is_running: AtomicU32::new(1) };
+    let adoption = &raw mut adoption;
+    // SAFETY: the attributes are initialised before they are used, and the thread is awaited.
+    unsafe {
+        let (mut attributes, mut thread) = (std::mem::zeroed(), 0);
+        libc::pthread_attr_init(&mut attributes);
+        libc::pthread_attr_setstack(&mut attributes, stack.start as *mut c_void, stack.len());
+        if libc::pthread_create(&mut thread, &attributes, report, adoption.cast()) != 0 {
+            return None;
+        }
+        let flag = &(*adoption).is_running;
+        while flag.load(Ordering::Acquire) != 0 {
+            raw_call(libc::SYS_futex, [flag.as_ptr() as usize, libc::FUTEX_WAIT as usize, 1, 0, 0, 0]);
+        }
+        Some((*adoption).registers)
+    }
+}
+
+/// Returns the registers with which a thread begins on a stack that [`adopt`] returned.
+///
+/// # Safety
+/// No thread may be using the stack.
+pub(crate) unsafe fn prepare(adopted: Registers) -> Registers {
+    let frame = (adopted.stack - 16) as *mut usize;
+    // SAFETY: both words lie in the stack. The return address of zero ends backtraces.
+    unsafe {
+        frame.write(begin as *const () as usize);
+        frame.add(1).write(0);
+    }
+    Registers { stack: frame as usize, ..adopted }
+}
+
+unsafe extern "C" fn begin(_simulator: *mut Registers, fiber: *mut Fiber) -> ! {
+    CURRENT.set(fiber);
+    // SAFETY: this is the fiber's own stack, and the simulator set its entry.
+    unsafe {
+        let result = sys_start::run((*fiber).entry);
+        sys_start::destroy_locals(fiber);
+        call(fiber, SystemCall::new(pseudo::END_THREAD, &[result]));
+    }
+    unreachable!("a thread that has ended is not resumed");
+}

@@ -1,0 +1,152 @@
+//! Traps for what passes the names of libc by: inline system calls, libc's own calls, and the cycle counter.
+//!
+//! The traps are set in every run. A trapped call reaches the same simulated kernel as any other, a few microseconds
+//! later. Source: `prctl(2)`, `PR_SET_SYSCALL_USER_DISPATCH` and `PR_SET_TSC`.
+#![expect(unsafe_code, reason = "signal handlers change the registers of the interrupted code")]
+
+use crate::kernel::{SystemCall, pseudo};
+use crate::sys_statics::is_in_executable;
+use crate::sys_thread::{Fiber, call, current, raw_call};
+use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
+use std::ffi::{c_int, c_void};
+use std::ptr;
+use std::time::Duration;
+
+/// The processor time between two ticks of the watchdog.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+const PR_SET_SYSCALL_USER_DISPATCH: usize = 59;
+const HWCAP2_FSGSBASE: u64 = 2;
+/// An upper bound of the length of the vDSO, the code that Linux maps into each process.
+const VDSO: usize = 4 * 4096;
+
+type SignalHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
+
+/// Sets the traps for the calling thread. System calls are trapped while `selector` is 1.
+///
+/// # Safety
+/// `selector` must stay valid, and be 1 only while a simulated thread runs.
+pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
+    // SAFETY: all structures are complete, and the stack for signals is never freed.
+    unsafe {
+        if libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE == 0 {
+            return Err(
+                "this machine does not offer the instruction `wrfsbase`; use Linux 5.11 or newer".into()
+            );
+        }
+        // A thread that has overflowed its stack needs another one for the handler.
+        let stack = vec![0u8; 1 << 20].leak();
+        let stack = libc::stack_t { ss_sp: stack.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.len() };
+        libc::sigaltstack(&stack, ptr::null_mut());
+        for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE] {
+            handle(signal, on_fault, libc::SA_ONSTACK);
+        }
+        handle(libc::SIGVTALRM, on_tick, libc::SA_RESTART);
+        handle(libc::SIGSYS, on_system_call, 0);
+        // Handlers return through a system call in libc, which must not be trapped. Unwinders recognise that code, so
+        // it cannot be replaced. The third word of the kernel's `sigaction` is its address.
+        let mut action = [0usize; 4];
+        raw_call(libc::SYS_rt_sigaction, [libc::SIGSYS as usize, 0, action.as_mut_ptr() as usize, 8, 0, 0]);
+        let dispatch = [PR_SET_SYSCALL_USER_DISPATCH, 1, action[2], 16, selector as usize, 0];
+        if raw_call(libc::SYS_prctl, dispatch) != 0 || !trap_cycle_counter(true) {
+            return Err("system calls or the cycle counter cannot be trapped; use Linux 5.11 or newer".into());
+        }
+        let tick = libc::timeval { tv_sec: 0, tv_usec: TICK.as_micros() as i64 };
+        let timer = libc::itimerval { it_interval: tick, it_value: tick };
+        raw_call(libc::SYS_setitimer, [libc::ITIMER_VIRTUAL as usize, &raw const timer as usize, 0, 0, 0, 0]);
+    }
+    Ok(())
+}
+
+unsafe fn handle(signal: c_int, handler: SignalHandler, flags: c_int) {
+    // SAFETY: zeros are a valid action. The signal stays unblocked, because a handler may be suspended for long.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        (action.sa_sigaction, action.sa_flags) =
+            (handler as usize, libc::SA_SIGINFO | libc::SA_NODEFER | flags);
+        libc::sigaction(signal, &action, ptr::null_mut());
+    }
+}
+
+fn trap_cycle_counter(is_trapped: bool) -> bool {
+    let mode = if is_trapped { libc::PR_TSC_SIGSEGV } else { libc::PR_TSC_ENABLE };
+    // SAFETY: the call takes no memory.
+    unsafe { raw_call(libc::SYS_prctl, [libc::PR_SET_TSC as usize, mode as usize, 0, 0, 0, 0]) == 0 }
+}
+
+/// Reports an event after which the thread is not resumed.
+unsafe fn stop(fiber: *mut Fiber, number: i64, argument: usize) {
+    // SAFETY: the caller passes the current fiber.
+    unsafe { call(fiber, SystemCall { may_be_preempted: false, ..SystemCall::new(number, &[argument]) }) };
+}
+
+unsafe extern "C" fn on_system_call(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: Linux passes the interrupted context, and calls are trapped only on simulated threads.
+    unsafe {
+        let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
+        let value = |register: c_int| registers[register as usize] as usize;
+        let trapped = SystemCall {
+            number: value(REG_RAX) as i64,
+            arguments: [REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8, REG_R9].map(value),
+            // A shared library may hold a lock that all nodes share, and a crash would leave it locked.
+            may_be_preempted: is_in_executable(value(REG_RIP)),
+        };
+        registers[REG_RAX as usize] = call(current(), trapped);
+    }
+}
+
+unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, _: *mut c_void) {
+    let fiber = current();
+    if fiber.is_null() {
+        return;
+    }
+    // SAFETY: the control block is never freed. A thread that is in glibc's allocator holds its lock, so it continues.
+    unsafe {
+        let control = (*fiber).control;
+        (*control).ticks_left = (*control).ticks_left.saturating_sub(1);
+        if (*control).ticks_left == 0 && (*control).selector == 1 {
+            stop(fiber, pseudo::SPIN, 0);
+        }
+    }
+}
+
+unsafe extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+    let fiber = current();
+    // SAFETY: Linux passes the interrupted context. It reports a forbidden instruction, which is readable, with the
+    // code `SI_KERNEL`.
+    unsafe {
+        let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
+        let instruction = registers[REG_RIP as usize] as usize;
+        let is_forbidden = signal == libc::SIGSEGV && (*info).si_code == libc::SI_KERNEL;
+        let length = match is_forbidden.then(|| *(instruction as *const [u8; 3])) {
+            // These are `rdtsc` and `rdtscp`.
+            Some([0x0f, 0x31, _]) => 2,
+            Some([0x0f, 0x01, 0xf9]) => 3,
+            _ if fiber.is_null() => {
+                // The simulator itself has crashed. The instruction is executed again, and ends the job.
+                libc::signal(signal, libc::SIG_DFL);
+                return;
+            }
+            _ => return stop(fiber, pseudo::FAULT, signal as usize),
+        };
+        let cycles = if fiber.is_null() {
+            trap_cycle_counter(false);
+            let cycles = std::arch::x86_64::_rdtsc();
+            trap_cycle_counter(true);
+            cycles
+        } else if instruction.wrapping_sub(crate::sys_names::vdso()) < VDSO {
+            // The vDSO adds the counter to the real time, which it reads from a page of the real kernel.
+            return stop(fiber, pseudo::REAL_CLOCK, 0);
+        } else {
+            // The counter runs at 1 GHz. Each reading takes time, so that a loop that waits for it ends.
+            let clock = &mut (*(*fiber).shared).clock;
+            clock.monotonic += 1_000;
+            clock.monotonic
+        };
+        registers[REG_RAX as usize] = (cycles & 0xffff_ffff) as i64;
+        registers[REG_RDX as usize] = (cycles >> 32) as i64;
+        if length == 3 {
+            registers[REG_RCX as usize] = 0;
+        }
+        registers[REG_RIP as usize] += length;
+    }
+}

@@ -1,0 +1,100 @@
+//! The judges of a cluster, against a register that has a bug on request.
+
+use super::*;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+
+/// Serves one request on each connection: a number to store, or an empty line to read it. Without `SYNC` it syncs
+/// nothing.
+fn register() -> io::Result<()> {
+    let syncs = std::env::var("SYNC").is_ok();
+    let store = |value: &str| {
+        let mut file = std::fs::File::create("new")?;
+        file.write_all(value.as_bytes())?;
+        syncs.then(|| file.sync_all()).transpose()?;
+        std::fs::rename("new", "value")
+    };
+    for stream in TcpListener::bind("0.0.0.0:80")?.incoming().flatten() {
+        stream.set_read_timeout(Some(Duration::from_millis(200)))?;
+        let mut request = String::new();
+        if BufReader::new(&stream).read_line(&mut request).is_ok() && request.ends_with('\n') {
+            (request.len() > 1).then(|| store(&request)).transpose()?;
+            // A read syncs too, because a process that was killed may have left a name that is not durable.
+            syncs.then(|| std::fs::File::open(".")?.sync_all()).transpose()?;
+            let _ = (&stream).write_all(&std::fs::read("value")?);
+        }
+    }
+    Ok(())
+}
+
+fn request(line: &str) -> Option<u64> {
+    let mut stream = TcpStream::connect("register:80").ok()?;
+    stream.set_read_timeout(Some(Duration::from_millis(500))).ok()?;
+    stream.write_all(format!("{line}\n").as_bytes()).ok()?;
+    io::read_to_string(stream).ok()?.strip_suffix('\n')?.parse().ok()
+}
+
+fn client() {
+    for round in 1..=std::env::var("ROUNDS").unwrap().parse().unwrap() {
+        let value = 100 * round + seedfast_host::instance() as u64;
+        let write = record::write("x", value);
+        request(&value.to_string()).into_iter().zip([write]).for_each(|(_, write)| write.ok());
+        sleep(400);
+        let read = record::read("x");
+        request("").into_iter().zip([read]).for_each(|(value, read)| read.ok((value != 0).then_some(value)));
+    }
+}
+
+pub(crate) fn cluster(syncs: bool) -> Cluster {
+    let cluster = Cluster::new().number("ROUNDS", 1..=20).clients("client", 2, client);
+    let cluster = cluster.programs("register", 1, register).file("value", "0\n");
+    if syncs { cluster.env("SYNC", "1") } else { cluster }
+}
+
+#[seedfast::test(seeds = 200, rerun = 100)]
+fn a_register_that_syncs_is_linearizable_under_all_faults() -> impl Scenario {
+    cluster(true)
+}
+
+#[seedfast::test(seeds = 200)]
+#[should_panic = r#"register-0 ("x") is not linearizable"#]
+fn a_register_that_does_not_sync_is_not() -> impl Scenario {
+    cluster(false)
+}
+
+#[test]
+fn a_list_that_lost_an_element_is_not_linearizable() {
+    fn main() {
+        record::append("log", 1).ok();
+        drop(record::append("log", 2));
+        record::list("log").ok(std::env::args().skip(1).map(|element| element.parse().unwrap()));
+    }
+    let read =
+        |elements: &[&str]| run(&calm().clients("a", 1, main).args(elements.to_vec()), 1).broken.is_some();
+    assert_eq!([read(&["1"]), read(&["1", "2"]), read(&["2"]), read(&[])], [false, false, true, true]);
+}
+
+#[test]
+fn judges_see_the_lines_of_all_nodes_and_the_statics_of_the_test() {
+    static MARKER: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+    MARKER.get_or_init(|| "leads term ".into());
+    let cluster = calm().programs("a", 2, || eprintln!("leads term 1"));
+    let failure = run(&cluster.unique("one leader", |line| line.after(MARKER.get().unwrap())), 1).failure();
+    assert_eq!(failure, r#"one leader: a-0 logged "leads term 1", and then a-1 logged "leads term 1""#);
+}
+
+#[test]
+fn the_last_program_runs_after_the_heal_and_the_clients() {
+    let cluster = || {
+        calm()
+            .after_heal("audit", || println!("audit"))
+            .clients("slow", 1, || (sleep(20_000), println!("slow")).1)
+    };
+    assert_eq!(run(&cluster(), 1).printed(), ["slow", "audit"]);
+    let is_audited = |seconds| {
+        let judged =
+            cluster().eventually("audited", |log| log.contains("audit")).within(Duration::from_secs(seconds));
+        run(&judged, 1).broken.is_none()
+    };
+    assert_eq!([is_audited(5), is_audited(15)], [false, true]);
+}

@@ -1,0 +1,84 @@
+//! Code that passes the names of libc by, or that only C would write.
+#![expect(unsafe_code, reason = "these programs use instructions and functions of C")]
+
+use super::*;
+use std::ptr::null_mut;
+
+#[test]
+fn inline_system_calls_and_the_cycle_counter_are_simulated() {
+    fn main() {
+        let mut random = 0u64;
+        // SAFETY: the call writes eight bytes to the variable.
+        let cycles = unsafe {
+            std::arch::asm!("syscall", inout("rax") libc::SYS_getrandom => _, in("rdi") &raw mut random, in("rsi") 8,
+                in("rdx") 0, out("rcx") _, out("r11") _);
+            std::arch::x86_64::_rdtsc()
+        };
+        println!("{random} {}", cycles / MILLI);
+    }
+    let cluster = calm().clients("a", 1, main);
+    let [first, again, other] = [1, 1, 2].map(|seed| run(&cluster, seed).printed().concat());
+    assert!(first == again && first != other && first.ends_with(" 100"), "{first}, {again}, {other}");
+}
+
+#[test]
+fn a_condition_variable_of_c_waits_in_simulated_time() {
+    let ran = alone(|| {
+        let (mut mutex, mut condition) = (libc::PTHREAD_MUTEX_INITIALIZER, libc::PTHREAD_COND_INITIALIZER);
+        let start = std::time::Instant::now();
+        // SAFETY: both are initialised, and the mutex is locked for the wait.
+        let result = unsafe {
+            let deadline = libc::timespec { tv_sec: libc::time(null_mut()) + 50, tv_nsec: 0 };
+            libc::pthread_mutex_lock(&mut mutex);
+            libc::pthread_cond_timedwait(&mut condition, &mut mutex, &deadline)
+        };
+        println!("{} {}", result == libc::ETIMEDOUT, start.elapsed().as_secs());
+    });
+    assert_eq!(ran.printed(), ["true 49"]);
+}
+
+#[test]
+fn the_real_clock_is_reported_with_its_line_and_exit_code_3() {
+    unsafe extern "C" {
+        fn timespec_get(time: *mut libc::timespec, base: i32) -> i32;
+    }
+    // SAFETY: the function writes the structure.
+    let (main, line) =
+        (|| _ = unsafe { timespec_get(&mut libc::timespec { tv_sec: 0, tv_nsec: 0 }, 1) }, line!());
+    let cluster = &*Box::leak(Box::new(calm().clients("a", 1, main)));
+    let (code, text) = command_line(cluster, &["replay", "cluster", "1"]);
+    // If the machine's clock does not use the cycle counter, libc makes a system call, which is simulated.
+    let source = std::fs::read_to_string("/sys/devices/system/clocksource/clocksource0/current_clocksource");
+    if code != 0 || source.is_ok_and(|source| source == "tsc\n") {
+        assert!(code == 3 && text.contains(&format!("sys_bypass.rs:{line}")), "{code} {text}");
+    }
+}
+
+#[test]
+fn a_mapped_file_is_refused() {
+    let ran = alone(|| {
+        let fd = std::os::fd::IntoRawFd::into_raw_fd(std::fs::File::open("/etc/hosts").unwrap());
+        // SAFETY: the mapping is not used.
+        unsafe { libc::mmap(null_mut(), 1, libc::PROT_READ, libc::MAP_SHARED, fd, 0) };
+    });
+    assert!(
+        ran.failure().contains("a mapped file") && ran.failure().contains("sys_bypass.rs:"),
+        "{}",
+        ran.failure()
+    );
+}
+
+#[test]
+fn a_server_that_handles_sigterm_and_does_not_exit_is_killed() {
+    extern "C" fn handler(signal: i32) {
+        println!("handled {signal}");
+    }
+    fn main() {
+        // SAFETY: the handler has the right type.
+        unsafe { libc::signal(libc::SIGTERM, handler as *const () as usize) };
+        sleep(60_000);
+    }
+    let terminate = Fault::Control { target: NODE_0, command: "signal 15".into() };
+    let ran = run_with(&calm().programs("a", 1, main), 1, &[(500, terminate)]);
+    assert_eq!(ran.lines[2..], ["handled 15", "[seedfast] killed by SIGKILL", "[seedfast] started"]);
+}

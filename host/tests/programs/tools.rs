@@ -1,0 +1,32 @@
+//! The command line with a cluster: campaigns, replay, shrinking and the picture.
+
+use super::*;
+
+#[test]
+fn a_failure_is_found_shrunk_replayed_and_drawn() {
+    let cluster = &*Box::leak(Box::new(judges::cluster(false)));
+    let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("host-tools");
+    let _ = std::fs::remove_dir_all(&directory);
+    let file = |name: &str| directory.join(name).display().to_string();
+    let (code, text) = command_line(cluster, &["run", "--seeds", "0..200", "--out", &file("")]);
+    assert_eq!(code, 1, "{text}");
+    let mut files =
+        std::fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path().display().to_string());
+    let shrunk = files.find(|name| name.ends_with("shrunk.repro")).expect(&text);
+    let bundle =
+        seedfast::bundle::Bundle::from_text(&std::fs::read_to_string(&shrunk).unwrap(), &shrunk).unwrap();
+    let faults: Vec<_> = bundle.plan.schedule.faults.iter().map(|timed| &timed.fault).collect();
+    assert!(matches!(faults[..], [Fault::Crash { loss: seedfast_sim::Loss::Power, .. }]), "{text}");
+    assert_eq!(bundle.plan.workload["instances.client"], 1, "{text}");
+
+    let (code, text) =
+        command_line(cluster, &["replay", &shrunk, "--check", "--verbose", "--history", &file("history")]);
+    assert!(
+        code == 1 && text.contains("log         [history] 0 write 100 x") && text.contains("tcp stream"),
+        "{text}"
+    );
+    assert!(std::fs::read_to_string(file("history")).unwrap().contains(r#""type":"invoke""#));
+
+    command_line(cluster, &["show", &shrunk, "--out", &file("picture.html")]);
+    assert!(std::fs::metadata(file("picture.html")).is_ok());
+}
