@@ -4,7 +4,7 @@ use crate::limits::Limits;
 use crate::store::Store;
 use alloc::format;
 use alloc::string::String;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::recording::RecordingHeader;
 use seedfast_core::{Start, WallTime};
@@ -58,7 +58,7 @@ pub fn store(header: &RecordingHeader) -> Result<Store, String> {
 ///
 /// # Errors
 /// As [`store`].
-pub fn replica_of<M: StateMachine>(header: &RecordingHeader, machine: M) -> Result<Replica<M>, String> {
+pub fn replica_of<M: ChunkedMachine>(header: &RecordingHeader, machine: M) -> Result<Replica<M>, String> {
     Replica::new(header.config.clone(), machine)
         .map_err(|why| format!("its replica's settings make no sense here: {why}"))
 }

@@ -4,7 +4,7 @@ mod common;
 
 use common::{Op, When, apply, ops, snapshot};
 use proptest::prelude::*;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::Store;
 
 fn store(ops: &[Op]) -> Store {

@@ -5,7 +5,7 @@ mod common;
 use common::{Op, apply, single, snapshot};
 use proptest::prelude::*;
 use seedfast_core::WallTime;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::{Command, Condition, Expiry, Store};
 
 fn at_millis(millis: i64) -> WallTime {

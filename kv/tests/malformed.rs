@@ -6,7 +6,7 @@ mod common;
 use common::{Op, apply, op, ops, snapshot};
 use proptest::prelude::*;
 use seedfast_core::codec::{Malformed, Write};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::{Command, Error, Limits, Reply, Store};
 
 fn store(ops: &[Op]) -> Store {

@@ -4,7 +4,7 @@ mod common;
 
 use common::{Bytes, Op, When, apply, op, ops, single};
 use proptest::prelude::*;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::{Error, Limits, Reply, Store};
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ mod common;
 use common::{Op, When};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::{Duration, Input, NodeId, SessionId};
 use seedfast_kv::{Command, Condition, ExpireIf, Expiry, Reply, Store, server};
 use seedfast_testkit::cluster::TestCluster;

@@ -5,7 +5,7 @@ mod common;
 use common::{Bytes, Op, apply, key, ops, snapshot, value};
 use proptest::prelude::*;
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_kv::snapshot::BESIDE;
 use seedfast_kv::{Error, Limits, Reply, Store};
 

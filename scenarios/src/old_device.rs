@@ -9,7 +9,7 @@ use seedfast_core::Geometry;
 use seedfast_core::codec::Write;
 use seedfast_core::journal::frame::{self, Header, LAST, PIECE, RecordKind};
 use seedfast_core::journal::{Head, Identity, Layout, Metadata, Options, Snapshot, format};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::random::mix;
 use seedfast_kv::Store;
 use seedfast_sim::CLUSTER;

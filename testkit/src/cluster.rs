@@ -4,7 +4,7 @@ use crate::device::{MemoryDevice, steps};
 use crate::sum::Sum;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::journal::Options;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Address, Message};
 use seedfast_core::paxos::{Config, Replica, ReplicaStatus, founding};
@@ -104,7 +104,7 @@ impl TestCluster {
     }
 }
 
-impl<M: StateMachine + Default> TestCluster<M> {
+impl<M: ChunkedMachine + Default> TestCluster<M> {
     /// Like `with_log`, for any state machine.
     pub fn of(count: usize, options: &Options, change: impl Fn(&mut Config)) -> Self {
         let log = options.segment * u64::from(options.segments);

@@ -2,7 +2,7 @@
 
 use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader};
-use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine};
 
 /// Adds up the first eight bytes of every command.
 #[derive(Default)]
@@ -15,7 +15,7 @@ pub struct Sum {
     coming: Vec<u8>,
 }
 
-impl StateMachine for Sum {
+impl ChunkedMachine for Sum {
     fn apply(&mut self, _: WallTime, command: &[u8], reply: &mut Vec<u8>) {
         self.sum = self.sum.wrapping_add(u64::from_le_bytes(command[..8].try_into().expect("eight bytes")));
         self.count += 1;

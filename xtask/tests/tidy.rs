@@ -207,7 +207,7 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
 
 #[test]
 fn sim_does_not_depend_on_paxos() {
-    let known = ["paxos", "Ballot", "Acceptor", "StateMachine", "Replica"];
+    let known = ["paxos", "Ballot", "Acceptor", "StateMachine", "ChunkedMachine", "Replica"];
     let found = lines(files(|name| name.starts_with("sim/src/") && name.ends_with(".rs")), |_, code| {
         words(code).any(|word| known.contains(&word))
     });

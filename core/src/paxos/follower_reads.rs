@@ -6,7 +6,7 @@ use super::protocol::{Paxos, Role};
 use super::service::{Service, Waiter};
 use crate::buffer::Buffer;
 use crate::client::Status;
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::time::{Duration, Instant, Now};
 
@@ -19,7 +19,7 @@ pub(crate) struct FollowerRead {
     needs: Instant,
 }
 
-impl<M: StateMachine> Service<M> {
+impl<M: ChunkedMachine> Service<M> {
     /// Accepts a read whose result may lack the writes of the last `staleness`.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use super::{Ballot, Members, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{GroupId, Kind, NodeId};
 use crate::input::Input;
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
 use crate::time::Now;
@@ -82,7 +82,7 @@ pub struct SteeringStatus {
     pub is_transferring: bool,
 }
 
-impl<M: StateMachine> Replica<M> {
+impl<M: ChunkedMachine> Replica<M> {
     /// Creates a replica that has not started; its first input is [`Start`](crate::Start). `machine` must be in its
     /// initial state, which is the same on all replicas and in all incarnations: without a snapshot, the log is applied
     /// to it from slot 0 on.
@@ -203,7 +203,7 @@ impl<M: StateMachine> Replica<M> {
     }
 }
 
-impl<M: StateMachine> Process for Replica<M> {
+impl<M: ChunkedMachine> Process for Replica<M> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let result = match &mut self.state {
             ReplicaState::Running(running) => running.turn(&mut self.service, now, &input, out),

@@ -25,7 +25,7 @@ use crate::journal::{
     DeviceOrigin, ExpectedOwner, Record, RecordKind, Recovery, RecoveryOptions, RecoveryStatus, Restored,
     SnapshotFound,
 };
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::storage::Completion;
 use crate::time::{Instant, Now, WallTime};
@@ -91,7 +91,7 @@ impl Restart {
         self,
         now: Now,
         config: &Config,
-        machine: &impl StateMachine,
+        machine: &impl ChunkedMachine,
         out: &mut Outbox,
     ) -> Result<Running, HaltReason> {
         let Restart { start, started, recovery, found } = self;

@@ -18,7 +18,7 @@ use crate::client::{REQUEST_HEADER, Request, Status, Verb};
 use crate::id::{Kind, NodeId, OperationId};
 use crate::input::Input;
 use crate::journal::JournalEvent;
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::Room;
 use crate::storage::Completion;
@@ -41,7 +41,7 @@ impl Running {
     ///
     /// # Errors
     /// Why the replica cannot continue.
-    pub(crate) fn turn<M: StateMachine>(
+    pub(crate) fn turn<M: ChunkedMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
@@ -62,7 +62,7 @@ impl Running {
     }
 
     /// Passes an input to the part that it concerns.
-    fn on_input<M: StateMachine>(
+    fn on_input<M: ChunkedMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
@@ -130,7 +130,7 @@ impl Running {
 }
 
 /// Processes a timer of the protocol. An idle leader's heartbeats are also the occasion to let time pass in the log.
-fn on_timer(paxos: &mut Paxos, machine: &impl StateMachine, turn: &mut Turn<'_>, timer: Timer) {
+fn on_timer(paxos: &mut Paxos, machine: &impl ChunkedMachine, turn: &mut Turn<'_>, timer: Timer) {
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
         && leader.next() <= paxos.acceptor.log.decided()
@@ -215,7 +215,7 @@ fn receive(
 /// # Errors
 /// The status of a request that is rejected. This attempt had no effect and is in no log, so the client may send the
 /// request again even without a session.
-fn request<M: StateMachine>(
+fn request<M: ChunkedMachine>(
     paxos: &mut Paxos,
     service: &mut Service<M>,
     turn: &mut Turn<'_>,
@@ -308,7 +308,7 @@ impl Running {
     /// applied afterwards may hold another leader's batch, whose results belong to other clients. Reads come last,
     /// because they see what was applied.
     #[inline(always)]
-    pub(crate) fn follow_up<M: StateMachine>(
+    pub(crate) fn follow_up<M: ChunkedMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
@@ -332,7 +332,7 @@ impl Running {
     }
 
     /// Enters a configuration that was decided, and does what the protocol requested of the other parts.
-    fn run_tasks<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn run_tasks<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
         if let Some(next) = paxos.acceptor.log.reached.take() {
             if paxos.acceptor.is_later(&next) {
@@ -360,7 +360,7 @@ impl Running {
 
     /// Applies all decided slots in order (I11), and takes a snapshot when one is due. A replica without a state
     /// applies nothing, because these slots follow a snapshot that it has yet to read or to fetch.
-    fn apply<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn apply<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         while self.paxos.acceptor.has_state
             && service.applied() < self.paxos.acceptor.log.decided()
             && self.paxos.supports_version()
@@ -395,7 +395,7 @@ impl Running {
     }
 
     /// Starts a snapshot of the current state if one is due.
-    fn take_snapshot<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn take_snapshot<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         if snapshots.is_due(paxos, turn, service.applied()) {
@@ -406,7 +406,7 @@ impl Running {
 
     /// Does a bounded part of the current snapshot task. If that installed a snapshot, applies the decided slots that
     /// follow.
-    fn work_on_snapshot<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn work_on_snapshot<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         // A snapshot can become due without a newly applied slot: because a peer or an operator requested it, or
         // because the delay after one that did not fit has passed.
         self.take_snapshot(service, now, out);
@@ -424,7 +424,7 @@ impl Running {
     }
 
     /// Serves the reads that a quorum has confirmed, up to the limit of one burst.
-    fn serve_reads<M: StateMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn serve_reads<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         if let Role::Leader(leader) = &paxos.role

@@ -14,7 +14,7 @@ use super::versions::{FIRST_VERSION, GroupSettings};
 use crate::buffer::Buffer;
 use crate::client::{Response, Status, Verb};
 use crate::id::{ConnectionId, NodeId, SessionId};
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::random::mix;
 use crate::time::{Duration, WallTime};
@@ -89,7 +89,7 @@ pub(crate) struct Service<M> {
     executed: Vec<CommandSeen>,
 }
 
-impl<M: StateMachine> Service<M> {
+impl<M: ChunkedMachine> Service<M> {
     pub(crate) fn new(machine: M, sessions: Sessions) -> Self {
         Service {
             machine,
@@ -157,7 +157,7 @@ impl<M: StateMachine> Service<M> {
 }
 
 /// Waiting requests.
-impl<M: StateMachine> Service<M> {
+impl<M: ChunkedMachine> Service<M> {
     /// Records that a request's command will be proposed in `slot`. The caller adds commands to the batch and requests
     /// to this list in the same order, because [`apply`](Self::apply) assigns results to requests by position.
     pub(crate) fn wait(&mut self, slot: Slot, waiter: Waiter) {
@@ -211,7 +211,7 @@ impl<M: StateMachine> Service<M> {
 }
 
 /// Execution.
-impl<M: StateMachine> Service<M> {
+impl<M: ChunkedMachine> Service<M> {
     /// Applies the value that is decided in the next slot (I11), and responds to `waiters`, the requests of its
     /// commands in order. `me` is this node, which leads if there are any. Returns the settings in the value.
     pub(crate) fn apply(
@@ -353,7 +353,7 @@ fn drop_if_over_limit(answered: &mut usize, waiter: Option<Waiter>, reply: &mut 
 }
 
 /// Reads.
-impl<M: StateMachine> Service<M> {
+impl<M: ChunkedMachine> Service<M> {
     /// Removes and returns the next read that may be served, if the heartbeat round `confirmed` shows that this node
     /// still leads. There is a limit for each burst, because responses are sent only after the burst: until then no
     /// heartbeat is sent, and a client that does not read its responses is not noticed.

@@ -17,7 +17,7 @@ use super::versions::{GroupSettings, LONGEST_SETTINGS};
 use super::wire::SnapshotName;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::ClusterId;
-use crate::machine::{Chunk, StateMachine};
+use crate::machine::{Chunk, ChunkedMachine};
 use crate::time::WallTime;
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3;
@@ -110,7 +110,7 @@ pub(crate) struct SnapshotWriter {
 
 impl SnapshotWriter {
     /// Freezes machine and sessions, so that their current state is written, and puts the header into `piece`.
-    pub(crate) fn begin<M: StateMachine>(
+    pub(crate) fn begin<M: ChunkedMachine>(
         head: SnapshotHeader,
         machine: &mut M,
         sessions: &mut Sessions,
@@ -143,14 +143,14 @@ impl SnapshotWriter {
 
     /// Appends to `piece` until it holds about `most` bytes. The amount of work is bounded, so the piece may be
     /// shorter; a session with large replies may make it longer.
-    pub(crate) fn fill<M: StateMachine>(
+    pub(crate) fn fill<M: ChunkedMachine>(
         &mut self,
         machine: &mut M,
         sessions: &mut Sessions,
         most: usize,
         piece: &mut Vec<u8>,
     ) {
-        // `StateMachine::chunk` requires room for at least one byte.
+        // `ChunkedMachine::chunk` requires room for at least one byte.
         if self.part == SnapshotSection::Sessions
             && let Some(room) = most.checked_sub(piece.len()).filter(|room| *room > 0)
             && sessions.chunk(room, piece) == Chunk::Last
@@ -182,7 +182,7 @@ impl SnapshotWriter {
     }
 
     /// Cancels the snapshot, so that machine and sessions no longer keep old versions of what changes.
-    pub(crate) fn abandon<M: StateMachine>(self, machine: &mut M, sessions: &mut Sessions) {
+    pub(crate) fn abandon<M: ChunkedMachine>(self, machine: &mut M, sessions: &mut Sessions) {
         machine.thaw();
         sessions.thaw();
     }
@@ -201,7 +201,7 @@ pub(crate) struct SnapshotReader {
 
 impl SnapshotReader {
     /// Starts to read a snapshot. Unless it has settings of `cluster`, the limits of `sessions` apply.
-    pub(crate) fn begin<M: StateMachine>(cluster: ClusterId, machine: &mut M, sessions: &Sessions) -> Self {
+    pub(crate) fn begin<M: ChunkedMachine>(cluster: ClusterId, machine: &mut M, sessions: &Sessions) -> Self {
         machine.restore_begin();
         SnapshotReader {
             cluster,
@@ -218,7 +218,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// [`Malformed`] if they cannot belong to a snapshot; the machine's own state is unchanged.
-    pub(crate) fn take<M: StateMachine>(&mut self, machine: &mut M, bytes: &[u8]) -> Result<(), Malformed> {
+    pub(crate) fn take<M: ChunkedMachine>(&mut self, machine: &mut M, bytes: &[u8]) -> Result<(), Malformed> {
         self.bytes += bytes.len() as u64;
         self.hash.update(bytes);
         let mut rest = bytes;
@@ -266,7 +266,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// [`Malformed`] if the snapshot is incomplete.
-    pub(crate) fn check<M: StateMachine>(&self, machine: &M) -> Result<SnapshotHeader, Malformed> {
+    pub(crate) fn check<M: ChunkedMachine>(&self, machine: &M) -> Result<SnapshotHeader, Malformed> {
         machine.restore_check()?;
         self.head.clone().filter(|_| self.sessions.is_some()).ok_or(Malformed)
     }
@@ -276,7 +276,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// [`Malformed`] if the snapshot is incomplete; nothing has changed then.
-    pub(crate) fn end<M: StateMachine>(
+    pub(crate) fn end<M: ChunkedMachine>(
         self,
         machine: &mut M,
         sessions: &mut Sessions,
@@ -303,7 +303,7 @@ mod tests {
         coming: Option<Vec<u8>>,
     }
 
-    impl StateMachine for Tape {
+    impl ChunkedMachine for Tape {
         fn apply(&mut self, _: WallTime, command: &[u8], reply: &mut Vec<u8>) {
             self.commands.extend_from_slice(command);
             reply.extend_from_slice(command);

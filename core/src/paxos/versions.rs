@@ -7,7 +7,7 @@
 //! | version | adds |
 //! |---|---|
 //! | 1 | batches; snapshots with the header 1 |
-//! | 2 | settings in the log and in snapshots; stop-signs; commands that [need it](StateMachine::version_of) |
+//! | 2 | settings in the log and in snapshots; stop-signs; commands that [need it](ChunkedMachine::version_of) |
 //!
 //! ```text
 //! settings: cluster u128 | version u8 | sessions u32 | session_window u32 | session_bytes u32 | machine block
@@ -18,7 +18,7 @@ use super::config::{Config, MOST_SESSION_LIMITS};
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{ClusterId, MAX_NODES, NodeId};
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use alloc::vec::Vec;
 
 /// The version of a group whose log states none.
@@ -39,13 +39,13 @@ pub(crate) struct GroupSettings {
     pub(crate) version: u8,
     /// [`Config::sessions`], [`Config::session_window`] and [`Config::session_bytes`].
     pub(crate) sessions: [u32; 3],
-    /// [`StateMachine::settings`].
+    /// [`ChunkedMachine::settings`].
     pub(crate) machine: Buffer,
 }
 
 impl GroupSettings {
     /// Returns the settings that a replica proposes if its group has none.
-    pub(crate) fn own(cluster: ClusterId, config: &Config, machine: &impl StateMachine) -> Self {
+    pub(crate) fn own(cluster: ClusterId, config: &Config, machine: &impl ChunkedMachine) -> Self {
         let sessions = [config.sessions, config.session_window, config.session_bytes];
         GroupSettings { cluster, version: config.least_version, sessions, machine: machine.settings().into() }
     }

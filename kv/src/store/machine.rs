@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::paxos::FIRST_VERSION;
 
 /// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
@@ -19,7 +19,7 @@ const SMALL: usize = 256;
 /// The first version of a group in which keys can expire.
 const WITH_EXPIRY: u8 = 2;
 
-impl StateMachine for Store {
+impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
         self.advance(time);
         match Command::decode(command) {

@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 use seedfast_core::WallTime;
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::{Blocks, Command, Condition, Store};
 
 pub(crate) type Bytes = Vec<u8>;

@@ -3,7 +3,7 @@
 
 use seedfast_core::Input;
 use seedfast_core::client::{REQUEST_HEADER, Request, Response, Status, Verb};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::process::Room;
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::{Error, Stream};

@@ -4,7 +4,7 @@
 use crate::harness::{Asked, Bench, GROUP, array};
 use proptest::prelude::*;
 use seedfast_core::client::{Status, Verb};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::{NodeId, WallTime};
 use seedfast_kv::server::{Counter, Limits};
 use std::collections::VecDeque;

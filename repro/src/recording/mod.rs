@@ -13,7 +13,7 @@ use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 use lines::TurnFormatter;
 use redact::{MACHINE as REDACTED, Secret};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Replica;
 use seedfast_core::recording::{
     RecordingEnd, RecordingEntry, RecordingHeader, RecordingReader, Replay, ReplayDifference, ReplayedTurn,
@@ -216,7 +216,7 @@ fn one(
 }
 
 /// Replays one recording with the replica that was created from its header.
-fn replay_with<M: StateMachine>(
+fn replay_with<M: ChunkedMachine>(
     path: &Path,
     mut session: RecordingReplay<'_, M>,
     paint: Paint,
@@ -297,7 +297,7 @@ fn about(header: &RecordingHeader) -> String {
     text
 }
 
-impl<M: StateMachine> RecordingReplay<'_, M> {
+impl<M: ChunkedMachine> RecordingReplay<'_, M> {
     /// Passes the recorded turns to the replica, one after the other.
     fn run(&mut self) -> Result<Ending, UserError> {
         loop {

@@ -1,4 +1,4 @@
-//! Tests the key-value store against a model, and the contract of [`StateMachine`]: a snapshot that is written in
+//! Tests the key-value store against a model, and the contract of [`ChunkedMachine`]: a snapshot that is written in
 //! pieces while commands continue holds the state at its beginning, and a store that is restored from it, with any
 //! division into pieces, equals the one that wrote it.
 
@@ -6,7 +6,7 @@ use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::client::commands::CommandScope;
 use crate::oracles::model::StoreModel;
 use seedfast_core::WallTime;
-use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::random::{Random, mix};
 use seedfast_kv::{Command, Limits, Store};
 use seedfast_sim::{Violation, WALL_EPOCH};

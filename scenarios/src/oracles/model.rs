@@ -355,7 +355,7 @@ fn parts(reply: &[u8]) -> Option<Vec<&[u8]>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::machine::StateMachine;
+    use seedfast_core::machine::ChunkedMachine;
     use seedfast_core::random::Random;
     use seedfast_kv::Store;
 

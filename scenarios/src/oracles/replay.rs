@@ -21,7 +21,7 @@ use crate::paxos_scene::store_limits;
 use crate::words::{self, short};
 use crate::workload::Workload;
 use seedfast_core::client::{Status, Verb};
-use seedfast_core::machine::StateMachine;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{SessionId, WallTime};

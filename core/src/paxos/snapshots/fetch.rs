@@ -10,7 +10,7 @@ use super::{SnapshotTask, Snapshots};
 use crate::buffer::Buffer;
 use crate::id::{NodeId, PeerSet};
 use crate::journal::NotNow;
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::paxos::Slot;
 use crate::paxos::protocol::{Paxos, Role};
 use crate::paxos::service::Service;
@@ -252,7 +252,7 @@ impl Snapshots {
     }
 
     /// Starts to fetch the snapshot that a peer offered, unless the current task takes precedence.
-    pub(super) fn take_offer<M: StateMachine>(
+    pub(super) fn take_offer<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
@@ -330,7 +330,7 @@ impl Snapshots {
     }
 
     /// Requests the next bytes, or reads the snapshot back once all of it was received.
-    pub(super) fn go_on_fetching<M: StateMachine>(
+    pub(super) fn go_on_fetching<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,

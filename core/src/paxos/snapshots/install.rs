@@ -4,7 +4,7 @@ use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::buffer::Buffer;
 use crate::journal::metadata::FIXED;
 use crate::journal::{Checkpoint, NotNow, Snapshot};
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::paxos::observe::{Observation, observe};
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
@@ -57,7 +57,7 @@ enum Referral {
 
 impl ReadingBack {
     /// Starts to read `pieces` pieces. The state machine keeps its current state until the snapshot is installed.
-    pub(super) fn new<M: StateMachine>(
+    pub(super) fn new<M: ChunkedMachine>(
         fetched: Option<(SnapshotName, u64)>,
         pieces: u32,
         paxos: &Paxos,
@@ -104,7 +104,7 @@ impl Referring {
 impl Snapshots {
     /// Decodes the piece that was read and requests the next one. Returns the header of the snapshot if its state was
     /// installed.
-    pub(super) fn go_on_reading<M: StateMachine>(
+    pub(super) fn go_on_reading<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
@@ -149,7 +149,7 @@ impl Snapshots {
     /// A fetched snapshot must not be installed earlier: the next record of the journal would contain the new decided
     /// prefix, and after a crash the values below it would be neither in the log nor in the snapshot that the metadata
     /// refers to (I22).
-    fn was_read<M: StateMachine>(
+    fn was_read<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
@@ -203,7 +203,7 @@ impl Snapshots {
 
     /// Replaces state machine and sessions with those of a snapshot that was read. The caller has checked that the
     /// snapshot is complete and durable.
-    fn install<M: StateMachine>(
+    fn install<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
@@ -234,7 +234,7 @@ impl Snapshots {
     ///
     /// The journal may refuse a step for the moment. Another operation is in flight then, and its completion causes the
     /// turn in which the step is tried again.
-    pub(super) fn go_on_referring<M: StateMachine>(
+    pub(super) fn go_on_referring<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,

@@ -26,7 +26,7 @@ use super::turn::StorageTurn;
 use super::wire::SnapshotName;
 use crate::id::NodeId;
 use crate::journal::{Checkpoint, JournalEvent, SnapshotFound};
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::time::{Duration, Instant};
 use crate::{invariant, requires};
 use alloc::vec::Vec;
@@ -159,7 +159,7 @@ impl Snapshots {
 
     /// Does a bounded part of the current task. Returns the header of a snapshot if it replaced state machine and
     /// sessions.
-    pub(crate) fn step<M: StateMachine>(
+    pub(crate) fn step<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,

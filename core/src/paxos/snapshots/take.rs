@@ -7,7 +7,7 @@ use super::install::Referring;
 use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::ensures;
 use crate::journal::NotNow;
-use crate::machine::StateMachine;
+use crate::machine::ChunkedMachine;
 use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
@@ -37,7 +37,7 @@ pub(super) struct Taking {
 
 impl Taking {
     /// Cancels the snapshot.
-    pub(super) fn abandon<M: StateMachine>(self, service: &mut Service<M>) {
+    pub(super) fn abandon<M: ChunkedMachine>(self, service: &mut Service<M>) {
         self.writing.abandon(&mut service.machine, &mut service.sessions);
     }
 
@@ -97,7 +97,7 @@ impl Snapshots {
 
     /// Freezes the current state and starts to write it. The caller has checked that a snapshot is due, and `head`
     /// describes the state as it is now.
-    pub(crate) fn take<M: StateMachine>(
+    pub(crate) fn take<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
@@ -130,7 +130,7 @@ impl Snapshots {
     }
 
     /// Writes the next piece if the previous one is written.
-    pub(super) fn go_on_taking<M: StateMachine>(
+    pub(super) fn go_on_taking<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,

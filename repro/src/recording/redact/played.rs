@@ -6,7 +6,7 @@
 
 use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader, Write};
-use seedfast_core::machine::{Chunk, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -109,7 +109,7 @@ impl<M> ResultRecorder<M> {
     }
 }
 
-impl<M: StateMachine> StateMachine for ResultRecorder<M> {
+impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
         let before = reply.len();
         self.machine.apply(time, command, reply);
@@ -236,7 +236,7 @@ impl ReplayedMachine {
     }
 }
 
-impl StateMachine for ReplayedMachine {
+impl ChunkedMachine for ReplayedMachine {
     fn apply(&mut self, _: WallTime, _: &[u8], reply: &mut Vec<u8>) {
         self.reply(reply);
     }
@@ -303,7 +303,7 @@ mod tests {
         let answers = Rc::new(RefCell::new(CallResults::default()));
         let mut recorder = ResultRecorder::new(Store::with_limits(Limits::DEFAULT), answers.clone());
         let mut lengths = Vec::new();
-        let call = |machine: &mut dyn StateMachine, lengths: &mut Vec<usize>| {
+        let call = |machine: &mut dyn ChunkedMachine, lengths: &mut Vec<usize>| {
             for command in [&[13][..], b"nonsense", &[1, 1, 0, 0, 0, b'k']] {
                 let mut reply = vec![9; 3];
                 machine.apply(WallTime(0), command, &mut reply);

@@ -1,18 +1,4 @@
-//! The deterministic state machine that a user of the core writes. Every replica applies the same commands to it.
-//!
-//! # Snapshots without stopping
-//! A snapshot is taken while commands are still applied. [`freeze`](StateMachine::freeze) fixes the state to save, and
-//! from then on [`chunk`](StateMachine::chunk) returns this state in pieces, whatever is applied in the meantime. The
-//! following holds for any machine `m` and for any commands and chunks in between:
-//!
-//! - **Point in time.** The concatenated chunks encode the state at the freeze, whose digest is what `m.digest()`
-//!   returned then.
-//! - **Canonical.** Equal states give equal bytes on every replica, whatever their history and however the bytes are
-//!   split into chunks.
-//! - **Bounded.** The cost of a freeze does not depend on the size of the state, and the cost of a chunk is bounded by
-//!   its maximum length `most` (the chunk may be shorter, or empty, if it had to skip what was added since the freeze).
-//! - **All or nothing.** Restoring exactly those bytes, split in any way, gives that state. Any other bytes cause an
-//!   error and leave the state unchanged. The old state is in use until [`restore_end`](StateMachine::restore_end).
+//! The state machine as a replica runs it, with snapshots that are written and read in chunks.
 
 use crate::codec::Malformed;
 use crate::time::WallTime;
@@ -27,8 +13,22 @@ pub enum Chunk {
     Last,
 }
 
-/// A replicated state machine. Everything it does must follow from its state and its arguments alone.
-pub trait StateMachine {
+/// A replicated state machine with chunked snapshots. Everything it does must follow from its state and its arguments
+/// alone. A state that can be encoded in one turn needs only [`StateMachine`](super::StateMachine).
+///
+/// A snapshot is taken while commands are still applied. [`freeze`](Self::freeze) fixes the state to save, and
+/// from then on [`chunk`](Self::chunk) returns this state in pieces, whatever is applied in the meantime. The
+/// following holds for any machine `m` and for any commands and chunks in between:
+///
+/// - **Point in time.** The concatenated chunks encode the state at the freeze, whose digest is what `m.digest()`
+///   returned then.
+/// - **Canonical.** Equal states give equal bytes on every replica, whatever their history and however the bytes are
+///   split into chunks.
+/// - **Bounded.** The cost of a freeze does not depend on the size of the state, and the cost of a chunk is bounded by
+///   its maximum length `most` (the chunk may be shorter, or empty, if it had to skip what was added since the freeze).
+/// - **All or nothing.** Restoring exactly those bytes, split in any way, gives that state. Any other bytes cause an
+///   error and leave the state unchanged. The old state is in use until [`restore_end`](Self::restore_end).
+pub trait ChunkedMachine {
     /// Applies one decided command and appends the reply to `reply`. `time` is the command's hybrid timestamp, equal on
     /// every replica and never decreasing: the only clock of a state machine. An invalid command must get an error
     /// reply and must not cause a panic.

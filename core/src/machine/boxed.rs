@@ -1,0 +1,103 @@
+//! A machine behind a pointer, so that scenes and servers are compiled once and not for each machine.
+
+use super::{Chunk, ChunkedMachine};
+use crate::codec::Malformed;
+use crate::time::WallTime;
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::any::Any;
+
+trait AnyMachine: ChunkedMachine + Any {}
+
+impl<M: ChunkedMachine + Any> AnyMachine for M {}
+
+/// A machine of any type.
+pub struct BoxedMachine(Box<dyn AnyMachine>);
+
+impl BoxedMachine {
+    /// Boxes a machine.
+    pub fn new(machine: impl ChunkedMachine + 'static) -> Self {
+        BoxedMachine(Box::new(machine))
+    }
+
+    /// Returns the machine if it has type `M`.
+    pub fn downcast<M: 'static>(&self) -> Option<&M> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+}
+
+// A method that is not forwarded would silently get the trait's default.
+#[deny(clippy::missing_trait_methods)]
+impl ChunkedMachine for BoxedMachine {
+    fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        self.0.apply(time, command, reply);
+    }
+
+    fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        self.0.query(query, reply);
+    }
+
+    fn advance(&mut self, time: WallTime) {
+        self.0.advance(time);
+    }
+
+    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
+        self.0.is_outdated(now, query)
+    }
+
+    fn reply_size(&self, command: &[u8]) -> usize {
+        self.0.reply_size(command)
+    }
+
+    fn settings(&self) -> Vec<u8> {
+        self.0.settings()
+    }
+
+    fn configure(&mut self, settings: &[u8]) {
+        self.0.configure(settings);
+    }
+
+    fn version_of(&self, command: &[u8]) -> u8 {
+        self.0.version_of(command)
+    }
+
+    fn digest(&self) -> u64 {
+        self.0.digest()
+    }
+
+    fn freeze(&mut self) {
+        self.0.freeze();
+    }
+
+    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
+        self.0.chunk(most, bytes)
+    }
+
+    fn thaw(&mut self) {
+        self.0.thaw();
+    }
+
+    fn restore_begin(&mut self) {
+        self.0.restore_begin();
+    }
+
+    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        self.0.restore_chunk(bytes)
+    }
+
+    fn restore_check(&self) -> Result<(), Malformed> {
+        self.0.restore_check()
+    }
+
+    fn restore_end(&mut self) -> Result<(), Malformed> {
+        self.0.restore_end()
+    }
+
+    fn snapshot(&mut self, bytes: &mut Vec<u8>) {
+        self.0.snapshot(bytes);
+    }
+
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        self.0.restore(bytes)
+    }
+}
