@@ -50,5 +50,7 @@ pub mod user_error;
 mod worker;
 
 pub use seedfast_macros::test;
+pub use seedfast_scenarios::replicated::Replicated;
+pub use seedfast_scenarios::story;
 pub use shrink::{judge_bundle, replay_bundle};
 pub use testing::{Check, check};

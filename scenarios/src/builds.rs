@@ -2,7 +2,9 @@
 //! defaults.
 
 use crate::paxos_scene::store_limits;
+use crate::replicated::TestedMachine;
 use crate::workload::Workload;
+use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::wire::kind;
 use seedfast_core::paxos::{Config, FIRST_VERSION, Replica};
 use seedfast_core::random::mix;
@@ -16,9 +18,16 @@ pub(crate) struct Builds {
     pub(crate) last_change: Instant,
     /// Whether a slot was applied, so that the settings of a group of version 2 are decided.
     pub(crate) is_founded: bool,
+    /// The state machine that all builds run, unless it is the store.
+    pub(crate) machine: Option<TestedMachine>,
 }
 
 impl Builds {
+    /// Returns the state machine in its initial state.
+    pub(crate) fn initial(&self) -> BoxedMachine {
+        self.machine.as_ref().map_or_else(|| BoxedMachine::new(Store::new()), TestedMachine::initial)
+    }
+
     /// Returns the replica for the next incarnation of `node`.
     pub(crate) fn replica(
         &self,
@@ -27,6 +36,9 @@ impl Builds {
         seed: u64,
         node: NodeId,
     ) -> Box<dyn Process> {
+        if let Some(machine) = &self.machine {
+            return Box::new(Replica::new(config, machine.initial()).expect("the configuration was checked"));
+        }
         let (mut limits, now) = (store_limits(workload), self.last_change.as_nanos());
         let is_odd = mix(seed ^ mix(now + u64::from(node.0))) % 2 == 1;
         let is_old = now < workload.old_builds_millis * 1_000_000

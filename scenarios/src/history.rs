@@ -4,7 +4,7 @@
 //! true time. `fail` means that the operation certainly never took effect. If that is unknown, the entry is `info`, and
 //! its process id is never used again.
 
-use crate::words;
+use crate::words::Notation;
 use seedfast_core::NodeId;
 use std::fmt::{self, Write as _};
 
@@ -206,6 +206,8 @@ pub struct History {
     entries: Vec<HistoryEntry>,
     /// The encodings of [`Function::Command`]s.
     commands: Vec<Vec<u8>>,
+    /// How these and their replies are exported.
+    pub notation: Notation,
 }
 
 impl History {
@@ -217,6 +219,11 @@ impl History {
     /// Returns all entries, in real-time order.
     pub fn entries(&self) -> &[HistoryEntry] {
         &self.entries
+    }
+
+    /// Returns the encoding of the [`Function::Command`] with this number.
+    pub fn command(&self, number: u32) -> &[u8] {
+        &self.commands[number as usize]
     }
 
     /// Records the invocation of an operation.
@@ -295,8 +302,8 @@ impl History {
     fn value(&self, function: Function, end: Option<&OperationEnd>) -> String {
         if let Function::Command { number } = function {
             return match end {
-                Some(OperationEnd::Replied(reply)) => words::reply(reply),
-                _ => words::command(&self.commands[number as usize]),
+                Some(OperationEnd::Replied(reply)) => self.notation.reply(reply),
+                _ => self.notation.command(&self.commands[number as usize]),
             };
         }
         plain(function, end)

@@ -19,6 +19,7 @@ pub mod oracles;
 pub mod paxos_scene;
 pub mod probes;
 pub mod recorded;
+pub mod replicated;
 pub mod rested;
 pub mod sampler;
 pub mod story;

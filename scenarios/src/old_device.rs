@@ -9,9 +9,8 @@ use seedfast_core::Geometry;
 use seedfast_core::codec::Write;
 use seedfast_core::journal::frame::{self, Header, LAST, PIECE, RecordKind};
 use seedfast_core::journal::{Head, Identity, Layout, Metadata, Options, Snapshot, format};
-use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::machine::{BoxedMachine, ChunkedMachine};
 use seedfast_core::random::mix;
-use seedfast_kv::Store;
 use seedfast_sim::CLUSTER;
 
 /// The version of a snapshot.
@@ -25,13 +24,12 @@ pub(crate) fn sessions(workload: &Workload) -> u64 {
     if old { workload.sessions } else { 0 }
 }
 
-/// The state of a replica before the first slot of the run: an empty store, and a table of sessions whose places were
-/// used `session_generation` times. Returns its bytes and its digest.
-fn state(workload: &Workload) -> (Vec<u8>, u64) {
+/// The state of a replica before the first slot of the run: `machine`, and a table of sessions whose places were used
+/// `session_generation` times. Returns its bytes and its digest.
+fn state(workload: &Workload, mut machine: BoxedMachine) -> (Vec<u8>, u64) {
     let sessions = sessions(workload) as u32;
-    let mut store = Store::new();
     let (time, sessions_digest) = (0, u64::from(sessions));
-    let digest = store.digest() ^ sessions_digest ^ mix(time);
+    let digest = machine.digest() ^ sessions_digest ^ mix(time);
     let mut bytes = Vec::new();
     bytes.u8(SNAPSHOT_VERSION);
     bytes.u64(workload.first_slot);
@@ -47,12 +45,12 @@ fn state(workload: &Workload) -> (Vec<u8>, u64) {
         session.u32(0); // It has no replies.
         bytes.block(&session);
     }
-    store.snapshot(&mut bytes);
+    machine.snapshot(&mut bytes);
     (bytes, digest)
 }
 
 /// The initial contents of the device of `identity`: those of a new cluster, or of an old one if the workload sets
-/// `first_slot`.
+/// `first_slot`. `machine` is in its initial state.
 ///
 /// # Panics
 /// If the journal does not fit its device.
@@ -62,12 +60,13 @@ pub fn contents(
     options: &Options,
     workload: &Workload,
     numbering: &Numbering,
+    machine: BoxedMachine,
 ) -> Vec<(u64, Vec<u8>)> {
     let mut contents = format(identity, geometry, options).expect("the journal fits its device");
     let layout = Layout::new(geometry, options).expect("the journal fits its device");
     let mut snapshot = None;
     if workload.first_slot > 0 {
-        let (bytes, digest) = state(workload);
+        let (bytes, digest) = state(workload, machine);
         let header = Header {
             version: frame::VERSION,
             kind: RecordKind::Piece as u8,

@@ -6,6 +6,7 @@
 
 mod configuration;
 mod devices;
+mod machine;
 mod watched;
 
 pub use configuration::{config, device_of, format_of, store_limits};
@@ -298,7 +299,9 @@ impl Scene for PaxosScene {
     fn devices(&mut self, node: NodeId) -> Formatted {
         let identity = paxos::founding(CLUSTER, self.config.group, self.numbering.number(node));
         let (device, options) = (device_of(&self.workload, node), format_of(&self.workload));
-        let contents = old_device::contents(&identity, &device, &options, &self.workload, &self.numbering);
+        let machine = self.builds.initial();
+        let contents =
+            old_device::contents(&identity, &device, &options, &self.workload, &self.numbering, machine);
         vec![(device, contents)]
     }
 

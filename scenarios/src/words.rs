@@ -5,6 +5,32 @@ use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
 use seedfast_kv::{Command, Reply};
 
+/// How commands and replies are written.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Notation {
+    /// As those of the store.
+    #[default]
+    Store,
+    /// As strings, with `\x00` for bytes that are not printable: the encoding of a user's machine is unknown.
+    Bytes,
+}
+
+impl Notation {
+    pub(crate) fn command(self, encoded: &[u8]) -> String {
+        match self {
+            Notation::Store => command(encoded),
+            Notation::Bytes => string(encoded.escape_ascii().to_string().as_bytes()),
+        }
+    }
+
+    pub(crate) fn reply(self, encoded: &[u8]) -> String {
+        match self {
+            Notation::Store => reply(encoded),
+            Notation::Bytes => self.command(encoded),
+        }
+    }
+}
+
 /// Writes an encoded command: `["SET","key-3","7","GET"]`.
 pub fn command(encoded: &[u8]) -> String {
     let Ok(command) = Command::decode(encoded) else { return string(b"malformed") };

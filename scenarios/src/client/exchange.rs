@@ -2,6 +2,7 @@
 
 use super::attempts::cause_of;
 use super::call::{Call, CallKind};
+use super::operations::PlannedOperation;
 use super::{Answered, ClientRole, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
@@ -309,6 +310,22 @@ impl WorkloadClient {
                 self.back_off(index, now, MILLI, 40 * MILLI);
             }
         }
+    }
+
+    /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would
+    /// be within the window once other commands of the session were acknowledged.
+    fn exceed_window(
+        &mut self,
+        session: SessionId,
+        now: Instant,
+        ledger: &mut Ledger,
+        out: &mut dyn ClientOutbox,
+    ) {
+        let mut payload = Vec::new();
+        PlannedOperation::read(Key::List(0), false).encode(0, &mut payload);
+        let sequence = 1 + self.workload.session_window;
+        self.calls.push(Call::new(CallKind::BeyondWindow, Verb::Command, session, sequence, payload));
+        self.attempt(self.calls.len() - 1, now, ledger, out);
     }
 
     fn done(

@@ -12,13 +12,15 @@
 //! - [`WorkloadClient`] is one state machine: this file begins and ends operations, [`call`] is one request in flight,
 //!   [`exchange`] sends and retries requests and handles responses
 //! - [`operations`] defines the operations on lists and registers and interprets their replies, [`commands`] draws
-//!   any command, [`own`] checks the order in which one connection's commands take effect
+//!   any command, [`own`] checks the order in which one connection's commands take effect, and [`generated`]
+//!   draws the requests of a user's state machine
 //! - [`Ledger`] is the record that all clients of a run write, [`attempts`] lists every attempt and its outcome
 
 pub mod attempts;
 pub(crate) mod call;
 pub mod commands;
 mod exchange;
+mod generated;
 pub mod operations;
 mod own;
 #[cfg(test)]
@@ -26,6 +28,7 @@ mod tests;
 
 use crate::history::{Cause, History, Key, OperationEnd, OperationIndex};
 use crate::paxos_scene::store_limits;
+use crate::replicated::TestedMachine;
 use crate::workload::Workload;
 use attempts::Attempts;
 use call::{Call, CallKind, outside_sessions};
@@ -141,6 +144,8 @@ pub struct WorkloadClient {
     left: u64,
     verbs: Verbs,
     own: Own,
+    /// The state machine that the group runs, unless it is the store.
+    machine: Option<TestedMachine>,
     /// The requests in flight, in the order in which they began.
     calls: Vec<Call>,
     finals: VecDeque<Key>,
@@ -186,6 +191,7 @@ impl WorkloadClient {
             },
             verbs: Verbs::new(number, workload),
             own: Own::new(number, store_limits(&workload)),
+            machine: None,
             calls: Vec::new(),
             finals: VecDeque::new(),
             target: NodeId(0),
@@ -340,22 +346,6 @@ impl WorkloadClient {
         self.attempt(self.calls.len() - 1, now, ledger, out);
     }
 
-    /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would
-    /// be within the window once other commands of the session were acknowledged.
-    fn exceed_window(
-        &mut self,
-        session: SessionId,
-        now: Instant,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
-        let mut payload = Vec::new();
-        PlannedOperation::read(Key::List(0), false).encode(0, &mut payload);
-        let sequence = 1 + self.workload.session_window;
-        self.calls.push(Call::new(CallKind::BeyondWindow, Verb::Command, session, sequence, payload));
-        self.attempt(self.calls.len() - 1, now, ledger, out);
-    }
-
     /// Draws an operation and begins it.
     fn begin_any(&mut self, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
         if let ClientRole::Probe { .. } = self.part {
@@ -409,6 +399,9 @@ impl WorkloadClient {
         ledger: &mut Ledger,
         out: &mut dyn ClientOutbox,
     ) {
+        if let Some(payload) = self.generate(operation.read_mode) {
+            return self.begin_generated(now, (payload, operation.read_mode), ledger, out);
+        }
         let mut payload = Vec::new();
         operation.encode(self.workload.padding, &mut payload);
         let process = self.process();
@@ -490,7 +483,7 @@ impl WorkloadClient {
         } else {
             self.processes.push(process);
         }
-        if matches!(end, OperationEnd::Read(_)) {
+        if matches!(end, OperationEnd::Read(_) | OperationEnd::Replied(_)) {
             self.finals.pop_front();
         }
         ledger.history.explain(index, call.to, cause);

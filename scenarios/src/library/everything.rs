@@ -48,12 +48,18 @@ const SIZES: [u8; 100] = {
 };
 
 fn plan(seed: u64) -> Plan {
+    sketch(seed, 0).plan()
+}
+
+/// Draws a run whose batches, devices and deadlines allow for commands of at least `longest` bytes.
+pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     let draws = Draws::new("everything", seed);
     let mut draw = draws.of("cluster");
     let (nodes, workers) = (draw.one_of(&SIZES), draw.between(5, 6) as u8);
     let mut sketch = Sketch::calm(nodes, workers, draw.between(130, 200), draw.between(6_600, 8_000) * MILLI);
     environment(&mut sketch, &draws);
     limits(&mut sketch, &mut draws.of("limits"));
+    sketch.workload.padding = sketch.workload.padding.max(longest);
     bounds(&mut sketch, &draws);
     stray(&mut sketch, &mut draws.of("stray messages"));
 
@@ -125,7 +131,7 @@ fn plan(seed: u64) -> Plan {
     if draw.percent(25) && !sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Freeze { .. })) {
         operator::leases(&mut sketch, &mut draw, DRIFT / 1_000 + 1_000);
     }
-    sketch.plan()
+    sketch
 }
 
 type Family = fn(&mut Sketch, &mut Draw, &Range<Nanos>);

@@ -38,6 +38,7 @@ pub mod ownership;
 pub mod phase_one;
 pub mod prefix;
 pub mod promises;
+pub(crate) mod reference;
 pub mod regular;
 pub mod replay;
 pub mod service;

@@ -11,21 +11,19 @@
 //! - I35, expiry: without faults and with exact clocks, no read shows a key that had expired when it was sent
 
 use super::by_slot::BySlot;
-use super::model::StoreModel;
+use super::reference::{ModelledStore, ReferenceMachine};
 use super::table::SessionTable;
 use super::{By, ProtocolStep, Verdict, broken};
 use crate::client::call::is_in_session;
 use crate::client::{Answered, SentRequest};
 use crate::old_device;
 use crate::paxos_scene::store_limits;
-use crate::words::{self, short};
+use crate::words::short;
 use crate::workload::Workload;
 use seedfast_core::client::{Status, Verb};
-use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{SessionId, WallTime};
-use seedfast_kv::{Command, Store};
 use std::collections::BTreeMap;
 
 /// A request, and the responses that the log allows for it.
@@ -40,13 +38,9 @@ struct TrackedRequest {
     time: Option<WallTime>,
 }
 
-/// The reference copy of the store and of the session table.
+/// The reference copy of the state machine and of the session table.
 pub struct ReferenceStore {
-    store: Store,
-    /// The limit on the size of the store, in bytes.
-    most_stored: u64,
-    /// An independent model that checks the copy itself.
-    model: StoreModel,
+    pub(crate) machine: Box<dyn ReferenceMachine>,
     table: SessionTable,
     time: WallTime,
     /// The first slot that the copy has not executed.
@@ -72,9 +66,7 @@ impl ReferenceStore {
     pub fn new(workload: &Workload) -> Self {
         let (old, generation) = (old_device::sessions(workload), workload.session_generation);
         ReferenceStore {
-            store: Store::with_limits(store_limits(workload)),
-            model: StoreModel::default(),
-            most_stored: store_limits(workload).total as u64,
+            machine: Box::new(ModelledStore::new(store_limits(workload))),
             table: SessionTable::new(workload.sessions as usize, old, generation),
             time: WallTime(i64::MIN),
             next: Slot(0),
@@ -97,7 +89,7 @@ impl ReferenceStore {
         let mut request =
             TrackedRequest { sent, replies: Vec::new(), opened: Vec::new(), unknown: false, time };
         if is_read {
-            request.look(&self.store, &mut self.model)?;
+            request.look(&mut *self.machine)?;
             self.reads.push(command);
         }
         self.requests.insert(command, request);
@@ -134,7 +126,7 @@ impl ReferenceStore {
     fn judge(&self, answered: &Answered) -> Option<Verdict> {
         let Answered { command, status, session, reply } = answered;
         let Some(request) = self.requests.get(command) else { return Some(Ok(())) };
-        let verb = request.sent.verb;
+        let (verb, notation) = (request.sent.verb, self.machine.notation());
         match status {
             Status::Done if verb == Verb::OpenSession => match request.opened.contains(session) {
                 true => Some(Ok(())),
@@ -151,7 +143,7 @@ impl ReferenceStore {
             Status::Done if !self.is_whole && !request.sent.is_exclusive => Some(Ok(())),
             Status::Done if request.replies.contains(reply) => Some(Ok(())),
             Status::Done if verb == Verb::Query && request.replies.is_empty() => {
-                let read = short(&words::command(&request.sent.payload));
+                let read = short(&notation.command(&request.sent.payload));
                 Some(broken("I35", format!("{read} was served at a time in the log from before it was sent")))
             }
             Status::Done if request.replies.is_empty() || self.is_to_come(command) => None,
@@ -159,9 +151,9 @@ impl ReferenceStore {
                 if verb == Verb::Query { "I16" } else { "I14" },
                 format!(
                     "the reply to {} was {}, but a single copy that executes the log replies {}",
-                    short(&words::command(&request.sent.payload)),
-                    short(&words::reply(reply)),
-                    short(&words::reply(&request.replies[0]))
+                    short(&notation.command(&request.sent.payload)),
+                    short(&notation.reply(reply)),
+                    short(&notation.reply(&request.replies[0]))
                 ),
             )),
             Status::SessionUnknown if !request.unknown => None,
@@ -217,8 +209,7 @@ impl ReferenceStore {
                     );
                 }
                 self.time = time;
-                self.store.advance(time);
-                self.model.advance(time);
+                self.machine.advance(time);
                 self.next = slot.next();
                 let batches = std::mem::take(self.batches.at(slot));
                 let batch = batches.into_iter().find(|(known, _)| *known == value);
@@ -239,9 +230,7 @@ impl ReferenceStore {
             let Some(request) = self.requests.get_mut(&command) else { continue };
             match request.sent.verb {
                 Verb::OpenSession => request.opened.push(self.table.open(slot)),
-                Verb::Query | Verb::QueryAnywhere | Verb::QueryInLog => {
-                    request.look(&self.store, &mut self.model)?
-                }
+                Verb::Query | Verb::QueryAnywhere | Verb::QueryInLog => request.look(&mut *self.machine)?,
                 Verb::Command | Verb::Once => {
                     let is_known = !is_in_session(command) || self.table.touch(command.session, slot);
                     request.unknown |= !is_known;
@@ -259,15 +248,7 @@ impl ReferenceStore {
                         );
                     }
                     let mut reply = Vec::new();
-                    self.store.apply(self.time, &request.sent.payload, &mut reply);
-                    compare(&mut self.model, &request.sent.payload, &reply)?;
-                    let (counted, real) = (self.store.bytes(), self.model.bytes());
-                    if counted != real || real as u64 > self.most_stored {
-                        let most = self.most_stored;
-                        let what =
-                            format!("a store of {real} bytes reports {counted} bytes; the limit is {most}");
-                        return broken("I14", what);
-                    }
+                    self.machine.apply(self.time, &request.sent.payload, &mut reply)?;
                     self.bytes += reply.len() as u64;
                     request.replies.push(reply);
                 }
@@ -275,7 +256,7 @@ impl ReferenceStore {
         }
         for read in &self.reads {
             if let Some(request) = self.requests.get_mut(read) {
-                request.look(&self.store, &mut self.model)?;
+                request.look(&mut *self.machine)?;
             }
         }
         for answered in std::mem::take(&mut self.early) {
@@ -302,28 +283,21 @@ impl ReferenceStore {
 }
 
 impl TrackedRequest {
-    /// Adds the store's current reply to the correct ones.
-    fn look(&mut self, store: &Store, model: &mut StoreModel) -> Verdict {
+    /// Adds the machine's current reply to the correct ones.
+    fn look(&mut self, machine: &mut dyn ReferenceMachine) -> Verdict {
         // Later states are allowed in any case: their deadlines come from writes that were concurrent with this read.
-        if self.replies.is_empty() && self.time.is_some_and(|time| model.is_stale(time, &self.sent.payload)) {
+        if self.replies.is_empty() && self.time.is_some_and(|time| machine.is_stale(time, &self.sent.payload))
+        {
             return Ok(());
         }
         let mut reply = Vec::new();
-        store.query(&self.sent.payload, &mut reply);
+        machine.query(&self.sent.payload, &mut reply);
         if self.replies.last() != Some(&reply) {
-            compare(model, &self.sent.payload, &reply)?;
+            machine.check_query(&self.sent.payload, &reply)?;
             self.replies.push(reply);
         }
         Ok(())
     }
-}
-
-/// Checks that the store's reply is the one that the model expects.
-fn compare(model: &mut StoreModel, command: &[u8], reply: &[u8]) -> Verdict {
-    model.execute(command, reply).or_else(|right| {
-        let command = Command::decode(command);
-        broken("I14", format!("the reply to {command:?} is {reply:?} instead of {right:?}"))
-    })
 }
 
 #[cfg(test)]

@@ -20,13 +20,15 @@
 //! by the test. Each node has its own client, which is partitioned together with it. Elections are predictable: the
 //! lower a node's number, the shorter its election timeout, so n0 is the first leader. A node rejects pre-votes until
 //! its own timeout has passed; hence the leader after n0 is n2 among three nodes, and n3 among five. [`script`] runs
-//! stories from text files.
+//! stories from text files. [`Replicated::story`](crate::replicated::Replicated::story) begins a story of a user's state
+//! machine, in which each word is a command.
 
 mod scene;
 pub mod script;
 
+use crate::replicated::TestedMachine;
 use scene::{StoryScene, config};
-use seedfast_core::client::{Request, Verb};
+use seedfast_core::client::{Request, Status, Verb};
 use seedfast_core::paxos::Ballot;
 use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
 use seedfast_kv::Command;
@@ -49,7 +51,7 @@ pub struct Story {
     session: Option<SessionId>,
     sequence: u64,
     /// The words proposed so far, with their sequence numbers.
-    words: Vec<(u64, String)>,
+    words: Vec<(u64, Vec<u8>)>,
 }
 
 impl Story {
@@ -66,6 +68,11 @@ impl Story {
 
     /// Creates the same cluster with other settings.
     pub fn with_settings(nodes: u8, seed: u64, settings: StorySettings) -> Self {
+        Story::of(nodes, seed, settings, None)
+    }
+
+    /// Creates a cluster whose replicas run `machine`, or the store if there is none.
+    pub(crate) fn of(nodes: u8, seed: u64, settings: StorySettings, machine: Option<TestedMachine>) -> Self {
         let network =
             seedfast_sim::Network { latency_min: 1_000_000, latency_max: 1_000_000, ..Default::default() };
         let disk = Disk {
@@ -86,7 +93,7 @@ impl Story {
             clocks: Vec::new(),
             faults: Vec::new(),
         };
-        let mut scene = StoryScene::new(nodes, settings);
+        let mut scene = StoryScene::new(nodes, settings, machine);
         let mut world = World::new();
         world.reset(seed, &schedule, &mut scene);
         Story { world, scene, nodes, session: None, sequence: 0, words: Vec::new() }
@@ -194,9 +201,10 @@ impl Story {
         self.inject(Fault::Heal);
     }
 
-    /// Sends a request to `node` to append `word` to the list. The response arrives later, if at all.
-    pub fn propose(&mut self, word: &str, node: u8) {
-        let session = self.session(node);
+    /// Sends a request to `node` to append `word` to the list or, with a user's machine, to apply it as a command. The
+    /// response arrives later, if at all.
+    pub fn propose(&mut self, word: impl AsRef<[u8]>, node: u8) {
+        let (word, session) = (word.as_ref(), self.session(node));
         self.sequence += 1;
         self.words.push((self.sequence, word.to_owned()));
         self.scene.word(session, self.sequence, word);
@@ -209,8 +217,8 @@ impl Story {
     ///
     /// # Panics
     /// If `known` was never proposed.
-    pub fn propose_acknowledging(&mut self, word: &str, known: &str, node: u8) {
-        let below = self.sequence_of(known) + 1;
+    pub fn propose_acknowledging(&mut self, word: impl AsRef<[u8]>, known: impl AsRef<[u8]>, node: u8) {
+        let (word, below) = (word.as_ref(), self.sequence_of(known.as_ref()) + 1);
         let session = self.session(node);
         self.sequence += 1;
         self.words.push((self.sequence, word.to_owned()));
@@ -219,8 +227,8 @@ impl Story {
     }
 
     /// Sends a request to `node` to append `word`, in a session that was never opened.
-    pub fn propose_in_unknown_session(&mut self, word: &str, node: u8) {
-        let unknown = SessionId(u64::MAX);
+    pub fn propose_in_unknown_session(&mut self, word: impl AsRef<[u8]>, node: u8) {
+        let (word, unknown) = (word.as_ref(), SessionId(u64::MAX));
         self.sequence += 1;
         self.scene.word(unknown, self.sequence, word);
         self.command(unknown, self.sequence, 1, word, node);
@@ -237,20 +245,24 @@ impl Story {
     ///
     /// # Panics
     /// If `word` was never proposed.
-    pub fn retry(&mut self, word: &str, node: u8) {
+    pub fn retry(&mut self, word: impl AsRef<[u8]>, node: u8) {
+        let word = word.as_ref();
         let sequence = self.sequence_of(word);
         let session = self.session(node);
         self.command(session, sequence, 1, word, node);
     }
 
-    fn sequence_of(&self, word: &str) -> u64 {
+    fn sequence_of(&self, word: &[u8]) -> u64 {
         let found = self.words.iter().find(|(_, known)| known == word);
-        found.unwrap_or_else(|| panic!("`{word}` was never proposed")).0
+        found.unwrap_or_else(|| panic!("`{}` was never proposed", word.escape_ascii())).0
     }
 
-    fn command(&mut self, session: SessionId, sequence: u64, below: u64, word: &str, node: u8) {
+    fn command(&mut self, session: SessionId, sequence: u64, below: u64, word: &[u8], node: u8) {
         let mut payload = Vec::new();
-        Command::PushRight { key: KEY, elements: [word.as_bytes()].as_slice().into() }.encode(&mut payload);
+        match self.scene.has_store() {
+            true => Command::PushRight { key: KEY, elements: [word].as_slice().into() }.encode(&mut payload),
+            false => payload.extend_from_slice(word),
+        }
         let request = Request { verb: Verb::Command, acknowledged_below: below, payload: &payload };
         self.request(&request, session, sequence, node);
     }
@@ -259,8 +271,26 @@ impl Story {
     pub fn read(&mut self, node: u8) {
         let mut payload = Vec::new();
         Command::ListRange { key: KEY, start: 0, stop: -1 }.encode(&mut payload);
-        let request = Request { verb: Verb::Query, acknowledged_below: 1, payload: &payload };
+        self.query(payload, node);
+    }
+
+    /// Sends a query to `node`. The response arrives later, if at all.
+    pub fn query(&mut self, query: impl AsRef<[u8]>, node: u8) {
+        let request = Request { verb: Verb::Query, acknowledged_below: 1, payload: query.as_ref() };
         self.request(&request, SessionId::NONE, u64::MAX, node);
+    }
+
+    /// Runs the cluster until there is a response, takes it, and returns the state machine's reply.
+    ///
+    /// # Panics
+    /// If there is no response in time, if there are several, or if the request was not executed.
+    #[track_caller]
+    pub fn reply(&mut self) -> Vec<u8> {
+        self.until("a response", |story| story.answered() > 0);
+        match &self.answers()[..] {
+            [StoryResponse { status: Status::Done, reply, .. }] => reply.clone(),
+            responses => panic!("the story expected one reply, but there are {responses:?}"),
+        }
     }
 
     fn request(&mut self, request: &Request<'_>, session: SessionId, sequence: u64, node: u8) {

@@ -1,21 +1,24 @@
 //! The scene of a story: replicas, one client per node, the oracles, and a record of the observations.
 
 use crate::deadlines::Deadlines;
-use crate::oracles::{By, Judge, ProtocolStep};
+use crate::oracles::reference::ReferenceMachine;
+use crate::oracles::{By, Judge, ProtocolStep, Verdict};
+use crate::replicated::checked::CheckedMachine;
+use crate::replicated::{LONGEST_SNAPSHOT, TestedMachine};
 use seedfast_core::client::{Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options};
+use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::paxos::{Ballot, Config, Replica, Slot, format, founding};
 use seedfast_core::{Duration, Geometry, GroupId, Incarnation, Instant, NodeId, PeerSet, Process, SessionId};
 use seedfast_kv::{Reply, Store};
 use seedfast_sim::CLUSTER;
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Scene, Seen, Violation};
+use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Formatted, Scene, Seen, Violation};
 use std::collections::BTreeMap;
 
 /// The group that clients send requests to.
 const GROUP: GroupId = GroupId(0);
-/// The geometry of a replica's device. It is large enough that no story fills it.
-const DEVICE: Geometry = Geometry::disk(1100 << 10);
+/// The layout of a replica's journal. It is large enough that no story fills it.
 const FORMAT: Options = Options { copy: 512, area: 4 << 10, segment: 272 << 10, segments: 4 };
 
 /// How the replicas of a story differ from the usual ones.
@@ -46,7 +49,7 @@ pub(super) fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
 pub struct StoryResponse {
     /// The node that sent it.
     pub node: u8,
-    /// The word that the request appends; `None` for a read.
+    /// The word or the command that was proposed; `None` for a read.
     pub word: Option<String>,
     /// The status of the request.
     pub status: Status,
@@ -54,6 +57,8 @@ pub struct StoryResponse {
     pub leader: Option<NodeId>,
     /// For a read, the words in the list.
     pub list: Vec<String>,
+    /// The reply of the state machine.
+    pub reply: Vec<u8>,
 }
 
 /// A step of the protocol as text.
@@ -81,7 +86,9 @@ pub(super) struct StoryScene {
     nodes: Vec<ObservedNode>,
     judge: Judge,
     opened: Option<SessionId>,
-    words: BTreeMap<CommandSeen, String>,
+    /// The state machine of the replicas and the copy that checks it, unless it is the store.
+    machine: Option<(TestedMachine, CheckedMachine)>,
+    words: BTreeMap<CommandSeen, Vec<u8>>,
     /// The words that took effect at each slot.
     by_slot: BTreeMap<Slot, Vec<String>>,
     answers: Vec<StoryResponse>,
@@ -91,7 +98,7 @@ pub(super) struct StoryScene {
 }
 
 impl StoryScene {
-    pub(super) fn new(nodes: u8, settings: StorySettings) -> Self {
+    pub(super) fn new(nodes: u8, settings: StorySettings, machine: Option<TestedMachine>) -> Self {
         // Liveness is checked by the story itself, so the judge's bound is longer than any story.
         let deadlines =
             Deadlines { election: Duration::from_secs(100_000), command: Duration::ZERO, refused: 100 };
@@ -102,6 +109,7 @@ impl StoryScene {
             nodes: vec![ObservedNode::default(); usize::from(nodes)],
             judge,
             opened: None,
+            machine: machine.map(|machine| (machine.clone(), CheckedMachine::new(&machine))),
             words: BTreeMap::new(),
             by_slot: BTreeMap::new(),
             answers: Vec::new(),
@@ -118,7 +126,11 @@ impl StoryScene {
         self.opened
     }
 
-    pub(super) fn word(&mut self, session: SessionId, sequence: u64, word: &str) {
+    pub(super) fn has_store(&self) -> bool {
+        self.machine.is_none()
+    }
+
+    pub(super) fn word(&mut self, session: SessionId, sequence: u64, word: &[u8]) {
         let command = CommandSeen { session, sequence };
         self.judge.sent(command);
         self.words.insert(command, word.to_owned());
@@ -150,9 +162,34 @@ impl StoryScene {
     }
 
     fn words_of(&self, commands: impl Iterator<Item = CommandSeen>) -> Vec<String> {
-        commands
-            .map(|command| self.words.get(&command).cloned().unwrap_or_else(|| "(session)".into()))
-            .collect()
+        commands.map(|command| self.word_of(command).unwrap_or_else(|| "(session)".into())).collect()
+    }
+
+    fn word_of(&self, command: CommandSeen) -> Option<String> {
+        self.words.get(&command).map(|word| String::from_utf8_lossy(word).into_owned())
+    }
+
+    /// Applies a slot to the copy of a user's machine when the first replica applies it.
+    fn check_machine(&mut self, step: &ProtocolStep<'_>) -> Verdict {
+        if let (Some((_, copy)), ProtocolStep::Apply { slot, time, executed, .. }) = (&mut self.machine, step)
+            && !self.by_slot.contains_key(slot)
+        {
+            copy.advance(*time);
+            for command in executed.iter().filter_map(|command| self.words.get(&command)) {
+                copy.apply(*time, command, &mut Vec::new())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn device(&self, identity: &Identity) -> Formatted {
+        // A piece of 128 bytes takes a unit of 512, and the sessions need room too.
+        let area = if self.has_store() { FORMAT.area } else { 5 * LONGEST_SNAPSHOT as u64 };
+        let device = Geometry::disk((1092 << 10) + 2 * area);
+        vec![(
+            device,
+            format(identity, &device, &Options { area, ..FORMAT }).expect("the journal fits its device"),
+        )]
     }
 
     fn add_event(&mut self, by: By, what: String) {
@@ -249,20 +286,22 @@ impl StoryScene {
 impl Scene for StoryScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let config = config(self.nodes.len() as u8, node.0, self.settings);
-        Box::new(Replica::new(config, Store::default()).expect("the story's configuration is valid"))
+        let machine = self
+            .machine
+            .as_ref()
+            .map_or_else(|| BoxedMachine::new(Store::new()), |(machine, _)| machine.initial());
+        Box::new(Replica::new(config, machine).expect("the story's configuration is valid"))
     }
 
-    fn devices(&mut self, node: NodeId) -> Vec<(Geometry, Vec<(u64, Vec<u8>)>)> {
-        let contents = format(&founding(CLUSTER, GROUP, node), &DEVICE, &FORMAT);
-        vec![(DEVICE, contents.expect("the journal fits its device"))]
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        self.device(&founding(CLUSTER, GROUP, node))
     }
 
-    fn replacement_devices(&mut self, node: NodeId, _: &[Geometry]) -> Vec<(Geometry, Vec<(u64, Vec<u8>)>)> {
+    fn replacement_devices(&mut self, node: NodeId, _: &[Geometry]) -> Formatted {
         self.judge.struck(node);
         let founding = founding(CLUSTER, GROUP, node);
         let identity = Identity { serial: !founding.serial, standing: DeviceOrigin::Replacement, ..founding };
-        let contents = format(&identity, &DEVICE, &FORMAT);
-        vec![(DEVICE, contents.expect("the journal fits its device"))]
+        self.device(&identity)
     }
 
     fn client(&mut self, client: ClientId, _: Instant, input: ClientInput, _: &mut dyn ClientOutbox) {
@@ -275,12 +314,12 @@ impl Scene for StoryScene {
             return;
         }
         let command = CommandSeen { session: response.session, sequence: response.sequence };
-        let word = self.words.get(&command).cloned();
+        let word = self.word_of(command);
         if word.is_some() && response.status == Status::Done {
             self.broken = self.judge.acknowledge(command).err().or(self.broken.take());
         }
         let list = match Reply::decode(response.payload) {
-            Ok(Reply::List(elements)) if word.is_none() => elements
+            Ok(Reply::List(elements)) if word.is_none() && self.has_store() => elements
                 .iter()
                 .flatten()
                 .map(|element| String::from_utf8_lossy(element).into_owned())
@@ -293,6 +332,7 @@ impl Scene for StoryScene {
             status: response.status,
             leader: response.leader,
             list,
+            reply: response.payload.to_vec(),
         });
     }
 
@@ -308,6 +348,7 @@ impl Scene for StoryScene {
             });
         };
         self.judge.see(by, &step)?;
+        self.check_machine(&step)?;
         self.record(by, &step);
         Ok(())
     }

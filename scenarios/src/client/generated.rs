@@ -1,0 +1,40 @@
+//! Requests for a user's state machine. Each takes the place of an operation on a list or a register: a query that of a
+//! read, and a command that of any other.
+
+use super::call::CallKind;
+use super::operations::ReadMode;
+use super::{Ledger, WorkloadClient};
+use crate::replicated::{LONGEST_REQUEST, TestedMachine};
+use seedfast_core::Instant;
+use seedfast_sim::ClientOutbox;
+
+impl WorkloadClient {
+    /// Makes the client draw all its requests from the generators of `machine`.
+    pub(crate) fn use_generators(&mut self, machine: &TestedMachine) {
+        self.machine = Some(machine.clone());
+        self.workload.keys = 0;
+    }
+
+    /// Draws a request from the generators of the machine, if there is one.
+    pub(super) fn generate(&mut self, read_mode: ReadMode) -> Option<Vec<u8>> {
+        Some(self.machine.as_ref()?.draw(read_mode != ReadMode::NotARead, &mut self.random))
+    }
+
+    /// Begins a generated request.
+    pub(super) fn begin_generated(
+        &mut self,
+        now: Instant,
+        (payload, read_mode): (Vec<u8>, ReadMode),
+        ledger: &mut Ledger,
+        out: &mut dyn ClientOutbox,
+    ) {
+        if payload.len() > LONGEST_REQUEST {
+            let what =
+                format!("a generated request has {} bytes; the limit is {LONGEST_REQUEST}", payload.len());
+            return self.violated("workload", ledger, what);
+        }
+        let (process, too_long) = (self.process(), payload.len() > self.longest);
+        let index = ledger.history.invoke_command(now.as_nanos(), process, &payload);
+        self.begin_call(now, (CallKind::Any { too_long }, read_mode), payload, (index, process), ledger, out);
+    }
+}
