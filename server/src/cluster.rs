@@ -108,15 +108,16 @@ impl Cluster {
 
     /// Returns the cluster's ID, which every node computes for itself. It depends on the numbers of the replicas, on
     /// the size of their devices (which limits the store and must be the same for all), on the number of groups,
-    /// and on the cluster's name or, without a name, on the peer addresses.
-    pub(crate) fn id(&self, name: Option<&str>, size: u64, groups: u8) -> ClusterId {
+    /// on the name of a user's state machine, and on the cluster's name or, without a name, on the peer addresses.
+    pub(crate) fn id(&self, name: Option<&str>, size: u64, groups: u8, machine: Option<&str>) -> ClusterId {
         let numbers: Vec<String> = self.replicas.iter().map(|replica| replica.node.0.to_string()).collect();
         let what = match name {
             Some(name) => format!("name {name}\nnodes {}\nsize {size}\n", numbers.join(",")),
             None => format!("peers {}\nsize {size}\n", self.peers()),
         };
         let groups = if groups > 1 { format!("groups {groups}\n") } else { String::new() };
-        ClusterId(xxh3_128(format!("seedfast-kv cluster 2\n{what}{groups}").as_bytes()))
+        let machine = machine.map(|machine| format!("machine {machine}\n")).unwrap_or_default();
+        ClusterId(xxh3_128(format!("seedfast-kv cluster 2\n{what}{groups}{machine}").as_bytes()))
     }
 }
 
@@ -255,13 +256,14 @@ mod tests {
     #[test]
     fn the_id_of_a_cluster_depends_on_its_name_or_peers_and_on_the_device_size() {
         let (here, moved) = (parse("1=a:1,2=b:1/6379"), parse("2=c:1,1=a:1"));
-        assert_ne!(here.id(None, 1, 1), moved.id(None, 1, 1));
-        assert_ne!(here.id(None, 1, 1), here.id(None, 2, 1));
-        assert_ne!(here.id(None, 1, 1), here.id(Some("x"), 1, 1));
-        assert_eq!(here.id(Some("x"), 1, 1), moved.id(Some("x"), 1, 1));
+        assert_ne!(here.id(None, 1, 1, None), moved.id(None, 1, 1, None));
+        assert_ne!(here.id(None, 1, 1, None), here.id(None, 1, 1, Some("bank")));
+        assert_ne!(here.id(None, 1, 1, None), here.id(None, 2, 1, None));
+        assert_ne!(here.id(None, 1, 1, None), here.id(Some("x"), 1, 1, None));
+        assert_eq!(here.id(Some("x"), 1, 1, None), moved.id(Some("x"), 1, 1, None));
         assert_eq!(
-            here.id(None, 1, 1),
-            parse("2=b:1,1=a:1").id(None, 1, 1),
+            here.id(None, 1, 1, None),
+            parse("2=b:1,1=a:1").id(None, 1, 1, None),
             "where clients are served may change"
         );
     }

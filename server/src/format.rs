@@ -3,6 +3,7 @@
 use crate::cli;
 use crate::exit_error::ExitError;
 use crate::identity::{DRAFT, DirectoryIdentity, FILE, JOURNAL, StorageKind, journal};
+use crate::machine::ServedMachine;
 use crate::peers;
 use crate::size;
 use seedfast_core::groups::share;
@@ -28,12 +29,13 @@ const GRAIN: u64 = 4096;
 ///
 /// # Errors
 /// The arguments are invalid, or a step fails. Then no data directory is created.
-pub(crate) fn run(options: &cli::FormatArgs) -> Result<(), ExitError> {
+pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<(), ExitError> {
     let cli::FormatArgs { who, data, name, size, groups, nvm, replacement, compatible } = options;
     who.replica()?;
+    machine.only_for_store("--groups", *groups > 1)?;
     let cli::MemberArgs { id, cluster } = who;
     let identity = DirectoryIdentity {
-        cluster: cluster.id(name.as_deref(), *size, *groups),
+        cluster: cluster.id(name.as_deref(), *size, *groups, machine.name),
         name: name.clone(),
         node: *id,
         members: cluster.clone(),
@@ -42,14 +44,16 @@ pub(crate) fn run(options: &cli::FormatArgs) -> Result<(), ExitError> {
         groups: *groups,
         version: compatible.unwrap_or(NEWEST_VERSION),
         joined: false,
+        machine: machine.name.map(str::to_owned),
         standing: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
     };
     make(&identity, data)?;
     print_line!("{}: replica {} of cluster {:032x}", data.display(), id.0, identity.cluster.0);
     print_line!(
-        "journal of {}, which holds {} of keys and values",
+        "journal of {}, which holds {} of {}",
         size::print(identity.journal_bytes()),
-        size::print(limits(*size).total as u64 * u64::from(*groups))
+        size::print(limits(*size).total as u64 * u64::from(*groups)),
+        if machine.name.is_some() { "state" } else { "keys and values" }
     );
     Ok(())
 }
@@ -217,7 +221,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("seedfast-format-{}", std::process::id()));
         let identity = |node| {
             let members: crate::cluster::Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
-            let (cluster, standing) = (members.id(None, SMALLEST, 1), DeviceOrigin::Founding);
+            let (cluster, standing) = (members.id(None, SMALLEST, 1, None), DeviceOrigin::Founding);
             let (media, size) = (StorageKind::Disk, SMALLEST);
             DirectoryIdentity {
                 cluster,
@@ -230,6 +234,7 @@ mod tests {
                 version: NEWEST_VERSION,
                 standing,
                 joined: false,
+                machine: None,
             }
         };
         let second = |directory: &Path| {

@@ -15,10 +15,12 @@
 //! checksum: 8d1c3a3f8f0e1b52
 //! ```
 //! `name` is missing if the cluster has none. A replica that was added later has `joined: yes`, and one of
-//! several groups has `groups: N`. The checksum is the XXH3-64 of everything before its line.
+//! several groups has `groups: N`. One of a user's state machine has `machine: NAME`.
+//! The checksum is the XXH3-64 of everything before its line.
 
 use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
+use crate::machine::STORE_PROGRAM;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use seedfast_core::paxos::NEWEST_VERSION;
@@ -68,6 +70,8 @@ pub(crate) struct DirectoryIdentity {
     pub(crate) standing: DeviceOrigin,
     /// Whether the replica was added to a running cluster, so that only the log can make it a voter.
     pub(crate) joined: bool,
+    /// The name of the state machine, unless it is the store.
+    pub(crate) machine: Option<String>,
 }
 
 /// Returns the path of the journal in a data directory.
@@ -76,6 +80,11 @@ pub(crate) fn journal(directory: &Path) -> PathBuf {
 }
 
 impl DirectoryIdentity {
+    /// Returns the name of the program that serves this directory.
+    pub(crate) fn program(&self) -> &str {
+        self.machine.as_deref().unwrap_or(STORE_PROGRAM)
+    }
+
     /// Returns the groups with their slots.
     pub(crate) fn slot_map(&self) -> SlotMap {
         SlotMap { first: FIRST_GROUP, groups: self.groups.into() }
@@ -124,6 +133,9 @@ impl DirectoryIdentity {
         );
         if self.groups > 1 {
             let _ = writeln!(text, "groups: {}", self.groups);
+        }
+        if let Some(machine) = &self.machine {
+            let _ = writeln!(text, "machine: {machine}");
         }
         if self.joined {
             text.push_str("joined: yes\n");
@@ -216,6 +228,7 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
             .filter(|groups| (1..=MAX_GROUPS as u8).contains(groups))?,
         version: field("format")?.parse().ok()?,
         joined: field("joined").is_some(),
+        machine: field("machine").map(str::to_owned),
         size: field("size")?.parse().ok()?,
         standing: match field("standing")? {
             "founding" => DeviceOrigin::Founding,
@@ -236,7 +249,7 @@ mod tests {
             (Some("orders"), StorageKind::Nvm, DeviceOrigin::Replacement),
         ] {
             let members: Cluster = "1=a:1,2=b:1/6379".parse().expect("it is well written");
-            let (cluster, name) = (members.id(name, 77, 1), name.map(str::to_owned));
+            let (cluster, name) = (members.id(name, 77, 1, None), name.map(str::to_owned));
             let identity = DirectoryIdentity {
                 cluster,
                 name,
@@ -248,6 +261,7 @@ mod tests {
                 version: 1 + media as u8,
                 standing,
                 joined: media == StorageKind::Disk,
+                machine: (media == StorageKind::Nvm).then(|| "bank".into()),
             };
             let text = identity.encode();
             let (body, _) = text.rsplit_once("checksum").expect("it has one");

@@ -1,6 +1,50 @@
-//! The public part of the server for other crates: a client of its native protocol.
+//! A replicated state machine on a real machine: [`main`] is the binary `seedfast-kv`, [`run`] serves the state machine
+//! of a user, and [`client`] is a client of the native protocol.
 //!
-//! The server itself is the binary `seedfast-kv`.
+//! - `program`: runs a command; `machine`: the state machine that is served
+//! - `cli`: the command line; `exit_error`: errors with exit codes; `cluster`, `size`: values of flags
+//! - `identity`: which replica a data directory belongs to; `format`: how a data directory is made
+//! - `offline`: inspection, backup and restore of data directories of stopped replicas
+//! - `serve`: a replica (`shared`) with its listeners (`listeners`), status and metrics (`monitor`), log messages
+//!   (`log`), serials of its peers (`peers`), operator's commands (`admin`), flight recorder (`record`) and
+//!   shutdown (`ending`)
+//! - `security`: TLS and passwords
+//! - `remote`, `member`: commands for a running cluster; `roster`: its members and its status document
+//! - `local`: a whole cluster on this machine, for trying out
+
+/// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
+/// what the command has done.
+macro_rules! print_line {
+    ($($what:tt)*) => {{
+        use std::io::Write as _;
+        let _ = writeln!(std::io::stdout(), $($what)*);
+    }};
+}
 
 pub mod access;
+mod admin;
+mod cli;
 pub mod client;
+mod cluster;
+mod ending;
+mod exit_error;
+mod format;
+mod identity;
+mod listeners;
+mod local;
+mod log;
+mod machine;
+mod member;
+mod monitor;
+mod offline;
+mod peers;
+mod program;
+mod record;
+mod remote;
+mod roster;
+mod security;
+mod serve;
+mod shared_replica;
+mod size;
+
+pub use program::{main, run, run_chunked};

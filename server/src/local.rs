@@ -1,11 +1,12 @@
 //! `local`: a whole cluster on this machine. Each replica is a separate process, so that a single one can be killed.
 
 use crate::cli;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterMember};
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::{DirectoryIdentity, FILE, StorageKind};
 use crate::log::LogLevel;
+use crate::machine::ServedMachine;
 use crate::peers;
 use crate::size;
 use seedfast_core::journal::DeviceOrigin;
@@ -23,6 +24,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 /// Distance from the ports for clients up to the ports for replicas.
 const PEERS_ABOVE: u16 = 10_000;
+/// Distance from the ports for RESP clients up to those for the native clients of a user's state machine.
+const NATIVE_ABOVE: u16 = 100;
 /// All local clusters have the same name, because no other machine can reach them.
 const NAME: &str = "local";
 /// The interval at which the child processes are checked.
@@ -64,13 +67,14 @@ impl Drop for Children {
 ///
 /// # Errors
 /// The cluster cannot start, or all of its replicas have terminated.
-pub(crate) fn run(options: cli::Local) -> Result<(), ExitError> {
-    seedfast_runtime_real::run(Options::new(), move |runtime| begin(runtime, options))
+pub(crate) fn run(options: cli::Local, machine: ServedMachine) -> Result<(), ExitError> {
+    machine.only_for_store("--groups", options.groups > 1)?;
+    seedfast_runtime_real::run(Options::new(), move |runtime| begin(runtime, options, machine))
         .map_err(|why| ExitError::usage(why.to_string()))?
 }
 
-async fn begin(runtime: RealRuntime, options: cli::Local) -> Result<(), ExitError> {
-    let options = &options;
+async fn begin(runtime: RealRuntime, options: cli::Local, machine: ServedMachine) -> Result<(), ExitError> {
+    let (options, machine) = (&options, &machine);
     let mut asked = pin!(runtime.terminated());
     // From the first poll on, Ctrl-C does not end this process at once, which would leave the temporary data behind.
     let now = runtime.now().monotonic;
@@ -82,30 +86,37 @@ async fn begin(runtime: RealRuntime, options: cli::Local) -> Result<(), ExitErro
         Some(path) => Directory { path: path.clone(), temporary: false },
         None => temporary()?,
     };
-    if !exists(&cluster, options, &directory.path)? {
-        found(&cluster, options, &directory.path)?;
+    if !exists(&cluster, options, machine, &directory.path)? {
+        found(&cluster, options, machine, &directory.path)?;
     }
     let program = std::env::current_exe().map_err(|why| {
         ExitError::usage(format!("this program cannot find its own file to start replicas: {why}"))
     })?;
     let mut children = Children(Vec::new(), Vec::new());
     for replica in &cluster.replicas {
-        let child = spawn(&program, options, &cluster, replica.node, &data(&directory.path, replica.node))?;
+        let child =
+            spawn(&program, options, machine, &cluster, replica, &data(&directory.path, replica.node))?;
         children.0.push((replica.node, Some(child)));
     }
-    print_addresses(&cluster, &directory, &children);
+    print_addresses(&cluster, machine, &directory, &children);
     watch(&runtime, asked, &mut children).await
 }
 
 /// Returns the identity of replica `node`.
-fn identity(cluster: &Cluster, options: &cli::Local, node: NodeId) -> DirectoryIdentity {
+fn identity(
+    cluster: &Cluster,
+    options: &cli::Local,
+    machine: &ServedMachine,
+    node: NodeId,
+) -> DirectoryIdentity {
     DirectoryIdentity {
-        cluster: cluster.id(Some(NAME), options.size, options.groups),
+        cluster: cluster.id(Some(NAME), options.size, options.groups, machine.name),
         // With a fixed name, the cluster stays the same if the next run has another --port.
         name: Some(NAME.into()),
         node,
         members: cluster.clone(),
         joined: false,
+        machine: machine.name.map(str::to_owned),
         media: StorageKind::Disk,
         size: options.size,
         groups: options.groups,
@@ -121,14 +132,20 @@ fn identity(cluster: &Cluster, options: &cli::Local, node: NodeId) -> DirectoryI
 ///
 /// # Errors
 /// Some directories are missing, or they belong to another cluster than the requested one.
-fn exists(cluster: &Cluster, options: &cli::Local, directory: &Path) -> Result<bool, ExitError> {
+fn exists(
+    cluster: &Cluster,
+    options: &cli::Local,
+    machine: &ServedMachine,
+    directory: &Path,
+) -> Result<bool, ExitError> {
     let nodes = || cluster.replicas.iter().map(|replica| replica.node);
     let (there, missing): (Vec<NodeId>, Vec<NodeId>) =
         nodes().partition(|node| data(directory, *node).join(FILE).exists());
     let Some(first) = there.first() else { return Ok(false) };
     let at = directory.display();
     let known = DirectoryIdentity::read(&data(directory, *first))?;
-    let expected = identity(cluster, options, *first);
+    machine.check(&known, directory)?;
+    let expected = identity(cluster, options, machine, *first);
     if known.cluster != expected.cluster {
         return Err(ExitError::usage(format!(
             "{at} holds another cluster: continue it with --nodes {} --size {} --groups {}, or choose another one",
@@ -161,11 +178,16 @@ fn exists(cluster: &Cluster, options: &cli::Local, directory: &Path) -> Result<b
 ///
 /// # Errors
 /// A data directory cannot be formatted.
-fn found(cluster: &Cluster, options: &cli::Local, directory: &Path) -> Result<(), ExitError> {
+fn found(
+    cluster: &Cluster,
+    options: &cli::Local,
+    machine: &ServedMachine,
+    directory: &Path,
+) -> Result<(), ExitError> {
     let mut made = Vec::new();
     for replica in &cluster.replicas {
         let data = data(directory, replica.node);
-        if let Err(why) = format::make(&identity(cluster, options, replica.node), &data) {
+        if let Err(why) = format::make(&identity(cluster, options, machine, replica.node), &data) {
             // The new directories hold no data, and if they remained, the next attempt would find an incomplete
             // cluster.
             made.iter().for_each(|data| drop(fs::remove_dir_all(data)));
@@ -202,27 +224,33 @@ fn temporary() -> Result<Directory, ExitError> {
     unreachable!("some number is free")
 }
 
+fn native(replica: &ClusterMember) -> String {
+    format!("{}:{}", replica.clients.host, replica.clients.port + NATIVE_ABOVE)
+}
+
 fn spawn(
     program: &Path,
     options: &cli::Local,
+    machine: &ServedMachine,
     cluster: &Cluster,
-    node: NodeId,
+    replica: &ClusterMember,
     data: &Path,
 ) -> Result<Child, ExitError> {
-    let (id, list) = (node.0.to_string(), cluster.to_string());
+    let (id, list) = (replica.node.0.to_string(), cluster.to_string());
     // Ctrl-C signals only this process, and a replica terminates at the end of its standard input. So no replica
     // outlives this process, however it terminates.
     Command::new(program)
         .args(["serve", "--with-parent", "--log", options.log.level.unwrap_or(LogLevel::Warn).word()])
         .args(["--log-format", options.log.format.word(), "--id", &id, "--cluster", &list, "--data"])
         .arg(data)
+        .args(machine.name.iter().flat_map(|_| ["--native".into(), native(replica)]))
         .stdin(Stdio::piped())
         .process_group(0)
         .spawn()
         .map_err(|why| ExitError::usage(format!("replica {id} cannot be started: {why}")))
 }
 
-fn print_addresses(cluster: &Cluster, directory: &Directory, children: &Children) {
+fn print_addresses(cluster: &Cluster, machine: &ServedMachine, directory: &Directory, children: &Children) {
     for (replica, (_, child)) in cluster.replicas.iter().zip(&children.0) {
         let process = child.as_ref().map_or(0, Child::id);
         print_line!(
@@ -232,7 +260,11 @@ fn print_addresses(cluster: &Cluster, directory: &Directory, children: &Children
             data(&directory.path, replica.node).display()
         );
     }
-    if let Some(first) = cluster.replicas.first() {
+    if machine.name.is_some() {
+        let addresses =
+            cluster.replicas.iter().map(|replica| format!("{}={}", replica.node.0, native(replica)));
+        print_line!("native clients connect to: {}", addresses.collect::<Vec<_>>().join(","));
+    } else if let Some(first) = cluster.replicas.first() {
         print_line!("connect with: redis-cli -c -p {}", first.clients.port);
     }
     let fate = if directory.temporary { "and removes its data" } else { "and keeps its data" };

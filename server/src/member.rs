@@ -120,7 +120,8 @@ fn add(join: &Join, replaces: Option<NodeId>) -> Result<(), ExitError> {
         let kept = |why| ExitError::wrong(format!("{why}; {} is kept for another attempt", data.display()));
         remote::at_leader(at, index, &words).map_err(kept)?;
     }
-    print_line!("start it with: seedfast-kv serve --data {}", data.display());
+    let native = if identity.machine.is_some() { " --native HOST:PORT" } else { "" };
+    print_line!("start it with: {} serve --data {}{native}", identity.program(), data.display());
     Ok(())
 }
 
@@ -153,5 +154,6 @@ fn identity(join: &Join, status: &StatusDocument) -> Result<DirectoryIdentity, E
         version: status.groups.iter().map(|group| group.version).fold(NEWEST_VERSION, u8::min),
         standing: DeviceOrigin::Founding,
         joined: true,
+        machine: status.machine.clone(),
     })
 }

@@ -154,7 +154,10 @@ impl Monitor {
         let _ = writeln!(text, "applied: below slot {}, digest {digest:016x}", applied.0);
         let _ = writeln!(text, "snapshot: below slot {}; the log begins with slot {}", snapshot.0, first.0);
         let _ = writeln!(text, "log: {log_used} of {log_bytes} bytes in use");
-        let _ = writeln!(text, "store: {keys} keys, {bytes} of at most {most} bytes");
+        let _ = match &self.0.identity.machine {
+            Some(name) => writeln!(text, "machine: {name}"),
+            None => writeln!(text, "store: {keys} keys, {bytes} of at most {most} bytes"),
+        };
         let drained = if status.steering.is_drained { ", drained" } else { "" };
         let _ = writeln!(text, "priority: {}{drained}", status.steering.priority);
         if status.amnesiac {

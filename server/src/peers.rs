@@ -73,10 +73,11 @@ pub(crate) fn replacement(
     node: NodeId,
     data: &str,
 ) -> String {
+    let program = identity.program();
     // `format` derives the cluster's ID from its first members, so it works only for them and with their list.
     if identity.joined || cluster.replicas.len() == 1 || cluster.replica(node).is_err() {
         return format!(
-            "seedfast-kv member replace {} NEW-ID=HOST:PORT --server HOST:PORT --data {data}",
+            "{program} member replace {} NEW-ID=HOST:PORT --server HOST:PORT --data {data}",
             node.0
         );
     }
@@ -89,7 +90,7 @@ pub(crate) fn replacement(
     };
     let media = if identity.media == StorageKind::Nvm { " --nvm" } else { "" };
     format!(
-        "seedfast-kv format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{media} --data {data}",
+        "{program} format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{media} --data {data}",
         node.0,
         size::print(identity.size)
     )
@@ -149,7 +150,7 @@ mod tests {
     fn a_peer_of_another_cluster_may_have_another_size() {
         let members: Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
         let identity = |size| DirectoryIdentity {
-            cluster: members.id(None, size, 1),
+            cluster: members.id(None, size, 1, None),
             groups: 1,
             version: 2,
             name: None,
@@ -158,6 +159,7 @@ mod tests {
             media: StorageKind::Disk,
             size,
             joined: false,
+            machine: None,
             standing: DeviceOrigin::Founding,
         };
         let message = refused(Refused::Cluster(identity(1 << 30).cluster), &identity(1 << 25));

@@ -1,5 +1,6 @@
 //! Requests of the operator's tools to a running cluster, and the commands `leader move`, `upgrade` and `status`.
 
+use crate::access::{Access, BlockingStream};
 use crate::admin::NOT_LEADER;
 use crate::cli::{AnyReplica, LeaderCommand};
 use crate::exit_error::ExitError;
@@ -7,7 +8,6 @@ use crate::roster::{GroupDocument, StatusDocument};
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
-use seedfast_server::access::{Access, BlockingStream};
 use std::io::{self, Read};
 use std::thread::sleep;
 use std::time::{Duration, Instant};

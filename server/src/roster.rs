@@ -42,6 +42,8 @@ pub(crate) struct StatusDocument {
     pub(crate) build: String,
     pub(crate) cluster: String,
     pub(crate) name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) machine: Option<String>,
     pub(crate) journal_bytes: u64,
     pub(crate) node: u8,
     pub(crate) groups: Vec<GroupDocument>,

@@ -11,6 +11,7 @@ use crate::exit_error::ExitError;
 use crate::format::{config, limits};
 use crate::identity::{DirectoryIdentity, journal};
 use crate::listeners::{self, Listeners};
+use crate::machine::ServedMachine;
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
@@ -23,7 +24,6 @@ use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
-use seedfast_kv::Store;
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
@@ -37,9 +37,15 @@ use tracing::{error_span, info};
 ///
 /// # Errors
 /// The replica cannot start, or cannot continue.
-pub(crate) fn run(options: cli::Serve) -> Result<(), ExitError> {
+pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), ExitError> {
     options.log.begin();
     let identity = DirectoryIdentity::read(&options.data)?;
+    machine.check(&identity, &options.data)?;
+    // `seedfast replay` can create only the store.
+    machine.only_for_store("--record", options.record.is_enabled())?;
+    if machine.name.is_some() && options.native.is_none() {
+        return Err(ExitError::usage("--native is missing: name the address at which clients send commands"));
+    }
     // All work of the replica runs on this thread, so that this span marks every line of its log.
     let _span = error_span!("replica", node = identity.node.0).entered();
     let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
@@ -47,8 +53,9 @@ pub(crate) fn run(options: cli::Serve) -> Result<(), ExitError> {
     check(&who, &options.data, &identity)?;
     seedfast_runtime_real::keep_freed_memory();
     let runtime = Options::new().busy_poll(options.busy_poll);
-    let ended =
-        seedfast_runtime_real::run(runtime, move |runtime| node(runtime, options, who.cluster, identity));
+    let ended = seedfast_runtime_real::run(runtime, move |runtime| {
+        node(runtime, options, who.cluster, identity, machine)
+    });
     match ended.map_err(|why| ExitError::usage(why.to_string()))?? {
         AfterRun::Nothing => Ok(()),
         AfterRun::Restart => record::again(),
@@ -63,7 +70,15 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
     // The cluster's ID follows from its first members, which a replica that joined later does not list.
     let is_same = match identity.joined {
         true => same_members(cluster, identity),
-        false => identity.cluster == cluster.id(identity.name.as_deref(), identity.size, identity.groups),
+        false => {
+            identity.cluster
+                == cluster.id(
+                    identity.name.as_deref(),
+                    identity.size,
+                    identity.groups,
+                    identity.machine.as_deref(),
+                )
+        }
     };
     if !is_same {
         let why = match same_members(cluster, identity) {
@@ -132,6 +147,7 @@ async fn node(
     options: cli::Serve,
     cluster: Cluster,
     identity: DirectoryIdentity,
+    machine: ServedMachine,
 ) -> Result<AfterRun, ExitError> {
     let (id, data) = (&identity.node, &options.data);
     let mut roster = Roster(options.peer.iter().chain(&cluster.replicas).cloned().collect());
@@ -182,6 +198,9 @@ async fn node(
     if let Some(credentials) = Some(secure.credentials.clone()).filter(Credentials::has_password) {
         service.require_password(move |password| credentials.accepts(password));
     }
+    if machine.name.is_some() {
+        service.refuse_store_commands();
+    }
     let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
     let means = device.means();
     let devices = vec![device];
@@ -191,7 +210,7 @@ async fn node(
         let (clock_drift, limits) = (options.clock_drift.unwrap_or(0), limits(identity.size));
         let config =
             Config { clock_drift, least_version: identity.version, ..config(identity.size, group, founders) };
-        let replica = Replica::new(config.clone(), Store::with_limits(limits));
+        let replica = Replica::new(config.clone(), machine.initial(identity.size));
         let replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
         let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
         let record = options.record.of_group(group, identity.groups);

@@ -1,6 +1,8 @@
 //! The replica of one group, shared between its driver and code that reads its state between two turns.
 
+use crate::machine::of_store;
 use crate::roster::{self, Roster};
+use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Members, Replica, ReplicaStatus};
 use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
@@ -15,7 +17,7 @@ pub(crate) struct SharedReplica(Rc<ServedReplica>);
 
 struct ServedReplica {
     group: GroupId,
-    replica: RefCell<Replica<Store>>,
+    replica: RefCell<Replica<BoxedMachine>>,
     service: RespService,
     roster: Roster,
     /// The configuration at the end of the last burst, once the journal was read.
@@ -26,7 +28,12 @@ struct ServedReplica {
 
 impl SharedReplica {
     /// Shares a replica, and keeps the view that `service` has of its group up to date.
-    pub(crate) fn new(group: GroupId, replica: Replica<Store>, service: RespService, roster: Roster) -> Self {
+    pub(crate) fn new(
+        group: GroupId,
+        replica: Replica<BoxedMachine>,
+        service: RespService,
+        roster: Roster,
+    ) -> Self {
         let (replica, epoch, leader) = (RefCell::new(replica), Cell::new(None), Cell::new(None));
         SharedReplica(Rc::new(ServedReplica { group, replica, service, roster, epoch, leader }))
     }
@@ -46,7 +53,7 @@ impl SharedReplica {
     }
 
     /// Borrows the replica, which must end before the next turn.
-    pub(crate) fn get(&self) -> Ref<'_, Replica<Store>> {
+    pub(crate) fn get(&self) -> Ref<'_, Replica<BoxedMachine>> {
         self.0.replica.borrow()
     }
 
@@ -60,9 +67,9 @@ impl SharedReplica {
         self.get().members().cloned()
     }
 
-    /// Calls `look` with the replica's state machine.
-    pub(crate) fn store<T>(&self, look: impl FnOnce(&Store) -> T) -> T {
-        look(self.get().machine())
+    /// Returns a statistic of the store, which is zero for any other machine.
+    pub(crate) fn store<T: Default>(&self, look: impl FnOnce(&Store) -> T) -> T {
+        of_store(self.get().machine(), look)
     }
 
     /// Returns whether the replica has read its journal in this run. An earlier failure concerns its data directory.
@@ -78,7 +85,7 @@ impl SharedReplica {
     /// Passes what has changed in a burst to the service.
     pub(crate) fn publish(&self) {
         let (ServedReplica { group, service, roster, epoch, leader, .. }, replica) = (&*self.0, self.get());
-        service.set_keys(*group, replica.machine().len());
+        service.set_keys(*group, of_store(replica.machine(), Store::len));
         if leader.replace(replica.leader()) != leader.get() && leader.get().is_some() {
             service.set_leader(*group, leader.get());
         }

@@ -18,6 +18,8 @@ use seedfast_core::Duration;
 
 /// The capacity, in bytes, above which scratch memory is released.
 const LARGEST_KEPT: usize = 16 << 10;
+/// The reply to a command of the store if the replicas run another state machine.
+const NO_STORE: &str = "ERR this server has no key-value store: send commands with the native protocol";
 
 /// Request handler of one connection, without its stream.
 pub(super) struct RequestHandler {
@@ -73,6 +75,10 @@ impl RequestHandler {
         }
         if !spec.takes(args.len()) {
             return self.reject(spec, WrongWords(spec.name));
+        }
+        if !self.service.has_store() && (!spec.is_local() || spec.is_of_transactions()) {
+            self.reply(|out| out.error(NO_STORE));
+            return After::KeepOpen;
         }
         if self.service.settings().groups.groups > 1 && !spec.is_local() {
             // Cluster clients ask every master and add up the results.

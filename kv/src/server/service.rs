@@ -177,6 +177,7 @@ struct ServiceState {
     operations: RefCell<Vec<AdminCommand>>,
     ready: RefCell<Option<ReadinessCheck>>,
     password: RefCell<Option<PasswordCheck>>,
+    has_store: Cell<bool>,
 }
 
 /// The maximum number of spare buffers that a node keeps for requests and replies.
@@ -202,6 +203,7 @@ impl RespService {
             operations: RefCell::default(),
             ready: RefCell::default(),
             password: RefCell::default(),
+            has_store: Cell::new(true),
         }))
     }
 
@@ -243,6 +245,17 @@ impl RespService {
     /// Serves the clients that connect from now on only after they have sent a password that `is_right` accepts.
     pub fn require_password(&self, is_right: impl Fn(&[u8]) -> bool + 'static) {
         *self.0.password.borrow_mut() = Some(Box::new(is_right));
+    }
+
+    /// Refuses all commands of the store from now on, because the replicas run another state machine. The operator's
+    /// commands remain.
+    pub fn refuse_store_commands(&self) {
+        self.0.has_store.set(false);
+    }
+
+    #[inline]
+    pub(super) fn has_store(&self) -> bool {
+        self.0.has_store.get()
     }
 
     pub(super) fn has_password(&self) -> bool {

@@ -22,6 +22,7 @@ impl Monitor {
             build: env!("CARGO_PKG_VERSION").into(),
             cluster: format!("{:032x}", identity.cluster.0),
             name: identity.name.clone(),
+            machine: identity.machine.clone(),
             journal_bytes: identity.size,
             node: identity.node.0,
             groups: groups.collect::<Option<_>>().ok_or(STARTING)?,

@@ -1,11 +1,13 @@
 //! The metrics of the groups, of the transport and of the ring.
 
 use super::{Monitor, transport};
+use crate::machine::of_store;
+use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
 use seedfast_kv::Store;
 use std::fmt::Write;
 
-type GroupMetric = fn(&Replica<Store>, &ReplicaStatus) -> u64;
+type GroupMetric = fn(&Replica<BoxedMachine>, &ReplicaStatus) -> u64;
 
 /// The name, the description and the value of each metric of a group.
 const OF_A_GROUP: [(&str, &str, GroupMetric); 14] = [
@@ -26,8 +28,10 @@ const OF_A_GROUP: [(&str, &str, GroupMetric); 14] = [
     ("learns_only", "Whether this replica lost its journal and does not vote.", |_, status| {
         status.amnesiac.into()
     }),
-    ("keys", "Number of keys.", |replica, _| replica.machine().len() as u64),
-    ("stored_bytes", "Bytes of keys and values.", |replica, _| replica.machine().bytes() as u64),
+    ("keys", "Number of keys.", |replica, _| of_store(replica.machine(), Store::len) as u64),
+    ("stored_bytes", "Bytes of keys and values.", |replica, _| {
+        of_store(replica.machine(), Store::bytes) as u64
+    }),
     ("foreign_frames_total", "Refused frames of another cluster or group.", |replica, _| {
         replica.foreign_frames()
     }),

@@ -6,6 +6,7 @@ use super::report::StartReport;
 use super::{InspectedJournal, Listing, cli, startup};
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
+use crate::machine::ServedMachine;
 use crate::size;
 use seedfast_core::journal::Metadata;
 use seedfast_core::storage::Range;
@@ -18,15 +19,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// # Errors
 /// The directory is not a data directory, is in use, or has no complete state to save; or the file exists or cannot be
 /// written.
-pub(crate) fn run(options: &cli::Backup) -> Result<(), ExitError> {
+pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), ExitError> {
     let cli::Backup { data, to } = options;
     let at = data.display();
     let identity = DirectoryIdentity::read(data)?;
+    machine.check(&identity, data)?;
     let journal = identity::journal(data);
     let source = LockedFile::open(&journal).map_err(|why| ExitError::usage(why.to_string()))?;
     let subject = InspectedJournal::new(&journal, Box::new(source), Some(identity.clone()));
-    let groups: Vec<SavedGroup> =
-        (0..subject.groups()).map(|index| examine(&subject, index, data)).collect::<Result<_, _>>()?;
+    let groups: Vec<SavedGroup> = (0..subject.groups())
+        .map(|index| examine(&subject, index, data, machine))
+        .collect::<Result<_, _>>()?;
     let ranges: Vec<Range> = groups.iter().flat_map(|group| group.ranges.clone()).collect();
     let taken = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     archive::write(to, &*subject.source, &identity, &ranges, taken).map_err(|why| match why.kind() {
@@ -38,7 +41,7 @@ pub(crate) fn run(options: &cli::Backup) -> Result<(), ExitError> {
     })?;
     let again = Archive::open(to).map_err(|why| ExitError::wrong(why.to_string()))?;
     for (group, (owner, range)) in groups.iter().zip(identity.journals()) {
-        let start = startup::start(&GroupJournal(&again, range), &group.metadata);
+        let start = startup::start(&GroupJournal(&again, range), &group.metadata, machine);
         if (&group.start.digest, group.start.decided) != (&start.digest, start.decided)
             || start.halted.is_some()
         {
@@ -65,9 +68,14 @@ struct SavedGroup {
 }
 
 /// Finds what has to be saved of the group with this index, and prints the problems that do not prevent it.
-fn examine(subject: &InspectedJournal, index: usize, data: &Path) -> Result<SavedGroup, ExitError> {
+fn examine(
+    subject: &InspectedJournal,
+    index: usize,
+    data: &Path,
+    machine: &ServedMachine,
+) -> Result<SavedGroup, ExitError> {
     let mut examination = subject.examine(index, None::<Listing>, &mut |_| ());
-    subject.try_to_start(index, &mut examination);
+    subject.try_to_start(index, &mut examination, machine);
     let report = examination.report;
     let start = report.start.filter(|start| start.ready && start.halted.is_none());
     let (Some(metadata), Some(found), Some(start)) = (examination.metadata, report.journal, start) else {
@@ -77,7 +85,7 @@ fn examine(subject: &InspectedJournal, index: usize, data: &Path) -> Result<Save
             data.display()
         )));
     };
-    report.problems.iter().for_each(|problem| eprintln!("seedfast-kv: {problem}"));
+    report.problems.iter().for_each(|problem| eprintln!("{}: {problem}", machine.program()));
     let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);
     ranges.iter_mut().for_each(|range| range.at += whole.at);
     let summary = format!(

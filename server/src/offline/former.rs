@@ -13,10 +13,12 @@ use super::startup::{OfflineReplica, quietly};
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::DirectoryIdentity;
+use crate::machine::ServedMachine;
 use crate::size;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, SnapshotFound};
 use seedfast_core::paxos::control;
 use seedfast_core::{Buffer, ConnectionId, ControlCommand, GroupId, Input};
+use seedfast_kv::Store;
 use std::fs::{self, OpenOptions};
 use std::path::Path;
 
@@ -34,6 +36,7 @@ pub(crate) fn condense(
     group: GroupId,
     directory: &Path,
     size: u64,
+    machine: &ServedMachine,
 ) -> Result<(), ExitError> {
     if history.end == 0 {
         return Ok(());
@@ -54,11 +57,11 @@ pub(crate) fn condense(
         .map_err(|why| ExitError::usage(format!("{} cannot be written: {why:?}", path.display())))?;
     let metadata = restore::fill(&mut hands, former, source, group, history)?;
     let replayed = quietly(|| {
-        let (mut replica, standing) = OfflineReplica::begin(hands.medium, &metadata)?;
+        let (mut replica, standing) = OfflineReplica::begin(hands.medium, &metadata, machine)?;
         if standing.applied.0 != history.end {
             return Err(format!("it has applied the slots below {}", standing.applied.0));
         }
-        let bytes = replica.store().bytes() as u64;
+        let bytes = replica.store(Store::bytes) as u64;
         let snapshot =
             ControlCommand { connection: ConnectionId(0), bytes: control::Control::Snapshot.encode() };
         let standing = replica.process(Input::Control(snapshot))?;

@@ -25,6 +25,7 @@ mod text;
 
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
+use crate::machine::ServedMachine;
 use archive::Archive;
 pub(crate) use backup::run as backup;
 use examine::{Examination, Listing, examine};
@@ -132,12 +133,12 @@ impl InspectedJournal {
     }
 
     /// Starts a replica on a copy in memory, and adds the result to the report.
-    fn try_to_start(&self, index: usize, examination: &mut Examination) {
+    fn try_to_start(&self, index: usize, examination: &mut Examination, machine: &ServedMachine) {
         let report = &mut examination.report;
         let Some(metadata) = examination.metadata.as_ref().filter(|_| report.recovery.recovers) else {
             return;
         };
-        let start = startup::start(&self.journal(index).1, metadata);
+        let start = startup::start(&self.journal(index).1, metadata, machine);
         match &start.halted {
             Some(why) => report.problems.push(format!("a replica that starts from it ends at once: {why}")),
             None if !start.ready => {
@@ -162,11 +163,12 @@ pub(crate) fn inspect(options: &cli::Inspect) -> Result<ExitCode, ExitError> {
 }
 
 /// `verify`: checks whether a replica starts from a journal, and prints its initial state.
-pub(crate) fn verify(options: &cli::Verify) -> Result<ExitCode, ExitError> {
+pub(crate) fn verify(options: &cli::Verify, machine: &ServedMachine) -> Result<ExitCode, ExitError> {
     let subject = open(&options.path)?;
+    subject.identity.iter().try_for_each(|identity| machine.check(identity, &options.path))?;
     each_group(&subject, |index| {
         let mut examination = subject.examine(index, None, &mut |_| ());
-        subject.try_to_start(index, &mut examination);
+        subject.try_to_start(index, &mut examination, machine);
         print(&examination.report, None, options.json)
     })
 }

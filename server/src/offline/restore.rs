@@ -14,6 +14,7 @@ use crate::cli::MemberArgs;
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::{DirectoryIdentity, StorageKind, journal};
+use crate::machine::ServedMachine;
 use crate::size;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
@@ -34,7 +35,7 @@ const NAME: usize = 47;
 ///
 /// # Errors
 /// The arguments are invalid, or a step fails. Then no data directory is created.
-pub(crate) fn run(options: &cli::Restore) -> Result<(), ExitError> {
+pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(), ExitError> {
     let mut archives = Vec::new();
     for path in &options.backups {
         archives.push(Archive::open(path).map_err(|why| match why {
@@ -45,6 +46,7 @@ pub(crate) fn run(options: &cli::Restore) -> Result<(), ExitError> {
     let Some(source) = archives.first().map(|archive| archive.identity.clone()) else {
         return Err(ExitError::usage("name at least one backup"));
     };
+    machine.check(&source, &options.backups[0])?;
     if let Some(other) = archives.iter().find(|archive| archive.identity.cluster != source.cluster) {
         return Err(ExitError::usage(format!(
             "the backups are of different clusters, {:032x} and {:032x}: give those of one",
@@ -66,12 +68,12 @@ pub(crate) fn run(options: &cli::Restore) -> Result<(), ExitError> {
             let founding = identity.standing == DeviceOrigin::Founding;
             let mut history = if founding { history } else { history.decided_only() };
             if identity.size != source.size {
-                former::condense(&mut history, &source, group, directory, identity.size)?;
+                former::condense(&mut history, &source, group, directory, identity.size, machine)?;
             }
             let file = OpenOptions::new().read(true).write(true).open(&journal);
             let file = file.map_err(|why| ExitError::usage(format!("{at} cannot be written: {why}")))?;
             fill(&mut SyncDriver::new(Fresh(file, range)), &at.to_string(), &identity, group, &history)?;
-            let keys = check(&journal, range, &identity, &history)?;
+            let keys = check(&journal, range, &identity, &history, machine)?;
             let label = if identity.groups > 1 { format!("group {}: ", group.0) } else { String::new() };
             summaries.push(format!(
                 "{label}everything below slot {}, {keys} keys; backups made at {}",
@@ -96,6 +98,7 @@ fn identity(
     who.replica()?;
     let MemberArgs { id, cluster } = who;
     let media = if *nvm { StorageKind::Nvm } else { StorageKind::Disk };
+    let machine = source.machine.as_deref();
     let made = |cluster_id, name, size, standing| DirectoryIdentity {
         cluster: cluster_id,
         name,
@@ -107,6 +110,7 @@ fn identity(
         version: if *replace { source.version } else { NEWEST_VERSION },
         standing,
         joined: false,
+        machine: source.machine.clone(),
     };
     match (found, replace) {
         (Some(name), false) => {
@@ -115,7 +119,12 @@ fn identity(
             }
             let name = founded(name, archives);
             let size = size.unwrap_or(source.size);
-            Ok(made(cluster.id(Some(&name), size, source.groups), Some(name), size, DeviceOrigin::Founding))
+            Ok(made(
+                cluster.id(Some(&name), size, source.groups, machine),
+                Some(name),
+                size,
+                DeviceOrigin::Founding,
+            ))
         }
         (None, true) => {
             if size.is_some_and(|size| size != source.size) {
@@ -124,7 +133,7 @@ fn identity(
                     size::print(source.size)
                 )));
             }
-            if cluster.id(source.name.as_deref(), source.size, source.groups) != source.cluster {
+            if cluster.id(source.name.as_deref(), source.size, source.groups, machine) != source.cluster {
                 return Err(ExitError::usage(format!(
                     "--cluster names another cluster than the one of the backup, which is {}: correct it, or found a \
                      new one with --found",
@@ -272,6 +281,7 @@ fn check(
     range: Range,
     identity: &DirectoryIdentity,
     history: &MergedBackups,
+    machine: &ServedMachine,
 ) -> Result<usize, ExitError> {
     let at = path.display();
     let source = LockedFile::open(path).map_err(|why| ExitError::usage(why.to_string()))?;
@@ -281,7 +291,7 @@ fn check(
         return Err(ExitError::wrong(format!("{at} was restored and fails verification: report this bug")));
     };
     debug_assert_eq!(metadata.identity.standing, identity.standing, "formatted as asked");
-    let start = startup::start(&source, &metadata);
+    let start = startup::start(&source, &metadata, machine);
     match start.halted {
         Some(why) => Err(ExitError::wrong(format!(
             "what was restored cannot be started from ({why}); if the journal is smaller than the one of the backup, \

@@ -5,8 +5,10 @@ use super::dry::{self, SyncDriver};
 use super::medium::{JournalSource, Shielded, WritableSource};
 use super::report::StartReport;
 use crate::format;
+use crate::machine::{ServedMachine, of_store};
 use seedfast_core::journal::Metadata;
 use seedfast_core::journal::frame::HEADER;
+use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Ballot, Replica, ReplicaStatus};
 use seedfast_core::{self as core, Incarnation, Input, Instant, Now, PeerSet, Process, WallTime};
 use seedfast_kv::Store;
@@ -17,9 +19,9 @@ const SPARE: u64 = HEADER as u64 + 8;
 
 /// Returns the state with which the replica of the journal on `source` would start. The replica runs on a copy in
 /// memory.
-pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata) -> StartReport {
+pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &ServedMachine) -> StartReport {
     let began = quietly(|| {
-        let (replica, status) = OfflineReplica::begin(Shielded::new(source), metadata)?;
+        let (replica, status) = OfflineReplica::begin(Shielded::new(source), metadata, machine)?;
         Ok(StartReport {
             ready: status.applied == status.decided,
             halted: None,
@@ -28,7 +30,7 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata) -> StartRep
             applied: status.applied.0,
             snapshot: status.snapshot.0,
             amnesiac: status.amnesiac,
-            keys: replica.store().len(),
+            keys: replica.store(Store::len),
             digest: format!("{:016x}", status.digest),
         })
     });
@@ -61,7 +63,7 @@ pub(crate) fn quietly<T>(act: impl FnOnce() -> Result<T, String>) -> Result<T, S
 
 /// A replica that runs on a medium.
 pub(crate) struct OfflineReplica<M> {
-    replica: Replica<Store>,
+    replica: Replica<BoxedMachine>,
     hands: SyncDriver<M>,
 }
 
@@ -70,15 +72,19 @@ impl<M: WritableSource> OfflineReplica<M> {
     ///
     /// # Errors
     /// The reason why it cannot start.
-    pub(crate) fn begin(medium: M, metadata: &Metadata) -> Result<(Self, ReplicaStatus), String> {
+    pub(crate) fn begin(
+        medium: M,
+        metadata: &Metadata,
+        machine: &ServedMachine,
+    ) -> Result<(Self, ReplicaStatus), String> {
         let identity = metadata.identity;
         let mut config = format::config(metadata.capacity, identity.group, PeerSet::one(identity.node));
         // A journal that this server did not format may have smaller segments; nothing is proposed here.
         config.batch_bytes =
             config.batch_bytes.min(metadata.layout.segment.saturating_sub(SPARE).max(1) as u32);
         config.log_bytes = config.log_bytes.max(config.batch_bytes.into());
-        let store = Store::with_limits(format::limits(metadata.capacity));
-        let replica = Replica::new(config, store).map_err(|why| why.to_string())?;
+        let replica =
+            Replica::new(config, machine.initial(metadata.capacity)).map_err(|why| why.to_string())?;
         let start = core::Start {
             incarnation: Incarnation(1),
             entropy: [0; 32],
@@ -121,9 +127,9 @@ impl<M: WritableSource> OfflineReplica<M> {
         }
     }
 
-    /// Returns the replica's state machine.
-    pub(crate) fn store(&self) -> &Store {
-        self.replica.machine()
+    /// Returns a statistic of the store, which is zero for any other machine.
+    pub(crate) fn store(&self, look: fn(&Store) -> usize) -> usize {
+        of_store(self.replica.machine(), look)
     }
 
     /// Stops the replica and returns its medium.

@@ -67,6 +67,11 @@ pub(crate) struct Options {
 }
 
 impl Options {
+    /// Whether the run is to be recorded.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.directory.is_some()
+    }
+
     /// Returns the options for one of `groups` groups, which has a subdirectory and an equal share of the limit.
     pub(crate) fn of_group(&self, group: GroupId, groups: u8) -> Self {
         let own = |all: PathBuf| if groups > 1 { all.join(format!("group-{}", group.0)) } else { all };

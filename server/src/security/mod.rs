@@ -6,6 +6,9 @@
 mod runtime;
 mod stream;
 
+use crate::access::{
+    LONGEST_PASSWORD, provider, read_authorities, read_certificates, read_passwords, trusting,
+};
 use crate::exit_error::ExitError;
 use clap::Args;
 pub(crate) use runtime::{SecureListener, SecureRuntime};
@@ -15,9 +18,6 @@ use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use seedfast_core::runtime::{Stream, read, write_all};
-use seedfast_server::access::{
-    LONGEST_PASSWORD, provider, read_authorities, read_certificates, read_passwords, trusting,
-};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,12 +1,12 @@
 //! The real runtime, with TLS around its streams wherever there is a certificate for them.
 
 use super::{Audience, Credentials, SecureStream};
+use crate::access::client_of;
 use rustls::ServerConnection;
 use seedfast_core::Now;
 use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
 use seedfast_runtime_real::{RealDevice, RealListener, RealRuntime, RealTask};
-use seedfast_server::access::client_of;
 use std::task::{Context, Poll, ready};
 
 /// The runtime of the transport: it listens for peers and connects to them.
