@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Every workspace crate and the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them.
-const ALLOWED: [(&str, &[&str]); 13] = [
+const ALLOWED: [(&str, &[&str]); 15] = [
     ("seedfast-core", &[]),
     ("seedfast-sim", &["seedfast-core"]),
     ("seedfast-runtime-sim", &["seedfast-sim", "seedfast-core"]),
@@ -20,10 +20,13 @@ const ALLOWED: [(&str, &[&str]); 13] = [
     // A crate of a user depends only on the core; its dependencies on other crates of the workspace are for
     // development.
     ("example-register", &["seedfast-core"]),
+    // Its binary is a server.
+    ("example-bank", &["seedfast-core", "seedfast-server"]),
     ("seedfast-server", &["seedfast-kv", "seedfast-runtime-real", "seedfast-core"]),
-    // `torture` tests real processes of the server with the server's client, and the simulator's operations and
+    // It tests real processes of the server with the server's client, and the simulator's operations and
     // checker.
-    ("xtask", &["seedfast-scenarios", "seedfast-server", "seedfast-kv", "seedfast-core"]),
+    ("seedfast-torture", &["seedfast-scenarios", "seedfast-server", "seedfast-kv", "seedfast-core"]),
+    ("xtask", &["seedfast-torture"]),
 ];
 
 /// All dependencies of the core: crates that are `no_std` and have no dependencies of their own.

@@ -1,4 +1,4 @@
-//! Real processes of `seedfast-kv`, their data and the links between them, and the faults that can be injected into
+//! Real processes of a server, their data and the links between them, and the faults that can be injected into
 //! them.
 
 mod membership;
@@ -6,7 +6,7 @@ mod membership;
 use super::disk::{DiskFaultGuard, FileSystem, make_sparse};
 use super::link::{Proxy, ProxyRule};
 use super::settings::TortureSettings;
-use crate::{TaskError, TaskResult, cannot, failed, shell};
+use crate::{TortureError, TortureResult, cannot, failed, shell};
 use std::fs::{self, OpenOptions};
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt;
@@ -86,7 +86,8 @@ pub(crate) struct ClusterSetup {
 
 /// The cluster. Its processes end when it is dropped.
 pub(crate) struct TortureCluster {
-    observed: bool,
+    /// Whether replicas record their inputs.
+    pub(crate) recorded: bool,
     leases: bool,
     groups: u64,
     binary: PathBuf,
@@ -100,7 +101,7 @@ pub(crate) struct TortureCluster {
 
 /// Binds an unused port of the loopback interface. The port is below the range from which the kernel chooses ports for
 /// outgoing connections, because one of those could take it while the replica is down.
-fn listener() -> TaskResult<TcpListener> {
+fn listener() -> TortureResult<TcpListener> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in 0..10_000 {
         let number = std::process::id().wrapping_mul(97).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
@@ -111,8 +112,8 @@ fn listener() -> TaskResult<TcpListener> {
     cannot("no port of the loopback interface is free")
 }
 
-fn io(what: &Path) -> impl Fn(std::io::Error) -> TaskError + '_ {
-    move |why| TaskError::Cannot(format!("{}: {why}", what.display()))
+fn io(what: &Path) -> impl Fn(std::io::Error) -> TortureError + '_ {
+    move |why| TortureError::Cannot(format!("{}: {why}", what.display()))
 }
 
 impl TortureCluster {
@@ -121,7 +122,7 @@ impl TortureCluster {
         settings: &TortureSettings,
         binary: &Path,
         setup: ClusterSetup,
-    ) -> TaskResult<TortureCluster> {
+    ) -> TortureResult<TortureCluster> {
         let count = settings.nodes;
         let data = settings.out.join("data");
         if data.exists() {
@@ -140,10 +141,10 @@ impl TortureCluster {
         }
         let mut disks = disks.into_iter();
         // All ports stay bound until all have been found, so that none is chosen twice.
-        let held: Vec<TcpListener> = (0..count * 3).map(|_| listener()).collect::<TaskResult<_>>()?;
+        let held: Vec<TcpListener> = (0..count * 3).map(|_| listener()).collect::<TortureResult<_>>()?;
         let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
         let ports: Vec<u16> = held.iter().map(port).collect::<Result<_, _>>().map_err(io(&data))?;
-        let open = |from: usize, to: usize| -> TaskResult<Option<Proxy>> {
+        let open = |from: usize, to: usize| -> TortureResult<Option<Proxy>> {
             match from == to || !setup.observed {
                 true => Ok(None),
                 false => Proxy::open(listener()?, ports[to * 3]).map(Some).map_err(io(&data)),
@@ -151,7 +152,7 @@ impl TortureCluster {
         };
         let links: Vec<Vec<Option<Proxy>>> = (0..count)
             .map(|from| (0..count).map(|to| open(from, to)).collect())
-            .collect::<TaskResult<_>>()?;
+            .collect::<TortureResult<_>>()?;
         let mut node = |from: usize| {
             let disk = disks.next();
             let entry = |to: usize| {
@@ -181,7 +182,7 @@ impl TortureCluster {
         };
         let nodes = (0..count).map(&mut node).collect();
         let cluster = TortureCluster {
-            observed: setup.observed,
+            recorded: setup.observed,
             leases: settings.leases,
             groups: settings.groups,
             binary: binary.into(),
@@ -203,7 +204,7 @@ impl TortureCluster {
                 format.arg("--nvm");
             }
             shell::text(format.arg("--data").arg(&node.data)).map_err(|why| match why {
-                TaskError::Failed(why) | TaskError::Cannot(why) => TaskError::Cannot(why),
+                TortureError::Failed(why) | TortureError::Cannot(why) => TortureError::Cannot(why),
             })?;
         }
         if cluster.small_disk().is_some() {
@@ -249,7 +250,7 @@ impl TortureCluster {
     }
 
     /// Makes the disk of a replica hang until all faults are healed, or with a `pause` slows it down.
-    pub(crate) fn freeze(&mut self, index: usize, pause: Option<Duration>) -> TaskResult {
+    pub(crate) fn freeze(&mut self, index: usize, pause: Option<Duration>) -> TortureResult {
         let node = &mut self.nodes[index];
         if let Some(disk) = &node.disk {
             node.frozen = Some(disk.freeze(pause).map_err(io(disk.path()))?);
@@ -273,7 +274,7 @@ impl TortureCluster {
     }
 
     /// Starts a replica that is not running.
-    pub(crate) fn start(&mut self, index: usize) -> TaskResult {
+    pub(crate) fn start(&mut self, index: usize) -> TortureResult {
         if self.nodes[index].child.is_some() {
             return Ok(());
         }
@@ -296,7 +297,7 @@ impl TortureCluster {
             serve.args(["--clock-drift", "10000"]);
         }
         serve.args(["--listen-peers", &peers, "--with-parent"]).arg("--data").arg(&node.data);
-        if self.observed {
+        if self.recorded {
             serve.args(["--record-limit", "256MiB", "--record"]).arg(self.out.join("recordings"));
         }
         // The replica ends when its standard input is closed, which happens when this process ends.
@@ -308,7 +309,7 @@ impl TortureCluster {
 
     /// Sends `kill -9`. A replica that is not running is left as it is; if it ended by itself before, the reason is
     /// checked.
-    pub(crate) fn kill(&mut self, index: usize) -> TaskResult {
+    pub(crate) fn kill(&mut self, index: usize) -> TortureResult {
         let node = &mut self.nodes[index];
         node.stopped = false;
         // A process that waits for a frozen file system cannot be killed: thaw it first.
@@ -326,7 +327,7 @@ impl TortureCluster {
     }
 
     /// Sends SIGSTOP, which a process cannot handle.
-    pub(crate) fn stop(&mut self, index: usize) -> TaskResult {
+    pub(crate) fn stop(&mut self, index: usize) -> TortureResult {
         if self.signal(index, "STOP")? {
             self.nodes[index].stopped = true;
             self.counts.stops += 1;
@@ -335,7 +336,7 @@ impl TortureCluster {
     }
 
     /// Sends a signal by its name. Returns whether there was a process.
-    fn signal(&self, index: usize, name: &str) -> TaskResult<bool> {
+    fn signal(&self, index: usize, name: &str) -> TortureResult<bool> {
         let Some(child) = &self.nodes[index].child else { return Ok(false) };
         shell::text(Command::new("kill").args([&format!("-{name}"), &child.id().to_string()]))?;
         Ok(true)
@@ -355,7 +356,7 @@ impl TortureCluster {
     }
 
     /// Fills the small disk.
-    pub(crate) fn fill(&mut self) -> TaskResult {
+    pub(crate) fn fill(&mut self) -> TortureResult {
         if let Some(disk) = self.last_disk() {
             disk.fill().map_err(io(disk.path()))?;
             self.full = true;
@@ -365,7 +366,7 @@ impl TortureCluster {
     }
 
     /// Heals all faults: links pass, disks have free space, stopped processes continue, and all replicas run.
-    pub(crate) fn heal(&mut self) -> TaskResult {
+    pub(crate) fn heal(&mut self) -> TortureResult {
         for link in self.links.iter().flatten().flatten() {
             link.set(ProxyRule::Pass);
         }
@@ -385,7 +386,7 @@ impl TortureCluster {
     }
 
     /// Checks whether a replica ended by itself.
-    pub(crate) fn ended(&mut self) -> TaskResult {
+    pub(crate) fn ended(&mut self) -> TortureResult {
         for index in 0..self.len() {
             let node = &mut self.nodes[index];
             let Some(child) = &mut node.child else { continue };
@@ -402,7 +403,7 @@ impl TortureCluster {
     /// Checks the reason for which a replica ended by itself. Returns whether to start it again. The only valid reasons
     /// are a full disk, if the replica exits with an error and not with a panic, and a resource that its previous
     /// process still uses; in the second case it is started again.
-    fn judge(&mut self, index: usize, status: ExitStatus, starts: u32) -> TaskResult<bool> {
+    fn judge(&mut self, index: usize, status: ExitStatus, starts: u32) -> TortureResult<bool> {
         if self.full && index + 1 == self.len() && matches!(status.code(), Some(2 | 3)) {
             self.counts.ended_full += 1;
             return Ok(false);
@@ -416,7 +417,7 @@ impl TortureCluster {
     }
 
     /// Sends SIGTERM to all replicas, which must end in time and successfully, and has each journal verified.
-    pub(crate) fn end(&mut self) -> TaskResult {
+    pub(crate) fn end(&mut self) -> TortureResult {
         for index in 0..self.len() {
             self.signal(index, "TERM")?;
         }

@@ -1,7 +1,7 @@
 //! Changes of the members of a cluster without proxies, with the commands that an operator uses.
 
 use super::{TIMEOUT, TortureCluster, io};
-use crate::{TaskResult, failed, shell};
+use crate::{TortureResult, failed, shell};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -12,7 +12,7 @@ impl TortureCluster {
     }
 
     /// Kills a replica and deletes its data directory.
-    pub(crate) fn destroy(&mut self, index: usize) -> TaskResult {
+    pub(crate) fn destroy(&mut self, index: usize) -> TortureResult {
         self.kill(index)?;
         let node = &mut self.nodes[index];
         node.list.clear();
@@ -20,7 +20,7 @@ impl TortureCluster {
     }
 
     /// Begins again with a cluster whose only member is the first replica.
-    pub(crate) fn start_alone(&mut self, journal: u64) -> TaskResult {
+    pub(crate) fn start_alone(&mut self, journal: u64) -> TortureResult {
         (0..self.len()).try_for_each(|index| self.destroy(index))?;
         let mut format = self.program();
         format.args([
@@ -39,7 +39,7 @@ impl TortureCluster {
 
     /// Adds the replica at `index`, which has no data, and starts it. With a `new_id` it replaces the member that had
     /// its addresses before.
-    pub(crate) fn join(&mut self, index: usize, new_id: Option<u8>) -> TaskResult {
+    pub(crate) fn join(&mut self, index: usize, new_id: Option<u8>) -> TortureResult {
         let id = &mut self.nodes[index].replica.id;
         let old = new_id.map(|new| std::mem::replace(id, new).to_string());
         let verb = old.as_ref().map_or(vec!["member", "add"], |old| vec!["member", "replace", old]);
@@ -49,7 +49,7 @@ impl TortureCluster {
     }
 
     /// Removes the first replica from the cluster and from this list.
-    pub(crate) fn remove_first(&mut self) -> TaskResult {
+    pub(crate) fn remove_first(&mut self) -> TortureResult {
         self.until(&["member", "remove", &self.nodes[0].replica.id.to_string()], |_| true)?;
         self.destroy(0)?;
         self.nodes.remove(0);
@@ -57,7 +57,7 @@ impl TortureCluster {
     }
 
     /// Restarts each replica with the new build for good, and raises the version of the cluster.
-    pub(crate) fn finish_upgrade(&mut self) -> TaskResult {
+    pub(crate) fn finish_upgrade(&mut self) -> TortureResult {
         for index in 0..self.len() {
             self.nodes[index].builds.fill(self.binary.clone());
             self.kill(index)?;
@@ -67,7 +67,7 @@ impl TortureCluster {
     }
 
     /// Waits until the leader of each group has `count` members, all of which vote.
-    pub(crate) fn wait_for_voters(&mut self, count: usize) -> TaskResult {
+    pub(crate) fn wait_for_voters(&mut self, count: usize) -> TortureResult {
         let groups = self.groups as usize;
         self.until(&["member", "list"], |text| {
             let counts =
@@ -77,7 +77,7 @@ impl TortureCluster {
     }
 
     /// Runs a command against one replica after the other, until it succeeds with an output that `is_right` accepts.
-    fn until(&mut self, words: &[&str], is_right: impl Fn(&str) -> bool) -> TaskResult {
+    fn until(&mut self, words: &[&str], is_right: impl Fn(&str) -> bool) -> TortureResult {
         let (until, mut last) = (Instant::now() + TIMEOUT, Vec::new());
         while Instant::now() < until {
             self.ended()?;

@@ -22,7 +22,7 @@ const LISTS: u64 = 3;
 /// Clients that share a register. The checker's search tries concurrent operations in every order, so they must be few.
 const SHARE: u64 = 6;
 /// Maximum pause between two operations.
-const THINK_MICROS: u64 = 8_000;
+pub(crate) const THINK_MICROS: u64 = 8_000;
 /// Minimum and maximum timeout of an operation.
 const PATIENCE_MILLIS: (u64, u64) = (400, 6_000);
 

@@ -59,6 +59,13 @@ impl SharedHistory {
         pages.history.invoke(now, process, key, function)
     }
 
+    /// Records that a client sends a request to a user's state machine.
+    pub(crate) fn invoke_command(&self, process: u64, request: &[u8]) -> OperationIndex {
+        let mut pages = self.pages();
+        let now = self.now();
+        pages.history.invoke_command(now, process, request)
+    }
+
     /// Records how an operation ended.
     pub(crate) fn end(&self, operation: OperationIndex, end: OperationEnd) {
         let mut pages = self.pages();

@@ -3,18 +3,23 @@
 use super::client::{ClientContext, TortureClient};
 use super::cluster::{ClusterSetup, FaultCounts, ReplicaPorts, TIMEOUT, TortureCluster};
 use super::crowd;
-use super::judge;
+use super::generated::MachineClient;
 use super::ledger::ResponseGap;
 use super::nemesis::Nemesis;
 use super::plan::{FaultTarget, Round, TortureFault, TorturePlan};
 use super::settings::{Extent, TortureSettings};
 use super::watch::{self, ReportedStatus, StatusPoller};
 use super::writer::{WriteMeter, Writers};
-use crate::{TaskError, TaskResult, failed, shell};
+use super::{judge, machine};
+use crate::{TortureError, TortureResult, cannot, failed, shell};
 use seedfast_scenarios::history::{History, Key, OperationEnd};
+use seedfast_scenarios::replicated::TestedMachine;
+use seedfast_scenarios::words::Notation;
 use std::fmt;
 use std::fs::{self, File};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -49,7 +54,8 @@ pub(crate) struct TortureReport {
     answered: u64,
     refused: u64,
     doubt: u64,
-    keys: u64,
+    /// Number of keys; `None` for a user's state machine.
+    keys: Option<u64>,
     /// Acknowledged writes of the writers of large values.
     large: u64,
     leaders: u64,
@@ -65,18 +71,21 @@ pub(crate) struct TortureReport {
 impl fmt::Display for TortureReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TortureReport { counts, response_gap, .. } = self;
+        let keys = self.keys.map(|keys| format!(", on {keys} keys")).unwrap_or_default();
         writeln!(f, "rounds {} ({} with kill -9) in {} s", self.rounds, self.kill_rounds, self.seconds)?;
         writeln!(
             f,
-            "operations {}: {} completed, {} refused, {} in doubt, on {} keys; {} slots",
-            self.operations, self.answered, self.refused, self.doubt, self.keys, self.applied
+            "operations {}: {} completed, {} refused, {} in doubt{keys}; {} slots",
+            self.operations, self.answered, self.refused, self.doubt, self.applied
         )?;
         writeln!(
             f,
             "kill -9 {}, SIGSTOP {}, links cut {}, links stalled {}, disks hung or slowed {}",
             counts.kills, counts.stops, counts.cuts, counts.stalls, counts.frozen
         )?;
-        writeln!(f, "writes by the writers of large values {}", self.large)?;
+        if self.keys.is_some() {
+            writeln!(f, "writes by the writers of large values {}", self.large)?;
+        }
         match self.disk {
             Some(kind) => writeln!(
                 f,
@@ -103,6 +112,7 @@ impl fmt::Display for TortureReport {
             writeln!(f, "writes rejected because the store was full {}", self.full)?;
         }
         match self.findings.is_empty() {
+            true if self.keys.is_none() => writeln!(f, "linearizable, replicas equal, journals valid"),
             true => writeln!(
                 f,
                 "every key linearizable, no acknowledged write lost, replicas equal, journals valid"
@@ -113,10 +123,10 @@ impl fmt::Display for TortureReport {
 }
 
 /// Stores the violation that a step found and continues. If a step could not be executed, the run ends.
-fn note(report: &mut TortureReport, step: TaskResult) -> TaskResult {
+fn note(report: &mut TortureReport, step: TortureResult) -> TortureResult {
     match step {
         Ok(()) => Ok(()),
-        Err(TaskError::Failed(finding)) => {
+        Err(TortureError::Failed(finding)) => {
             eprintln!("found: {finding}");
             report.findings.push(finding);
             Ok(())
@@ -125,46 +135,77 @@ fn note(report: &mut TortureReport, step: TaskResult) -> TaskResult {
     }
 }
 
-/// Runs the test on a new cluster of `binary`.
-pub(crate) fn run(settings: &TortureSettings, binary: &Path, mode: Mode) -> TaskResult<TortureReport> {
-    fs::create_dir_all(&settings.out)
-        .map_err(|why| TaskError::Cannot(format!("{} cannot be created: {why}", settings.out.display())))?;
-    let (mapped, disks) = (settings.mapped(), mode == Mode::Usual);
+/// Runs the test on a new cluster of `binary`, which serves `machine`, or the store if there is none.
+pub(crate) fn run(
+    settings: &TortureSettings,
+    binary: &Path,
+    mode: Mode,
+    machine: Option<&TestedMachine>,
+) -> TortureResult<TortureReport> {
+    if !(3..=5).contains(&settings.nodes) || settings.clients == 0 {
+        return cannot("a torture needs 3 to 5 replicas and at least one client");
+    }
+    if machine.is_some() && (settings.replayer.is_some() || settings.groups > 1) {
+        return cannot("only the key-value store has recordings and several groups");
+    }
+    fs::create_dir_all(&settings.out).map_err(|why| {
+        TortureError::Cannot(format!("{} cannot be created: {why}", settings.out.display()))
+    })?;
+    let (mapped, disks) = (settings.mapped(), settings.disks && mode == Mode::Usual);
     let setup = ClusterSetup { journal: settings.journal(), disks, mapped, observed: true };
     let mut cluster = TortureCluster::format(settings, binary, setup)?;
+    cluster.recorded = machine.is_none();
     let disk = cluster.small_disk();
     let mut report = TortureReport { mapped, disk, ..TortureReport::default() };
     (0..cluster.len()).try_for_each(|index| cluster.start(index))?;
     let shared = ClientContext::new(cluster.replicas());
     let begin = Instant::now();
     let watch = StatusPoller::begin(&shared);
-    let clients: Vec<_> = (0..settings.clients)
-        .map(|number| {
-            let mut client = TortureClient::new(number, settings.clients, settings.seed, &shared.replicas);
-            let shared = shared.clone();
-            thread::spawn(move || {
-                client.work(&shared);
-                client
-            })
-        })
-        .collect();
-    let writers = Writers::begin(WRITERS, &shared.replicas, 0);
-    let struck = inject_faults(settings, mode, &mut cluster, &shared, &watch, &writers.meter, &mut report);
-    writers.meter.load(0);
-    shared.stop.store(true, Ordering::Relaxed);
-    let clients: Vec<TortureClient> = clients.into_iter().map_while(|client| client.join().ok()).collect();
-    note(&mut report, struck)?;
-    if clients.len() < settings.clients {
-        return Err(TaskError::Cannot("the thread of a client panicked: a bug of the torture test".into()));
-    }
-    let finals = finish(&mut cluster, &shared, clients, writers, &mut report)?;
+    let writers = Writers::begin(if machine.is_none() { WRITERS } else { 0 }, &shared.replicas, 0);
+    let meter = writers.meter.clone();
+    let (count, seed, replicas) = (settings.clients, settings.seed, &shared.replicas);
+    let mut strike = |report: &mut TortureReport| {
+        let nemesis = nemesis(settings, &mut cluster, &shared, &watch, &meter)?;
+        let struck = inject_faults(settings, mode, machine.is_none(), nemesis, report);
+        meter.load(0);
+        note(report, struck)
+    };
+    let finals = match machine {
+        None => {
+            let clients = (0..count).map(|number| TortureClient::new(number, count, seed, replicas));
+            let clients = under_load(clients, TortureClient::work, &shared, || strike(&mut report))?;
+            restart(&mut cluster, &mut report)?;
+            read_store(&cluster, &shared, clients, writers, &mut report)?
+        }
+        Some(machine) => {
+            let clients = (0..count).map(|number| MachineClient::new(number, count, seed, replicas, machine));
+            let mut clients = under_load(clients, MachineClient::work, &shared, || strike(&mut report))?;
+            restart(&mut cluster, &mut report)?;
+            let finals = shared.ledger.begun();
+            if !clients.iter_mut().all(|client| client.query_finally(&shared)) {
+                note(&mut report, failed("a query got no reply after all faults were healed"))?;
+            }
+            finals
+        }
+    };
+    note(&mut report, cluster.ended())?;
+    let compared = compare(&cluster, &mut report);
+    note(&mut report, compared)?;
+    note(&mut report, cluster.end())?;
     report.counts = cluster.counts;
     report.leaders = watch.end();
-    let (history, response_gap, full, problem) = shared.ledger.close();
+    let (mut history, response_gap, full, problem) = shared.ledger.close();
     (report.response_gap, report.full) = (response_gap, full);
     report.findings.extend(problem);
-    count(&mut report, &history);
-    report.findings.extend(judge::judge(&history, finals).err());
+    count_operations(&mut report, &history);
+    let verdict = match machine {
+        None => judge::judge(&history, finals),
+        Some(machine) => {
+            history.notation = Notation::Bytes;
+            machine::judge(&history, machine)
+        }
+    };
+    report.findings.extend(verdict.err());
     report.seconds = begin.elapsed().as_secs();
     drop(cluster);
     if let Some(replayer) = &settings.replayer {
@@ -172,7 +213,8 @@ pub(crate) fn run(settings: &TortureSettings, binary: &Path, mode: Mode) -> Task
         note(&mut report, replayed)?;
     }
     if !report.findings.is_empty() {
-        shell::write(&settings.out.join("history.jsonl"), history.json_lines())?;
+        let path = settings.out.join("history.jsonl");
+        fs::write(&path, history.json_lines()).or_else(|why| cannot(format!("{}: {why}", path.display())))?;
     } else if !settings.keep {
         // The data is not needed any more, and files that cannot be removed do not affect the result.
         let _ = fs::remove_dir_all(&settings.out);
@@ -180,9 +222,30 @@ pub(crate) fn run(settings: &TortureSettings, binary: &Path, mode: Mode) -> Task
     Ok(report)
 }
 
+/// Runs each client on a thread of its own for as long as `strike` takes, and returns the clients.
+fn under_load<C: Send>(
+    clients: impl Iterator<Item = C>,
+    work: fn(&mut C, &ClientContext),
+    shared: &ClientContext,
+    strike: impl FnOnce() -> TortureResult,
+) -> TortureResult<Vec<C>> {
+    let mut clients: Vec<C> = clients.collect();
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            clients.iter_mut().map(|client| scope.spawn(move || work(client, shared))).collect();
+        // The scope waits for the clients, so they have to stop even after a panic.
+        let struck = catch_unwind(AssertUnwindSafe(strike));
+        shared.stop.store(true, Ordering::Relaxed);
+        let panics = threads.into_iter().filter_map(|thread| thread.join().err()).count();
+        struck.unwrap_or_else(|panic| resume_unwind(panic))?;
+        if panics > 0 { cannot("the thread of a client panicked: see its message above") } else { Ok(()) }
+    })?;
+    Ok(clients)
+}
+
 /// Replays every recorded incarnation, which must produce the same outputs in every turn.
-fn replay(replayer: &Path, recordings: &Path, report: &mut TortureReport) -> TaskResult {
-    let replayed = shell::output(shell::command(replayer).arg("replay").arg(recordings))?;
+fn replay(replayer: &Path, recordings: &Path, report: &mut TortureReport) -> TortureResult {
+    let replayed = shell::output(Command::new(replayer).arg("replay").arg(recordings))?;
     let output = String::from_utf8_lossy(&replayed.stdout);
     report.replayed = output.lines().filter(|line| line.starts_with("SAME")).count() as u64;
     let errors = String::from_utf8_lossy(&replayed.stderr);
@@ -199,7 +262,7 @@ fn replay(replayer: &Path, recordings: &Path, report: &mut TortureReport) -> Tas
     }
 }
 
-fn count(report: &mut TortureReport, history: &History) {
+fn count_operations(report: &mut TortureReport, history: &History) {
     report.operations = history.operations().len() as u64;
     for operation in history.operations() {
         match operation.ended.as_ref().map(|(_, end)| end) {
@@ -210,21 +273,38 @@ fn count(report: &mut TortureReport, history: &History) {
     }
 }
 
-/// Executes all rounds.
+/// Creates the nemesis and its log.
+fn nemesis<'a>(
+    settings: &TortureSettings,
+    cluster: &'a mut TortureCluster,
+    shared: &'a ClientContext,
+    watch: &'a StatusPoller,
+    meter: &'a WriteMeter,
+) -> TortureResult<Nemesis<'a>> {
+    let path = settings.out.join("nemesis.log");
+    let log =
+        File::create(&path).map_err(|why| TortureError::Cannot(format!("{}: {why}", path.display())))?;
+    Ok(Nemesis { cluster, shared, watch, meter, held: Vec::new(), log, aside: Vec::new() })
+}
+
+/// Executes all rounds. Without the store, those that need it are skipped.
 fn inject_faults(
     settings: &TortureSettings,
     mode: Mode,
-    cluster: &mut TortureCluster,
-    shared: &ClientContext,
-    watch: &StatusPoller,
-    meter: &WriteMeter,
+    has_store: bool,
+    mut nemesis: Nemesis<'_>,
     report: &mut TortureReport,
-) -> TaskResult {
-    let path = settings.out.join("nemesis.log");
-    let log = File::create(&path).map_err(|why| TaskError::Cannot(format!("{}: {why}", path.display())))?;
+) -> TortureResult {
+    let (cluster, shared) = (&*nemesis.cluster, nemesis.shared);
     let mut plan =
         TorturePlan::new(settings.seed, cluster.len(), cluster.small_disk().is_some(), cluster.disks_hang());
-    let mut nemesis = Nemesis { cluster, shared, watch, meter, held: Vec::new(), log, aside: Vec::new() };
+    let mut next = || loop {
+        match plan.next() {
+            round if has_store => return round,
+            round if round.faults.iter().any(|fault| fault.needs_store()) => {}
+            round => return Round { load: 0, ..round },
+        }
+    };
     let mut round = |number: u64, round: &Round| {
         report.rounds = number;
         report.kill_rounds += u64::from(round.faults.iter().any(|fault| fault.kills()));
@@ -246,7 +326,7 @@ fn inject_faults(
             }
             _ => {}
         }
-        round(number, &plan.next())?;
+        round(number, &next())?;
         if last_progress.elapsed() >= PROGRESS {
             last_progress = Instant::now();
             let (seconds, done) = (shared.ledger.elapsed().as_secs(), shared.ledger.done());
@@ -276,24 +356,26 @@ fn self_test_rounds(loses_writes: bool) -> Vec<Round> {
     rounds
 }
 
-/// Heals all faults and kills every process once more, so that what is read now comes from the journals. Then reads
-/// every key in both protocols, compares the replicas, stops all of them with SIGTERM and verifies their journals.
-/// Returns the number of the first operation that is a final read.
-fn finish(
-    cluster: &mut TortureCluster,
-    shared: &Arc<ClientContext>,
-    clients: Vec<TortureClient>,
-    writers: Writers,
-    report: &mut TortureReport,
-) -> TaskResult<usize> {
+/// Heals all faults and kills every process once more, so that what is read afterwards comes from the journals.
+fn restart(cluster: &mut TortureCluster, report: &mut TortureReport) -> TortureResult {
     note(report, cluster.heal())?;
     for index in 0..cluster.len() {
         note(report, cluster.kill(index))?;
     }
-    note(report, cluster.heal())?;
+    note(report, cluster.heal())
+}
+
+/// Reads every key in both protocols. Returns the number of the first operation that is a final read.
+fn read_store(
+    cluster: &TortureCluster,
+    shared: &Arc<ClientContext>,
+    clients: Vec<TortureClient>,
+    writers: Writers,
+    report: &mut TortureReport,
+) -> TortureResult<usize> {
     let finals = shared.ledger.begun();
     let keys: Arc<Vec<Key>> = Arc::new(shared.ledger.keys());
-    report.keys = keys.len() as u64;
+    report.keys = Some(keys.len() as u64);
     // The clients of each protocol together read every key.
     let count = clients.len();
     let readers: Vec<_> = clients
@@ -318,7 +400,7 @@ fn finish(
                 note(report, failed(why))?;
             }
             Err(_) => {
-                return Err(TaskError::Cannot(
+                return Err(TortureError::Cannot(
                     "the thread of a reader panicked: a bug of the torture test".into(),
                 ));
             }
@@ -333,10 +415,6 @@ fn finish(
     if let Some(leader) = cluster.replicas().iter().find(|replica| leads(replica)) {
         note(report, crowd::large_answers(leader).or_else(failed))?;
     }
-    note(report, cluster.ended())?;
-    let compared = compare(cluster, report);
-    note(report, compared)?;
-    note(report, cluster.end())?;
     Ok(finals)
 }
 
@@ -345,7 +423,7 @@ fn leads(replica: &ReplicaPorts) -> bool {
 }
 
 /// Checks that all replicas apply the same slots and then have equal states.
-fn compare(cluster: &TortureCluster, report: &mut TortureReport) -> TaskResult {
+fn compare(cluster: &TortureCluster, report: &mut TortureReport) -> TortureResult {
     let until = Instant::now() + TIMEOUT;
     loop {
         let replicas = cluster.replicas();

@@ -7,17 +7,22 @@
 
 use super::run::{self, Mode};
 use super::settings::TortureSettings;
-use crate::{TaskResult, failed};
+use crate::{TortureResult, failed};
+use seedfast_scenarios::replicated::TestedMachine;
 use std::path::Path;
 
-/// Runs both clusters.
-pub(crate) fn run(settings: &TortureSettings, binary: &Path) -> TaskResult {
+/// Checks that the torture detects lost writes, and reports nothing without them. `machine` is the state machine of
+/// `binary`, unless that is the store.
+///
+/// # Errors
+/// One of the two runs had the wrong result.
+pub fn run(settings: &TortureSettings, binary: &Path, machine: Option<&TestedMachine>) -> TortureResult {
     for loses_writes in [false, true] {
         let name = if loses_writes { "lossy" } else { "correct" };
         let mut own = settings.clone();
         own.out = settings.out.join(name);
         eprintln!("self-test: a {name} cluster");
-        let report = run::run(&own, binary, Mode::SelfTest { loses_writes })?;
+        let report = run::run(&own, binary, Mode::SelfTest { loses_writes }, machine)?;
         print!("{report}");
         let lost = report
             .findings

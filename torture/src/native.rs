@@ -47,11 +47,16 @@ impl Native {
             ReadMode::NotARead if self.random.below(8) == 0 => Verb::Once,
             ReadMode::NotARead => Verb::Command,
         };
+        self.call(verb, &payload, until)
+    }
+
+    /// Like [`ask`](Self::ask), for a request that is already encoded.
+    pub(crate) fn call(&mut self, verb: Verb, payload: &[u8], until: Instant) -> OperationOutcome {
         if self.random.below(200) == 0 {
             self.client.discard_session();
         }
         let before = self.client.invalid_frames();
-        let result = self.client.call(verb, &payload, until.saturating_duration_since(Instant::now()));
+        let result = self.client.call(verb, payload, until.saturating_duration_since(Instant::now()));
         if self.client.invalid_frames() > before {
             return OperationOutcome::InvalidResponse("a response could not be decoded".into());
         }

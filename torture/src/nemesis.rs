@@ -8,7 +8,7 @@ use super::plan::{FaultTarget, Round, TortureFault};
 use super::resp::RespConnection;
 use super::watch::{self, StatusPoller};
 use super::writer::WriteMeter;
-use crate::{TaskError, TaskResult, failed};
+use crate::{TortureError, TortureResult, failed};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -70,7 +70,7 @@ impl Nemesis<'_> {
     }
 
     /// Injects the round's faults, keeps them for its duration, heals them, and waits.
-    pub(crate) fn round(&mut self, number: u64, round: &Round) -> TaskResult {
+    pub(crate) fn round(&mut self, number: u64, round: &Round) -> TortureResult {
         let names: Vec<String> = round.faults.iter().map(TortureFault::to_string).collect();
         let leader = self.watch.leader().map_or("none".into(), |leader| format!("replica {}", leader + 1));
         let load = match round.load {
@@ -120,7 +120,7 @@ impl Nemesis<'_> {
     }
 
     /// Waits until clients receive responses again.
-    fn served(&mut self, before: u64, timeout: Duration, condition: &str) -> TaskResult {
+    fn served(&mut self, before: u64, timeout: Duration, condition: &str) -> TortureResult {
         let until = Instant::now() + timeout;
         while self.shared.ledger.done() < before + RESPONSES_WHEN_SERVED {
             if self.shared.spent.load(Ordering::Relaxed) {
@@ -153,7 +153,7 @@ impl Nemesis<'_> {
         }
     }
 
-    fn inject(&mut self, fault: TortureFault, target: usize) -> TaskResult {
+    fn inject(&mut self, fault: TortureFault, target: usize) -> TortureResult {
         let count = self.cluster.len();
         let pairs = move || (0..count).flat_map(move |from| (0..count).map(move |to| (from, to)));
         match fault {
@@ -250,7 +250,7 @@ impl Nemesis<'_> {
 
     /// Kills a replica, waits until the others have trimmed the slots that it lacks from their logs, restarts it behind
     /// links with latency [`LINK_LATENCY`], and checks that it catches up while clients continue to write.
-    fn return_far(&mut self, target: usize) -> TaskResult {
+    fn return_far(&mut self, target: usize) -> TortureResult {
         let count = self.cluster.len();
         self.cluster.kill(target)?;
         self.meter.load(64 << 10);
@@ -282,7 +282,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    fn copy_journals(&mut self) -> TaskResult {
+    fn copy_journals(&mut self) -> TortureResult {
         (0..self.cluster.len()).try_for_each(|index| self.cluster.kill(index))?;
         for index in 0..self.majority() {
             let journal = self.cluster.journal(index);
@@ -293,7 +293,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    fn restore_journals(&mut self) -> TaskResult {
+    fn restore_journals(&mut self) -> TortureResult {
         (0..self.cluster.len()).try_for_each(|index| self.cluster.kill(index))?;
         for (index, aside) in std::mem::take(&mut self.aside) {
             copy(&aside, &self.cluster.journal(index))?;
@@ -306,7 +306,9 @@ impl Nemesis<'_> {
     }
 }
 
-fn copy(from: &std::path::Path, to: &std::path::Path) -> TaskResult {
+fn copy(from: &std::path::Path, to: &std::path::Path) -> TortureResult {
     let copied = fs::copy(from, to);
-    copied.map(|_| ()).map_err(|why| TaskError::Cannot(format!("{} cannot be copied: {why}", from.display())))
+    copied
+        .map(|_| ())
+        .map_err(|why| TortureError::Cannot(format!("{} cannot be copied: {why}", from.display())))
 }

@@ -8,14 +8,14 @@ use super::cluster::{ClusterSetup, TortureCluster};
 use super::failover::{JOURNAL, WRITERS, conclude, wait_until_steady};
 use super::settings::TortureSettings;
 use super::writer::Writers;
-use crate::TaskResult;
+use crate::TortureResult;
 use seedfast_core::random::mix;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// Runs both parts, the second one `replacements` times.
-pub(super) fn run(settings: &TortureSettings, binary: &Path, replacements: u8) -> TaskResult {
+pub fn run(settings: &TortureSettings, binary: &Path, replacements: u8) -> TortureResult {
     let setup = ClusterSetup { journal: JOURNAL, disks: false, mapped: false, observed: false };
     let mut cluster = TortureCluster::format(settings, binary, setup)?;
     match settings.other_binary {
@@ -35,7 +35,7 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, replacements: u8) -
     conclude(settings, cluster, writers, changed)
 }
 
-fn upgrade(cluster: &mut TortureCluster, writers: &Writers, rounds: u8, seed: u64) -> TaskResult {
+fn upgrade(cluster: &mut TortureCluster, writers: &Writers, rounds: u8, seed: u64) -> TortureResult {
     for round in 0..u64::from(rounds) {
         let victims = 1 << wait_until_steady(cluster, writers)? | mix(mix(seed) ^ round);
         (0..cluster.len())
@@ -49,7 +49,7 @@ fn upgrade(cluster: &mut TortureCluster, writers: &Writers, rounds: u8, seed: u6
     wait_until_steady(cluster, writers).map(drop)
 }
 
-fn grow_and_shrink(cluster: &mut TortureCluster, writers: &Writers) -> TaskResult {
+fn grow_and_shrink(cluster: &mut TortureCluster, writers: &Writers) -> TortureResult {
     wait_until_steady(cluster, writers)?;
     for (before, after) in [(1, 2), (2, 3), (3, 4), (4, 5), (5, 4), (4, 3)] {
         writers.meter.reset();
@@ -65,7 +65,7 @@ fn grow_and_shrink(cluster: &mut TortureCluster, writers: &Writers) -> TaskResul
 }
 
 /// Replaces one of three replicas by a new one with the number `id`.
-fn replace(cluster: &mut TortureCluster, writers: &Writers, id: u8, seed: u64) -> TaskResult {
+fn replace(cluster: &mut TortureCluster, writers: &Writers, id: u8, seed: u64) -> TortureResult {
     let draw = |purpose: u64, count: u64| mix(mix(seed) ^ u64::from(id) << 8 ^ purpose) % count;
     let lost = draw(0, 3) as usize;
     cluster.destroy(lost)?;

@@ -7,7 +7,7 @@ use super::resp::RespConnection;
 use super::settings::TortureSettings;
 use super::watch;
 use super::writer::Writers;
-use crate::{TaskError, TaskResult, failed, shell};
+use crate::{TortureError, TortureResult, failed};
 use seedfast_kv::resp::answer::RespValue;
 use std::path::Path;
 use std::thread;
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Kills the leader `kills` times and prints how long writes were unavailable.
-pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> TaskResult {
+pub fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> TortureResult {
     let setup = ClusterSetup { journal: JOURNAL, disks: false, mapped: false, observed: false };
     let mut cluster = TortureCluster::format(settings, binary, setup)?;
     (0..cluster.len()).try_for_each(|index| cluster.start(index))?;
@@ -38,7 +38,9 @@ pub(super) fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> Task
                 false => fail_over(&mut cluster, &writers, &mut leader, settings.restart_after),
             };
             let gap = gap.map_err(|why| match why {
-                TaskError::Failed(why) => TaskError::Failed(format!("failover {number} of {kills}: {why}")),
+                TortureError::Failed(why) => {
+                    TortureError::Failed(format!("failover {number} of {kills}: {why}"))
+                }
                 cannot => cannot,
             })?;
             gaps.push(gap);
@@ -82,8 +84,8 @@ pub(super) fn conclude(
     settings: &TortureSettings,
     mut cluster: TortureCluster,
     writers: Writers,
-    measured: TaskResult,
-) -> TaskResult {
+    measured: TortureResult,
+) -> TortureResult {
     let (meter, read) = (writers.meter.clone(), writers.end());
     let verdict = measured.and_then(|()| match (meter.wrong(), read) {
         (Some(wrong), _) => failed(wrong),
@@ -92,7 +94,7 @@ pub(super) fn conclude(
     });
     match &verdict {
         Ok(()) => println!("no acknowledged write was lost ({} were acknowledged)", meter.written()),
-        Err(_) => eprintln!("data and logs are in {}", shell::name(&settings.out)),
+        Err(_) => eprintln!("data and logs are in {}", settings.out.display()),
     }
     drop(cluster);
     if verdict.is_ok() && !settings.keep {
@@ -113,7 +115,7 @@ fn fail_over(
     writers: &Writers,
     leader: &mut usize,
     delay: Duration,
-) -> TaskResult<Duration> {
+) -> TortureResult<Duration> {
     let meter = &writers.meter;
     meter.reset();
     cluster.kill(*leader)?;
@@ -127,7 +129,7 @@ fn fail_over(
 }
 
 /// Lets the leader hand over. Returns the longest time without a write until shortly after that.
-fn hand_over(cluster: &mut TortureCluster, writers: &Writers, leader: &mut usize) -> TaskResult<Duration> {
+fn hand_over(cluster: &mut TortureCluster, writers: &Writers, leader: &mut usize) -> TortureResult<Duration> {
     let until = Instant::now() + TIMEOUT;
     let connection = RespConnection::open(cluster.replicas()[*leader].resp, until);
     writers.meter.reset();
@@ -145,7 +147,7 @@ fn hand_over(cluster: &mut TortureCluster, writers: &Writers, leader: &mut usize
 }
 
 /// Waits until writes have been steady for [`STEADY`], and returns the leader's index.
-pub(super) fn wait_until_steady(cluster: &mut TortureCluster, writers: &Writers) -> TaskResult<usize> {
+pub(super) fn wait_until_steady(cluster: &mut TortureCluster, writers: &Writers) -> TortureResult<usize> {
     let until = Instant::now() + TIMEOUT;
     let mut since = None;
     loop {

@@ -75,6 +75,11 @@ pub(crate) enum TortureFault {
 }
 
 impl TortureFault {
+    /// Whether the fault consists of commands of the key-value store.
+    pub(crate) fn needs_store(self) -> bool {
+        matches!(self, TortureFault::Unread | TortureFault::TinyEntries | TortureFault::StoredReplies)
+    }
+
     /// Whether the fault kills a process.
     pub(crate) fn kills(self) -> bool {
         use TortureFault::{Kill, KillAll, KillAndRestartOthers, KillInSnapshot, KillMajority, KillTwice};

@@ -1,0 +1,109 @@
+//! Real processes are killed, stopped, disconnected and deprived of disk space while clients record their requests and
+//! responses, and the history is checked for linearizability (`docs/torture.md`). [`machine()`] does this with a user's
+//! server; `cargo xtask torture` calls the other functions.
+//!
+//! - `settings`: the options; `plan`: the rounds that follow from a seed
+//! - `cluster`: the processes; `link`: the proxies between them; `disk`: their disks, which can hang, be slow or
+//!   full
+//! - `crowd`: clients that exhaust resources; `writer`: clients that write large values without a pause
+//! - `client`: the operations, sent through `native` or `resp`; `ledger`: the history
+//! - `generated`: the clients of a user's state machine; `machine`: checks their history
+//! - `nemesis`: injects the faults of the plan; `watch`: observes which replica leads
+//! - `judge`: checks the history; `run`: one run of all this; `trial`: the self-test
+//! - `failover`: measures how long writes are unavailable when the leader is killed
+//! - `members`: grows, shrinks and repairs a cluster under load
+#![forbid(unsafe_code)]
+
+mod client;
+mod cluster;
+mod crowd;
+mod disk;
+mod failover;
+mod generated;
+mod judge;
+mod ledger;
+mod link;
+mod machine;
+mod members;
+mod native;
+mod nemesis;
+mod plan;
+mod resp;
+mod run;
+mod settings;
+mod shell;
+mod trial;
+mod watch;
+mod writer;
+
+pub use failover::run as failover;
+pub use members::run as members;
+pub use settings::{Extent, TortureSettings};
+pub use trial::run as self_test;
+
+use seedfast_scenarios::replicated::{Replicated, TestedMachine};
+use std::fmt;
+use std::path::Path;
+
+/// The reason why a torture did not pass.
+#[derive(Debug)]
+pub enum TortureError {
+    /// A check found a violation.
+    Failed(String),
+    /// The torture could not be run, because of its settings or of this machine.
+    Cannot(String),
+}
+
+impl fmt::Display for TortureError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (TortureError::Failed(why) | TortureError::Cannot(why)) = self;
+        f.write_str(why)
+    }
+}
+
+impl std::error::Error for TortureError {}
+
+/// The result of a torture.
+pub type TortureResult<T = ()> = Result<T, TortureError>;
+
+fn failed<T>(why: impl Into<String>) -> TortureResult<T> {
+    Err(TortureError::Failed(why.into()))
+}
+
+fn cannot<T>(why: impl Into<String>) -> TortureResult<T> {
+    Err(TortureError::Cannot(why.into()))
+}
+
+/// Tortures `binary`, a `seedfast-kv`, and prints the report.
+///
+/// # Errors
+/// The first violation, or why the torture could not be run.
+pub fn store(settings: &TortureSettings, binary: &Path) -> TortureResult {
+    torture(settings, binary, None)
+}
+
+/// Tortures `binary`, whose `main` is `seedfast_server::run` of the same machine, with the generators of `replicated`,
+/// and prints the report. The machine's replies must not depend on the time of its commands, which the checker does
+/// not have.
+///
+/// # Errors
+/// The first violation, or why the torture could not be run.
+pub fn machine<M: 'static>(
+    settings: &TortureSettings,
+    binary: impl AsRef<Path>,
+    replicated: &Replicated<M>,
+) -> TortureResult {
+    torture(settings, binary.as_ref(), Some(replicated.machine()))
+}
+
+fn torture(settings: &TortureSettings, binary: &Path, machine: Option<&TestedMachine>) -> TortureResult {
+    let report = run::run(settings, binary, run::Mode::Usual, machine)?;
+    print!("{report}");
+    report.findings.first().map_or(Ok(()), |first| {
+        failed(format!(
+            "{first} (seed {}; history and logs are in {})",
+            settings.seed,
+            settings.out.display()
+        ))
+    })
+}
