@@ -289,10 +289,7 @@ const LARGE_TYPES: [(&str, &str); 7] = [
         "Journal Leader Snapshots Fetching ConnectionState Pipe",
         "one state machine, whose invariants span its fields",
     ),
-    (
-        "Auditor Call Explorer ReferenceStore TrialRunner WorkloadClient",
-        "a model or driver, with the state that it checks",
-    ),
+    ("Auditor Call Explorer TrialRunner WorkloadClient", "a model or driver, with the state that it checks"),
 ];
 
 #[test]
