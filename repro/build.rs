@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Sources that can change a trace, relative to the workspace.
-const SOURCES: [&str; 7] = ["core", "sim", "runtime-sim", "kv", "scenarios", "repro", "Cargo.toml"];
+const SOURCES: [&str; 8] = ["core", "typed", "sim", "runtime-sim", "kv", "scenarios", "repro", "Cargo.toml"];
 
 fn main() {
     let root = workspace_root();

@@ -7,6 +7,7 @@
 //! - [`process`], [`input`], [`output`], [`outbox`], [`storage`]: the boundary (`docs/boundary.md` walks through it)
 //! - [`buffer`]: pooled, shared bytes; [`codec`]: bounds-checked little-endian fields
 //! - [`paxos`]: multi-Paxos with pipelining, batching, elections, read-index and catch-up (`docs/paxos.md`)
+//! - [`wal`]: a small write-ahead log for other protocols
 //! - [`groups`]: several groups in one process
 //! - [`machine`]: the state machine that a user of the core writes
 //! - [`runtime`]: the interface to the outside world, and the loop that drives a process from it
@@ -39,6 +40,7 @@ pub mod runtime;
 pub mod storage;
 pub mod time;
 pub mod transport;
+pub mod wal;
 
 pub use buffer::{Buffer, BufferMut, Pool};
 pub use contract::CONTRACTS;

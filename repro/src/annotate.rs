@@ -35,12 +35,12 @@ pub(crate) fn lines(findings: &Findings, saved: &Saved, missing: &[String]) -> S
         let line = ReplayHint::Seed.command(scenario, stuck.seed);
         found.push((format!("{scenario}: seed {} does not end", stuck.seed), format!("replay it: {line}")));
     }
-    for ((scenario, invariant), signature) in &findings.signatures {
+    for ((scenario, kind), signature) in &findings.signatures {
         let shown = &signature.examples[0];
         let path = saved.get(&shown.bundle.plan_hash);
         let bundle = path.map_or_else(String::new, |path| format!("\nits bundle: {}", path.display()));
         found.push((
-            format!("{scenario}: {invariant} broke in {}", count(signature.seeds, "seed")),
+            format!("{scenario}: {kind} broke in {}", count(signature.seeds, "seed")),
             format!("{}\nreplay it: {}{bundle}", shown.what, ReplayHint::Seed.command(scenario, shown.seed)),
         ));
     }

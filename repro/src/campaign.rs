@@ -79,7 +79,7 @@ impl Signature {
     }
 }
 
-/// Failures by scenario and invariant.
+/// Failures by scenario and kind: the invariant, and for a panic its place and message.
 pub type Signatures = BTreeMap<(&'static str, String), Signature>;
 
 /// The sums over the seeds that have been merged so far. An interrupted campaign continues from here.
@@ -91,7 +91,7 @@ pub struct Sums {
     pub is_over: bool,
     /// The sums of each scenario, in the campaign's order.
     pub tallies: Vec<Tally>,
-    /// Failures by scenario and invariant.
+    /// Failures by scenario and kind: the invariant, and for a panic its place and message.
     #[serde(with = "listed")]
     pub signatures: Signatures,
     /// Seeds of which two runs differed, the lowest ones first, a few for each scenario.
@@ -116,8 +116,7 @@ mod listed {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Signatures, D::Error> {
         let list = Vec::<Signature>::deserialize(from)?;
-        let keyed =
-            list.into_iter().map(|one| ((one.quickest.scenario, one.quickest.invariant.clone()), one));
+        let keyed = list.into_iter().map(|one| (one.quickest.key(), one));
         Ok(keyed.collect())
     }
 }
@@ -143,7 +142,7 @@ pub struct Findings {
     pub scenarios: Vec<(&'static str, Tally)>,
     /// The sums of all scenarios.
     pub total: Tally,
-    /// Failures by scenario and invariant.
+    /// Failures by scenario and kind: the invariant, and for a panic its place and message.
     pub signatures: Signatures,
     /// Seeds of which two runs differed, the lowest ones first, a few for each scenario. The tallies count all of them.
     pub mismatches: Vec<Mismatch>,

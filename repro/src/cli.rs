@@ -261,9 +261,12 @@ pub(crate) struct Shrink {
     pub(crate) what: String,
     /// The seed, after a scenario
     pub(crate) seed: Option<String>,
-    /// File for the shrunk bundle [default: SCENARIO-SEED-shrunk.repro]
+    /// File for the shrunk bundle [default: seedfast-failures/SCENARIO-SEED-shrunk.repro]
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
+    /// Also print the shrunk case as a test to paste
+    #[arg(long)]
+    pub(crate) test: bool,
     /// Stop after this time and write the simplest case so far
     #[arg(long = "for", value_name = "TIME", default_value = "2m", value_parser = nanoseconds)]
     pub(crate) limit: Duration,
@@ -309,6 +312,13 @@ pub fn main(scenarios: &[&'static dyn Scenario]) -> ExitCode {
         err: &mut err,
     };
     ExitCode::from(run_with(scenarios, std::env::args_os(), &mut console))
+}
+
+/// Runs the whole program as [`main`] does, for scenarios that are built at run time.
+pub fn main_with(scenarios: impl IntoIterator<Item = impl Scenario + 'static>) -> ExitCode {
+    // A worker that the watchdog gave up may use a scenario until the process ends.
+    let leaked = scenarios.into_iter().map(|scenario| &*Box::leak(Box::new(scenario)) as &dyn Scenario);
+    main(&leaked.collect::<Vec<_>>())
 }
 
 /// Runs the program with the given arguments (the program's name first) and output. Returns the exit code.

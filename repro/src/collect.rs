@@ -106,7 +106,7 @@ impl<'a> Collector<'a> {
         }
         if let Some(mut failure) = ran.failure {
             failure.repeats = repeats;
-            match sums.signatures.entry((failure.scenario, failure.invariant.clone())) {
+            match sums.signatures.entry(failure.key()) {
                 Entry::Vacant(place) => {
                     place.insert(Signature::new(failure));
                 }

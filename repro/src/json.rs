@@ -82,9 +82,9 @@ fn object(findings: &Findings, saved: &Saved) -> Map<String, Value> {
         "failed": findings.signatures.values().flat_map(|signature| &signature.examples)
             .map(|one| failure(one, saved)).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
-            .map(|((scenario, invariant), signature)| json!({
-                "scenario": scenario, "invariant": invariant, "seeds": signature.seeds,
-                "soonest": failure(&signature.quickest, saved),
+            .map(|((scenario, kind), signature)| json!({
+                "scenario": scenario, "invariant": signature.quickest.invariant, "kind": kind,
+                "seeds": signature.seeds, "soonest": failure(&signature.quickest, saved),
             })).collect::<Vec<_>>(),
         "mismatches": findings.mismatches.iter().map(|one| json!({
             "scenario": one.scenario, "seed": one.seed, "between": one.between,

@@ -78,18 +78,18 @@ fn suite(findings: &Findings, saved: &Saved, name: &str, tally: &Tally) -> Suite
 
 fn holds(findings: &Findings, saved: &Saved, name: &str, tally: &Tally) -> JunitOutcome {
     let (mut short, mut kinds, mut screens) = (Vec::new(), Vec::new(), String::new());
-    for ((scenario, invariant), signature) in &findings.signatures {
+    for ((scenario, kind), signature) in &findings.signatures {
         if scenario != &name {
             continue;
         }
         let first = &signature.examples[0];
         short.push(format!(
-            "{invariant} in {}, first in seed {}: {}",
+            "{kind} in {}, first in seed {}: {}",
             count(signature.seeds, "seed"),
             first.seed,
             first.what
         ));
-        kinds.push(invariant.as_str());
+        kinds.push(first.invariant.as_str());
         screens.push_str(&report::failure(signature, saved, Paint(false), ReplayHint::Seed));
     }
     let stuck = findings.stuck.as_ref().filter(|stuck| stuck.scenario.name() == name);

@@ -1,5 +1,6 @@
 //! Runs seeded fault schedules, whose scenarios judge them, and replays failures byte for byte.
 //!
+//! - [`prelude`]: what a protocol of your own and its scenario need
 //! - [`cli`]: the command line, for the scenarios of this repository or those of a user
 //! - [`campaign`]: many seeds on many workers, with a result that does not depend on the number of workers
 //! - [`rerun`]: runs a seed again and compares the bytes, and reports the first event that differs
@@ -22,6 +23,7 @@ mod events;
 pub mod execute;
 mod explore;
 mod explore_report;
+mod failure_kind;
 pub mod files;
 pub mod identity;
 mod json;
@@ -31,6 +33,7 @@ mod markup;
 mod merge;
 pub mod names;
 mod panics;
+pub mod prelude;
 mod progress;
 pub mod recorded;
 mod recording;

@@ -398,7 +398,7 @@ pub(crate) fn verdict(findings: &Findings, paint: Paint) -> String {
     let Findings { total, signatures, stuck, .. } = findings;
     let seeds = count(total.seeds, "seed");
     let kinds: Vec<String> =
-        signatures.keys().map(|(scenario, invariant)| format!("{invariant} in {scenario}")).collect();
+        signatures.keys().map(|(scenario, kind)| format!("{kind} in {scenario}")).collect();
     // A seed that does not end is not among those that were counted.
     let stuck =
         stuck.as_ref().map(|stuck| format!("seed {} of {} does not end", stuck.seed, stuck.scenario.name()));

@@ -23,7 +23,7 @@ use std::time::Duration;
 /// Default duration of a campaign if neither a number of seeds nor a duration was given.
 const DEFAULT_DURATION: Duration = Duration::from_secs(20);
 /// Default directory for bundles, without `--out`.
-const DEFAULT_DIRECTORY: &str = "seedfast-failures";
+pub(crate) const DEFAULT_DIRECTORY: &str = "seedfast-failures";
 
 /// The settings of a campaign, which its report repeats.
 pub(crate) struct RunSettings {

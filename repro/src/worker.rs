@@ -44,6 +44,13 @@ pub struct FailedSeed {
     pub repeats: bool,
 }
 
+impl FailedSeed {
+    /// Returns the scenario and the kind of the failure. Failures with equal keys are counted as one bug.
+    pub(crate) fn key(&self) -> (&'static str, String) {
+        (self.scenario, crate::failure_kind::of(&self.invariant, &self.what))
+    }
+}
+
 /// Number of events that a failure contains.
 const LAST_EVENTS: usize = 20;
 
@@ -149,8 +156,7 @@ struct Wanted(BTreeMap<(&'static str, String), (usize, u64)>);
 
 impl Wanted {
     fn is(&mut self, failure: &FailedSeed) -> bool {
-        let key = (failure.scenario, failure.invariant.clone());
-        let (seen, fewest) = self.0.entry(key).or_insert((0, u64::MAX));
+        let (seen, fewest) = self.0.entry(failure.key()).or_insert((0, u64::MAX));
         *seen += 1;
         let is_quickest = failure.event < *fewest;
         *fewest = failure.event.min(*fewest);

@@ -18,6 +18,7 @@ pub mod old_device;
 pub mod oracles;
 pub mod paxos_scene;
 pub mod probes;
+pub mod process_cluster;
 pub mod recorded;
 pub mod replicated;
 pub mod rested;

@@ -144,6 +144,7 @@ fn schedule(random: &mut Random) -> Schedule {
         turns: Turns { burst: sometimes(random, 500_000), burst_max: 200 * MICROS },
         clocks: Vec::new(),
         faults,
+        ..Schedule::default()
     }
 }
 

@@ -33,6 +33,7 @@ impl Schedule {
             return Err("`end` is 0: nothing would happen".into());
         }
         bounded("end", self.end)?;
+        bounded("restart_halted_after", self.restart_halted_after.unwrap_or_default())?;
         network(&self.network).map_err(|what| format!("`network`: {what}"))?;
         disk(&self.disk).map_err(|what| format!("`disk`: {what}"))?;
         turns(&self.turns).map_err(|what| format!("`turns`: {what}"))?;

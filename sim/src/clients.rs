@@ -17,7 +17,9 @@ use crate::timers::{NEVER, TimerCheck, Timers};
 use crate::trace::encode::Carried;
 use crate::trace::{fate, stop};
 use crate::world::World;
-use seedfast_core::{Buffer, BufferMut, ConnectionId, GroupId, Input, Instant, NodeId, Pool, SessionId};
+use seedfast_core::{
+    Buffer, BufferMut, ConnectionId, ControlCommand, GroupId, Input, Instant, NodeId, Pool, SessionId,
+};
 
 /// A client endpoint.
 #[derive(Debug, Default)]
@@ -100,20 +102,9 @@ impl World {
         let endpoint = self.node_count + c;
         match output {
             ClientOutput::Request { to, session, sequence, bytes } => {
-                let n = usize::from(to.0);
-                let id = self.next_id();
-                if n >= self.node_count {
-                    self.trace.client_request(self.now, c as u8, to.0, 0, session.0, sequence, id, &bytes);
-                    self.trace.fate(fate::NO_RECEIVER, 0, 0);
-                    return;
-                }
-                let connection = self.connect(c, n);
-                self.trace
-                    .client_request(self.now, c as u8, to.0, connection, session.0, sequence, id, &bytes);
-                let length = bytes.len();
-                let cargo = Cargo::Request { session: session.0, sequence, bytes };
-                self.stream(endpoint, n, id, connection, length, cargo);
+                self.send_request(c, to, Some((session, sequence)), bytes);
             }
+            ClientOutput::Control { to, bytes } => self.send_request(c, to, None, bytes),
             ClientOutput::Close { to } => {
                 let n = usize::from(to.0);
                 let Some(connected) = self.clients[c].connected.get_mut(n) else { return };
@@ -132,6 +123,24 @@ impl World {
                 self.arm_client(c, slot, due);
             }
         }
+    }
+
+    /// Sends a request with its session and sequence number, or an operator's command, which has neither.
+    fn send_request(&mut self, c: usize, to: NodeId, numbers: Option<(SessionId, u64)>, bytes: Buffer) {
+        let (endpoint, is_control) = (self.node_count + c, numbers.is_none());
+        let (session, sequence) = numbers.unwrap_or_default();
+        let n = usize::from(to.0);
+        let id = self.next_id();
+        if n >= self.node_count {
+            self.trace.client_request(self.now, c as u8, to.0, 0, session.0, sequence, id, &bytes);
+            self.trace.fate(fate::NO_RECEIVER, 0, 0);
+            return;
+        }
+        let connection = self.connect(c, n);
+        self.trace.client_request(self.now, c as u8, to.0, connection, session.0, sequence, id, &bytes);
+        let length = bytes.len();
+        let cargo = Cargo::Request { session: session.0, sequence, is_control, bytes };
+        self.stream(endpoint, n, id, connection, length, cargo);
     }
 
     fn connect(&mut self, c: usize, n: usize) -> u64 {
@@ -252,7 +261,7 @@ impl World {
             }
         }
         match cargo {
-            Cargo::Request { session, sequence, bytes } => {
+            Cargo::Request { session, sequence, is_control, bytes } => {
                 let node = &self.nodes[n];
                 let known = &mut self.connections[connection as usize - 1];
                 if known.incarnation == 0 && node.process.is_some() {
@@ -264,12 +273,17 @@ impl World {
                     self.break_connection(connection);
                     return;
                 }
-                let input = Input::Request {
-                    connection: ConnectionId(connection),
-                    group: GroupId(0),
-                    session: SessionId(session),
-                    sequence,
-                    bytes,
+                let connection = ConnectionId(connection);
+                let input = if is_control {
+                    Input::Control(ControlCommand { connection, bytes })
+                } else {
+                    Input::Request {
+                        connection,
+                        group: GroupId(0),
+                        session: SessionId(session),
+                        sequence,
+                        bytes,
+                    }
                 };
                 self.arrive(n, input, Carried { id, changed: false }, scene);
             }

@@ -29,6 +29,8 @@ pub(crate) enum Cargo {
     Request {
         session: u64,
         sequence: u64,
+        /// Whether it is an operator's command.
+        is_control: bool,
         bytes: Buffer,
     },
     Response {

@@ -1,7 +1,8 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
+use seedfast_core::{Input, Now, Outbox, Process};
 use std::cell::RefCell;
-use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, set_hook, take_hook};
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::sync::Once;
 
 #[derive(Default)]
@@ -54,6 +55,19 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, String> {
         catching.depth -= 1;
         result.map_err(|_| std::mem::take(&mut catching.message))
     })
+}
+
+/// Runs a turn. If the process panics, the turn's only output is a halt.
+#[cold]
+pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, out: &mut Outbox) {
+    let Err(message) = catch(|| process.turn(now, input, out)) else { return };
+    if message.starts_with("contract ") {
+        // A broken contract is a verdict, so it goes on to the `catch` around the run.
+        CATCHING.with_borrow_mut(|catching| catching.message = message);
+        resume_unwind(Box::new(()));
+    }
+    out.take_from(0, &mut Vec::new());
+    out.halt(&format!("panicked: {message}"));
 }
 
 #[cfg(test)]

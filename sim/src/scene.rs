@@ -125,6 +125,14 @@ pub enum ClientOutput {
         /// The encoded request.
         bytes: Buffer,
     },
+    /// Sends an operator's command to a node, on the same connection as requests. The node receives
+    /// [`Input::Control`](seedfast_core::Input::Control).
+    Control {
+        /// The node to send to.
+        to: NodeId,
+        /// The command, in the encoding of the process.
+        bytes: Buffer,
+    },
     /// Drops the connection to a node; responses still in transit are lost.
     Close {
         /// The node whose connection is dropped.
@@ -370,6 +378,12 @@ pub trait Scenario: Sync {
     /// Returns what runs the plans, if that cannot be a world on a thread of the caller.
     fn executor(&self) -> Option<&dyn crate::PlanExecutor> {
         None
+    }
+
+    /// Names of the workload's parameters that shrinking must not change, such as one that switches a known bug off:
+    /// with another value, a simpler run could break the same invariant for another reason.
+    fn pinned(&self) -> Vec<&'static str> {
+        Vec::new()
     }
 
     /// Creates the processes, clients and checks for one run of a plan.

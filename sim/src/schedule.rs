@@ -31,6 +31,14 @@ pub struct Schedule {
     /// 0 stands for [`FRAME_LIMIT`](crate::FRAME_LIMIT).
     #[serde(default, skip_serializing_if = "is_zero")]
     pub frame_limit: u32,
+    /// Time after which a process that halted is restarted, as by a service manager; it stays down until a `Restart`
+    /// or `Heal` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_halted_after: Option<Nanos>,
+    /// Whether a panic in a turn halts the process instead of failing the run, so that its consequences can be judged.
+    /// The outputs of that turn are discarded. A broken contract still fails the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub halt_on_panic: bool,
     /// Behaviour of every link, unless a fault changes it.
     pub network: Network,
     /// Behaviour of every device, unless a fault changes it.

@@ -224,7 +224,11 @@ impl World {
             _ => None,
         };
         self.running = Some(n as u8);
-        process.turn(now, input, &mut self.out);
+        if self.halt_on_panic {
+            crate::panics::turn_or_halt(process, now, input, &mut self.out);
+        } else {
+            process.turn(now, input, &mut self.out);
+        }
         self.running = None;
         if let Some(buffer) = buffer {
             self.out.pool().recycle(buffer);
@@ -340,7 +344,7 @@ impl World {
             // An incarnation that was running when faults ended halted because of an earlier error. That error is
             // over, so the process is restarted, as an operator would do.
             let over = self.nodes[n].incarnation_at_heal == Some(self.nodes[n].incarnation);
-            self.crash(n, Loss::Process, over.then_some(RESTARTED), 0, scene);
+            self.crash(n, Loss::Process, over.then_some(RESTARTED).or(self.restart_halted_after), 0, scene);
             return;
         }
         if let Some(pending) = crash {

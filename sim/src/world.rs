@@ -68,6 +68,8 @@ pub struct World {
     pub(crate) turns: Turns,
     /// The maximum length of a frame, in bytes.
     pub(crate) frame_limit: u32,
+    pub(crate) restart_halted_after: Option<u64>,
+    pub(crate) halt_on_panic: bool,
     pub(crate) end: u64,
     pub(crate) faults: Vec<Fault>,
     pub(crate) active: Vec<Active>,
@@ -121,6 +123,8 @@ impl World {
             disk: Disk::default(),
             turns: Turns::default(),
             frame_limit: FRAME_LIMIT,
+            restart_halted_after: None,
+            halt_on_panic: false,
             end: 0,
             faults: Vec::new(),
             active: Vec::new(),
@@ -152,6 +156,8 @@ impl World {
         self.client_count = usize::from(schedule.clients);
         (self.network, self.disk, self.turns) = (schedule.network, schedule.disk, schedule.turns);
         self.frame_limit = if schedule.frame_limit == 0 { FRAME_LIMIT } else { schedule.frame_limit };
+        (self.restart_halted_after, self.halt_on_panic) =
+            (schedule.restart_halted_after, schedule.halt_on_panic);
         self.end = schedule.end;
         self.checks = scene.checks_every_turn();
 

@@ -36,20 +36,19 @@ impl Trial {
     }
 }
 
-/// What broke: the invariant and, for a panic, the place in the code. Two failures are the same only if both are equal.
+/// What broke: the invariant and, for a panic, its place and message. Two failures are the same only if all are equal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FailureKind {
     pub(crate) invariant: String,
-    place: Option<String>,
+    kind: String,
 }
 
 impl FailureKind {
     /// Returns the signature of a run; `None` if no invariant broke.
     pub(crate) fn of(outcome: &Outcome) -> Option<Self> {
         let violation = &outcome.broken.as_ref()?.violation;
-        let is_panic = violation.invariant == "panic";
-        let place = violation.what.rsplit_once(" (").map(|(_, place)| place.to_owned());
-        Some(FailureKind { invariant: violation.invariant.clone(), place: place.filter(|_| is_panic) })
+        let kind = crate::failure_kind::of(&violation.invariant, &violation.what);
+        Some(FailureKind { invariant: violation.invariant.clone(), kind })
     }
 }
 
@@ -112,7 +111,20 @@ pub(crate) fn digits(number: u64) -> u32 {
 /// Returns the cost of `case` for a scenario whose calm workload is `calm`.
 pub(crate) fn cost(case: &Trial, calm: &BTreeMap<String, u64>) -> Cost {
     let Plan { workload, schedule } = &case.plan;
-    let Schedule { nodes, clients, end, frame_limit, network, disk, turns, clocks, faults } = schedule;
+    // What happens after a halt or a panic is the scenario's decision, which shrinking leaves alone.
+    let Schedule {
+        nodes,
+        clients,
+        end,
+        frame_limit,
+        network,
+        disk,
+        turns,
+        clocks,
+        faults,
+        restart_halted_after: _,
+        halt_on_panic: _,
+    } = schedule;
     let endpoints = u64::from(*nodes) + u64::from(*clients);
     let mut cost = Cost {
         faults: faults.len(),

@@ -182,6 +182,12 @@ pub(crate) fn settings(case: &Trial, calm: &BTreeMap<String, u64>) -> Vec<String
     }
     lines.extend(of_network(network).into_iter().map(|line| format!("network: {line}")));
     lines.extend(of_disk(disk).into_iter().map(|line| format!("devices: {line}")));
+    if case.plan.schedule.halt_on_panic {
+        lines.push("processes: halt when they panic".to_owned());
+    }
+    if let Some(after) = case.plan.schedule.restart_halted_after {
+        lines.push(format!("processes: restart {} after a halt", time(after)));
+    }
     if turns.burst > 0 {
         lines.push(format!("bursts: {} ppm, up to {}", turns.burst, time(turns.burst_max)));
     }

@@ -115,7 +115,10 @@ pub(crate) fn shrink_case(
     let seen = seen.ok_or(ShrinkError::Differs)?;
     lab.deadline = Some(began + means.limit);
     let calm = scenario.calm();
-    let mut search = Search::new(&mut lab, calm.clone(), case, seen, tick);
+    // A pinned number is its own goal, so every change of it costs more.
+    let (pinned, mut goal) = (scenario.pinned(), calm.clone());
+    goal.extend(case.plan.workload.clone().into_iter().filter(|(name, _)| pinned.contains(&name.as_str())));
+    let mut search = Search::new(&mut lab, goal, case, seen, tick);
     search.run()?;
     let Search { case, seen, .. } = search;
     let (outcome, trace) = record(scenario, &case)?;
@@ -192,13 +195,22 @@ pub(crate) fn shrink(
             return Ok(3);
         }
     };
-    let path = options.out.clone().unwrap_or_else(|| shrunk.file_name().into());
+    let path = match &options.out {
+        Some(path) => path.clone(),
+        None => {
+            let directory = Path::new(crate::run::DEFAULT_DIRECTORY);
+            files::prepare_directory(directory)?;
+            directory.join(shrunk.file_name())
+        }
+    };
     files::write(&path, shrunk.text(&path)?.as_bytes())?;
     if options.json {
         printed(console, &format!("{}\n", shrunk.json(Some(&path))?))?;
     } else {
         let mut text = shrunk.summary(Some(&path), console.paint());
-        let _ = write!(text, "\n{}", regression::test(&shrunk)?);
+        if options.test {
+            let _ = write!(text, "\n{}", regression::test(&shrunk)?);
+        }
         printed(console, &text)?;
     }
     Ok(0)

@@ -87,7 +87,7 @@ impl Play {
         for output in outputs.0 {
             match output {
                 ClientOutput::Timer { at, .. } => self.alarm = at.map(Instant::as_nanos),
-                ClientOutput::Close { .. } => {}
+                ClientOutput::Close { .. } | ClientOutput::Control { .. } => {}
                 ClientOutput::Request { to, session, sequence, bytes } => {
                     let Request { verb, acknowledged_below, payload } =
                         Request::decode(&bytes).expect("well-formed");

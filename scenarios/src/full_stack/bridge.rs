@@ -131,6 +131,7 @@ pub async fn play<R: Runtime>(
                     });
                     post(&link.requests, BridgedRequest { session, sequence, bytes });
                 }
+                ClientOutput::Control { .. } => unreachable!("clients of the workload send only requests"),
                 ClientOutput::Close { to } => {
                     if let Some(link) = links[usize::from(to.0)].take() {
                         link.task.cancel();

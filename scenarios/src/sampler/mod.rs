@@ -202,6 +202,7 @@ impl Sketch {
             turns: self.turns,
             clocks: self.clocks,
             faults: self.faults,
+            ..Schedule::default()
         };
         let config = paxos_scene::config(self.nodes, &self.workload);
         let bound = Deadlines::of(&config, &schedule, &self.workload).converged(self.workload.commands);

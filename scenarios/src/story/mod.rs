@@ -92,6 +92,7 @@ impl Story {
             turns: Turns::default(),
             clocks: Vec::new(),
             faults: Vec::new(),
+            ..Schedule::default()
         };
         let mut scene = StoryScene::new(nodes, settings, machine);
         let mut world = World::new();

@@ -143,3 +143,19 @@ fn a_test_can_send_requests_and_inject_faults() {
     assert_eq!((world.incarnation(NodeId(0)).0, world.now()), (2, at(20)));
     assert_eq!(world.finish(&mut stage, &mut NoTrace).sim_nanos, 20 * MS);
 }
+
+#[test]
+fn a_client_can_send_an_operators_command() {
+    let mut stage = Stage::new(|_, _, input, out| {
+        if let Input::Control(command) = input {
+            out.respond(command.connection, command.bytes);
+        }
+    });
+    stage.client = |_, input, out| {
+        if let ClientInput::Start { .. } = input {
+            out.push(ClientOutput::Control { to: NodeId(0), bytes: vec![7].into() });
+        }
+    };
+    run(1, &one_client(), &mut stage);
+    assert_eq!(responses(&stage), [(2 * MS, 7)]);
+}

@@ -12,3 +12,4 @@ mod media_mix;
 mod network_faults;
 mod nvm;
 mod process_faults;
+mod wal;

@@ -341,3 +341,24 @@ fn an_invalid_schedule_is_a_violation_and_not_a_panic() {
     let unknown_node = with(calm(2), 0, crash(7, Cut::Now, None));
     assert!(unknown_node.check().is_err_and(|why| why.contains("there is no node 7")));
 }
+
+#[test]
+fn on_request_a_panic_halts_the_process_and_it_is_restarted() {
+    let panics: Behaviour = |toy, now, input, out| {
+        beacon(toy, now, input, out);
+        assert!(toy.count < 3, "three is too much");
+    };
+    let received = |restart_halted_after| {
+        let schedule = Schedule { end: 50 * MS, halt_on_panic: true, restart_halted_after, ..calm(2) };
+        let mut stage = Stage::new(panics);
+        assert_eq!(run(1, &schedule, &mut stage).broken, None);
+        stage.reports_of(1).iter().map(|(at, bytes)| (at / MS, bytes[0])).collect::<Vec<_>>()
+    };
+    // The message of the turn that panics is never sent.
+    assert_eq!(received(None), [(1, 0), (11, 1)]);
+    assert_eq!(received(Some(5 * MS)), [(1, 0), (11, 1), (26, 0), (36, 1)]);
+
+    let mut stage = Stage::new(|_, _, _, _| panic!("contract I7 (ensures): a ballot went back"));
+    let broken = run(1, &Schedule { halt_on_panic: true, ..calm(1) }, &mut stage).broken;
+    assert_eq!(broken.expect("a violation").violation.invariant, "I7");
+}

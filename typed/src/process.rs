@@ -1,0 +1,118 @@
+//! A protocol whose messages are values, and the process around it.
+
+use crate::{decode, encode};
+use seedfast_core::random::Random;
+use seedfast_core::{
+    Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, Process, Start, TimerId,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::{Debug, Display};
+use std::io::Write;
+use std::marker::PhantomData;
+
+/// One node of a protocol. Each call is one turn.
+pub trait TypedProcess: Sized {
+    /// The messages between nodes. Traces show their `Debug` form. The variant of an enum is the [`Kind`] of the
+    /// message, by which a schedule can starve it.
+    type Message: Serialize + DeserializeOwned + Debug;
+
+    /// Begins an incarnation.
+    fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>);
+
+    /// Processes a message. It may be late, duplicated or reordered; damaged ones are discarded before.
+    fn receive(&mut self, from: NodeId, message: Self::Message, cx: &mut Context<'_, Self>);
+
+    /// Processes a timer that is due.
+    fn timer(&mut self, _id: TimerId, _cx: &mut Context<'_, Self>) {}
+
+    /// Processes any other input, such as a client's request, a completion or the end of a burst.
+    fn input(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
+}
+
+/// The environment of one turn of a [`TypedProcess`].
+pub struct Context<'a, P> {
+    /// The id of this node.
+    pub node: NodeId,
+    /// All nodes, including this one.
+    pub nodes: PeerSet,
+    /// The readings of this node's clocks.
+    pub now: Now,
+    /// A generator that is seeded with the entropy of this incarnation.
+    pub random: &'a mut Random,
+    /// The outputs of the turn, for storage, responses and probes.
+    pub out: &'a mut Outbox,
+    protocol: PhantomData<P>,
+}
+
+impl<P: TypedProcess> Context<'_, P> {
+    /// Sends a message to another node.
+    pub fn send(&mut self, to: NodeId, message: &P::Message) {
+        self.multicast(PeerSet::one(to), message);
+    }
+
+    /// Sends a message to all other nodes.
+    pub fn broadcast(&mut self, message: &P::Message) {
+        self.multicast(self.nodes, message);
+    }
+
+    /// Sends a message to the other nodes among `to`. It is encoded once.
+    pub fn multicast(&mut self, to: PeerSet, message: &P::Message) {
+        let frame = encode(message, self.out.buffer());
+        // Postcard begins an enum with the index of its variant.
+        self.out.send(to.without(self.node), Kind(frame[0]), GroupId(0), frame);
+    }
+
+    /// Sets a timer, replacing its former setting.
+    pub fn set_timer(&mut self, id: TimerId, after: Duration) {
+        self.out.timer(id, Some(self.now.monotonic + after));
+    }
+
+    /// Reports a line to the judges. Call it before the effect that makes the line true for other nodes: a crash keeps
+    /// or discards it together with the next effect.
+    pub fn log(&mut self, line: impl Display) {
+        self.out.observe(ObservationKind::LOG, |bytes| {
+            write!(bytes, "{line}").expect("writing to a vector cannot fail");
+        });
+    }
+}
+
+/// The [`Process`] of a [`TypedProcess`].
+pub struct Typed<P> {
+    protocol: P,
+    node: NodeId,
+    nodes: PeerSet,
+    random: Random,
+}
+
+impl<P: TypedProcess> Typed<P> {
+    /// Wraps one node of a cluster that consists of `nodes`.
+    pub fn new(protocol: P, nodes: PeerSet) -> Self {
+        // `Start` replaces the id and the generator before the protocol runs.
+        Typed { protocol, node: NodeId(0), nodes, random: Random::from_seed(0) }
+    }
+}
+
+impl<P: TypedProcess> Process for Typed<P> {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if let Input::Start(start) = &input {
+            (self.node, self.random) = (start.node, Random::new(&start.entropy));
+        }
+        let Typed { protocol, node, nodes, random } = self;
+        let cx = &mut Context { node: *node, nodes: *nodes, now, random, out, protocol: PhantomData };
+        match input {
+            Input::Start(start) => protocol.start(&start, cx),
+            Input::Receive { from, frame, .. } => {
+                if let Ok(message) = decode(&frame) {
+                    protocol.receive(from, message, cx);
+                }
+            }
+            Input::Timer { id } => protocol.timer(id, cx),
+            input => protocol.input(input, cx),
+        }
+    }
+
+    fn describe(&self, _kind: Kind, frame: &[u8]) -> Option<String> {
+        decode::<P::Message>(frame).ok().map(|message| format!("{message:?}"))
+    }
+}
