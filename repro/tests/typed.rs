@@ -88,7 +88,7 @@ impl TypedProcess for Elector {
 
 fn election(sends_early: u64) -> ProcessCluster {
     let elector =
-        |setup: &ClusterSetup| Elector { sends_early: setup.setting("early") == 1, ..Elector::default() };
+        |setup: &ProcessSetup| Elector { sends_early: setup.setting("early") == 1, ..Elector::default() };
     ProcessCluster::new("durable-election", 3, move |setup| Typed::new(elector(setup), setup.nodes))
         .setting("early", sends_early..=sends_early)
         .agree("one-leader", |line| line.after("leads term "))

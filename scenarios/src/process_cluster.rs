@@ -15,13 +15,13 @@ const CAPACITY: u64 = 16 << 20;
 
 /// What a [`ProcessCluster`] passes to the function that creates its processes.
 #[derive(Clone, Debug)]
-pub struct ClusterSetup {
+pub struct ProcessSetup {
     /// All nodes. Shrinking may leave fewer than the scenario has.
     pub nodes: PeerSet,
     workload: BTreeMap<String, u64>,
 }
 
-impl ClusterSetup {
+impl ProcessSetup {
     /// Returns the value of a [setting](ProcessCluster::setting) in this run.
     ///
     /// # Panics
@@ -31,7 +31,7 @@ impl ClusterSetup {
     }
 }
 
-type ProcessFactory = Arc<dyn Fn(&ClusterSetup) -> Box<dyn Process> + Send + Sync>;
+type ProcessFactory = Arc<dyn Fn(&ProcessSetup) -> Box<dyn Process> + Send + Sync>;
 type ScheduleEdit = Arc<dyn Fn(&mut Schedule) + Send + Sync>;
 
 /// A cluster of equal processes. Faults strike for three seconds; the run ends a second after the last deadline of its
@@ -53,7 +53,7 @@ impl ProcessCluster {
     pub fn new<P: Process + 'static>(
         name: &'static str,
         nodes: u8,
-        process: impl Fn(&ClusterSetup) -> P + Send + Sync + 'static,
+        process: impl Fn(&ProcessSetup) -> P + Send + Sync + 'static,
     ) -> Self {
         ProcessCluster {
             name,
@@ -138,7 +138,7 @@ impl Scenario for ProcessCluster {
         let nodes = PeerSet::first(plan.schedule.nodes.into());
         Ok(Box::new(ProcessClusterScene {
             factory: self.factory.clone(),
-            setup: ClusterSetup { nodes, workload: plan.workload.clone() },
+            setup: ProcessSetup { nodes, workload: plan.workload.clone() },
             judge: LogJudge::new(&self.judges),
             end: Instant::from_nanos(plan.schedule.end),
         }))
@@ -147,7 +147,7 @@ impl Scenario for ProcessCluster {
 
 struct ProcessClusterScene {
     factory: ProcessFactory,
-    setup: ClusterSetup,
+    setup: ProcessSetup,
     judge: LogJudge,
     end: Instant,
 }

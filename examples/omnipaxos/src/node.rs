@@ -49,7 +49,7 @@ struct HeldOutputs<const S: bool> {
 }
 
 pub(crate) struct OmniNode<const S: bool> {
-    setup: ClusterSetup,
+    setup: ProcessSetup,
     wal: Option<Wal>,
     is_recovered: bool,
     links: FifoLinks,
@@ -67,7 +67,7 @@ fn pid(node: NodeId) -> u64 {
 }
 
 impl<const S: bool> OmniNode<S> {
-    pub(crate) fn new(setup: &ClusterSetup) -> Self {
+    pub(crate) fn new(setup: &ProcessSetup) -> Self {
         let (links, instances, held) = Default::default();
         OmniNode {
             setup: setup.clone(),

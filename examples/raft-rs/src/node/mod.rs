@@ -42,7 +42,7 @@ struct RaftNode {
     random: Random,
     raft: RawNode<RaftStorage>,
     wal: Wal,
-    readies: ready::ReadyQueue,
+    readies: ready::RaftReadies,
     application: apply::RaftApplication,
     requests: requests::RaftRequests,
     ticks: u64,

@@ -26,7 +26,7 @@ struct PendingReady {
 }
 
 #[derive(Default)]
-pub(super) struct ReadyQueue {
+pub(super) struct RaftReadies {
     /// The readies that are written in the background, in order.
     pending: VecDeque<PendingReady>,
     /// The ready whose write blocks the node.
@@ -39,7 +39,7 @@ pub(super) struct ReadyQueue {
     commit_unwritten_since: Option<u64>,
 }
 
-impl ReadyQueue {
+impl RaftReadies {
     pub(super) fn is_blocked(&self) -> bool {
         self.blocking.is_some()
     }
