@@ -112,14 +112,18 @@ pub(crate) fn make_with(
     filled
 }
 
-/// Creates `directory` and its parents. Returns false if it already existed.
+/// Creates `directory` and its parents, durably. Returns false if it already existed.
 fn create(directory: &Path) -> io::Result<bool> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.map_or(Ok(()), fs::create_dir_all)?;
-    match fs::create_dir(directory) {
-        Err(why) if why.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-        made => made.map(|()| true),
+    if let Some(missing) = parent.filter(|parent| !parent.exists()) {
+        create(missing)?;
     }
+    match fs::create_dir(directory) {
+        Err(why) if why.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
+        made => made?,
+    }
+    // Otherwise a loss of power could take the directory, with all the votes that were synced into it.
+    fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all().map(|()| true)
 }
 
 /// Fills an empty directory. If two processes do this at the same time, the one that creates the journal continues, and
