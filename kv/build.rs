@@ -8,9 +8,12 @@ fn main() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let root = package.parent().unwrap_or(package);
     let mut files = Vec::new();
-    for name in ["core/src", "kv/src"] {
-        collect(&root.join(name), &mut files);
-        println!("cargo::rerun-if-changed={}", root.join(name).display());
+    // A published package has no core beside it, and cargo would rerun this in every build for a missing path.
+    for directory in
+        [root.join("core/src"), package.join("src")].iter().filter(|directory| directory.exists())
+    {
+        collect(directory, &mut files);
+        println!("cargo::rerun-if-changed={}", directory.display());
     }
     files.sort();
     // FNV-1a with 64 bits, which distinguishes builds but is not cryptographic.

@@ -26,7 +26,7 @@ fn main() {
     let mut files = Vec::new();
     for name in SOURCES {
         collect(&root.join(name), &mut files);
-        println!("cargo::rerun-if-changed={}", root.join(name).display());
+        watch(&root.join(name));
     }
     files.sort();
     let mut sources = Fnv::new();
@@ -41,7 +41,7 @@ fn main() {
         hash.add(&bytes);
         hash.hex()
     });
-    println!("cargo::rerun-if-changed={}", lock_path.display());
+    watch(&lock_path);
     watch_git(&root);
 
     let unknown = || "unknown".to_owned();
@@ -59,15 +59,20 @@ fn workspace_root() -> PathBuf {
     package.parent().map_or_else(|| package.clone(), Path::to_path_buf)
 }
 
+/// Reruns this script when a path changes. Cargo would rerun it in every build for a path that is missing, as all of
+/// these are in a published package.
+fn watch(path: &Path) {
+    if path.exists() {
+        println!("cargo::rerun-if-changed={}", path.display());
+    }
+}
+
 /// Reruns this script after each commit. A new commit on the same branch changes the branch's file, not `HEAD`.
 fn watch_git(root: &Path) {
     let names = ["HEAD", "logs/HEAD", "packed-refs"];
     for name in names {
         if let Some(path) = git(root, &["rev-parse", "--git-path", name]) {
-            let path = root.join(path);
-            if path.exists() {
-                println!("cargo::rerun-if-changed={}", path.display());
-            }
+            watch(&root.join(path));
         }
     }
 }

@@ -11,14 +11,19 @@ use std::time::Instant;
 /// Number of seeds of the campaign in each CI run. The first seed is derived from the commit.
 const CAMPAIGN: &str = "10000";
 
+/// The crates that only this repository uses.
+const UNPUBLISHED: [&str; 5] =
+    ["xtask", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-register"];
+
 /// A step: its name and its function.
 type CiStep = (&'static str, fn() -> TaskResult);
 
 /// The steps: cheap checks first, and the tests last, so that their counts are at the end of the output.
-const STEPS: [CiStep; 9] = [
+const STEPS: [CiStep; 10] = [
     ("format", format),
     ("clippy", clippy),
     ("edges", edges::run),
+    ("packages and their documentation", packages),
     ("release builds and specification", builds_and_specification),
     ("golden hashes", || golden::run(&Options::default())),
     ("determinism", || determinism::run(&Options::default())),
@@ -61,6 +66,20 @@ fn clippy() -> TaskResult {
     component("clippy", "clippy")?;
     let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
     shell::run(shell::cargo().args(arguments))
+}
+
+/// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
+/// files, so the packages are not built again.
+fn packages() -> TaskResult {
+    let mut package = shell::cargo();
+    package.args(["package", "--quiet", "--locked", "--workspace", "--no-verify", "--allow-dirty"]);
+    let mut doc = shell::cargo();
+    doc.args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"])
+        .env("RUSTDOCFLAGS", "-D warnings");
+    for name in UNPUBLISHED {
+        package.args(["--exclude", name]);
+    }
+    shell::run(&mut package).and_then(|()| shell::run(&mut doc))
 }
 
 /// Runs both at the same time, because the end of a release build uses only one processor.

@@ -167,7 +167,7 @@ pub enum Observation {
     Refused {
         /// The sender that the transport reports.
         from: NodeId,
-        /// The reason, as the number of a [`Refusal`](super::wire::Refusal).
+        /// The reason, as the number of a refusal in [`wire`](super::wire).
         why: u8,
     },
     /// This replica stopped by itself and does nothing until it is restarted, for example after a failed sync or

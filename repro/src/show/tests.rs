@@ -4,11 +4,11 @@ use super::causes::EdgeKind;
 use super::messages::Class;
 use super::picture::{Picture, RunResults};
 use super::record::WORLD;
-use super::{breaks_at_end, columns, draw};
+use super::{columns, draw};
 use crate::events::Descriptions;
 use crate::execute;
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, TraceReader, TurnCause};
-use seedfast_sim::{Plan, Scenario, World};
+use seedfast_sim::{Plan, RunRequest, Scenario, World};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -274,7 +274,9 @@ fn a_verdict_at_the_end_belongs_to_no_record() {
         outcome.broken.is_some()
     });
     let seed = seed.expect("the planted bug shows within 200 seeds");
-    assert_eq!(breaks_at_end(scenario, seed, &scenario.plan(seed)), Ok(false));
+    let (plan, mut trace) = (scenario.plan(seed), Memory::default());
+    let ran = execute::run(&mut World::new(), scenario, RunRequest::whole(seed, &plan), &mut trace);
+    assert_eq!(ran.map(|ran| ran.is_judged_at_end), Ok(false));
     let picture = example("toy-double-vote", seed, usize::MAX).picture;
     let broke = picture.broke.expect("it broke in a record");
     assert_ne!(picture.records[broke as usize].lane, WORLD);

@@ -1,7 +1,7 @@
 //! Draws any command of the store, on keys that no other kind of operation uses.
 //!
 //! The correct reply is not computed here, but by the copy of the store that executes the log
-//! ([`Replay`](crate::oracles::replay::Replay)) and, for keys that only one connection uses, by [`own`](super::own).
+//! ([`replay`](crate::oracles::replay)) and, for keys that only one connection uses, by `own`.
 
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};

@@ -9,10 +9,10 @@
 //!
 //! Some commands are sent outside the session, as a RESP client does: these are retried only if they were refused.
 //!
-//! - [`WorkloadClient`] is one state machine: this file begins and ends operations, [`call`] is one request in flight,
-//!   [`exchange`] sends and retries requests and handles responses
+//! - [`WorkloadClient`] is one state machine: this file begins and ends operations, `call` is one request in flight,
+//!   `exchange` sends and retries requests and handles responses
 //! - [`operations`] defines the operations on lists and registers and interprets their replies, [`commands`] draws
-//!   any command, [`own`] checks the order in which one connection's commands take effect, and [`generated`]
+//!   any command, `own` checks the order in which one connection's commands take effect, and `generated`
 //!   draws the requests of a user's state machine
 //! - [`Ledger`] is the record that all clients of a run write, [`attempts`] lists every attempt and its outcome
 

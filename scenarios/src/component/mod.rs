@@ -4,8 +4,8 @@
 //! model. Campaigns run them in addition to whole clusters, because a cluster reaches few of a component's states
 //! during a run.
 //!
-//! - [`journal`]: the images that crashes leave of a journal, and damage at rest
-//! - [`store`]: commands, snapshots and restores of the key-value store
+//! - `journal`: the images that crashes leave of a journal, and damage at rest
+//! - `store`: commands, snapshots and restores of the key-value store
 
 mod journal;
 mod store;
@@ -32,7 +32,7 @@ pub struct Component {
     test: fn(&Numbers, u64) -> ComponentResult,
 }
 
-/// See [`journal`].
+/// See `journal`.
 pub const JOURNAL: Component = Component {
     name: "journal",
     about: "a journal alone: after crashes and damage it is recovered or refused",
@@ -40,7 +40,7 @@ pub const JOURNAL: Component = Component {
     test: journal::test,
 };
 
-/// See [`store`].
+/// See `store`.
 pub const STORE: Component = Component {
     name: "store",
     about: "the key-value store alone: commands against a model, snapshots during changes",

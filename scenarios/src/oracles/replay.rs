@@ -6,7 +6,7 @@
 //! executes one command at a time (I14). A read outside the log returns a state that the copy had while the read was in
 //! flight (I16). Lists and registers are also judged without the log, by [`crate::linearizable`].
 //!
-//! - I24, sessions: [`table`](super::table)
+//! - I24, sessions: `table`
 //! - I25, time: the time passed to the state machine never steps back, even when the leader changes
 //! - I35, expiry: without faults and with exact clocks, no read shows a key that had expired when it was sent
 

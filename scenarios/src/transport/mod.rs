@@ -1,8 +1,8 @@
 //! Tests the transport between nodes alone ([`Mesh`](seedfast_core::transport::Mesh)): each node sends numbered frames
-//! to all others, and [`ledger`] judges the frames that arrive.
+//! to all others, and `ledger` judges the frames that arrive.
 //!
 //! A replica needs few frames and retransmits lost ones, so a cluster hides most defects of its transport. Here every
-//! frame counts. [`node`] goes through four phases:
+//! frame counts. `node` goes through four phases:
 //!
 //! 1. faults: links are cut, nodes crash, and the first node reopens its transport again and again
 //! 2. recovery: after some seconds without faults, every node receives from every other one
