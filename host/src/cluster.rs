@@ -1,17 +1,21 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
 use crate::kernel::ProgramRole;
-use crate::sys_start::ProgramMain;
+use crate::sys_start::{ProgramMain, exit_status_of_main};
 use seedfast_scenarios::judges::{Judged, Judges};
 use seedfast_scenarios::sampler::generic::FaultFamily;
+use seedfast_sim::{Seen, Violation};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::process::{ExitCode, Termination};
+use std::process::Termination;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The variable that holds a node's instance.
 pub(crate) const INSTANCE: &str = "SEEDFAST_INSTANCE";
+
+/// A judge with a state of its own, for one run.
+pub(crate) type RunObserver = Box<dyn FnMut(Seen<'_>) -> Result<(), Violation>>;
 
 /// A program and its instances.
 pub(crate) struct ProgramSpec {
@@ -51,6 +55,7 @@ pub struct Cluster {
     pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
     pub(crate) families: Vec<FaultFamily>,
     pub(crate) judges: Judges,
+    pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) times: ClusterTimes,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
@@ -83,6 +88,7 @@ impl Cluster {
             numbers: Vec::new(),
             families: FaultFamily::DEFAULT.to_vec(),
             judges: Judges::default(),
+            observers: Vec::new(),
             times: ClusterTimes {
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
@@ -137,10 +143,7 @@ impl Cluster {
         role: ProgramRole,
         main: impl Fn() -> T + Send + Sync + 'static,
     ) -> Self {
-        let main = Arc::new(move || {
-            let code = main().report();
-            (0..=u8::MAX).find(|status| ExitCode::from(*status) == code).map_or(1, i32::from)
-        });
+        let main = Arc::new(move || exit_status_of_main(&main));
         let (arguments, environment, files) = Default::default();
         self.programs.push(ProgramSpec {
             name,
@@ -196,6 +199,16 @@ impl Cluster {
     /// Sets a variable for all programs to a number that each seed draws. Shrinking lowers it.
     pub fn number(mut self, variable: &'static str, range: RangeInclusive<u64>) -> Self {
         self.numbers.push((variable, range));
+        self
+    }
+
+    /// Adds a judge with a state of its own, which `create` returns for each run. It receives every line, and every
+    /// write to `/dev/observations` as an observation whose kind is the first byte, from 0 to 250.
+    pub fn observer<O: FnMut(Seen<'_>) -> Result<(), Violation> + 'static>(
+        mut self,
+        create: impl Fn() -> O + Send + Sync + 'static,
+    ) -> Self {
+        self.observers.push(Box::new(move || Box::new(create())));
         self
     }
 

@@ -21,7 +21,7 @@ use std::ops::ControlFlow;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-/// The number of runs after which a job is replaced. Memory that shared libraries allocate for a node is never freed.
+/// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
 const RUNS_PER_JOB: u32 = 2_000;
 
 #[derive(Serialize, Deserialize)]

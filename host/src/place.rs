@@ -14,7 +14,7 @@ pub(crate) fn portable(path: &str) -> &str {
 /// Returns where a backtrace enters the program, and the nearest line of the user's own code if that is in a
 /// dependency.
 pub(crate) fn in_program(backtrace: &str) -> Option<String> {
-    let lines = backtrace.lines().map(str::trim);
+    let lines = backtrace.lines().map(str::trim).take_while(|line| !line.contains("exit_status_of_main"));
     let is_program = |file: &&str| {
         let is_ours = ["names", "thread", "traps", "start"]
             .iter()
@@ -34,7 +34,7 @@ pub(crate) fn in_program(backtrace: &str) -> Option<String> {
     let function = functions.find(|name| {
         !["std::", "core::", "alloc::", "seedfast_host::"].iter().any(|own| name.starts_with(own))
     })?;
-    Some(format!("in {function}; build with debug information to see the line"))
+    Some(format!("in {function}; the debug information has no line for it"))
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 use crate::antithesis;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, RunObserver};
 use crate::history::RecordedHistory;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::sys_space::leave_nodes;
-use seedfast_core::{Geometry, Input, Instant, Kind, NodeId, Now, Outbox, Process};
+use seedfast_core::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};
 use seedfast_scenarios::judges::{LogJudge, LogLine};
 use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
 use std::cell::RefCell;
@@ -30,6 +30,7 @@ pub(crate) struct ProgramScene {
     pub(crate) state: Rc<ClusterState>,
     /// `None` if the cluster has no judges, so that no line has to be kept.
     judge: Option<LogJudge>,
+    observers: Vec<RunObserver>,
     history: RecordedHistory,
     /// The `sometimes` assertions that programs have declared.
     pub(crate) declared: BTreeSet<String>,
@@ -56,6 +57,7 @@ impl ProgramScene {
                 .collect(),
             state,
             judge: (!cluster.judges.is_empty()).then(|| LogJudge::new(&cluster.judges)),
+            observers: cluster.observers.iter().map(|create| create()).collect(),
             history: RecordedHistory::default(),
             declared: BTreeSet::new(),
             healed: None,
@@ -100,7 +102,12 @@ impl Scene for ProgramScene {
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        if self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes()) {
+        for observer in &mut self.observers {
+            leave_nodes();
+            observer(seen)?;
+        }
+        let is_unjudged = self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes());
+        if is_unjudged || !matches!(seen.kind, VIOLATION | ANTITHESIS | ObservationKind::LOG) {
             return Ok(());
         }
         let (text, name) = (String::from_utf8_lossy(seen.bytes), &self.state.names[usize::from(seen.node.0)]);

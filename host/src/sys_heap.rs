@@ -1,13 +1,12 @@
 //! A heap for each node, behind the name `malloc`.
 //!
 //! It lies at a fixed address and starts empty, so that a program sees the same addresses in every run, and a crash
-//! frees all of its memory. Shared libraries keep glibc's heap: their statics are not swapped, and would otherwise
+//! frees all of its memory. The C runtime keeps glibc's heap: its statics are not swapped, and would otherwise
 //! point into the heap of a program that has crashed.
 #![expect(unsafe_code, reason = "this is an allocator")]
 
 use crate::sys_names::real;
 use crate::sys_space::{PAGE, SIMULATED};
-use crate::sys_statics::is_in_executable;
 use crate::sys_thread::{current, untrapped};
 use std::arch::naked_asm;
 use std::ffi::{c_int, c_void};
@@ -29,7 +28,7 @@ const CLASSES: usize = 144;
 
 /// The header of an allocation.
 #[derive(Clone, Copy)]
-struct BlockHeader {
+struct AllocationHeader {
     /// The distance from the start of the block to the allocation.
     offset: usize,
     length: usize,
@@ -79,7 +78,7 @@ impl NodeHeap {
                 return ptr::null_mut();
             }
             let start = (block + HEADER + alignment - 1) & !(alignment - 1);
-            *((start - HEADER) as *mut BlockHeader) = BlockHeader { offset: start - block, length };
+            *((start - HEADER) as *mut AllocationHeader) = AllocationHeader { offset: start - block, length };
             start as *mut c_void
         }
     }
@@ -88,7 +87,7 @@ impl NodeHeap {
     unsafe fn release(&mut self, pointer: *mut c_void) {
         // SAFETY: `allocate` returned the pointer, and the block is not used any more.
         unsafe {
-            let BlockHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<BlockHeader>();
+            let AllocationHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<AllocationHeader>();
             let (block, class) = (pointer as usize - offset, class(length).0);
             *(block as *mut usize) = self.free[class];
             self.free[class] = block;
@@ -101,7 +100,10 @@ impl NodeHeap {
 unsafe fn heap_for<'a>(caller: usize) -> Option<&'a mut NodeHeap> {
     let fiber = current();
     // SAFETY: the kernel does not touch the heap while one of the node's threads runs.
-    (!fiber.is_null() && is_in_executable(caller)).then(|| unsafe { &mut (*(*fiber).shared).heap })
+    unsafe {
+        (!fiber.is_null() && (*(*fiber).control).layout.contains(caller))
+            .then(|| &mut (*(*fiber).shared).heap)
+    }
 }
 
 /// Defines a name that jumps to a function, with its return address as a further argument.
@@ -221,7 +223,7 @@ unsafe extern "C" fn malloc_usable_size(pointer: *mut c_void) -> usize {
         if !SIMULATED.contains(&pointer.addr()) {
             return real!(malloc_usable_size)(pointer as usize, 0, 0, 0, 0, 0) as usize;
         }
-        let BlockHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<BlockHeader>();
+        let AllocationHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<AllocationHeader>();
         length - offset
     }
 }

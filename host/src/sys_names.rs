@@ -128,7 +128,14 @@ names! {
         _ => real!(getauxval)(kind, 0, 0, 0, 0, 0),
     };
 
-    pthread_create(fiber, [to, _, function, argument, ..]) => -simulate(fiber, pseudo::SPAWN, &[to, function, argument]);
+    pthread_create(fiber, [to, attributes, function, argument, ..]) => {
+        let mut is_detached = 0i32;
+        if attributes != 0 {
+            real!(pthread_attr_getdetachstate)(attributes, &raw mut is_detached as usize, 0, 0, 0, 0);
+        }
+        -simulate(fiber, pseudo::SPAWN, &[to, function, argument, is_detached as usize])
+    };
+    pthread_exit(fiber, [result, ..]) => crate::sys_thread::end(fiber, result);
     pthread_join(fiber, [thread, to, ..]) => -simulate(fiber, pseudo::JOIN, &[thread, to]);
     pthread_detach(fiber, [thread, ..]) => -simulate(fiber, pseudo::DETACH, &[thread]);
     pthread_setname_np(_, _) => 0;

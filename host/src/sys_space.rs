@@ -38,7 +38,6 @@ pub(crate) const SIMULATED: Range<usize> = 0x3000_0000_0000..0x3000_0000_0000 + 
 struct Loader {
     control: JobControl,
     statics: Statics,
-    layout: ExecutableLayout,
     /// The stacks that glibc has set up, by address.
     stacks: BTreeMap<usize, Registers>,
     /// Bit `n` is set if the heap of node `n` is mapped, or if it has made mappings of its own.
@@ -78,12 +77,11 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
         drop(Box::from_raw(first));
         let second = __libc_malloc(200);
         __libc_free(second);
-        let layout = ExecutableLayout::find();
+        let statics = Statics::new();
         let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
         let loader = Box::into_raw(Box::new(Loader {
-            control: JobControl { simulator, ..JobControl::default() },
-            statics: Statics::new(layout.statics.clone()),
-            layout,
+            control: JobControl { layout: statics.layout, simulator, selector: 0, ticks_left: 0 },
+            statics,
             stacks: BTreeMap::new(),
             has_heap: 0,
             has_mappings: 0,
@@ -174,9 +172,9 @@ impl AddressSpace {
                     *(*loader).stacks.entry(start).or_insert(sys_thread::adopt(stack)?)
                 }
             };
-            let ExecutableLayout { tls, tls_image, .. } = &(*loader).layout;
-            let locals = (adopted.tls - ((*loader).control.simulator.tls - tls.start)) as *mut u8;
-            ptr::write_bytes(locals, 0, tls.len());
+            let ExecutableLayout { tls: (distance, length), tls_image, .. } = (*loader).control.layout;
+            let locals = (adopted.tls - distance) as *mut u8;
+            ptr::write_bytes(locals, 0, *length);
             ptr::copy_nonoverlapping(tls_image.start as *const u8, locals, tls_image.len());
             let fiber = Fiber {
                 registers: sys_thread::prepare(adopted),

@@ -7,6 +7,7 @@ use crate::sys_thread::{Destructor, Fiber, call, current};
 use std::cell::Cell;
 use std::ffi::{c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::process::{ExitCode, Termination};
 use std::ptr;
 use std::sync::Arc;
 
@@ -15,6 +16,13 @@ pub(crate) type ProgramMain = Arc<dyn Fn() -> i32 + Send + Sync>;
 
 /// The exit status of a Rust program whose main thread panicked.
 pub(crate) const PANICKED: i32 = 101;
+
+/// Runs a `main`. Backtraces are cut at this function.
+#[inline(never)]
+pub(crate) fn exit_status_of_main<T: Termination>(main: &impl Fn() -> T) -> i32 {
+    let code = main().report();
+    (0..=u8::MAX).find(|status| ExitCode::from(*status) == code).map_or(1, i32::from)
+}
 
 /// What `execve` would receive.
 pub(crate) struct Launch {

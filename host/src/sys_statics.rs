@@ -1,10 +1,11 @@
-//! Statics for each node: the writable segment of the executable, swapped when another node runs.
+//! Statics for each node: the writable segments of the executable and its libraries, swapped when another node runs.
 //!
-//! The segment is copied before any constructor of the executable has run. No static points to the heap then, so two
-//! copies share nothing. A program starts from this copy and runs the constructors again, as after `execve`.
+//! The segments are copied before any constructor of the executable has run. No static of it points to the heap then,
+//! so two copies share nothing. A program starts from this copy and runs the constructors again, as after `execve`.
+//! Only the libraries of the C runtime are left out, because the simulator needs them while a node's statics are loaded.
 #![expect(unsafe_code, reason = "the executable's own memory is replaced")]
 
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ops::Range;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 use std::{ptr, slice};
@@ -16,11 +17,21 @@ unsafe extern "C" {
     pub(crate) static mut environ: *mut *mut c_char;
     static __init_array_start: Constructor;
     static __init_array_end: Constructor;
-    static __executable_start: u8;
-    static _end: u8;
 }
 
-static PRISTINE: AtomicPtr<u8> = AtomicPtr::new(ptr::null_mut());
+/// The beginnings of the names of the libraries that all nodes share.
+const C_RUNTIME: [&str; 9] =
+    ["libc.", "libm.", "libgcc_s.", "ld-linux", "linux-vdso", "libpthread.", "libdl.", "librt.", "libutil."];
+/// Maximum number of objects whose statics are swapped. Nothing may be allocated before they are copied.
+const OBJECTS: usize = 64;
+
+static PRISTINE: AtomicPtr<PristineStatics> = AtomicPtr::new(ptr::null_mut());
+
+/// The statics as they were before `main`.
+struct PristineStatics {
+    layout: ExecutableLayout,
+    bytes: &'static [u8],
+}
 
 /// Priorities up to 100 are reserved for the implementation, so that this precedes the constructors of all libraries.
 #[used]
@@ -42,12 +53,18 @@ unsafe extern "C" fn before_main(_: c_int, arguments: *const *const c_char, _: *
             && libc::getauxval(libc::AT_SECURE) == 0
             && libc::personality((persona | libc::ADDR_NO_RANDOMIZE) as libc::c_ulong) != -1
         {
-            libc::execv(c"/proc/self/exe".as_ptr(), arguments);
+            // The process is named after the path, which therefore has to be the executable's own.
+            let mut path = [0; libc::PATH_MAX as usize + 1];
+            libc::readlink(c"/proc/self/exe".as_ptr(), path.as_mut_ptr(), path.len() - 1);
+            libc::execv(path.as_ptr(), arguments);
         }
-        let statics = ExecutableLayout::find().statics;
-        let copy = libc::malloc(statics.len()).cast::<u8>();
-        ptr::copy_nonoverlapping(statics.start as *const u8, copy, statics.len());
-        PRISTINE.store(copy, Relaxed);
+        let pristine = libc::malloc(size_of::<PristineStatics>()).cast::<PristineStatics>();
+        let layout = ExecutableLayout::find();
+        let length = layout.segments().map(|segment| segment.len()).sum();
+        let bytes = slice::from_raw_parts_mut(libc::calloc(length, 1).cast(), length);
+        layout.save(bytes);
+        pristine.write(PristineStatics { layout, bytes });
+        PRISTINE.store(pristine, Relaxed);
     }
 }
 
@@ -58,51 +75,88 @@ pub(crate) fn constructors() -> &'static [Constructor] {
     unsafe { slice::from_raw_parts(start, (end.addr() - start.addr()) / size_of::<Constructor>()) }
 }
 
-/// Whether an address belongs to the executable, and not to a shared library.
-#[inline]
-pub(crate) fn is_in_executable(address: usize) -> bool {
-    (&raw const __executable_start).addr() <= address && address < (&raw const _end).addr()
-}
-
-/// The places of the executable's variables.
-#[derive(Default)]
+/// The places of the code and the variables of the executable, and of the libraries that belong to its programs.
 pub(crate) struct ExecutableLayout {
-    pub(crate) statics: Range<usize>,
-    /// The initial values of the thread-local variables that do not start as zero.
+    /// The whole extent and the statics of each object, the executable first.
+    objects: [(Range<usize>, Range<usize>); OBJECTS],
+    count: usize,
+    /// The initial values of the executable's thread-local variables that do not start as zero.
     pub(crate) tls_image: Range<usize>,
-    /// The thread-local variables of the calling thread.
-    pub(crate) tls: Range<usize>,
+    /// The distance from the executable's thread-local variables to the base of a thread, and their length.
+    pub(crate) tls: (usize, usize),
 }
 
 impl ExecutableLayout {
-    pub(crate) fn find() -> Self {
-        unsafe extern "C" fn first(info: *mut libc::dl_phdr_info, _: usize, layout: *mut c_void) -> c_int {
+    fn find() -> Self {
+        unsafe extern "C" fn add(info: *mut libc::dl_phdr_info, _: usize, layout: *mut c_void) -> c_int {
             // SAFETY: the loader passes a valid description, and `find` its layout.
             let (info, layout) = unsafe { (&*info, &mut *layout.cast::<ExecutableLayout>()) };
-            // SAFETY: the description has this number of headers.
-            let headers = unsafe { slice::from_raw_parts(info.dlpi_phdr, info.dlpi_phnum.into()) };
-            let mut constant_until = 0;
+            // SAFETY: the description has a name and this number of headers.
+            let (path, headers) = unsafe {
+                (
+                    CStr::from_ptr(info.dlpi_name),
+                    slice::from_raw_parts(info.dlpi_phdr, info.dlpi_phnum.into()),
+                )
+            };
+            let name = path.to_bytes().rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+            if C_RUNTIME.iter().any(|shared| name.starts_with(shared.as_bytes())) {
+                return 0;
+            }
+            let (mut extent, mut statics, mut constant_until) = (0..0, 0..0, 0);
             for header in headers {
                 let start = (info.dlpi_addr + header.p_vaddr) as usize;
                 let end = start + header.p_memsz as usize;
                 match header.p_type {
-                    libc::PT_LOAD if header.p_flags & libc::PF_W != 0 => layout.statics = start..end,
+                    libc::PT_LOAD => {
+                        extent = if extent.is_empty() { start..end } else { extent.start..end };
+                        if header.p_flags & libc::PF_W != 0 {
+                            statics = start..end;
+                        }
+                    }
                     libc::PT_GNU_RELRO => constant_until = end,
-                    libc::PT_TLS => {
+                    libc::PT_TLS if layout.count == 0 => {
                         layout.tls_image = start..start + header.p_filesz as usize;
-                        layout.tls = info.dlpi_tls_data.addr()..info.dlpi_tls_data.addr() + (end - start);
+                        layout.tls = (crate::sys_thread::tls_base() - info.dlpi_tls_data.addr(), end - start);
                     }
                     _ => {}
                 }
             }
-            layout.statics.start = layout.statics.start.max(constant_until);
-            // The first object is the executable.
-            1
+            layout.objects[layout.count] = (extent, statics.start.max(constant_until)..statics.end);
+            layout.count += 1;
+            (layout.count == OBJECTS).into()
         }
-        let mut layout = ExecutableLayout::default();
+        let objects = [const { (0..0, 0..0) }; OBJECTS];
+        let mut layout = ExecutableLayout { objects, count: 0, tls_image: 0..0, tls: (0, 0) };
         // SAFETY: the callback uses the pointer as a layout, and only during this call.
-        unsafe { libc::dl_iterate_phdr(Some(first), (&raw mut layout).cast()) };
+        unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut layout).cast()) };
         layout
+    }
+
+    /// Whether code belongs to the programs, and not to the C runtime.
+    #[inline]
+    pub(crate) fn contains(&self, address: usize) -> bool {
+        self.objects[..self.count].iter().any(|(extent, _)| extent.contains(&address))
+    }
+
+    fn segments(&self) -> impl Iterator<Item = &Range<usize>> {
+        self.objects[..self.count].iter().map(|(_, statics)| statics)
+    }
+
+    /// Copies all segments to `to`, one behind the other.
+    unsafe fn save(&self, mut to: &mut [u8]) {
+        for segment in self.segments() {
+            let part = to.split_off_mut(..segment.len()).expect("the copy has the length of all segments");
+            // SAFETY: the segment is mapped, and the caller makes sure that no other thread changes it.
+            unsafe { ptr::copy_nonoverlapping(segment.start as *const u8, part.as_mut_ptr(), part.len()) };
+        }
+    }
+
+    unsafe fn restore(&self, mut from: &[u8]) {
+        for segment in self.segments() {
+            let part = from.split_off(..segment.len()).expect("the copy has the length of all segments");
+            // SAFETY: the segment is writable, and the caller makes sure that no code is using it.
+            unsafe { ptr::copy_nonoverlapping(part.as_ptr(), segment.start as *mut u8, part.len()) };
+        }
     }
 }
 
@@ -115,7 +169,7 @@ struct SavedStatics {
 
 /// The statics of the simulator and of all nodes.
 pub(crate) struct Statics {
-    segment: Range<usize>,
+    pub(crate) layout: &'static ExecutableLayout,
     pristine: &'static [u8],
     /// The statics of each owner.
     saved: Vec<SavedStatics>,
@@ -130,12 +184,12 @@ impl Statics {
 
     /// # Safety
     /// The calling thread must be the only one of the process, and only one value may exist.
-    pub(crate) unsafe fn new(segment: Range<usize>) -> Self {
+    pub(crate) unsafe fn new() -> Self {
         // Referring to the constructor keeps a linker from discarding it.
         std::hint::black_box(&BEFORE_MAIN);
-        // SAFETY: `before_main` made a copy of this length, which is never freed.
-        let pristine = unsafe { slice::from_raw_parts(PRISTINE.load(Relaxed), segment.len()) };
-        let mut statics = Statics { segment, pristine, saved: Vec::new(), loaded: Self::SIMULATOR };
+        // SAFETY: `before_main` stored the value, which is never freed.
+        let PristineStatics { layout, bytes } = unsafe { &*PRISTINE.load(Relaxed) };
+        let mut statics = Statics { layout, pristine: bytes, saved: Vec::new(), loaded: Self::SIMULATOR };
         statics.reset(Self::BACKTRACES);
         statics
     }
@@ -158,11 +212,10 @@ impl Statics {
 
     #[inline(never)]
     fn swap(&mut self, owner: usize) {
-        let (live, length) = (self.segment.start as *mut u8, self.segment.len());
-        // SAFETY: no other thread exists, the copies have the length of the segment, and no code runs in between.
+        // SAFETY: no other thread exists, and no code that uses statics runs in between.
         unsafe {
-            ptr::copy_nonoverlapping(live, self.saved[self.loaded].bytes.as_mut_ptr(), length);
-            ptr::copy_nonoverlapping(self.saved[owner].bytes.as_ptr(), live, length);
+            self.layout.save(&mut self.saved[self.loaded].bytes);
+            self.layout.restore(&self.saved[owner].bytes);
             self.saved[self.loaded].environment = environ;
             environ = self.saved[owner].environment;
         }
@@ -172,9 +225,15 @@ impl Statics {
     /// Returns where the byte that `owner` has at `address` is now.
     #[inline]
     pub(crate) fn translate(&mut self, owner: usize, address: usize) -> usize {
-        match self.loaded != owner && self.segment.contains(&address) {
-            true => self.saved[owner].bytes.as_mut_ptr() as usize + (address - self.segment.start),
-            false => address,
+        if self.loaded != owner {
+            let mut copy = self.saved[owner].bytes.as_mut_ptr() as usize;
+            for segment in self.layout.segments() {
+                if segment.contains(&address) {
+                    return copy + (address - segment.start);
+                }
+                copy += segment.len();
+            }
         }
+        address
     }
 }

@@ -7,6 +7,7 @@
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_heap::NodeHeap;
 use crate::sys_start::{self, ThreadEntry};
+use crate::sys_statics::ExecutableLayout;
 use std::arch::asm;
 use std::backtrace::Backtrace;
 use std::cell::Cell;
@@ -31,8 +32,8 @@ pub(crate) struct Registers {
 }
 
 /// What the simulator shares with all simulated threads.
-#[derive(Default)]
 pub(crate) struct JobControl {
+    pub(crate) layout: &'static ExecutableLayout,
     pub(crate) simulator: Registers,
     /// 1 while system calls are trapped. The real kernel reads it.
     pub(crate) selector: u8,
@@ -234,8 +235,13 @@ pub(crate) unsafe fn prepare(adopted: Registers) -> Registers {
 unsafe extern "C" fn begin(_simulator: *mut Registers, fiber: *mut Fiber) -> ! {
     CURRENT.set(fiber);
     // SAFETY: this is the fiber's own stack, and the simulator set its entry.
+    unsafe { end(fiber, sys_start::run((*fiber).entry)) }
+}
+
+/// Ends the current thread.
+pub(crate) unsafe fn end(fiber: *mut Fiber, result: usize) -> ! {
+    // SAFETY: the caller passes the current fiber.
     unsafe {
-        let result = sys_start::run((*fiber).entry);
         sys_start::destroy_locals(fiber);
         call(fiber, SystemCall::new(pseudo::END_THREAD, &[result]));
     }

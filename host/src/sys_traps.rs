@@ -5,7 +5,6 @@
 #![expect(unsafe_code, reason = "signal handlers change the registers of the interrupted code")]
 
 use crate::kernel::{SystemCall, pseudo};
-use crate::sys_statics::is_in_executable;
 use crate::sys_thread::{Fiber, call, current, raw_call};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
 use std::ffi::{c_int, c_void};
@@ -87,14 +86,14 @@ unsafe extern "C" fn on_system_call(_: c_int, _: *mut libc::siginfo_t, context: 
         let trapped = SystemCall {
             number: value(REG_RAX) as i64,
             arguments: [REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8, REG_R9].map(value),
-            // A shared library may hold a lock that all nodes share, and a crash would leave it locked.
-            may_be_preempted: is_in_executable(value(REG_RIP)),
+            // libc may hold a lock that all nodes share, and a crash would leave it locked.
+            may_be_preempted: (*(*current()).control).layout.contains(value(REG_RIP)),
         };
         registers[REG_RAX as usize] = call(current(), trapped);
     }
 }
 
-unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, _: *mut c_void) {
+unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     let fiber = current();
     if fiber.is_null() {
         return;
@@ -104,6 +103,8 @@ unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, _: *mut c_void) 
         let control = (*fiber).control;
         (*control).ticks_left = (*control).ticks_left.saturating_sub(1);
         if (*control).ticks_left == 0 && (*control).selector == 1 {
+            // A backtrace takes each address for a return address, and looks up the byte before it.
+            (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs[REG_RIP as usize] += 1;
             stop(fiber, pseudo::SPIN, 0);
         }
     }

@@ -59,8 +59,9 @@ fn rewrite(arguments: TokenStream, item: TokenStream) -> Result<TokenStream, Mac
     // The path of the test as the test runner knows it; a raw name is known without its `r#`.
     let plain = name.to_string();
     let plain = plain.strip_prefix("r#").unwrap_or(&plain);
+    // The path is relative, so that the prelude of `seedfast-host` can provide the name.
     inner.extend(quoted(&format!(
-        "::seedfast::check(scenario()).named(::core::concat!(::core::module_path!(), \"::{plain}\"))"
+        "seedfast::check(scenario()).named(::core::concat!(::core::module_path!(), \"::{plain}\"))"
     )));
     inner.extend(calls);
     inner.extend(quoted(".run();"));

@@ -221,6 +221,9 @@ pub(crate) struct Serve {
     /// Terminate at the end of standard input, for a replica that must not outlive its parent process
     #[arg(long)]
     pub(crate) with_parent: bool,
+    /// Write every step of the protocol to this file, for the judges of a simulator that runs this program.
+    #[arg(long, value_name = "FILE", hide = true)]
+    pub(crate) observations: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) record: record::Options,
     #[command(flatten)]

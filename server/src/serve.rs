@@ -154,7 +154,13 @@ async fn node(
     roster.0.sort_by_key(|member| member.node);
     roster.0.dedup_by_key(|member| member.node);
     let me = roster.0.iter().find(|member| member.node == *id).expect("the list was checked");
-    let secure = SecureRuntime { real: runtime.clone(), credentials: options.security.watch()? };
+    let observations = options.observations.as_ref().map(|path| {
+        let file = fs::File::options().append(true).open(path);
+        file.map(Rc::new)
+            .map_err(|why| ExitError::usage(format!("{} cannot be opened: {why}", path.display())))
+    });
+    let (credentials, observations) = (options.security.watch()?, observations.transpose()?);
+    let secure = SecureRuntime { real: runtime.clone(), credentials, observations };
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
     let identification = peers::identification(data, &mut device).await?;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Every workspace crate and the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them.
-const ALLOWED: [(&str, &[&str]); 16] = [
+const ALLOWED: [(&str, &[&str]); 17] = [
     ("seedfast-core", &[]),
     ("seedfast-typed", &["seedfast-core"]),
     ("seedfast-sim", &["seedfast-core"]),
@@ -16,7 +16,14 @@ const ALLOWED: [(&str, &[&str]); 16] = [
     ("seedfast-testkit", &["seedfast-core"]),
     ("seedfast-kv", &["seedfast-core"]),
     ("seedfast-scenarios", &["seedfast-runtime-sim", "seedfast-sim", "seedfast-core", "seedfast-kv"]),
-    ("seedfast", &["seedfast-scenarios", "seedfast-sim", "seedfast-typed", "seedfast-core", "seedfast-macros"]),
+    (
+        "seedfast",
+        &["seedfast-scenarios", "seedfast-sim", "seedfast-typed", "seedfast-core", "seedfast-macros"],
+    ),
+    (
+        "seedfast-host",
+        &["seedfast", "seedfast-scenarios", "seedfast-runtime-sim", "seedfast-sim", "seedfast-core"],
+    ),
     ("seedfast-macros", &[]),
     // A crate of a user depends only on the core; its dependencies on other crates of the workspace are for
     // development.

@@ -113,7 +113,7 @@ fn defined(line: &str) -> Option<&str> {
 #[test]
 fn a_type_name_has_one_meaning() {
     // Each of these is the same concept wherever it is defined, and its module says of what.
-    let conventional = ["Client", "CommandLine", "Error", "Limits", "Lowering", "Options"];
+    let conventional = ["Client", "Cluster", "CommandLine", "Error", "Limits", "Lowering", "Options"];
     let sources =
         files(|name| name.contains("/src/") && name.ends_with(".rs") && !name.ends_with("tests.rs"));
     let mut places = BTreeMap::<&str, Vec<&str>>::new();
@@ -164,10 +164,15 @@ fn no_file_is_marked_as_unfinished() {
 #[test]
 fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
-        let belongs = name.starts_with("runtime-real/src/sys_");
+        let belongs = ["runtime-real/src/sys_", "host/src/sys_", "host/tests/programs/sys_"]
+            .iter()
+            .any(|place| name.starts_with(place));
         !belongs && words(code).any(|word| word == "unsafe")
     };
-    none(lines(rust(), outside), "unsafe code is allowed only in runtime-real/src/sys_*.rs");
+    none(
+        lines(rust(), outside),
+        "unsafe code is allowed only in the files sys_*.rs of runtime-real and host",
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::CallStop::{Errno, Refused};
 use super::descriptors::{IoBuffers, ObjectKind};
 use super::{CallResult, Kernel, SystemCall};
+use crate::sys_start::ThreadEntry;
 use crate::sys_thread::ClockPage;
 use libc::*;
 
@@ -141,7 +142,7 @@ impl Kernel {
             SYS_futex => self.futex(thread, a, b as i32, c as u32, d),
             SYS_sched_yield => self.give_way(),
             SYS_gettid => Ok(PROCESS_ID + thread as i64),
-            pseudo::SPAWN => self.spawn(thread, a, b, c),
+            pseudo::SPAWN => self.spawn(thread, a, ThreadEntry::Spawned { function: b, argument: c }, d != 0),
             pseudo::JOIN => self.join(a, b),
             pseudo::DETACH => self.detach(a),
             pseudo::END_THREAD => self.end_thread(thread, a),

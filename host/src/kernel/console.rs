@@ -8,20 +8,23 @@ use std::io::Write;
 /// The beginning of the lines that the kernel logs.
 pub(crate) const NOTICE: &str = "[seedfast] ";
 /// A violation that the kernel detected: the invariant and what happened, separated by a line break.
-pub(crate) const VIOLATION: ObservationKind = ObservationKind(1);
+pub(crate) const VIOLATION: ObservationKind = ObservationKind(252);
 /// A line of JSON that the Antithesis SDK wrote.
-pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(2);
+pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(251);
 /// The file to which that SDK is configured to write.
 pub(crate) const ANTITHESIS_PATH: &str = "/dev/antithesis";
+/// The file to which a program writes observations of its own: one with each write, its kind in the first byte.
+pub(super) const OBSERVATIONS_PATH: &str = "/dev/observations";
 /// The length from which an incomplete line is logged, so that memory is bounded.
 const LONGEST_LINE: usize = 1 << 20;
 
-/// A file whose lines become observations.
+/// A file whose contents become observations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConsoleKind {
     Output,
     Errors,
     Antithesis,
+    Observations,
 }
 
 /// Appends text without the escape sequences for colours, which would break the patterns of judges.
@@ -38,7 +41,14 @@ fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
 impl Kernel {
     /// Prints the bytes in `scratch`.
     pub(super) fn print(&mut self, console: ConsoleKind) {
-        let kind = if console == ConsoleKind::Antithesis { ANTITHESIS } else { ObservationKind::LOG };
+        let kind = match (console, self.scratch.split_first()) {
+            (_, None) => return,
+            (ConsoleKind::Observations, Some((kind, bytes))) => {
+                return self.out.observe(ObservationKind(*kind), |to| to.extend_from_slice(bytes));
+            }
+            (ConsoleKind::Antithesis, _) => ANTITHESIS,
+            _ => ObservationKind::LOG,
+        };
         let line = &mut self.program.lines[console as usize];
         for piece in self.scratch.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);

@@ -428,12 +428,11 @@ impl Kernel {
     }
 
     /// Returns when the next timer, or the next operation of a ring, is due.
-    pub(super) fn descriptors_deadline(&mut self) -> Option<u64> {
-        let now = self.now();
+    pub(super) fn descriptors_deadline(&self) -> Option<u64> {
         let table = &self.program.descriptors;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
-            // A timer that has expired stays so until it is read. Watches have seen it before the turn ends.
-            ObjectKind::Timer { due, .. } => due.filter(|due| *due > now),
+            // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
+            ObjectKind::Timer { due, .. } => due.filter(|due| *due > self.turn.began),
             ObjectKind::Ring(ring) => ring.next_attempt(),
             _ => None,
         });

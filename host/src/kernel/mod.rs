@@ -106,6 +106,8 @@ struct RunningProgram {
 #[derive(Default)]
 struct KernelTurn {
     number: u64,
+    /// The monotonic clock at its beginning.
+    began: u64,
     incarnation: Incarnation,
     /// Whether a call that waits might complete now.
     has_changed: bool,
@@ -121,7 +123,7 @@ pub(crate) struct Kernel {
     program: RunningProgram,
     supervisor: supervisor::Supervisor,
     network: network::NetworkStack,
-    files: files::FileSystem,
+    files: files::NodeFiles,
     turn: KernelTurn,
     /// The state of the call that is being attempted.
     call: CallState,
@@ -136,7 +138,7 @@ impl Kernel {
     pub(crate) fn new(setup: NodeSetup, cluster: Rc<ClusterState>) -> Self {
         Kernel {
             space: AddressSpace::new(setup.node),
-            files: files::FileSystem::default(),
+            files: files::NodeFiles::default(),
             setup,
             cluster,
             program: RunningProgram::default(),
@@ -162,6 +164,7 @@ impl Kernel {
         clock.monotonic =
             if matches!(input, Input::Start(_)) { monotonic } else { monotonic.max(clock.monotonic) };
         (clock.wall_offset, clock.budget) = (now.wall.0.wrapping_sub(monotonic as i64), CALLS_PER_TURN);
+        self.turn.began = clock.monotonic;
         match input {
             Input::Start(start) => {
                 (self.random, self.turn.incarnation) = (Random::new(&start.entropy), start.incarnation);

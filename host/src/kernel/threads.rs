@@ -105,7 +105,8 @@ impl Kernel {
             let call = self.space.resume(thread, result);
             self.call = CallState::default();
             let clock = self.space.clock();
-            clock.budget -= 1;
+            // libc makes some calls only once in a process, so that its own calls must not count.
+            clock.budget -= i32::from(call.may_be_preempted);
             if clock.budget < 0 && call.may_be_preempted {
                 let record = self.program.threads.get(thread);
                 let lasts = record.preemption;
@@ -182,9 +183,15 @@ impl Kernel {
         Ok(thread)
     }
 
-    pub(super) fn spawn(&mut self, parent: usize, to: usize, function: usize, argument: usize) -> CallResult {
+    pub(super) fn spawn(
+        &mut self,
+        parent: usize,
+        to: usize,
+        entry: ThreadEntry,
+        is_detached: bool,
+    ) -> CallResult {
         let mask = self.program.threads.get(parent).mask;
-        let thread = self.start_thread(ThreadEntry::Spawned { function, argument }, mask, false)?;
+        let thread = self.start_thread(entry, mask, is_detached)?;
         let handle = self.program.threads.get(thread).handle;
         self.put(to, &handle.to_ne_bytes()).map(|()| 0)
     }

@@ -14,16 +14,13 @@ fn a_child_process_is_refused_with_the_line_that_asked() {
 #[test]
 fn a_spin_loop_is_named_and_the_next_run_works() {
     fn main() {
-        while black_box(seedfast_host::instance() == 1) {
-            let mut count = 0u64;
-            while black_box(count) < u64::MAX {
-                count += 1;
-            }
+        if seedfast_host::instance() == 1 {
+            sys_bypass::spin();
         }
     }
     let cluster = calm().clients("a", 2, main).spin_limit(Duration::from_millis(100));
     let failure = run(&cluster, 1).failure();
-    assert!(failure.starts_with("spin: a-1: ") && failure.contains("refusals.rs:"), "{failure}");
+    assert!(failure.starts_with("spin: a-1: ") && failure.contains("sys_bypass.rs:"), "{failure}");
     let mut plan = cluster.plan(1);
     plan.workload.insert("instances.a".into(), 1);
     assert_eq!(execute(&cluster, 1, &plan).broken, None);

@@ -4,6 +4,12 @@
 use super::*;
 use std::ptr::null_mut;
 
+/// Loops forever. The optimiser would give some instructions of a loop in Rust no line.
+pub(crate) fn spin() {
+    // SAFETY: the loop touches nothing.
+    unsafe { std::arch::asm!("2: jmp 2b") };
+}
+
 #[test]
 fn inline_system_calls_and_the_cycle_counter_are_simulated() {
     fn main() {

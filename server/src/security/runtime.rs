@@ -3,10 +3,13 @@
 use super::{Audience, Credentials, SecureStream};
 use crate::access::client_of;
 use rustls::ServerConnection;
-use seedfast_core::Now;
 use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
+use seedfast_core::{Now, ObservationKind};
 use seedfast_runtime_real::{RealDevice, RealListener, RealRuntime, RealTask};
+use std::fs::File;
+use std::io::Write;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 /// The runtime of the transport: it listens for peers and connects to them.
@@ -14,6 +17,8 @@ use std::task::{Context, Poll, ready};
 pub(crate) struct SecureRuntime {
     pub(crate) real: RealRuntime,
     pub(crate) credentials: Credentials,
+    /// The file that receives the observations of the replica, if a simulator runs this program and asks for them.
+    pub(crate) observations: Option<Rc<File>>,
 }
 
 pub(crate) struct SecureListener {
@@ -74,6 +79,17 @@ impl Runtime for SecureRuntime {
         let config = self.credentials.current().to_peers.clone();
         let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;
         Ok(SecureStream::new(socket, tls.map(Into::into)))
+    }
+
+    fn observing(&self) -> bool {
+        self.observations.is_some()
+    }
+
+    fn observe(&self, kind: ObservationKind, bytes: &[u8]) {
+        if let Some(mut file) = self.observations.as_deref() {
+            // The replica must behave the same whether or not its observations arrive.
+            let _ = file.write_all(&[&[kind.0], bytes].concat());
+        }
     }
 
     async fn endpoint(&self, membership: Membership) -> Result<Mesh<Self>, Error> {

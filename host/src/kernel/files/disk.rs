@@ -1,6 +1,6 @@
 //! The work of the disk. One task is in flight at a time, so that no two writes overlap.
 
-use super::{BLOCK, FileLayout, FileSystem, InodeId};
+use super::{BLOCK, FileLayout, InodeId, NodeFiles};
 use crate::kernel::{CallStop, Kernel};
 use seedfast_core::{
     Completion, DeviceId, Durability, Failure, Incarnation, OperationId, Outbox, Range, Step,
@@ -57,7 +57,7 @@ impl Kernel {
     }
 }
 
-impl FileSystem {
+impl NodeFiles {
     pub(in crate::kernel) fn take_result(&mut self, ticket: u64) -> Option<Result<(), i32>> {
         self.disk.results.remove(&ticket)
     }

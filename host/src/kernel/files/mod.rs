@@ -24,7 +24,7 @@ mod paths;
 pub(super) use data::OpenInode;
 pub(super) use names::InodeId;
 
-use super::console::{ANTITHESIS_PATH, ConsoleKind};
+use super::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
 use super::network::node_address;
 use super::{CallResult, Kernel};
 use disk::{DiskQueue, DiskTask};
@@ -78,7 +78,7 @@ enum Inode {
 }
 
 #[derive(Default)]
-pub(super) struct FileSystem {
+pub(super) struct NodeFiles {
     inodes: Vec<Inode>,
     names: Namespace,
     disk: DiskQueue,
@@ -109,17 +109,18 @@ impl RegularFile {
     }
 }
 
-impl FileSystem {
+impl NodeFiles {
     /// Creates the file system of a node, with the given files and a few that programs expect.
     fn new(files: &[(String, Vec<u8>)], hosts: &[String]) -> Self {
         let mut system =
-            FileSystem { inodes: vec![Inode::Directory], unused_block: 1, ..FileSystem::default() };
+            NodeFiles { inodes: vec![Inode::Directory], unused_block: 1, ..NodeFiles::default() };
         let devices = [
             ("/dev/null", Inode::Null),
             ("/dev/random", Inode::Random),
             ("/dev/urandom", Inode::Random),
             ("/dev/stdout", Inode::Console(ConsoleKind::Output)),
             ("/dev/stderr", Inode::Console(ConsoleKind::Errors)),
+            (OBSERVATIONS_PATH, Inode::Console(ConsoleKind::Observations)),
             (ANTITHESIS_PATH, Inode::Console(ConsoleKind::Antithesis)),
         ];
         let directories =
@@ -204,7 +205,7 @@ impl FileSystem {
 impl Kernel {
     /// Replaces the file system with that of a new node, and returns the contents of its disk.
     pub(crate) fn format(&mut self) -> Formatted {
-        self.files = FileSystem::new(&self.setup.files, &self.cluster.names);
+        self.files = NodeFiles::new(&self.setup.files, &self.cluster.names);
         vec![(Geometry::disk(u64::from(BLOCKS) * BLOCK as u64), std::mem::take(&mut self.files.formatted))]
     }
 

@@ -137,7 +137,12 @@ pub(crate) fn describe(kind: Kind, frame: &[u8]) -> Option<String> {
         DATAGRAM => {
             decode_datagram(frame).map(|(from, to, payload)| (format!("udp {from} to {to}"), payload))?
         }
-        _ => StreamChunk::decode(frame).ok().map(|chunk| (format!("tcp {chunk}"), chunk.payload))?,
+        _ => match StreamChunk::decode(frame).ok()? {
+            chunk if chunk.has(flag::RESET) => {
+                return Some(format!("tcp stream {:x} is reset", chunk.stream));
+            }
+            chunk => (format!("tcp {chunk}"), chunk.payload),
+        },
     };
     Some(match payload.len() {
         0 => header,
@@ -262,7 +267,7 @@ impl Kernel {
     /// Closes a connection as Linux does: in order, unless bytes were not read.
     fn close_connection(&mut self, key: ConnectionKey) {
         let Some(connection) = self.network.connections.get_mut(&key) else { return };
-        if connection.pipe.opening || !connection.pipe.unread.is_empty() {
+        if !connection.pipe.broken && (connection.pipe.opening || !connection.pipe.unread.is_empty()) {
             return self.reset(key);
         }
         (connection.owner, connection.pipe.closed) = (ConnectionOwner::Kernel, true);
