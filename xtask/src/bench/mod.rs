@@ -22,8 +22,12 @@ struct Bench {
     example: (&'static str, &'static str),
 }
 
+/// A workspace of its own, whose usual profile is optimised.
+const SERVICES: &str = "example-services";
+
 /// All benchmarks except the comparison with etcd.
-const BENCHES: [Bench; 5] = [
+const BENCHES: [Bench; 6] = [
+    Bench { name: "host", package: SERVICES, example: ("examples/services", "bench") },
     Bench { name: "world", package: "seedfast-sim", example: ("sim", "raw") },
     Bench { name: "core", package: "seedfast-core", example: ("core", "throughput") },
     Bench { name: "standard", package: "seedfast-scenarios", example: ("scenarios", "standard") },
@@ -80,9 +84,19 @@ impl Bench {
                 shell::name(&source)
             ));
         }
-        let build = ["build", "--release", "--quiet", "--locked", "-p", self.package, "--example", example];
-        shell::run(shell::cargo().args(build))?;
-        let program = shell::target().join("release/examples").join(example);
+        let mut cargo = shell::cargo();
+        cargo.args(["build", "--quiet", "--locked", "-p", self.package, "--example", example]);
+        let built = if self.package == SERVICES {
+            let (workspace, target) =
+                (shell::root().join(directory), shell::root().join(directory).join("target"));
+            cargo.current_dir(workspace).env("CARGO_TARGET_DIR", &target);
+            target.join("debug")
+        } else {
+            cargo.arg("--release");
+            shell::target().join("release")
+        };
+        shell::run(&mut cargo)?;
+        let program = built.join("examples").join(example);
         for round in 1..=runs {
             eprintln!("{} {round}/{runs}", self.name);
             let printed = shell::text(&mut shell::command(&program))?;
