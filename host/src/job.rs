@@ -117,7 +117,7 @@ impl Cluster {
         let mut sink = JobSink(request.wants_trace.then_some(trace));
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
             world.run_plan(run, &mut scene, &mut sink);
-        let place = scene.state.place.take().map(|place| format!(", {place}")).unwrap_or_default();
+        let place = scene.state.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
             broken: outcome.broken.map(|Broken { violation, at, event }| {
                 (violation.invariant, violation.what + &place, at, event)

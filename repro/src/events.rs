@@ -149,22 +149,28 @@ pub(crate) fn lines(
 
 /// Maximum width of a line of an excerpt.
 const WIDTH: usize = 150;
+/// Maximum number of faults that are shown in front of the last events.
+const EARLIER_FAULTS: usize = 8;
 
-/// Returns the last events up to and including number `end`, at most `count`, in lines that fit a terminal.
+/// Returns the last events up to and including number `end`, at most `count`, in lines that fit a terminal. The
+/// latest faults before them come first, because the cause of a violation is seldom among the last events.
 pub(crate) fn last_before(trace: &[u8], end: u64, count: usize, words: &Descriptions) -> Vec<String> {
     let mut formatter = EventFormatter::new(words);
-    let mut last = VecDeque::new();
+    let (mut faults, mut last) = (Vec::new(), VecDeque::<Event<'_>>::new());
     for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
         if event.index > end {
             break;
         }
         formatter.add_event(&event);
         if last.len() == count {
-            last.pop_front();
+            faults.extend(last.pop_front().filter(|event| matches!(event.what, EventKind::Fault { .. })));
         }
         last.push_back(event);
     }
-    last.iter().map(|event| shortened(&formatter.format_event(event))).collect()
+    let line = |event| shortened(&formatter.format_event(event));
+    let earlier = faults[faults.len().saturating_sub(EARLIER_FAULTS)..].iter().map(line);
+    let gap = (!faults.is_empty()).then(|| format!("{:>13}", "..."));
+    earlier.chain(gap).chain(last.iter().map(line)).collect()
 }
 
 fn shortened(line: &str) -> String {

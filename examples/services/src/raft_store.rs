@@ -48,14 +48,9 @@ impl JournaledStore {
 
     async fn change(&mut self, change: StoreChange) -> Stored<Vec<ClientResponse>> {
         if let Some(file) = self.1.clone() {
-            // Applied entries are still in the log, until the sync of a purge makes them durable here.
-            let (line, syncs) =
-                (serde_json::to_string(&change).unwrap() + "\n", !matches!(change, StoreChange::Apply(_)));
-            let write = move || {
-                (&*file)
-                    .write_all(line.as_bytes())
-                    .and_then(|()| if syncs { file.sync_data() } else { Ok(()) })
-            };
+            // Applied entries are synced too. Otherwise a leader that restarts serves stale reads (`docs/found.md`, 14).
+            let line = serde_json::to_string(&change).unwrap() + "\n";
+            let write = move || (&*file).write_all(line.as_bytes()).and_then(|()| file.sync_data());
             if let Err(error) = tokio::task::spawn_blocking(write).await.unwrap() {
                 eprintln!("the journal cannot be written: {error}");
                 std::process::exit(1);

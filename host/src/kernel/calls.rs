@@ -62,9 +62,9 @@ impl Kernel {
             SYS_dup2 | SYS_dup3 => self.duplicate_to(fd, b as i32),
             SYS_fcntl => self.fcntl(fd, b as i32, c),
             SYS_ioctl => self.ioctl(fd, b as u32, c),
-            SYS_pipe => self.pipe(a, 0),
-            SYS_pipe2 => self.pipe(a, b as i32),
-            SYS_socketpair => self.pipe(d, b as i32),
+            SYS_pipe => self.pipe(a, 0, false),
+            SYS_pipe2 => self.pipe(a, b as i32, false),
+            SYS_socketpair => self.pipe(d, b as i32, b as i32 & 0xf != SOCK_STREAM),
             SYS_eventfd2 => {
                 let is_semaphore = b as i32 & EFD_SEMAPHORE != 0;
                 self.open_object(ObjectKind::Counter { count: u64::from(a as u32), is_semaphore }, b as i32)
@@ -95,7 +95,7 @@ impl Kernel {
             SYS_shutdown => self.shutdown(fd, b as i32),
             SYS_getsockname => self.socket_name(fd, b, c, false),
             SYS_getpeername => self.socket_name(fd, b, c, true),
-            SYS_setsockopt => self.set_option(fd, b as i32, c as i32, d),
+            SYS_setsockopt => self.set_option(fd, b as i32, c as i32, d, e as u32),
             SYS_getsockopt => self.get_option(fd, b as i32, c as i32, d, e),
             SYS_sendto => self.send(fd, IoBuffers::One(b, c), d as i32, (e, f as u32)),
             SYS_recvfrom => self.recv(fd, IoBuffers::One(b, c), d as i32, (e, f)),
@@ -105,17 +105,17 @@ impl Kernel {
             SYS_recvmmsg => self.transfer_first_message(fd, b, d as i32, false),
             pseudo::RESOLVE => self.resolve(a, b),
 
-            SYS_open => self.open(here, a, b as i32),
-            SYS_openat => self.open(fd, b, c as i32),
-            SYS_creat => self.open(here, a, O_CREAT | O_WRONLY | O_TRUNC),
+            SYS_open => self.open(here, a, b as i32, c as u32),
+            SYS_openat => self.open(fd, b, c as i32, d as u32),
+            SYS_creat => self.open(here, a, O_CREAT | O_WRONLY | O_TRUNC, b as u32),
             SYS_lseek => self.seek(fd, b as i64, c as i32),
             SYS_fsync | SYS_fdatasync => self.object_id(fd).and_then(|object| self.sync(object)),
             SYS_ftruncate => self.resize(fd, b as u64, true),
             SYS_fallocate if b as i32 == 0 => self.resize(fd, (c as u64).saturating_add(d as u64), false),
             SYS_fallocate => Err(Errno(EOPNOTSUPP)),
             SYS_fadvise64 => self.advise(fd, d as i32),
-            SYS_mkdir => self.make_directory(here, a),
-            SYS_mkdirat => self.make_directory(fd, b),
+            SYS_mkdir => self.make_directory(here, a, b as u32),
+            SYS_mkdirat => self.make_directory(fd, b, c as u32),
             SYS_unlink => self.remove(here, a, false),
             SYS_rmdir => self.remove(here, a, true),
             SYS_unlinkat => self.remove(fd, b, c as i32 & AT_REMOVEDIR != 0),
@@ -130,14 +130,17 @@ impl Kernel {
             SYS_newfstatat => self.status(fd, b, c, false),
             SYS_statx => self.status(fd, b, e, true),
             SYS_statfs | SYS_fstatfs => self.file_system_status(b),
-            SYS_access | SYS_chmod | SYS_chown => self.find(here, a).map(|_| 0),
-            SYS_faccessat | SYS_faccessat2 | SYS_fchmodat => self.find(fd, b).map(|_| 0),
-            SYS_readlink => self.find(here, a).and(Err(Errno(EINVAL))),
-            SYS_readlinkat => self.find(fd, b).and(Err(Errno(EINVAL))),
+            SYS_chmod => self.find(here, a).map(|inode| self.set_permissions(inode, b as u32)),
+            SYS_fchmodat => self.find(fd, b).map(|inode| self.set_permissions(inode, c as u32)),
+            SYS_fchmod => self.inode_of(fd).map(|inode| self.set_permissions(inode, b as u32)),
+            SYS_access | SYS_chown => self.find(here, a).map(|_| 0),
+            SYS_faccessat | SYS_faccessat2 => self.find(fd, b).map(|_| 0),
+            SYS_readlink => self.read_link((here, a), b, c),
+            SYS_readlinkat => self.read_link((fd, b), c, d),
             SYS_getcwd => self.working_directory(a, b),
             SYS_chdir => self.change_directory(a),
             // A node runs one process, so that no lock of a file is ever contended.
-            SYS_flock | SYS_fchmod | SYS_fchown | SYS_sync_file_range => self.object_id(fd).map(|_| 0),
+            SYS_flock | SYS_fchown | SYS_sync_file_range => self.object_id(fd).map(|_| 0),
 
             SYS_futex => self.futex(thread, a, b as i32, c as u32, d),
             SYS_sched_yield => self.give_way(),
@@ -197,7 +200,7 @@ impl Kernel {
             SYS_getpid => Ok(PROCESS_ID),
             SYS_getppid => Ok(1),
             SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid => Ok(1_000),
-            SYS_umask => Ok(0o022),
+            SYS_umask => Ok(super::files::UMASK.into()),
             // Every node has two processors.
             SYS_sched_getaffinity => self.put_fields(c, 8, &[(0, &[0b11])]).map(|_| 8),
             SYS_uname => {
@@ -226,8 +229,10 @@ impl Kernel {
             | SYS_set_robust_list
             | SYS_msync => Ok(0),
             // Callers have to cope with kernels that lack these, and then use calls that are simulated.
-            SYS_copy_file_range | SYS_sendfile | SYS_splice | SYS_openat2 | SYS_getcpu | SYS_mbind
-            | SYS_get_mempolicy | SYS_rseq | SYS_preadv2 | SYS_pwritev2 | SYS_mincore => Err(Errno(ENOSYS)),
+            SYS_pidfd_open | SYS_copy_file_range | SYS_sendfile | SYS_splice | SYS_openat2 | SYS_getcpu
+            | SYS_mbind | SYS_get_mempolicy | SYS_rseq | SYS_preadv2 | SYS_pwritev2 | SYS_mincore => {
+                Err(Errno(ENOSYS))
+            }
             SYS_fork | SYS_vfork | SYS_clone | SYS_clone3 | SYS_execve | SYS_execveat => {
                 Err(Refused("a child process"))
             }

@@ -8,7 +8,7 @@ use super::poll::EpollWatch;
 use super::ring::RingObject;
 use super::{CallResult, Kernel};
 use libc::*;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of descriptors of a program.
 pub(super) const DESCRIPTORS: usize = 65_536;
@@ -31,6 +31,8 @@ pub(super) enum ObjectKind {
         unread: VecDeque<u8>,
         other: ObjectId,
         is_ended: bool,
+        /// For datagrams, the length of each one in `unread`.
+        lengths: Option<VecDeque<usize>>,
     },
     /// An `eventfd`.
     Counter {
@@ -62,6 +64,8 @@ pub(super) struct OpenObject {
 pub(super) struct DescriptorTable {
     descriptors: Vec<Option<ObjectId>>,
     pub(super) objects: Vec<Option<OpenObject>>,
+    /// The options of sockets by level and name, so that programs read what they have set.
+    pub(super) options: BTreeMap<(ObjectId, i32, i32), Vec<u8>>,
     /// The timers and rings, which make progress without a call.
     pub(super) active: Vec<ObjectId>,
 }
@@ -265,12 +269,17 @@ impl Kernel {
         Ok(0)
     }
 
-    /// Creates a pipe or a pair of sockets. Both carry a stream of bytes in each direction here.
-    pub(super) fn pipe(&mut self, to: usize, flags: i32) -> CallResult {
-        let first = self.program.descriptors.objects.len();
+    /// Creates a pipe or a pair of sockets. Both work in each direction here.
+    pub(super) fn pipe(&mut self, to: usize, flags: i32, has_datagrams: bool) -> CallResult {
+        let (first, lengths) = (self.program.descriptors.objects.len(), has_datagrams.then(VecDeque::new));
         for (place, other) in [(to, first + 1), (to + 4, first)] {
             let fd = self.open_object(
-                ObjectKind::Channel { unread: VecDeque::new(), other, is_ended: false },
+                ObjectKind::Channel {
+                    unread: VecDeque::new(),
+                    other,
+                    is_ended: false,
+                    lengths: lengths.clone(),
+                },
                 flags,
             )?;
             self.put(place, &(fd as i32).to_ne_bytes())?;
@@ -333,14 +342,20 @@ impl Kernel {
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, most, at)?,
             ObjectKind::Socket(_) => self.read_socket(id, most, flags & MSG_PEEK != 0)?,
-            ObjectKind::Channel { unread, is_ended: false, .. } if unread.is_empty() => {
-                return Err(Errno(EAGAIN));
-            }
-            ObjectKind::Channel { unread, other, .. } => {
-                let (other, was_full, count) =
-                    (*other, unread.len() == PIPE_CAPACITY, unread.len().min(most));
+            ObjectKind::Channel { unread, other, is_ended, lengths } => {
+                if !*is_ended && lengths.as_ref().map_or(unread.is_empty(), VecDeque::is_empty) {
+                    return Err(Errno(EAGAIN));
+                }
+                let (other, was_full) = (*other, unread.len() >= PIPE_CAPACITY);
+                let count = lengths
+                    .as_ref()
+                    .and_then(VecDeque::front)
+                    .map_or(unread.len().min(most), |length| *length);
                 self.scratch.extend_from_slice(&unread.make_contiguous()[..count]);
-                unread.drain(..if flags & MSG_PEEK == 0 { count } else { 0 });
+                if flags & MSG_PEEK == 0 {
+                    unread.drain(..count);
+                    lengths.as_mut().map(VecDeque::pop_front);
+                }
                 if was_full {
                     self.edge(other);
                 }
@@ -387,17 +402,20 @@ impl Kernel {
                 Ok(count as i64)
             }
             ObjectKind::Channel { other, .. } => {
-                self.gather(buffers, PIPE_CAPACITY)?;
-                let Some(OpenObject { kind: ObjectKind::Channel { unread, is_ended: false, .. }, .. }) =
-                    &mut self.program.descriptors.objects[other]
+                let count = self.gather(buffers, 4 * PIPE_CAPACITY)?;
+                let Some(OpenObject {
+                    kind: ObjectKind::Channel { unread, is_ended: false, lengths, .. },
+                    ..
+                }) = &mut self.program.descriptors.objects[other]
                 else {
                     return Err(Errno(EPIPE));
                 };
-                let count = self.scratch.len().min(PIPE_CAPACITY - unread.len());
-                if count == 0 && !self.scratch.is_empty() {
+                // A write that finds room may exceed the capacity, so that datagrams and short writes stay whole.
+                if unread.len() >= PIPE_CAPACITY {
                     return Err(Errno(EAGAIN));
                 }
-                unread.extend(&self.scratch[..count]);
+                unread.extend(&self.scratch);
+                lengths.iter_mut().for_each(|lengths| lengths.push_back(count));
                 self.edge(other);
                 Ok(count as i64)
             }

@@ -39,10 +39,10 @@ impl Kernel {
         let object = objects[id].as_ref()?;
         let state = match &object.kind {
             ObjectKind::Socket(socket) => return Some(self.socket_readiness(socket)),
-            ObjectKind::Channel { unread, other, is_ended } => {
+            ObjectKind::Channel { unread, other, is_ended, lengths } => {
                 let other = objects[*other].as_ref().map(|other| &other.kind);
-                let is_full = matches!(other, Some(ObjectKind::Channel { unread, .. }) if unread.len() == PIPE_CAPACITY);
-                when(!unread.is_empty(), READABLE)
+                let is_full = matches!(other, Some(ObjectKind::Channel { unread, .. }) if unread.len() >= PIPE_CAPACITY);
+                when(!lengths.as_ref().map_or(unread.is_empty(), |lengths| lengths.is_empty()), READABLE)
                     | when(*is_ended, READABLE | READ_ENDED)
                     | when(!is_full, WRITABLE)
                     | when(other.is_none(), HUNG_UP)

@@ -56,9 +56,9 @@ pub(crate) struct ClusterState {
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
-    /// The place in the code of a program at which it was stopped. It depends on the debug information and, for a
+    /// The first node whose program was stopped, and the place in its code. It depends on the debug information and, for a
     /// loop, on the real time, so it is kept out of the trace.
-    pub(crate) place: RefCell<Option<String>>,
+    pub(crate) place: RefCell<Option<(u8, String)>>,
     /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
     pub(crate) is_tainted: Cell<bool>,
 }
@@ -84,7 +84,8 @@ impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
         (self.program, self.supervisor) = (RunningProgram::default(), Supervisor::default());
-        self.cluster.place.take();
+        // A crash may have dropped the report of this node.
+        self.cluster.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
         self.reset_connections();
         self.files.mount(&mut self.random);
         let delay = match (self.turn.incarnation.0, self.setup.role) {
@@ -238,8 +239,10 @@ impl Kernel {
     }
 
     fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
-        let backtrace = self.space.backtrace(thread);
-        self.cluster.place.replace(place::in_program(&backtrace));
+        if self.cluster.place.borrow().is_none() {
+            let place = place::in_program(&self.space.backtrace(thread));
+            self.cluster.place.replace(place.map(|place| (self.setup.node, place)));
+        }
         self.end_program(false);
         self.violate(invariant, what);
     }

@@ -5,7 +5,7 @@ use seedfast_sim::Loss;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 
 #[test]
 fn the_calls_of_the_standard_library_work() {
@@ -14,6 +14,11 @@ fn the_calls_of_the_standard_library_work() {
         fs::copy("/etc/shop.toml", "a/b/../copy")?;
         fs::rename("a/copy", "a/b/moved")?;
         let mut file = File::options().read(true).write(true).open("a/b/moved")?;
+        file.set_permissions(fs::Permissions::from_mode(0o600))?;
+        assert_eq!(
+            (file.metadata()?.permissions().mode(), std::env::current_exe()?),
+            (0o100600, "/srv/a".into())
+        );
         file.write_all_at(b"far", 10_000)?;
         file.set_len(5)?;
         file.set_len(7)?;

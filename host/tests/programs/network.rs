@@ -84,6 +84,19 @@ fn names_loopback_addresses_and_timeouts_work() {
 }
 
 #[test]
+fn a_pair_of_sockets_keeps_datagrams_apart_and_options_are_read_back() {
+    let ran = alone(|| {
+        let (near, far) = std::os::unix::net::UnixDatagram::pair().unwrap();
+        ["a", "", "bcd", "ef"].iter().for_each(|text| assert!(near.send(text.as_bytes()).is_ok()));
+        println!("{:?}", [(); 4].map(|()| far.recv(&mut [0; 2]).unwrap()));
+        let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
+        socket.set_read_timeout(Some(Duration::from_millis(100))).and(socket.set_ttl(9)).unwrap();
+        println!("{:?} {}", socket.read_timeout().unwrap(), socket.ttl().unwrap());
+    });
+    assert_eq!(ran.printed(), ["[1, 0, 2, 2]", "Some(100ms) 9"]);
+}
+
+#[test]
 fn datagrams_are_lost_and_duplicated_but_not_damaged() {
     fn sink() {
         let (socket, mut bytes) = (UdpSocket::bind("0.0.0.0:53").unwrap(), [0; 64]);

@@ -36,6 +36,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The directory in which programs start.
 pub(crate) const WORKING_DIRECTORY: &str = "/srv";
+/// The permissions that new files never have.
+pub(super) const UMASK: u32 = 0o022;
 /// The length of a page and of a block.
 const BLOCK: usize = 4096;
 /// The number of blocks of the disk. They are not reused, so that no file ever shows the data of another.
@@ -81,6 +83,7 @@ enum Inode {
 pub(super) struct NodeFiles {
     inodes: Vec<Inode>,
     names: Namespace,
+    permissions: BTreeMap<InodeId, u32>,
     disk: DiskQueue,
     /// The first block that was never used. Block 0 receives the writes that stand for those of the journal.
     unused_block: u32,

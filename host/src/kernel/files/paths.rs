@@ -2,7 +2,7 @@
 //! threads have run in between.
 
 use super::names::{EntryKey, ROOT};
-use super::{BLOCK, BLOCKS, Inode, InodeId, OpenInode, RegularFile};
+use super::{BLOCK, BLOCKS, Inode, InodeId, OpenInode, RegularFile, UMASK, WORKING_DIRECTORY};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::{CallResult, Kernel};
@@ -47,7 +47,7 @@ impl Kernel {
         self.look_up((fd, path))?.1.ok_or(Errno(ENOENT))
     }
 
-    pub(in crate::kernel) fn open(&mut self, fd: i32, path: usize, flags: i32) -> CallResult {
+    pub(in crate::kernel) fn open(&mut self, fd: i32, path: usize, flags: i32, mode: u32) -> CallResult {
         if flags & O_TMPFILE == O_TMPFILE {
             return Err(Errno(EOPNOTSUPP));
         }
@@ -57,7 +57,9 @@ impl Kernel {
             (_, None) if flags & O_CREAT == 0 => return Err(Errno(ENOENT)),
             ((directory, name), None) => {
                 self.commit_point(true)?;
-                self.files.create(directory, &name, Inode::File(RegularFile::default()))
+                let inode = self.files.create(directory, &name, Inode::File(RegularFile::default()));
+                self.set_permissions(inode, mode & !UMASK);
+                inode
             }
         };
         let open = ObjectKind::File(OpenInode { inode, flags, position: 0, listing: Vec::new() });
@@ -80,11 +82,37 @@ impl Kernel {
         self.open_object(kind, flags)
     }
 
-    pub(in crate::kernel) fn make_directory(&mut self, fd: i32, path: usize) -> CallResult {
+    pub(in crate::kernel) fn make_directory(&mut self, fd: i32, path: usize, mode: u32) -> CallResult {
         let ((directory, name), None) = self.look_up((fd, path))? else { return Err(Errno(EEXIST)) };
         self.commit_point(true)?;
-        self.files.create(directory, &name, Inode::Directory);
-        Ok(0)
+        let inode = self.files.create(directory, &name, Inode::Directory);
+        Ok(self.set_permissions(inode, mode & !UMASK))
+    }
+
+    pub(in crate::kernel) fn inode_of(&mut self, fd: i32) -> CallResult<InodeId> {
+        Ok(self.open_inode(self.object_id(fd)?)?.inode)
+    }
+
+    /// Stores permissions, which programs check for their keys. They are durable at once, and restrict nothing.
+    pub(in crate::kernel) fn set_permissions(&mut self, inode: InodeId, mode: u32) -> i64 {
+        self.files.permissions.insert(inode, mode & 0o7777);
+        0
+    }
+
+    /// Implements `readlink`. The only link is that to the executable, which itself does not exist.
+    pub(in crate::kernel) fn read_link(
+        &mut self,
+        (fd, path): PathArgument,
+        to: usize,
+        room: usize,
+    ) -> CallResult {
+        if self.space.string(path)? != b"/proc/self/exe" {
+            return self.find(fd, path).and(Err(Errno(EINVAL)));
+        }
+        let program = self.setup.launch.as_ref().map_or("", |launch| &launch.arguments[0]);
+        let target = format!("{WORKING_DIRECTORY}/{program}").into_bytes();
+        let length = target.len().min(room);
+        self.put(to, &target[..length]).map(|()| length as i64)
     }
 
     /// Checks that an inode can be removed or replaced by a call that expects a directory, or a file.
@@ -175,11 +203,12 @@ impl Kernel {
     }
 
     fn mode(&self, inode: InodeId) -> u32 {
-        match self.files.inodes[inode] {
-            Inode::Directory => S_IFDIR | 0o755,
-            Inode::File(_) => S_IFREG | 0o644,
-            _ => S_IFCHR | 0o666,
-        }
+        let (kind, usual) = match self.files.inodes[inode] {
+            Inode::Directory => (S_IFDIR, 0o755),
+            Inode::File(_) => (S_IFREG, 0o644),
+            _ => (S_IFCHR, 0o666),
+        };
+        kind | self.files.permissions.get(&inode).unwrap_or(&usual)
     }
 
     /// Implements `stat` and, if `is_extended`, `statx`. A null or empty path stands for the descriptor itself.

@@ -6,6 +6,7 @@
 
 mod address;
 mod http;
+mod options;
 mod sockets;
 
 pub(crate) use address::{PortDirectory, encode_address, node_address};

@@ -19,7 +19,7 @@ const FIRST_EPHEMERAL_PORT: u64 = 32_768;
 #[derive(Clone, Copy)]
 pub(in crate::kernel) struct SocketObject {
     family: i32,
-    is_udp: bool,
+    pub(super) is_udp: bool,
     local: SocketAddr,
     /// Whether it holds the port of `local`.
     is_bound: bool,
@@ -28,7 +28,7 @@ pub(in crate::kernel) struct SocketObject {
     connection: Option<ConnectionKey>,
     /// The sender of the datagram that was read last.
     sender: (u8, u16),
-    reuses_port: bool,
+    pub(super) reuses_port: bool,
     /// The timeouts of blocking reads and writes.
     pub(in crate::kernel) timeouts: [Option<u64>; 2],
 }
@@ -41,7 +41,7 @@ impl SocketObject {
 
 impl Kernel {
     #[inline]
-    fn socket_object(&mut self, id: ObjectId) -> CallResult<&mut SocketObject> {
+    pub(super) fn socket_object(&mut self, id: ObjectId) -> CallResult<&mut SocketObject> {
         match &mut self.object(id)?.kind {
             ObjectKind::Socket(socket) => Ok(socket),
             _ => Err(Errno(ENOTSOCK)),
@@ -49,7 +49,7 @@ impl Kernel {
     }
 
     #[inline]
-    fn connection(&mut self, id: ObjectId) -> CallResult<(ConnectionKey, &mut TcpConnection)> {
+    pub(super) fn connection(&mut self, id: ObjectId) -> CallResult<(ConnectionKey, &mut TcpConnection)> {
         let key = self.socket_object(id)?.connection.ok_or(Errno(ENOTCONN))?;
         Ok((key, self.network.connections.get_mut(&key).ok_or(Errno(ENOTCONN))?))
     }
@@ -254,54 +254,6 @@ impl Kernel {
             _ => return Err(Errno(ENOTCONN)),
         };
         self.put_address(socket.family, address, to, length)
-    }
-
-    pub(in crate::kernel) fn set_option(
-        &mut self,
-        fd: i32,
-        level: i32,
-        name: i32,
-        value: usize,
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        match (level, name) {
-            _ if self.socket_object(id).is_err() => {}
-            (SOL_SOCKET, SO_RCVTIMEO | SO_SNDTIMEO) => {
-                let micros = (self.get_word(value)? as u64)
-                    .saturating_mul(1_000_000)
-                    .saturating_add(self.get_word(value + 8)? as u64);
-                self.socket_object(id)?.timeouts[usize::from(name == SO_SNDTIMEO)] =
-                    (micros > 0).then(|| micros.saturating_mul(1_000));
-            }
-            (SOL_SOCKET, SO_REUSEPORT) => self.socket_object(id)?.reuses_port = self.get_u32(value)? != 0,
-            // Segmentation offload would change the boundaries of datagrams. Its users check whether it exists.
-            (SOL_UDP, _) => return Err(Errno(ENOPROTOOPT)),
-            _ => {}
-        }
-        Ok(0)
-    }
-
-    pub(in crate::kernel) fn get_option(
-        &mut self,
-        fd: i32,
-        level: i32,
-        name: i32,
-        to: usize,
-        length: usize,
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        let value = match (level, name) {
-            (SOL_SOCKET, SO_ERROR) => {
-                self.connection(id).ok().and_then(|(_, one)| one.error.take()).unwrap_or(0)
-            }
-            (SOL_SOCKET, SO_TYPE) if self.socket_object(id).is_ok_and(|socket| socket.is_udp) => SOCK_DGRAM,
-            (SOL_SOCKET, SO_TYPE) => SOCK_STREAM,
-            (SOL_SOCKET, SO_SNDBUF | SO_RCVBUF) => BUFFER as i32,
-            (SOL_UDP, _) => return Err(Errno(ENOPROTOOPT)),
-            _ => 0,
-        };
-        let length = self.get_u32(length)? as usize;
-        self.put_fields(to, length, &[(0, &value.to_ne_bytes()[..length.min(4)])])
     }
 
     #[inline]
