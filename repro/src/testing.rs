@@ -241,7 +241,10 @@ struct TestReport {
 fn command(name: &Option<String>) -> String {
     let package =
         std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));
-    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+    // A test lies in `PROFILE/deps/`. The settings of this crate do not reveal the profile, because a user may optimise it.
+    let is_release = std::env::current_exe()
+        .is_ok_and(|test| test.parent().is_some_and(|deps| deps.ends_with("release/deps")));
+    let profile = if is_release { " --release" } else { "" };
     match (name, std::env::var_os("NEXTEST").is_some()) {
         (Some(name), true) => format!("cargo nextest run{profile}{package} -E 'test(={name})'"),
         (None, true) => format!("cargo nextest run{profile}{package}"),

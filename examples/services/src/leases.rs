@@ -78,9 +78,11 @@ pub async fn worker() -> Fallible {
     while done < 2 {
         client.ready().await?;
         let (asked, path) = (Instant::now(), http::uri::PathAndQuery::from_static("/example.Leases/Acquire"));
-        let response =
-            client.unary(Request::new(Grant::default()), path, ProstCodec::<Grant, Grant>::default()).await;
-        if response.is_ok_and(|response| response.into_inner().is_granted) && asked.elapsed() < LEASE / 4 {
+        let call = client.unary(Request::new(Grant::default()), path, ProstCodec::<Grant, Grant>::default());
+        // The timeout of the endpoint ends with the headers of the response. If the server loses its power right after
+        // them, the call waits forever.
+        let response = tokio::time::timeout(LEASE / 4, call).await;
+        if matches!(response, Ok(Ok(grant)) if grant.get_ref().is_granted) && asked.elapsed() < LEASE / 4 {
             println!("work begins");
             tokio::time::sleep(LEASE / 2).await;
             println!("work ends");
