@@ -38,6 +38,9 @@ impl JournaledStore {
                 store.change(change).await?;
                 file.write_all(line)?;
             }
+            // Snapshots that were built here are not in the file, so an installed one may be older than the purged
+            // entries, and a follower would be sent it forever. Without one, openraft builds a new one.
+            store.0.drop_snapshot().await;
             file.sync_all()?;
             fs::rename("journal.new", "journal")?;
             File::open(".")?.sync_all()?;

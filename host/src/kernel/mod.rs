@@ -176,7 +176,10 @@ impl Kernel {
                 self.turn.timer = None;
                 self.expire_connections();
             }
-            Input::Completed { result, .. } => self.files.completed(&result),
+            // An operation of a process that has crashed may complete after the restart.
+            Input::Completed { op, result } if op.incarnation == self.turn.incarnation => {
+                self.files.completed(&result)
+            }
             Input::Control(command) => self.command(&command.bytes),
             _ => {}
         }

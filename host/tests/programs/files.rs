@@ -109,6 +109,20 @@ fn errors_of_the_disk_reach_the_program() {
 }
 
 #[test]
+fn a_write_that_outlasts_its_process_is_not_taken_for_one_of_the_next() {
+    fn main() -> io::Result<()> {
+        (0..20).try_for_each(|number| File::create(number.to_string())?.sync_all())
+    }
+    let disk = seedfast_sim::Disk { write_max: 3_000 * MILLI, ..seedfast_sim::Disk::slow() };
+    let slow = Fault::DiskDegrade { target: NODE_0, disk, lasts: 9_000 * MILLI };
+    let cluster = calm().programs("a", 1, main);
+    for seed in 0..50 {
+        let ran = run_with(&cluster, seed, &[(0, slow.clone()), (500, crash(Loss::Process, Some(0)))]);
+        assert!(ran.printed().is_empty() && ran.lines.last().unwrap().ends_with("status 0"));
+    }
+}
+
+#[test]
 fn a_kill_falls_between_the_truncation_and_the_write() {
     fn main() {
         println!("{:?}", fs::read_to_string("file").unwrap());

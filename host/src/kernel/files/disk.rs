@@ -70,8 +70,11 @@ impl NodeFiles {
     pub(super) fn abandon_tasks(&mut self) {
         let former = std::mem::take(&mut self.disk);
         self.disk.tickets = former.tickets;
-        if let Some(started) = former.started {
-            self.mark_dirty_again(&started);
+        if former.started.is_some() {
+            // Its result is unknown, and a barrier that failed may have lost any page that was not durable.
+            for (_, file) in self.regular_files().filter(|(_, file)| file.is_volatile) {
+                file.dirty.extend(file.cache.keys());
+            }
             self.disk.waiting.push_back((DiskTask::Drain, None));
         }
     }
