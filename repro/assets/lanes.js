@@ -66,6 +66,7 @@ function fillGutter(gutter, run, layout, filter, states, onToggle) {
     button.classList.toggle('small', hidden);
     button.title = `${isNode ? 'Node' : 'Client'} ${laneName(run, lane)}: hide or show`;
     button.firstChild.textContent = laneName(run, lane);
+    button.classList.toggle('named', lane < run.head.names.length);
     const state = states?.[lane];
     button.lastChild.textContent = !hidden && state ? roleLine(state) : '';
     button.onclick = () => onToggle(lane);
