@@ -51,7 +51,7 @@ const REPORT: &str = "<script>
 const press = (key, more = {}) => document.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true, cancelable: true, ...more }));
 const rest = () => new Promise((done) => setTimeout(done, 60));
 (async () => {
-  const ready = () => document.documentElement.dataset.ready || document.getElementById('problem').textContent;
+  const ready = () => document.documentElement.dataset.ready || document.getElementById('trouble').textContent;
   while (!ready()) await rest();
   let seen = {};
   try { seen = await (async () => { LOOK })(); } catch (error) { problems.push(String(error.stack)); }
