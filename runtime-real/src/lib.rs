@@ -10,7 +10,7 @@
 //! - [`RealDevice`]: a file or a block device, written directly where that is possible; or memory-mapped NVM
 //! - [`Options`]: the options of a runtime; [`Abilities`]: the features that this kernel supports
 //!
-//! This is the only crate of the workspace with unsafe code, in files named `sys_*.rs`, each block with its reason.
+//! Unsafe code is in the files named `sys_*.rs`, each block with its reason.
 
 mod address;
 mod alarms;

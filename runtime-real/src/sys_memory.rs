@@ -1,5 +1,5 @@
 //! Page-aligned memory, as required by direct I/O and the kernel's rings, and a pool of blocks of it.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::ops::Range;

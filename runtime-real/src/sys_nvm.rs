@@ -4,7 +4,7 @@
 //! `CLWB` (or what the processor has of that kind) writes a line back, `SFENCE` waits until it has left the caches
 //! (`mmap(2)`; Intel's manual, volume 1, section 11.4.4; on Arm `DC CVAP` and `DSB`). Elsewhere the same file is mapped
 //! through the page cache, and a fence is `msync`: correct, and as slow as a disk.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::device::WriteStrategy;
 use seedfast_core::nvm::{LINE, PersistentMemory, WORD};

@@ -1,5 +1,5 @@
 //! Small system calls that the standard library does not offer.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use std::fs::File;
 use std::io;

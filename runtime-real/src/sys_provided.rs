@@ -1,5 +1,5 @@
 //! Buffers that the kernel fills by itself.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::sys_memory::{AlignedMemory, PAGE};
 use crate::sys_ring::{GROUP, Lease};

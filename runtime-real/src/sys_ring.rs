@@ -7,7 +7,7 @@
 //!
 //! Source: `io_uring_setup(2)`, `io_uring_enter(2)`, `io_uring_register(2)`, and `io_uring/rw.c` of Linux for the
 //! effect of a short write on a link.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 mod request;
 #[cfg(test)]

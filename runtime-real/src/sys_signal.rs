@@ -1,5 +1,5 @@
 //! Waiting for the signals that request termination of the process.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

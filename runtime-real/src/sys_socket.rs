@@ -1,6 +1,6 @@
 //! Socket functions that the standard library lacks: unconnected sockets, timeouts that detect a dead peer, and the
 //! number of streams that wait to be accepted.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use seedfast_core::time::Duration;
 use std::io;

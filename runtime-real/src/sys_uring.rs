@@ -1,7 +1,7 @@
 //! The kernel's two queues and the calls that operate on them, set up with the features of this kernel.
 //!
 //! Source: `io_uring_setup(2)`, `io_uring_register(2)`.
-#![expect(unsafe_code, reason = "the only files of the workspace where it belongs")]
+#![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::options::Options;
 use io_uring::{CompletionQueue, IoUring, Parameters, Probe, SubmissionQueue, Submitter, opcode};
