@@ -133,3 +133,19 @@ fn a_kill_falls_between_the_truncation_and_the_write() {
     let cluster = calm().programs("a", 1, main).file("file", "old");
     assert_eq!(run_with(&cluster, 1, &[(100, kill)]).printed(), [r#""old""#, r#""""#]);
 }
+
+#[test]
+fn damage_shows_once_the_page_cache_is_gone() {
+    fn main() -> io::Result<()> {
+        fs::read("file").map(|bytes| println!("{}", bytes == [1; 4096]))
+    }
+    let place = seedfast_sim::Place::Range { at: 0, length: 16 << 10 };
+    let cluster = calm().programs("a", 1, main).file("file", [1; 4096]);
+    for (loss, expected) in [(Loss::Process, "true"), (Loss::Power, "false")] {
+        let mut plan = cluster.plan(1);
+        plan.schedule.disk.atlas = seedfast_sim::Atlas::Off;
+        let faults = [Fault::Rot { target: NODE_0, device: 0, place, bits: 1 }, crash(loss, Some(0))];
+        plan.schedule.faults.splice(0..0, faults.map(|fault| Timed { at: 500 * MILLI, fault }));
+        assert_eq!(execute(&cluster, 1, &plan).printed(), ["true", expected]);
+    }
+}

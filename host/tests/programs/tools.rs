@@ -30,3 +30,24 @@ fn a_failure_is_found_shrunk_replayed_and_drawn() {
     command_line(cluster, &["show", &shrunk, "--out", &file("picture.html")]);
     assert!(std::fs::metadata(file("picture.html")).is_ok());
 }
+
+#[test]
+fn a_campaign_lists_the_antithesis_assertions_that_were_never_true() {
+    fn main() -> std::io::Result<()> {
+        let line = |message: &str, condition: bool| {
+            let location = serde_json::json!({"file": "src/main.rs", "begin_line": 1});
+            let assertion = serde_json::json!({
+                "message": message, "display_type": "Sometimes", "hit": true, "condition": condition, "location": location,
+            });
+            format!("{}\n", serde_json::json!({"antithesis_assert": assertion}))
+        };
+        std::fs::write(
+            std::env::var("ANTITHESIS_SDK_LOCAL_OUTPUT").unwrap(),
+            line("seen", true) + &line("unseen", false),
+        )
+    }
+    let cluster = &*Box::leak(Box::new(calm().clients("a", 1, main)));
+    let (code, text) = command_line(cluster, &["run", "--seeds", "0..3"]);
+    let listed: Vec<_> = text.lines().filter(|line| line.contains("has to be true in some run")).collect();
+    assert!(code == 0 && matches!(listed[..], [line] if line.contains("unseen")), "{text}");
+}
