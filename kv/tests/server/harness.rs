@@ -179,7 +179,7 @@ pub(crate) struct Asked {
     connection: seedfast_core::ConnectionId,
     sequence: u64,
     pub(crate) verb: Verb,
-    payload: Vec<u8>,
+    pub(crate) payload: Vec<u8>,
 }
 
 /// The status and the leader in the replicas' responses.
