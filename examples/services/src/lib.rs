@@ -5,7 +5,6 @@
 pub mod leases;
 pub mod orders;
 pub mod raft;
-mod raft_store;
 pub mod shop;
 pub mod tickets;
 

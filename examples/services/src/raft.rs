@@ -1,15 +1,14 @@
 //! openraft with its memory store, over axum and reqwest. The bug is real: Raft needs a durable vote and log, and this
-//! store forgets both when its process is killed. With `FIXED` the store has a journal.
+//! store forgets both when its process is killed. `examples/openraft` has a durable store.
 
-use crate::raft_store::JournaledStore;
-use crate::{Fallible, http_client, is_fixed, sleep};
+use crate::{Fallible, http_client, sleep};
 use axum::{Json, Router, extract::State, routing::post};
 use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError};
 use openraft::network::RPCOption;
 use openraft::raft::*;
 use openraft::storage::Adaptor;
 use openraft::{Config, Raft, RaftNetwork, RaftNetworkFactory, ServerState, SnapshotPolicy};
-use openraft_memstore::{ClientRequest, TypeConfig};
+use openraft_memstore::{ClientRequest, MemStore, TypeConfig};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -76,28 +75,13 @@ pub async fn main() -> Fallible {
         snapshot_max_chunk_size: 200,
         ..Config::default()
     };
-    let store = JournaledStore::open(is_fixed()).await?;
-    let (state, (log, machine)) = (store.0.clone(), Adaptor::new(store));
+    let (log, machine) = Adaptor::new(MemStore::new_async().await);
     let raft =
         Raft::new(id, Arc::new(config.validate()?), RaftPeer(http_client(500), id), log, machine).await?;
     let write = async |raft: RaftHandle, Json(request)| {
         Json(raft.client_write(request).await.ok().map(|done| done.log_id.index))
     };
-    let read = async move |raft: RaftHandle, Json(key): Json<String>| {
-        let is_current = raft.ensure_linearizable().await.is_ok();
-        let value = state.get_state_machine().await.client_status.remove(&key).unwrap_or_default();
-        Json(is_current.then_some(value))
-    };
-    let members = async |raft: RaftHandle, Json(voters): Json<BTreeSet<u64>>| {
-        for voter in &voters {
-            // If this fails, so does the change.
-            let _ = raft.add_learner(*voter, (), true).await;
-        }
-        Json(raft.change_membership(voters, true).await.ok().map(|done| done.log_id.index))
-    };
     let app = Router::new()
-        .route("/read", post(read))
-        .route("/members", post(members))
         .route(
             "/append",
             post(async |raft: RaftHandle, Json(request)| Json(raft.append_entries(request).await)),

@@ -1,7 +1,6 @@
-//! openraft with a durable store under every fault, while its members change and snapshots are sent.
+//! Four nodes under every fault, while their members change and snapshots are sent.
 
-use example_services::raft;
-use openraft_memstore::ClientRequest;
+use crate::node;
 use seedfast_host::prelude::*;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -22,19 +21,16 @@ async fn call<T: DeserializeOwned>(node: &mut u64, path: &str, request: impl Ser
 /// Writes and reads a register until both have succeeded fifteen times.
 #[tokio::main(flavor = "current_thread")]
 async fn client() {
-    let (mut node, mut serial, mut rounds) = (0, seedfast_host::instance() as u64, 0);
+    let (mut node, mut written, mut rounds) = (0, seedfast_host::instance() as u64, 0);
     while rounds < 15 {
-        serial += 10;
-        let (write, request) = (
-            record::write("x", serial),
-            ClientRequest { client: "x".into(), serial, status: serial.to_string() },
-        );
-        let Some(_index): Option<u64> = call(&mut node, "write", request).await else { continue };
+        written += 10;
+        let write = record::write("x", written);
+        let Some(_index): Option<u64> = call(&mut node, "write", written).await else { continue };
         write.ok();
         tokio::time::sleep(Duration::from_millis(400)).await;
         let read = record::read("x");
-        let Some(value): Option<String> = call(&mut node, "read", "x").await else { continue };
-        read.ok(value.parse().ok());
+        let Some(value): Option<Vec<u64>> = call(&mut node, "read", ()).await else { continue };
+        read.ok(value);
         rounds += 1;
     }
 }
@@ -49,12 +45,27 @@ async fn operator() {
     }
 }
 
-#[seedfast::test(seeds = 100)]
-fn openraft_with_a_durable_store() -> impl Scenario {
+fn cluster(name: &'static str, omitted: &str) -> Cluster {
     Cluster::new()
-        .programs("raft", NODES as u8, raft::main)
+        .named(name)
+        .programs("raft", NODES as u8, node::main)
         .args(["{instance}"])
-        .env("FIXED", "1")
+        .env("OMITTED", omitted)
         .clients("client", 2, client)
         .clients("operator", 1, operator)
+}
+
+/// An application that avoids the defects in `docs/found.md`.
+pub fn careful() -> Cluster {
+    cluster("careful", "")
+}
+
+/// An application that does not save the commit index, which is optional.
+pub fn stale_read() -> Cluster {
+    cluster("stale-read", "save-committed")
+}
+
+/// An application that purges its log as soon as openraft asks for it.
+pub fn early_purge() -> Cluster {
+    cluster("early-purge", "purge-waits")
 }

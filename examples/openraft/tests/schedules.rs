@@ -1,0 +1,21 @@
+//! The minimal schedules of `docs/found.md` still show their defects, and the careful application holds.
+
+use example_openraft::scenarios::{careful, early_purge, stale_read};
+use seedfast_host::prelude::*;
+
+#[test]
+fn every_minimal_schedule_breaks_its_invariant() {
+    let (stale_read, early_purge) = (stale_read(), early_purge());
+    for (text, invariant) in [
+        (include_str!("../schedules/14-stale-read.repro"), "linearizable"),
+        (include_str!("../schedules/15-early-purge.repro"), "crash loop"),
+    ] {
+        let outcome = seedfast::judge_bundle(&[&stale_read, &early_purge], text).unwrap();
+        assert_eq!(outcome.broken.unwrap().violation.invariant, invariant);
+    }
+}
+
+#[seedfast::test(seeds = 50)]
+fn the_careful_application_holds() -> impl Scenario {
+    careful()
+}
