@@ -81,6 +81,11 @@ pub fn cases<R: Runtime>() -> Vec<Case<R>> {
     all
 }
 
+/// Returns the cases of devices, for a medium on which all cases would take too long.
+pub fn device_cases<R: Runtime>() -> Vec<Case<R>> {
+    devices::cases()
+}
+
 /// Runs all cases and returns the name and the result of each.
 pub fn run_all<H: Host>(host: &mut H) -> Vec<(&'static str, CaseResult)> {
     cases().iter().map(|case| (case.name, host.run(case))).collect()

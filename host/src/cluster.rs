@@ -1,10 +1,11 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
 use crate::kernel::ProgramRole;
+use crate::nodes_of::OuterScenario;
 use crate::sys_start::{ProgramMain, exit_status_of_main};
 use seedfast_scenarios::judges::{Judged, Judges};
 use seedfast_scenarios::sampler::generic::FaultFamily;
-use seedfast_sim::{Seen, Violation};
+use seedfast_sim::{Scenario, Seen, Violation};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::process::Termination;
@@ -25,6 +26,7 @@ pub(crate) struct ProgramSpec {
     pub(crate) main: ProgramMain,
     pub(crate) arguments: Vec<String>,
     pub(crate) setup_arguments: Option<Vec<String>>,
+    pub(crate) setup_arguments_after_loss: Option<Vec<String>>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, Vec<u8>)>,
 }
@@ -56,6 +58,7 @@ pub struct Cluster {
     pub(crate) families: Vec<FaultFamily>,
     pub(crate) judges: Judges,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
+    pub(crate) outer: Option<OuterScenario>,
     pub(crate) times: ClusterTimes,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
@@ -89,6 +92,7 @@ impl Cluster {
             families: FaultFamily::DEFAULT.to_vec(),
             judges: Judges::default(),
             observers: Vec::new(),
+            outer: None,
             times: ClusterTimes {
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
@@ -152,6 +156,7 @@ impl Cluster {
             main,
             arguments,
             setup_arguments: None,
+            setup_arguments_after_loss: None,
             environment,
             files,
         });
@@ -174,10 +179,18 @@ impl Cluster {
         self
     }
 
-    /// Lets the program that was added last first run with these arguments on each new disk, until it succeeds.
+    /// Lets the program that was added last run with these arguments before each start, until that has succeeded once
+    /// on its disk. The program starts after a failure too, as after a `;` in the entry point of a container.
     #[track_caller]
     pub fn setup(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.last().setup_arguments = Some(strings(arguments));
+        self
+    }
+
+    /// Replaces the arguments of [`setup`](Self::setup) on a disk that takes the place of a lost one.
+    #[track_caller]
+    pub fn setup_after_loss(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.last().setup_arguments_after_loss = Some(strings(arguments));
         self
     }
 
@@ -209,6 +222,15 @@ impl Cluster {
         create: impl Fn() -> O + Send + Sync + 'static,
     ) -> Self {
         self.observers.push(Box::new(move || Box::new(create())));
+        self
+    }
+
+    /// Makes the programs the nodes of `scenario`, on the hosts `n0` and up. It draws the faults, its clients connect
+    /// over simulated streams, and its judges receive the observations and decide when the run ends. Damage strikes
+    /// only the file `device`, and only where that scenario allows it on a node's device.
+    pub fn as_nodes_of(mut self, scenario: impl Scenario + Send + 'static, device: &'static str) -> Self {
+        self.name = scenario.name();
+        self.outer = Some(OuterScenario { scenario: Box::new(scenario), device });
         self
     }
 

@@ -107,7 +107,7 @@ impl Cluster {
         request: &JobRequest,
         trace: &mut Memory,
     ) -> Result<JobResponse, String> {
-        let mut scene = self.program_scene(&request.plan)?;
+        let (mut scene, state) = self.scene_and_state(&request.plan, request.seed)?;
         let until = request.until.map(Instant::from_nanos);
         let run = RunRequest {
             until,
@@ -116,8 +116,8 @@ impl Cluster {
         };
         let mut sink = JobSink(request.wants_trace.then_some(trace));
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
-            world.run_plan(run, &mut scene, &mut sink);
-        let place = scene.state.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
+            world.run_plan(run, &mut *scene, &mut sink);
+        let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
             broken: outcome.broken.map(|Broken { violation, at, event }| {
                 (violation.invariant, violation.what + &place, at, event)
@@ -126,11 +126,11 @@ impl Cluster {
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
             probes: outcome.probes,
-            declared: scene.declared,
+            declared: state.findings.declared.take(),
             history,
             is_cut,
             is_judged_at_end,
-            is_tainted: scene.state.is_tainted.get(),
+            is_tainted: state.findings.is_tainted.get(),
         })
     }
 

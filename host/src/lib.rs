@@ -18,7 +18,7 @@
 //! manual, and lists every source of nondeterminism. This crate defines functions of libc, so it belongs in
 //! `[dev-dependencies]`. It needs Linux 5.11 or newer on x86-64, with glibc.
 //!
-//! - `cluster`, `plan`, `scene`: the scenario; [`record`], `history`, `antithesis`: judges
+//! - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; [`record`], `history`, `antithesis`: judges
 //! - `kernel`: the model of Linux, in safe code
 //! - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 //! - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
@@ -35,6 +35,7 @@ mod history;
 mod imports;
 mod job;
 mod kernel;
+mod nodes_of;
 mod place;
 mod plan;
 pub mod record;

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
 use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKING_DIRECTORY};
+use crate::nodes_of::ProgramsAsNodes;
 use crate::scene::ProgramScene;
 use crate::sys_start::Launch;
 use seedfast_scenarios::sampler::generic::{FaultFamily, FaultMix};
@@ -68,7 +69,7 @@ impl Cluster {
                 "the cluster has {nodes} instances of programs, and needs 1 to {MOST_NODES}"
             ));
         }
-        if usize::from(plan.schedule.nodes) != nodes || plan.schedule.clients != 0 {
+        if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
                 "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
             ));
@@ -86,8 +87,12 @@ impl Cluster {
         }
     }
 
+    fn host_name(&self, node: u8, program: &ProgramSpec, instance: u8) -> String {
+        if self.outer.is_some() { format!("n{node}") } else { format!("{}-{instance}", program.name) }
+    }
+
     fn node_setup(&self, plan: &Plan, node: u8, program: &ProgramSpec, instance: u8) -> NodeSetup {
-        let host = format!("{}-{instance}", program.name);
+        let host = self.host_name(node, program, instance);
         let expand =
             |text: &String| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
         let mut environment = BTreeMap::from([
@@ -118,11 +123,31 @@ impl Cluster {
             launch: (u64::from(instance) < plan.workload[&instances_key(program)])
                 .then(|| launch(&program.arguments)),
             preparation: program.setup_arguments.as_ref().map(launch),
+            preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(launch),
             files: program.files.iter().map(|(path, contents)| (absolute(path), contents.clone())).collect(),
         }
     }
 
-    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+    /// Returns the scene of a plan, and the state that its kernels share.
+    pub(crate) fn scene_and_state(
+        &self,
+        plan: &Plan,
+        seed: u64,
+    ) -> Result<(Box<dyn Scene>, Rc<ClusterState>), String> {
+        let Some(outer) = &self.outer else {
+            let programs = self.program_scene(plan)?;
+            let state = programs.state.clone();
+            return Ok((Box::new(programs), state));
+        };
+        let ranges = self.ranges();
+        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
+        let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
+        let (programs, scene) = (self.program_scene(&with(own))?, outer.scenario.scene(&with(other), seed)?);
+        let state = programs.state.clone();
+        Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
+    }
+
+    fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let nodes = self
             .nodes()
@@ -136,6 +161,7 @@ impl Cluster {
             write_back_delay: Some(plan.workload[WRITE_BACK] * MICRO).filter(|delay| *delay > 0),
             allows_panics: self.allows_panics,
             syncs_names: self.syncs_names,
+            allows_crash_loops: self.outer.is_some(),
             ..ClusterState::default()
         };
         Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))
@@ -148,7 +174,9 @@ impl Scenario for Cluster {
     }
 
     fn about(&self) -> &'static str {
-        "unmodified programs as the nodes of a cluster"
+        self.outer
+            .as_ref()
+            .map_or("unmodified programs as the nodes of a cluster", |outer| outer.scenario.about())
     }
 
     fn plan(&self, seed: u64) -> Plan {
@@ -166,7 +194,10 @@ impl Scenario for Cluster {
             window: start..start + nanos(self.times.faults),
             settle: self.settle_time(),
         };
-        let mut schedule = mix.schedule(&draws);
+        let Plan { mut workload, mut schedule } = match &self.outer {
+            Some(outer) => outer.scenario.plan(seed),
+            None => Plan { workload: BTreeMap::new(), schedule: mix.schedule(&draws) },
+        };
         let (mut draw, mut commands) = (draws.of("programs"), Vec::new());
         for timed in &mut schedule.faults {
             // The kernel outlasts a process, and has to reset its connections at once. The supervisor adds the delay.
@@ -177,13 +208,15 @@ impl Scenario for Cluster {
                     _ => format!("kill after {}", draw.between(0, 6)),
                 };
                 let fault = Fault::Control { target: Target::Node(draw.one_of(&targets)), command };
-                commands.push(Timed { at: mix.time(&mut draw), fault });
+                // The faults of another scenario end at a time of its own.
+                let at = if self.outer.is_some() { timed.at / 2 } else { mix.time(&mut draw) };
+                commands.push(Timed { at, fault });
             }
         }
         schedule.faults.splice(0..0, commands);
         schedule.faults.sort_by_key(|timed| timed.at);
         let splits = self.families.contains(&FaultFamily::Messages);
-        let mut workload = BTreeMap::from([
+        workload.extend([
             (RESTART.to_owned(), draw.one_of(&[10, 100, 1_000])),
             (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
             (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 5_000, 500_000])),
@@ -201,6 +234,7 @@ impl Scenario for Cluster {
         let mut calm: BTreeMap<_, _> =
             self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect();
         calm.insert(RESTART.to_owned(), 100);
+        calm.extend(self.outer.iter().flat_map(|outer| outer.scenario.calm()));
         calm
     }
 
@@ -209,18 +243,20 @@ impl Scenario for Cluster {
         declared
             .iter()
             .map(|name| Probe { name, meaning: "an assertion that has to be true in some run" })
+            .chain(self.outer.iter().flat_map(|outer| outer.scenario.probes()))
             .collect()
     }
 
     fn node_names(&self) -> Vec<String> {
-        self.nodes().map(|(program, instance)| format!("{}-{instance}", program.name)).collect()
+        let nodes = self.nodes().take(MOST_NODES).zip(0..);
+        nodes.map(|((program, instance), node)| self.host_name(node, program, instance)).collect()
     }
 
     fn executor(&self) -> Option<&dyn PlanExecutor> {
         Some(self)
     }
 
-    fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(self.program_scene(plan)?))
+    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        Ok(self.scene_and_state(plan, seed)?.0)
     }
 }

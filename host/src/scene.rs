@@ -9,7 +9,6 @@ use seedfast_core::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind
 use seedfast_scenarios::judges::{LogJudge, LogLine};
 use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// One incarnation of a node.
@@ -32,8 +31,6 @@ pub(crate) struct ProgramScene {
     judge: Option<LogJudge>,
     observers: Vec<RunObserver>,
     history: RecordedHistory,
-    /// The `sometimes` assertions that programs have declared.
-    pub(crate) declared: BTreeSet<String>,
     has_clients: bool,
     /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
     is_complete: bool,
@@ -59,14 +56,13 @@ impl ProgramScene {
             judge: (!cluster.judges.is_empty()).then(|| LogJudge::new(&cluster.judges)),
             observers: cluster.observers.iter().map(|create| create()).collect(),
             history: RecordedHistory::default(),
-            declared: BTreeSet::new(),
             healed: None,
             settle: cluster.settle_time(),
             end: Instant::from_nanos(end),
         }
     }
 
-    fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
+    pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
         &self.kernels[usize::from(node.0)]
     }
 
@@ -86,7 +82,7 @@ impl Scene for ProgramScene {
     }
 
     fn replacement_devices(&mut self, node: NodeId, _lost: &[Geometry]) -> Formatted {
-        self.devices(node)
+        self.kernel(node).borrow_mut().lose_disk()
     }
 
     fn power_lost(&mut self, node: NodeId) {
@@ -118,7 +114,11 @@ impl Scene for ProgramScene {
             VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| violation(invariant, what)),
             ANTITHESIS => {
                 let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
-                self.declared.extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
+                self.state
+                    .findings
+                    .declared
+                    .borrow_mut()
+                    .extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
                 assertion.failure().map_or(Ok(()), |what| violation(&assertion.message, &what))
             }
             _ => {

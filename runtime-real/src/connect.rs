@@ -3,7 +3,7 @@
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
 use crate::runtime::RealRuntime;
-use crate::stream::RealStream;
+use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
 use seedfast_core::runtime::race::{Either, race};
@@ -14,14 +14,14 @@ use std::future::{pending, poll_fn};
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::rc::Rc;
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
 /// Maximum time to connect to an address if the name has further ones. Without it, an address that drops packets would
 /// use up the caller's whole timeout.
 const NEXT_ADDRESS: Duration = Duration::from_secs(1);
 
 /// Opens a stream to the first of the addresses behind `address` that accepts it.
-pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<RealStream, Error> {
+pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<SocketStream, Error> {
     connect_to_first(machine, address, &machine.lookups.resolve(address).await?).await
 }
 
@@ -29,7 +29,7 @@ async fn connect_to_first(
     machine: &Rc<Machine>,
     address: &str,
     places: &[SocketAddr],
-) -> Result<RealStream, Error> {
+) -> Result<SocketStream, Error> {
     let runtime = RealRuntime { machine: machine.clone() };
     let mut last = Error::Unreachable(address.to_owned());
     for (index, place) in places.iter().enumerate() {
@@ -40,7 +40,7 @@ async fn connect_to_first(
             }
         };
         match race(&runtime, connect_to(machine, *place), late).await {
-            Either::First(Ok(tcp)) => return Ok(RealStream::new(machine.clone(), tcp, None)),
+            Either::First(Ok(tcp)) => return Ok(SocketStream::new(machine.clone(), tcp, None)),
             Either::First(Err(why)) => last = explain(address, &why),
             Either::Second(()) => last = Error::Unreachable(address.to_owned()),
         }
@@ -98,14 +98,15 @@ impl OneShot {
     }
 
     pub(crate) async fn result(&mut self) -> i32 {
-        poll_fn(|cx| {
-            let mut once = self.once.0.borrow_mut();
-            if once.0.is_none() {
-                remember(&mut once.1, cx);
-            }
-            once.0.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        poll_fn(|cx| self.poll(cx)).await
+    }
+
+    pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<i32> {
+        let mut once = self.once.0.borrow_mut();
+        if once.0.is_none() {
+            remember(&mut once.1, cx);
+        }
+        once.0.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -131,6 +132,7 @@ impl Drop for OneShot {
 mod tests {
     use super::*;
     use crate::{Options, run};
+    use seedfast_core::runtime::Stream;
     use std::net::TcpListener;
 
     #[test]
@@ -146,7 +148,7 @@ mod tests {
             let began = runtime.machine.monotonic();
             let stream =
                 connect_to_first(&runtime.machine, "both", &places).await.expect("the second accepts");
-            (stream.peer_address(), runtime.machine.monotonic().since(began))
+            (stream.ends().map(|ends| ends.peer), runtime.machine.monotonic().since(began))
         })
         .expect("io_uring");
         assert_eq!(peer, Some(place(&free).to_string()));

@@ -4,7 +4,8 @@
 //! receives, writes, syncs) are submitted to the kernel together, in one system call that also waits for the next
 //! completion. The numbers of calls and requests are counted ([`RealRuntime::counts`]) and tested.
 //!
-//! - [`RealStream`], [`RealListener`]: TCP, received into shared buffers if the kernel supports them
+//! - [`RealStream`], [`RealListener`]: TCP, received into shared buffers if the kernel supports them; or RDMA, for an
+//!   address that begins with [`RDMA_PREFIX`]
 //! - the endpoint is [`Mesh`](seedfast_core::transport::Mesh): framing and reconnecting are implemented in the core,
 //!   as in the simulation
 //! - [`RealDevice`]: a file or a block device, written directly where that is possible; or memory-mapped NVM
@@ -22,21 +23,25 @@ mod files;
 mod listener;
 mod machine;
 mod options;
+mod rdma;
 mod runtime;
 mod stream;
 mod sys_memory;
 mod sys_nvm;
 mod sys_os;
 mod sys_provided;
+mod sys_rdma;
 mod sys_ring;
 mod sys_signal;
 mod sys_socket;
 mod sys_uring;
+mod sys_verbs;
+mod transports;
 
 pub use device::RealDevice;
-pub use listener::RealListener;
 pub use options::Options;
+pub use rdma::{RDMA_PREFIX, RdmaCounters, check_rdma};
 pub use runtime::{RealAlarm, RealRuntime, RealTask, ends_at_once, run};
-pub use stream::RealStream;
 pub use sys_os::{entropy, keep_freed_memory, open_more_files};
 pub use sys_ring::{Abilities, RingCounters};
+pub use transports::{RealListener, RealStream};

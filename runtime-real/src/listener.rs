@@ -1,7 +1,7 @@
 //! Listening for streams.
 
 use crate::machine::{Machine, Owner};
-use crate::stream::RealStream;
+use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
 use seedfast_core::runtime::{Error, Listener, remember};
@@ -23,7 +23,7 @@ const BACKLOG: i32 = 4096;
 const UNREAD: u64 = 20;
 
 /// A listener on a TCP port.
-pub struct RealListener {
+pub(crate) struct SocketListener {
     machine: Rc<Machine>,
     port: Rc<ListenSocket>,
     address: String,
@@ -42,13 +42,13 @@ struct AcceptState {
     waker: Option<Waker>,
 }
 
-impl RealListener {
+impl SocketListener {
     pub(crate) fn new(machine: Rc<Machine>, tcp: TcpListener) -> Result<Self, Error> {
         let address = sys_socket::set_backlog(&tcp, BACKLOG).and_then(|()| tcp.local_addr());
         let address = address.map_err(|why| Error::Other(format!("a listener cannot be used: {why}")))?;
         let port = Rc::new(ListenSocket { tcp: Rc::new(tcp), state: RefCell::default() });
         port.accept(&machine, &mut port.state.borrow_mut());
-        Ok(RealListener { machine, port, address: address.to_string() })
+        Ok(SocketListener { machine, port, address: address.to_string() })
     }
 }
 
@@ -99,14 +99,14 @@ impl Owner for ListenSocket {
     }
 }
 
-impl Listener for RealListener {
-    type Stream = RealStream;
+impl Listener for SocketListener {
+    type Stream = SocketStream;
 
     fn address(&self) -> String {
         self.address.clone()
     }
 
-    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<Result<RealStream, Error>> {
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<Result<SocketStream, Error>> {
         loop {
             let mut state = self.port.state.borrow_mut();
             if let Some(accepted) = state.accepted.pop_front() {
@@ -116,7 +116,7 @@ impl Listener for RealListener {
                 if sys_socket::prepare(&tcp, dead_after).is_ok() {
                     let tcp = Rc::new(self.machine.add_file(tcp));
                     let unread_after = Some(dead_after.times(UNREAD));
-                    return Poll::Ready(Ok(RealStream::new(self.machine.clone(), tcp, unread_after)));
+                    return Poll::Ready(Ok(SocketStream::new(self.machine.clone(), tcp, unread_after)));
                 }
                 continue;
             }
@@ -130,7 +130,7 @@ impl Listener for RealListener {
     }
 }
 
-impl Drop for RealListener {
+impl Drop for SocketListener {
     fn drop(&mut self) {
         let request = self.port.state.borrow().request;
         if let Some(request) = request {

@@ -7,6 +7,7 @@ use crate::contention::CpuContention;
 use crate::executor::{ReadyQueue, TaskBody, TaskId, TaskTable};
 use crate::files::OpenFile;
 use crate::options::Options;
+use crate::rdma::RdmaCounters;
 use crate::sys_ring::{Abilities, Ring, RingCompletion, RingCounters, RingRequest, Token, Wait};
 use seedfast_core::runtime::Error;
 use seedfast_core::time::{Instant, Now, WallTime};
@@ -35,6 +36,7 @@ pub(crate) struct Machine {
     pub(crate) leaving: RefCell<Vec<Weak<OpenFile<File>>>>,
     /// Number of dropped streams that still send what was written to them.
     pub(crate) lingering: Cell<usize>,
+    pub(crate) rdma: RefCell<RdmaCounters>,
     tasks: RefCell<TaskTable>,
     ready: Arc<ReadyQueue>,
     origin: std::time::Instant,
@@ -71,6 +73,7 @@ impl Machine {
             lookups: Lookups::default(),
             leaving: RefCell::default(),
             lingering: Cell::new(0),
+            rdma: RefCell::default(),
             tasks: RefCell::default(),
             ready: Arc::new(ReadyQueue::new(writer)),
             origin: std::time::Instant::now(),

@@ -3,11 +3,12 @@
 use crate::connect::{OneShot, connect, explain};
 use crate::device::RealDevice;
 use crate::executor::TaskId;
-use crate::listener::RealListener;
+use crate::listener::SocketListener;
 use crate::machine::Machine;
 use crate::options::Options;
-use crate::stream::RealStream;
+use crate::rdma::{self, RDMA_PREFIX, RdmaCounters, RdmaListener};
 use crate::sys_ring::{Abilities, RingCounters, RingRequest};
+use crate::transports::{RealListener, RealStream, TcpOrRdma};
 use crate::{sys_os, sys_signal};
 use seedfast_core::runtime::{Alarm, Error, Membership, Runtime, Task};
 use seedfast_core::time::{Duration, Instant, Now};
@@ -66,6 +67,11 @@ impl RealRuntime {
     /// The counters of system calls, requests and completions so far.
     pub fn counts(&self) -> RingCounters {
         self.machine.counts()
+    }
+
+    /// The counters of the RDMA streams.
+    pub fn rdma_counts(&self) -> RdmaCounters {
+        *self.machine.rdma.borrow()
     }
 
     /// The number of dropped streams that still send what was written to them.
@@ -144,13 +150,19 @@ impl Runtime for RealRuntime {
     }
 
     async fn listen(&self, address: &str) -> Result<RealListener, Error> {
+        if let Some(address) = address.strip_prefix(RDMA_PREFIX) {
+            return Ok(RealListener(TcpOrRdma::Rdma(RdmaListener::open(&self.machine, address).await?)));
+        }
         let places = self.machine.lookups.resolve(address).await?;
         let tcp = TcpListener::bind(&places[..]).map_err(|why| explain(address, &why))?;
-        RealListener::new(self.machine.clone(), tcp)
+        Ok(RealListener(TcpOrRdma::Tcp(SocketListener::new(self.machine.clone(), tcp)?)))
     }
 
     async fn connect(&self, address: &str) -> Result<RealStream, Error> {
-        connect(&self.machine, address).await
+        Ok(RealStream(match address.strip_prefix(RDMA_PREFIX) {
+            Some(address) => TcpOrRdma::Rdma(rdma::connect(&self.machine, address).await?),
+            None => TcpOrRdma::Tcp(connect(&self.machine, address).await?),
+        }))
     }
 }
 

@@ -35,7 +35,7 @@ const RECEIVED: u64 = 0;
 const SENT: u64 = 1;
 
 /// A stream over TCP. Dropping it sends what was written, for a bounded time, and closes it.
-pub struct RealStream {
+pub(crate) struct SocketStream {
     machine: Rc<Machine>,
     socket: Rc<Socket>,
 }
@@ -91,7 +91,7 @@ fn wake(waker: &mut Option<Waker>) {
     }
 }
 
-impl RealStream {
+impl SocketStream {
     /// Creates the stream of a connected socket. With `unread_after`, the other end may read nothing for that long
     /// while a send waits for it.
     pub(crate) fn new(
@@ -107,12 +107,7 @@ impl RealStream {
             broken: Cell::new(false),
             dropped: Cell::new(false),
         };
-        RealStream { machine, socket: Rc::new(socket) }
-    }
-
-    /// The address of the other end, if it is still there.
-    pub fn peer_address(&self) -> Option<String> {
-        self.socket.tcp.peer_addr().ok().map(|address| address.to_string())
+        SocketStream { machine, socket: Rc::new(socket) }
     }
 }
 
@@ -285,7 +280,7 @@ impl Owner for Socket {
     }
 }
 
-impl Stream for RealStream {
+impl Stream for SocketStream {
     fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -391,7 +386,7 @@ impl Stream for RealStream {
     }
 }
 
-impl Drop for RealStream {
+impl Drop for SocketStream {
     fn drop(&mut self) {
         self.socket.dropped.set(true);
         let receiving = self.socket.receiving.borrow().request;

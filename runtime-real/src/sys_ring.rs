@@ -231,6 +231,7 @@ impl<S: Clone> Ring<S> {
                 }
             }
             RingRequest::Sync { .. } => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
+            RingRequest::Readable { .. } => opcode::PollAdd::new(fd, libc::POLLIN as u32).build(),
             RingRequest::Listen { into, .. } => {
                 let room = into.spare_capacity_mut();
                 let (start, length) = (room.as_mut_ptr().cast(), room.len() as u32);

@@ -4,7 +4,7 @@ mod common;
 
 use common::free_addresses;
 use seedfast_conformance::host::LEAST_CAPACITY;
-use seedfast_conformance::{Case, CaseResult, Host, Participant, RoleKind, Site, run_all};
+use seedfast_conformance::{Case, CaseResult, Host, Participant, RoleKind, Site, device_cases, run_all};
 use seedfast_core::id::{ClusterId, NodeId};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::time::Duration;
@@ -20,10 +20,13 @@ struct Loopback {
     options: Options,
     /// Prefix of the path of each device.
     prefix: &'static str,
+    /// What takes the place of the loopback address.
+    host: String,
     cases: u32,
     name: &'static str,
 }
 
+const LOOPBACK: &str = "127.0.0.1";
 /// Maximum duration of a case.
 const LONG: std::time::Duration = std::time::Duration::from_secs(60);
 
@@ -31,8 +34,10 @@ impl Loopback {
     fn site(&self, directory: &std::path::Path, case: &Case<RealRuntime>) -> Vec<Site> {
         let machines = case.roles.iter().filter(|role| role.place == RoleKind::Machine).count();
         let numbers = (0..machines).map(|number| NodeId(number as u8));
-        let members: Vec<_> = numbers.zip(free_addresses(machines)).collect();
-        let services = free_addresses(machines);
+        let addresses =
+            || free_addresses(machines).into_iter().map(|free| free.replace(LOOPBACK, &self.host));
+        let (members, services): (Vec<_>, Vec<_>) =
+            (numbers.zip(addresses()).collect(), addresses().collect());
         let devices = |me: usize, role: &Participant<RealRuntime>| {
             let paths = (0..2).map(|which| directory.join(format!("{me}-{which}")));
             let paths = paths.filter(|_| role.place == RoleKind::Machine);
@@ -96,6 +101,7 @@ impl Host for Loopback {
 
     fn run(&mut self, case: &Case<RealRuntime>) -> CaseResult {
         self.cases += 1;
+        let began = std::time::Instant::now();
         let name = format!("seedfast-{}-{}-{}", self.name, std::process::id(), self.cases);
         let directory: PathBuf = std::env::temp_dir().join(name);
         std::fs::create_dir_all(&directory).expect("a temporary directory");
@@ -125,12 +131,16 @@ impl Host for Loopback {
             }
         }
         let _ = std::fs::remove_dir_all(directory);
+        println!("{}: {verdict:?} after {:.1?}", case.name, began.elapsed());
         verdict
     }
 }
 
 fn conform(name: &'static str, options: Options, prefix: &'static str) {
-    let mut host = Loopback { options, prefix, cases: 0, name };
+    conform_on(Loopback { options, prefix, host: LOOPBACK.into(), cases: 0, name });
+}
+
+fn conform_on(mut host: Loopback) {
     let verdicts = run_all(&mut host);
     assert!(verdicts.len() > 10, "the suite has too few cases");
     let failed: Vec<_> = verdicts.iter().filter(|(_, verdict)| verdict.is_err()).collect();
@@ -163,4 +173,22 @@ fn every_case_holds_with_busy_polling_and_synchronous_writes() {
 #[test]
 fn every_case_holds_on_mapped_memory() {
     conform("mapped", Options::new(), "nvm:");
+}
+
+#[test]
+#[ignore = "needs an RDMA device; `cargo xtask guest` runs it"]
+fn every_case_holds_over_rdma() {
+    let address = std::env::var("SEEDFAST_RDMA_ADDRESS").expect("it names the IP address of an RDMA device");
+    // The buffers of TCP are not used, and an emulated processor takes long to prepare them for each case.
+    let options = Options::new().receive_buffers(1).blocks(4);
+    conform_on(Loopback { options, prefix: "", host: format!("rdma:{address}"), cases: 0, name: "rdma" });
+}
+
+#[test]
+#[ignore = "part of the other tests; `cargo xtask guest` runs it on media that this machine lacks"]
+fn the_cases_of_devices_hold() {
+    let prefix = if std::env::var_os("SEEDFAST_NVM").is_some() { "nvm:" } else { "" };
+    let mut host =
+        Loopback { options: Options::new(), prefix, host: LOOPBACK.into(), cases: 0, name: "devices" };
+    device_cases().iter().for_each(|case| assert_eq!(host.run(case), Ok(()), "{}", case.name));
 }

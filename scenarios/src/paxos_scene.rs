@@ -103,6 +103,8 @@ pub struct PaxosScene {
     losses: Vec<u32>,
     /// The nodes that were given a device that they have to refuse, as a bit set.
     foreign: u64,
+    /// Whether the offsets of a journal are those of its device.
+    owns_devices: bool,
     /// Whether the schedule contains read errors.
     has_read_errors: bool,
     /// Number of incarnations that ended because a device was found damaged.
@@ -192,6 +194,7 @@ impl PaxosScene {
             struck: Cell::new(0),
             losses: vec![0; nodes],
             foreign: 0,
+            owns_devices: true,
             has_read_errors: schedule
                 .faults
                 .iter()
@@ -399,7 +402,9 @@ impl Scene for PaxosScene {
                 format!("{} serves from a device that belongs to another node or is incomplete", by.node);
             return Err(Violation { invariant: "refusal".into(), what });
         }
-        self.check_durable(by, &step, seen.devices)?;
+        if self.owns_devices {
+            self.check_durable(by, &step, seen.devices)?;
+        }
         if let Some(rested) = &mut self.rested {
             let (own, device) = (self.numbering.number(by.node), device_of(&self.workload, by.node));
             rested.see(by, &step, seen.devices, own, device)?;

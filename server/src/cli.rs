@@ -215,6 +215,9 @@ pub(crate) struct Serve {
     /// Take over from leaders with a lower priority, 0 to 255 [default: 0, and 1 in an equal share of several groups]
     #[arg(long, value_name = "N")]
     pub(crate) priority: Option<u8>,
+    /// Whether to connect to the other replicas over RDMA
+    #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
+    pub(crate) rdma: crate::security::RdmaUse,
     /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
     #[arg(long)]
     pub(crate) busy_poll: bool,

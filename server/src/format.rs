@@ -2,8 +2,9 @@
 
 use crate::cli;
 use crate::exit_error::ExitError;
-use crate::identity::{DRAFT, DirectoryIdentity, FILE, JOURNAL, StorageKind, journal};
+use crate::identity::{DirectoryIdentity, FILE, JOURNAL, StorageKind, UNFINISHED, journal};
 use crate::machine::ServedMachine;
+use crate::offline;
 use crate::peers;
 use crate::size;
 use seedfast_core::groups::share;
@@ -67,7 +68,7 @@ pub(crate) fn make(identity: &DirectoryIdentity, directory: &Path) -> Result<(),
 }
 
 /// Formats `directory` for `identity`, and lets `more` write to its journal. The identity is written last, so that no
-/// replica starts from a directory that is only partly formatted.
+/// replica starts from a directory that is only partly formatted. What an interrupted attempt has left is removed.
 ///
 /// # Errors
 /// As [`make`], and those of `more`.
@@ -84,26 +85,7 @@ pub(crate) fn make_with(
         )));
     }
     let refused = |why: &io::Error| ExitError::usage(format!("{at} cannot be created: {why}"));
-    let made = match fs::read_dir(directory) {
-        Ok(mut entries) => match entries.next() {
-            None => false,
-            Some(_) if directory.join(FILE).exists() => {
-                return Err(ExitError::usage(format!(
-                    "{at} is already a data directory, and formatting it again would destroy the \
-                 replica's promises and votes: serve from it, or name another directory"
-                )));
-            }
-            Some(_) => {
-                return Err(ExitError::usage(format!(
-                    "{at} is not empty: choose an empty directory, or a new one"
-                )));
-            }
-        },
-        Err(why) if why.kind() == io::ErrorKind::NotFound => {
-            create(directory).map_err(|why| refused(&why))?
-        }
-        Err(why) => return Err(refused(&why)),
-    };
+    let made = !directory.exists() && create(directory).map_err(|why| refused(&why))?;
     let filled = fill(identity, directory, more);
     // The directory is not removed if another process has created files in it meanwhile.
     if filled.is_err() && made {
@@ -126,38 +108,54 @@ fn create(directory: &Path) -> io::Result<bool> {
     fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all().map(|()| true)
 }
 
-/// Fills an empty directory. If two processes do this at the same time, the one that creates the journal continues, and
-/// the other one fails without changing any of its files.
+/// Fills a directory that is empty or unfinished. If two processes do this at the same time, the one that has the lock
+/// continues, and the other one fails without changing any file.
 fn fill(
     identity: &DirectoryIdentity,
     directory: &Path,
     more: impl FnOnce(&Path) -> Result<(), ExitError>,
 ) -> Result<(), ExitError> {
-    device::create(journal(directory), identity.journal_bytes()).map_err(|why| {
-        ExitError::usage(match why {
-            Error::InUse(_) => format!(
-                "{}: another process is creating a data directory there: choose another directory",
-                directory.display()
-            ),
-            why => why.to_string(),
-        })
+    let at = directory.display();
+    let refused = |why: io::Error| ExitError::usage(format!("{at} cannot be created: {why}"));
+    let handle = fs::File::open(directory).map_err(refused)?;
+    handle.try_lock().map_err(|why| match why {
+        fs::TryLockError::WouldBlock => ExitError::usage(format!(
+            "{at}: another process is creating a data directory there: choose another directory"
+        )),
+        fs::TryLockError::Error(why) => refused(why),
     })?;
-    let filled = write_all(identity, directory, more);
-    if filled.is_err() {
-        for file in [FILE, DRAFT, JOURNAL, peers::FILE] {
+    let is_empty = fs::read_dir(directory).map_err(refused)?.next().is_none();
+    if directory.join(FILE).exists() {
+        return Err(ExitError::usage(format!(
+            "{at} is already a data directory, and formatting it again would destroy the replica's promises and \
+             votes: serve from it, or name another directory"
+        )));
+    }
+    if !is_empty && !directory.join(UNFINISHED).exists() {
+        return Err(ExitError::usage(format!("{at} is not empty: choose an empty directory, or a new one")));
+    }
+    let clear = || {
+        for file in [FILE, JOURNAL, peers::FILE, offline::TEMPORARY] {
             let _ = fs::remove_file(directory.join(file));
         }
+        handle.sync_all()
+    };
+    let begun = fs::File::create(directory.join(UNFINISHED)).and_then(|_| clear()).map_err(refused);
+    let filled = begun.and_then(|()| write_all(identity, directory, more));
+    if filled.is_err() && clear().is_ok() {
+        let _ = fs::remove_file(directory.join(UNFINISHED));
     }
     filled
 }
 
-/// Writes the initial contents of a journal that is all zeros, and then the identity file.
+/// Creates the journal with its initial contents, and then the identity file.
 fn write_all(
     identity: &DirectoryIdentity,
     directory: &Path,
     more: impl FnOnce(&Path) -> Result<(), ExitError>,
 ) -> Result<(), ExitError> {
     let error = |why: Error| ExitError::usage(why.to_string());
+    device::create(journal(directory), identity.journal_bytes()).map_err(error)?;
     let (owned, name) = (identity.clone(), identity.device(directory));
     seedfast_runtime_real::run(
         Options::new(),
@@ -168,7 +166,7 @@ fn write_all(
     peers::record(directory)?;
     // The identity is written last, so that a directory with an identity has a complete journal.
     identity
-        .write(directory)
+        .write_as(directory, UNFINISHED)
         .map_err(|why| ExitError::usage(format!("{}: {why}", directory.join(FILE).display())))
 }
 
@@ -241,18 +239,18 @@ mod tests {
                 machine: None,
             }
         };
-        let second = |directory: &Path| {
+        let second = |directory: &Path, why: &str| {
             let before = fs::read(journal(directory)).expect("the first one made it");
             let refused = fill(&identity(2), directory, |_| Ok(())).expect_err("it is taken");
-            assert!(refused.to_string().contains("another process"), "{refused}");
+            assert!(refused.to_string().contains(why), "{refused}");
             assert!(fs::read(journal(directory)).expect("it is still there") == before);
         };
         let first = make_with(&identity(1), &directory, |directory| {
-            second(directory);
+            second(directory, "another process");
             Ok(())
         });
         first.expect("nothing was in its way");
-        second(&directory);
+        second(&directory, "already a data directory");
         assert_eq!(DirectoryIdentity::read(&directory).expect("it is whole"), identity(1));
         fs::remove_dir_all(&directory).expect("it is there");
         let failed = make_with(&identity(1), &directory, |_| Err(ExitError::usage("no")));

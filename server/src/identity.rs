@@ -35,7 +35,10 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The name of the file.
 pub(crate) const FILE: &str = "identity";
 /// The name of the file while it is written.
-pub(crate) const DRAFT: &str = "identity.new";
+const DRAFT: &str = "identity.new";
+/// The name of the file until its directory is complete. It is created first, so it proves that no replica has served
+/// from the directory.
+pub(crate) const UNFINISHED: &str = "unfinished";
 /// The name of the journal in the same directory.
 pub(crate) const JOURNAL: &str = "journal";
 /// The group of the lowest hash slots.
@@ -146,8 +149,12 @@ impl DirectoryIdentity {
 
     /// Writes the file durably.
     pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
-        // The file gets its final name only when it is complete, so that a crash leaves all of it or nothing.
-        let (path, draft) = (directory.join(FILE), directory.join(DRAFT));
+        self.write_as(directory, DRAFT)
+    }
+
+    /// Writes the file under the name `draft` and renames it, so that a crash leaves all of it or nothing.
+    pub(crate) fn write_as(&self, directory: &Path, draft: &str) -> io::Result<()> {
+        let (path, draft) = (directory.join(FILE), directory.join(draft));
         let mut file = File::create(&draft)?;
         file.write_all(self.encode().as_bytes())?;
         file.sync_all()?;
@@ -199,9 +206,14 @@ fn absent(directory: &Path) -> ExitError {
         Err(why) => format!("{at} cannot be read: {why}"),
         Ok(mut entries) => match entries.next() {
             None => format!("{at} is empty: format it with `seedfast-kv format`"),
+            Some(_) if directory.join(UNFINISHED).exists() => {
+                format!(
+                    "{at} is incomplete, because `format` or `restore` was interrupted: run that command again"
+                )
+            }
             Some(_) if journal(directory).exists() => format!(
-                "{at} has a journal and no file `{FILE}`: if `format` was interrupted there, remove the directory \
-                 and format again; otherwise put the file back"
+                "{at} has a journal and no file `{FILE}`: put the file back; if it is lost, replace this replica with \
+                 `format --replacement` in a new directory"
             ),
             Some(_) => format!("{at} is not a data directory: it has no file `{FILE}`"),
         },

@@ -200,6 +200,11 @@ impl Monitor {
         for (name, _, value) in transport(&counts) {
             line(text, name, value);
         }
+        let rdma = self.0.runtime.rdma_counts();
+        line(text, "rdma_connections", rdma.connections);
+        line(text, "rdma_sends", rdma.sends);
+        line(text, "rdma_send_completions", rdma.send_completions);
+        line(text, "rdma_receive_completions", rdma.receive_completions);
         if let Some(why) = counts.last_refused {
             line(text, "peers_last_refused", peers::refused(why, &self.0.identity));
         }

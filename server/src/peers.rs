@@ -51,17 +51,29 @@ pub(crate) async fn identification(data: &Path, own: &mut RealDevice) -> Result<
     Ok(Identification { journal, registry: data.join(FILE).display().to_string() })
 }
 
+async fn read_range(device: &mut RealDevice, range: Range) -> Option<Vec<u8>> {
+    device.read(OperationId { incarnation: Incarnation(0), number: 0 }, range);
+    let mut inputs = Vec::new();
+    poll_fn(|cx| device.poll_completed(cx, &mut inputs, 1)).await;
+    match inputs.pop() {
+        Some(Input::Completed { result: Completion::Data(bytes), .. }) => Some(bytes.to_vec()),
+        _ => None,
+    }
+}
+
 /// Reads the serial and the standing from the metadata of a journal.
 async fn read(device: &mut RealDevice) -> Result<JournalId, String> {
     let geometry = device.geometry();
-    let front = Range { at: 0, length: geometry.capacity.min(2 * COPY_MAX) };
-    device.read(OperationId { incarnation: Incarnation(0), number: 0 }, front);
-    let mut inputs = Vec::new();
-    poll_fn(|cx| device.poll_completed(cx, &mut inputs, 1)).await;
-    let (bytes, bad) = match inputs.pop() {
-        Some(Input::Completed { result: Completion::Data(bytes), .. }) => (bytes.to_vec(), Vec::new()),
-        _ => (vec![0; front.length as usize], vec![front]),
-    };
+    let (end, sector) = (geometry.capacity.min(2 * COPY_MAX), u64::from(geometry.alignment.max(512)));
+    let (mut bytes, mut bad) =
+        (read_range(device, Range { at: 0, length: end }).await.unwrap_or_default(), Vec::new());
+    // One bad sector fails the whole read, but recovery needs only one of the two copies.
+    while (bytes.len() as u64) < end {
+        let range = Range { at: bytes.len() as u64, length: sector.min(end - bytes.len() as u64) };
+        let read = read_range(device, range).await;
+        bad.extend(read.is_none().then_some(range));
+        bytes.extend(read.unwrap_or_else(|| vec![0; range.length as usize]));
+    }
     let metadata = survey::metadata(&bytes, &bad, &geometry).map_err(|why| why.to_string())?;
     Ok(JournalId { serial: metadata.identity.serial, standing: metadata.identity.standing })
 }

@@ -41,6 +41,11 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     options.log.begin();
     let identity = DirectoryIdentity::read(&options.data)?;
     machine.check(&identity, &options.data)?;
+    // If `format` was killed before its last sync, a loss of power could make the directory look unfinished again, and
+    // the next `format` would erase votes.
+    fs::File::open(&options.data)
+        .and_then(|directory| directory.sync_all())
+        .map_err(|why| ExitError::usage(format!("{} cannot be synced: {why}", options.data.display())))?;
     // `seedfast replay` can create only the store.
     machine.only_for_store("--record", options.record.is_enabled())?;
     if machine.name.is_some() && options.native.is_none() {
@@ -160,7 +165,8 @@ async fn node(
             .map_err(|why| ExitError::usage(format!("{} cannot be opened: {why}", path.display())))
     });
     let (credentials, observations) = (options.security.watch()?, observations.transpose()?);
-    let secure = SecureRuntime { real: runtime.clone(), credentials, observations };
+    let secure =
+        SecureRuntime { real: runtime.clone(), rdma: options.rdma.available()?, credentials, observations };
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
     let identification = peers::identification(data, &mut device).await?;

@@ -117,8 +117,23 @@ fn an_identity_that_is_damaged_or_newer_is_refused() {
     refused(
         directory,
         &["serve", "--id", "1", "--cluster", &cluster.list, "--data", data],
-        &["journal", "identity", "interrupted"],
+        &["journal", "identity", "put the file back"],
     );
+    refused(directory, &["verify", data], &["journal", "identity", "put the file back"]);
+    refused(directory, &["format", "--id", "1", "--cluster", &cluster.list, "--data", data], &["not empty"]);
+}
+
+#[test]
+fn serve_and_verify_refuse_an_interrupted_format_and_format_repeats_it() {
+    let cluster = Cluster::formatted(2);
+    let (directory, data) = (&cluster.directory.0, cluster.nodes[0].data.as_str());
+    fs::rename(Path::new(data).join("identity"), Path::new(data).join("unfinished")).expect("it is there");
+    let replica = ["--id", "1", "--cluster", &cluster.list, "--data", data];
+    for command in [&[&["serve"][..], &replica].concat()[..], &["verify", data], &["inspect", data]] {
+        refused(directory, command, &["interrupted", "run that command again"]);
+    }
+    assert!(run(&[&["format", "--size", "16MiB"][..], &replica].concat()).status.success());
+    assert!(run(&["verify", data]).status.success());
 }
 
 #[test]

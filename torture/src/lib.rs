@@ -38,6 +38,7 @@ mod writer;
 
 pub use failover::run as failover;
 pub use members::run as members;
+pub use resp::RespConnection;
 pub use settings::{Extent, TortureSettings};
 pub use trial::run as self_test;
 

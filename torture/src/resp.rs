@@ -19,7 +19,7 @@ const ATTEMPT_MILLIS: (u64, u64) = (200, 2_000);
 const PAUSE_MILLIS: u64 = 40;
 
 /// A connection, with the received bytes that have not been decoded yet.
-pub(super) struct RespConnection {
+pub struct RespConnection {
     stream: TcpStream,
     received: Vec<u8>,
 }
@@ -29,7 +29,7 @@ impl RespConnection {
     ///
     /// # Errors
     /// No process listens there, or the time is over.
-    pub(super) fn open(port: u16, deadline: Instant) -> io::Result<Self> {
+    pub fn open(port: u16, deadline: Instant) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), left(deadline)?)?;
         stream.set_nodelay(true)?;
         Ok(RespConnection { stream, received: Vec::new() })
@@ -39,7 +39,7 @@ impl RespConnection {
     ///
     /// # Errors
     /// `InvalidData` if the response is invalid; otherwise the connection is lost, or the time is over.
-    pub(super) fn ask(&mut self, request: &[u8], deadline: Instant) -> io::Result<RespValue> {
+    pub fn ask(&mut self, request: &[u8], deadline: Instant) -> io::Result<RespValue> {
         self.stream.set_write_timeout(Some(left(deadline)?))?;
         self.stream.write_all(request)?;
         let mut bytes = vec![0; 16 << 10];
@@ -61,7 +61,7 @@ impl RespConnection {
     ///
     /// # Errors
     /// As [`RespConnection::ask`].
-    pub(super) fn words(&mut self, words: &[&[u8]], deadline: Instant) -> io::Result<RespValue> {
+    pub fn words(&mut self, words: &[&[u8]], deadline: Instant) -> io::Result<RespValue> {
         let mut request = Vec::new();
         ask::words(words, &mut request);
         self.ask(&request, deadline)

@@ -2,7 +2,7 @@
 
 use crate::campaign::{Flavour, build, build_release};
 use crate::options::Options;
-use crate::{TaskError, TaskResult, cannot, determinism, edges, failed, golden, shell, spec, torture};
+use crate::{TaskError, TaskResult, cannot, determinism, edges, failed, golden, guest, shell, spec, torture};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::thread;
@@ -12,14 +12,20 @@ use std::time::Instant;
 const CAMPAIGN: &str = "10000";
 
 /// The crates that only this repository uses.
-const UNPUBLISHED: [&str; 5] =
-    ["xtask", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-register"];
+const UNPUBLISHED: [&str; 6] = [
+    "xtask",
+    "seedfast-guest",
+    "seedfast-testkit",
+    "seedfast-conformance",
+    "example-bank",
+    "example-register",
+];
 
 /// A step: its name and its function.
 type CiStep = (&'static str, fn() -> TaskResult);
 
 /// The steps: cheap checks first, and the tests last, so that their counts are at the end of the output.
-const STEPS: [CiStep; 10] = [
+const STEPS: [CiStep; 11] = [
     ("format", format),
     ("clippy", clippy),
     ("edges", edges::run),
@@ -29,6 +35,7 @@ const STEPS: [CiStep; 10] = [
     ("determinism", || determinism::run(&Options::default())),
     ("campaign", campaign),
     ("torture", torture::short),
+    ("guest and power cuts", guest::short),
     ("tests", tests),
 ];
 

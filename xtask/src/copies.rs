@@ -85,7 +85,7 @@ impl Copies {
     }
 
     /// Makes `tree` equal to the working tree, but writes only files that differ, so that little is rebuilt.
-    fn sync(&self, tree: &Path) -> TaskResult {
+    pub(crate) fn sync(&self, tree: &Path) -> TaskResult {
         let copied = std::fs::create_dir_all(tree).and_then(|()| {
             remove_others(tree, tree, &self.files)?;
             for name in &self.files {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Every workspace crate and the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them.
-const ALLOWED: [(&str, &[&str]); 17] = [
+const ALLOWED: [(&str, &[&str]); 18] = [
     ("seedfast-core", &[]),
     ("seedfast-typed", &["seedfast-core"]),
     ("seedfast-sim", &["seedfast-core"]),
@@ -34,7 +34,12 @@ const ALLOWED: [(&str, &[&str]); 17] = [
     // It tests real processes of the server with the server's client, and the simulator's operations and
     // checker.
     ("seedfast-torture", &["seedfast-scenarios", "seedfast-server", "seedfast-kv", "seedfast-core"]),
-    ("xtask", &["seedfast-torture"]),
+    // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
+    (
+        "seedfast-guest",
+        &["seedfast-torture", "seedfast-scenarios", "seedfast-sim", "seedfast-kv", "seedfast-core"],
+    ),
+    ("xtask", &["seedfast-torture", "seedfast-guest"]),
 ];
 
 /// All dependencies of the core: crates that are `no_std` and have no dependencies of their own.

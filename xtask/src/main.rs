@@ -9,6 +9,7 @@ mod copies;
 mod determinism;
 mod edges;
 mod golden;
+mod guest;
 mod lines;
 mod mutants;
 mod options;
@@ -41,6 +42,10 @@ cargo xtask TASK
           [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
           [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases] [--groups N]
                              kills, stops and disconnects real processes of the server under load (docs/torture.md)
+  guest [--release | --binary FILE]
+                             runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/guest.md)
+  power [--cuts N] [--seed S] [--release | --binary FILE] [--controls]
+                             cuts the power of three replicas in QEMU; --controls checks that lost syncs are detected
   bench [--only NAME] [--runs N] [--json]
                              runs the benchmarks; a figure is the median of its runs
 
@@ -102,6 +107,8 @@ fn run(task: &str, options: &Options) -> TaskResult {
             options.only(&flags).and_then(|()| mutants::run(options))
         }
         "torture" => torture::run(options),
+        "guest" => guest::hardware(options),
+        "power" => guest::power(options),
         "bench" => options.only(&["only", "runs", "json"]).and_then(|()| bench::run(options)),
         "" | "help" | "--help" | "-h" => {
             print!("{USAGE}");

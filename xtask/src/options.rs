@@ -3,7 +3,8 @@
 use crate::{TaskResult, cannot};
 
 /// Flags that are followed by a value.
-const WITH_VALUE: [&str; 21] = [
+const WITH_VALUE: [&str; 22] = [
+    "cuts",
     "seeds",
     "ranges",
     "only",

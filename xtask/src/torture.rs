@@ -4,7 +4,7 @@ use crate::campaign::{self, Flavour};
 use crate::options::Options;
 use crate::{TaskError, TaskResult, cannot, shell};
 use seedfast_torture::{Extent, TortureError, TortureSettings};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Maximum length of a value in bytes: a command has at most 256 KiB, including its key.
@@ -34,7 +34,7 @@ const FLAGS: [&str; 20] = [
     "restart-after",
 ];
 
-fn task_error(error: TortureError) -> TaskError {
+pub(crate) fn task_error(error: TortureError) -> TaskError {
     match error {
         TortureError::Failed(why) => TaskError::Failed(why),
         TortureError::Cannot(why) => TaskError::Cannot(why),
@@ -45,7 +45,7 @@ fn task_error(error: TortureError) -> TaskError {
 pub(crate) fn run(options: &Options) -> TaskResult {
     options.only(&FLAGS)?;
     let mut settings = settings(options)?;
-    let binary = binary(options, &settings)?;
+    let binary = server_binary(options, &settings.out)?;
     if options.has("replay") && settings.replayer.is_none() {
         settings.replayer = Some(campaign::build(Flavour::USUAL)?.path().into());
     }
@@ -75,7 +75,7 @@ pub(crate) fn short() -> TaskResult {
 
 /// Returns the path of the server's binary: the given one, or one that is built, with contracts unless it is for
 /// release.
-fn binary(options: &Options, settings: &TortureSettings) -> TaskResult<PathBuf> {
+pub(crate) fn server_binary(options: &Options, out: &Path) -> TaskResult<PathBuf> {
     if let Some(binary) = options.value("binary").map(|path| shell::root().join(path)) {
         eprintln!("using the server {}", shell::name(&binary));
         return match binary.is_file() {
@@ -95,8 +95,8 @@ fn binary(options: &Options, settings: &TortureSettings) -> TaskResult<PathBuf> 
     }
     let name = format!("seedfast-kv{}", std::env::consts::EXE_SUFFIX);
     // Use a copy, because another build could overwrite the binary while it runs.
-    let (from, to) = (shell::target().join(profile).join(&name), settings.out.join(&name));
-    std::fs::create_dir_all(&settings.out)
+    let (from, to) = (shell::target().join(profile).join(&name), out.join(&name));
+    std::fs::create_dir_all(out)
         .and_then(|()| std::fs::copy(&from, &to))
         .map_err(|why| TaskError::Cannot(format!("{} cannot be copied: {why}", shell::name(&from))))?;
     eprintln!(

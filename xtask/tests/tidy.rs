@@ -365,7 +365,9 @@ fn the_commands_in_the_readme_exist() {
 
 #[test]
 fn every_planted_bug_can_still_be_planted() {
-    let patches = files(|name| name.starts_with("scenarios/bugs/") && name.ends_with(".patch"));
+    let patches = files(|name| {
+        ["scenarios/bugs/", "guest/"].iter().any(|place| name.starts_with(place)) && name.ends_with(".patch")
+    });
     let cannot = patches.iter().filter(|(name, _)| {
         let mut git = Command::new("git");
         // Ignore a repository above this tree, in which git would silently apply nothing.

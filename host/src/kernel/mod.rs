@@ -24,7 +24,7 @@ pub(crate) use calls::{pseudo, read_clock};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
-pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramRole};
+pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
 
 use crate::sys_space::AddressSpace;
 use seedfast_core::random::Random;
@@ -172,6 +172,8 @@ impl Kernel {
                 self.boot();
             }
             Input::Receive { from, kind, frame, .. } => self.receive(from.0, kind, &frame),
+            Input::Request { connection, bytes, .. } => self.receive_from_client(connection, &bytes),
+            Input::Closed { connection } => self.lose_client(connection),
             Input::Timer { .. } => {
                 self.turn.timer = None;
                 self.expire_connections();

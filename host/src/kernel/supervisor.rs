@@ -4,8 +4,9 @@ use super::CallStop::{self, Ended};
 use super::{CallResult, Kernel, PortDirectory, RunningProgram, SystemCall, pseudo};
 use crate::place;
 use crate::sys_start::{Launch, PANICKED};
-use seedfast_sim::Violation;
+use seedfast_sim::{Formatted, Violation};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 const MILLI: u64 = 1_000_000;
@@ -24,6 +25,21 @@ pub(crate) enum ProgramRole {
     AfterHeal,
 }
 
+/// A change of a node's program, other than its preparation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProgramEvent {
+    Started,
+    Ended,
+}
+
+impl ProgramEvent {
+    /// Returns the event that a notice of the kernel reports.
+    pub(crate) fn of_notice(notice: &[u8]) -> Option<Self> {
+        let has_ended = notice.starts_with(b"exited ") || notice.starts_with(b"killed ");
+        (notice == b"started").then_some(Self::Started).or(has_ended.then_some(Self::Ended))
+    }
+}
+
 /// What a node runs.
 pub(crate) struct NodeSetup {
     pub(crate) node: u8,
@@ -32,6 +48,8 @@ pub(crate) struct NodeSetup {
     pub(crate) launch: Option<Rc<Launch>>,
     /// What has to succeed once on a new disk before `launch`.
     pub(crate) preparation: Option<Rc<Launch>>,
+    /// What takes the place of `preparation` once a disk was lost.
+    pub(crate) preparation_after_loss: Option<Rc<Launch>>,
     /// The paths and contents of the files that exist from the beginning.
     pub(crate) files: Vec<(String, Vec<u8>)>,
 }
@@ -53,9 +71,19 @@ pub(crate) struct ClusterState {
     pub(crate) allows_panics: bool,
     /// Whether a sync of any file makes all earlier changes of names durable, as on ext4.
     pub(crate) syncs_names: bool,
+    /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
+    pub(crate) allows_crash_loops: bool,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
+    pub(crate) findings: RunFindings,
+}
+
+/// What a run reports beside its trace.
+#[derive(Default)]
+pub(crate) struct RunFindings {
+    /// The `sometimes` assertions that programs have declared.
+    pub(crate) declared: RefCell<BTreeSet<String>>,
     /// The first node whose program was stopped, and the place in its code. It depends on the debug information and, for a
     /// loop, on the real time, so it is kept out of the trace.
     pub(crate) place: RefCell<Option<(u8, String)>>,
@@ -66,6 +94,10 @@ pub(crate) struct ClusterState {
 #[derive(Default)]
 pub(super) struct Supervisor {
     pub(super) is_running: bool,
+    /// Whether what runs is the preparation of the disk.
+    is_preparing: bool,
+    /// Whether the preparation has just ended, so that the program itself is next.
+    has_prepared: bool,
     start_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
@@ -85,7 +117,7 @@ impl Kernel {
     pub(super) fn boot(&mut self) {
         (self.program, self.supervisor) = (RunningProgram::default(), Supervisor::default());
         // A crash may have dropped the report of this node.
-        self.cluster.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
+        self.cluster.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
         self.reset_connections();
         self.files.mount(&mut self.random);
         let delay = match (self.turn.incarnation.0, self.setup.role) {
@@ -102,6 +134,12 @@ impl Kernel {
         self.files.lose_power();
     }
 
+    /// Replaces a disk that was lost, and returns the contents of the new one.
+    pub(crate) fn lose_disk(&mut self) -> Formatted {
+        self.setup.preparation = self.setup.preparation_after_loss.take().or(self.setup.preparation.take());
+        self.format()
+    }
+
     pub(super) fn supervise(&mut self) {
         let now = self.now();
         if self.supervisor.kill_at.is_some_and(|at| at <= now) {
@@ -116,12 +154,15 @@ impl Kernel {
             self.supervisor.start_at = Some(now + POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
-            let preparation = self.setup.preparation.clone().filter(|_| !self.files.is_prepared);
+            let is_due = !self.files.is_prepared && !self.supervisor.has_prepared;
+            let preparation = self.setup.preparation.clone().filter(|_| is_due);
+            self.supervisor.is_preparing = preparation.is_some();
             let handle = self.space.start(preparation.unwrap_or(launch));
             self.program.threads.insert(0, handle, 0);
             self.program.working_directory = self.files.home();
             self.open_console();
-            self.notice(format_args!("started"));
+            let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
+            self.notice(format_args!("started{purpose}"));
         }
     }
 
@@ -167,28 +208,34 @@ impl Kernel {
     }
 
     pub(super) fn exit(&mut self, status: i32) -> CallResult {
-        let was_asked = self.supervisor.kill_at.is_some();
-        let has_prepared = status == 0 && self.setup.preparation.is_some() && !self.files.is_prepared;
-        self.files.is_prepared |= has_prepared;
+        let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
+        self.files.is_prepared |= was_preparing && status == 0;
         self.end_program(status != 0 || was_asked);
         self.notice(format_args!("exited with status {status}"));
         if status == PANICKED && !self.cluster.allows_panics {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
+        } else if was_preparing {
+            // A preparation that was killed just before its end may fail from then on, although its work is done.
+            (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.now()), true);
         } else if status != 0 && !was_asked && self.cluster.is_healed.get() {
             self.supervisor.failures_since_heal += 1;
             if self.supervisor.failures_since_heal == CRASH_LOOP {
-                let what = format!(
-                    "failed {CRASH_LOOP} times after all faults had ended, last with status {status}"
-                );
-                self.violate("crash loop", &what);
+                self.give_up(status);
             }
-        } else if has_prepared {
-            self.supervisor.start_at = Some(self.now());
         } else if status == 0 {
             self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
         }
         Err(Ended)
+    }
+
+    fn give_up(&mut self, status: i32) {
+        self.supervisor.start_at = None;
+        if !self.cluster.allows_crash_loops {
+            let what =
+                format!("failed {CRASH_LOOP} times after all faults had ended, last with status {status}");
+            self.violate("crash loop", &what);
+        }
     }
 
     fn end_program(&mut self, restarts: bool) {
@@ -228,7 +275,7 @@ impl Kernel {
             (_, libc::SIGSEGV | libc::SIGBUS) => ("crash", "a segmentation fault or a stack overflow"),
             _ => ("crash", "an illegal instruction"),
         };
-        self.cluster.is_tainted.set(true);
+        self.cluster.findings.is_tainted.set(true);
         self.stop_at(thread, invariant, what);
         Ended
     }
@@ -239,9 +286,9 @@ impl Kernel {
     }
 
     fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
-        if self.cluster.place.borrow().is_none() {
+        if self.cluster.findings.place.borrow().is_none() {
             let place = place::in_program(&self.space.backtrace(thread));
-            self.cluster.place.replace(place.map(|place| (self.setup.node, place)));
+            self.cluster.findings.place.replace(place.map(|place| (self.setup.node, place)));
         }
         self.end_program(false);
         self.violate(invariant, what);

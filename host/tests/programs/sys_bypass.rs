@@ -88,3 +88,21 @@ fn a_server_that_handles_sigterm_and_does_not_exit_is_killed() {
     let ran = run_with(&calm().programs("a", 1, main), 1, &[(500, terminate)]);
     assert_eq!(ran.lines[2..], ["handled 15", "[seedfast] killed by SIGKILL", "[seedfast] started"]);
 }
+
+#[test]
+fn a_blocked_signal_is_read_from_a_signalfd() {
+    let ran = alone(|| {
+        // SAFETY: all zeros are valid for both structures, and the read is as long as its buffer.
+        let info = unsafe {
+            let (mut set, mut info) = std::mem::zeroed::<(libc::sigset_t, libc::signalfd_siginfo)>();
+            libc::sigaddset(&mut set, libc::SIGUSR1);
+            libc::sigprocmask(libc::SIG_BLOCK, &set, null_mut());
+            let descriptor = libc::signalfd(-1, &set, 0);
+            libc::kill(libc::getpid(), libc::SIGUSR1);
+            libc::read(descriptor, (&raw mut info).cast(), size_of_val(&info));
+            info
+        };
+        println!("{}", info.ssi_signo);
+    });
+    assert_eq!(ran.printed(), [libc::SIGUSR1.to_string()]);
+}

@@ -209,6 +209,14 @@ impl Drop for FileDevice {
     }
 }
 
+impl Drop for SharedFile {
+    fn drop(&mut self) {
+        // Every operation has ended. Closing would release the lock too, but on Linux 6.1 an idle worker of the ring can
+        // keep the file open for longer than the next user waits.
+        let _ = self.file.unlock();
+    }
+}
+
 impl FileJobs {
     fn add(&mut self, job: Job) -> u32 {
         let place = self.free.pop().unwrap_or_else(|| {

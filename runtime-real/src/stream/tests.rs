@@ -23,7 +23,7 @@ fn bytes_that_the_socket_does_not_accept_at_once_are_sent_without_another_event(
     });
     let answer = run(Options::new(), move |runtime| async move {
         let mine = runtime.machine.add_file(mine);
-        let mut stream = RealStream::new(runtime.machine.clone(), Rc::new(mine), None);
+        let mut stream = SocketStream::new(runtime.machine.clone(), Rc::new(mine), None);
         stream.write(&mut vec![7; SMALL]);
         let mut answer = Vec::new();
         std::future::poll_fn(|cx| stream.poll_read(cx, &mut answer, 1)).await.map(|_| answer)
@@ -41,7 +41,7 @@ fn a_dropped_stream_is_counted_until_everything_is_sent() {
     let length = 32 << 20;
     run(Options::new(), move |runtime| async move {
         let mine = Rc::new(runtime.machine.add_file(mine));
-        let mut stream = RealStream::new(runtime.machine.clone(), mine, None);
+        let mut stream = SocketStream::new(runtime.machine.clone(), mine, None);
         stream.write(&mut vec![7; length]);
         drop(stream);
         assert_eq!(runtime.lingering(), 1);
@@ -56,13 +56,13 @@ fn a_dropped_stream_is_counted_until_everything_is_sent() {
 }
 
 /// Runs `test` with a stream whose other end sends nothing.
-fn with_stream<F: Future<Output = ()> + 'static>(test: impl FnOnce(Rc<Machine>, RealStream) -> F) {
+fn with_stream<F: Future<Output = ()> + 'static>(test: impl FnOnce(Rc<Machine>, SocketStream) -> F) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let tcp = TcpStream::connect(listener.local_addr().expect("it is bound")).expect("loopback");
     run(Options::new(), move |runtime| {
         let machine = runtime.machine;
         let tcp = Rc::new(machine.add_file(tcp));
-        test(machine.clone(), RealStream::new(machine, tcp, None))
+        test(machine.clone(), SocketStream::new(machine, tcp, None))
     })
     .expect("io_uring");
 }
@@ -115,8 +115,11 @@ fn a_client_may_read_nothing_for_longer_only_while_a_send_waits() {
     let timeouts = run(Options::new(), move |runtime| async move {
         let mut listener = runtime.listen("127.0.0.1:0").await.expect("loopback");
         let mut client = TcpStream::connect(listener.address()).expect("loopback");
-        let mut stream = accept(&mut listener).await.expect("a client");
-        let timeout = |stream: &RealStream| {
+        let crate::transports::TcpOrRdma::Tcp(mut stream) = accept(&mut listener).await.expect("a client").0
+        else {
+            panic!("the address is one of TCP")
+        };
+        let timeout = |stream: &SocketStream| {
             let tcp: &TcpStream = &stream.socket.tcp;
             sys_socket::get(tcp, libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT).expect("a socket")
         };

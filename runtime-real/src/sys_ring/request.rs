@@ -30,6 +30,8 @@ pub(crate) enum RingRequest {
     Sync { file: Rc<OpenFile<File>> },
     /// Reads a few bytes from a pipe.
     Listen { pipe: Rc<OwnedFd>, into: Vec<u8> },
+    /// Waits until a descriptor can be read, and reads nothing.
+    Readable { descriptor: Rc<OwnedFd> },
 }
 
 impl RingRequest {
@@ -38,6 +40,7 @@ impl RingRequest {
         match self {
             RingRequest::Accept { listener, .. } => FileReference::Descriptor(listener.as_raw_fd()),
             RingRequest::Listen { pipe, .. } => FileReference::Descriptor(pipe.as_raw_fd()),
+            RingRequest::Readable { descriptor } => FileReference::Descriptor(descriptor.as_raw_fd()),
             RingRequest::Connect { socket, .. }
             | RingRequest::ReceiveMany { socket }
             | RingRequest::Receive { socket, .. }

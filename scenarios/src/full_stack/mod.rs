@@ -18,7 +18,8 @@
 //!   connections that can predict every reply, in RESP and in the native protocol, [`patient`] clients that wait for
 //!   each response, [`full_store`] one that fills the store, [`oversized`] requests at the [`limits`] of a server
 //!
-//! [`CONNECTIONS`] runs the same stack without faults, so that each request has to be answered in time.
+//! [`CONNECTIONS`] runs the same stack without faults, so that each request has to be answered in time. [`servers`] has
+//! the same clients and judges for nodes that run the server's own `main`.
 
 pub mod bridge;
 pub mod full_store;
@@ -30,6 +31,7 @@ pub mod resp;
 pub mod scene;
 pub mod scripts;
 pub mod server;
+pub mod servers;
 pub mod shipped;
 pub mod unruly;
 

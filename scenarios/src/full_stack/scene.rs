@@ -33,7 +33,29 @@ impl FullStack {
     /// # Errors
     /// What is wrong with the plan, in one sentence.
     pub fn new(plan: &Plan, seed: u64) -> Result<Self, String> {
-        let inner = Rc::new(RefCell::new(PaxosScene::new(plan, seed)?.behind_streams()));
+        let inner = PaxosScene::new(plan, seed)?;
+        let (limits, fills_store) =
+            (ServerLimits::of_run(inner.workload(), seed), inner.workload().smallest == 1);
+        Self::around(inner, plan, limits, fills_store)
+    }
+
+    /// Creates the scene for nodes that run the server's own `main`.
+    pub(super) fn of_shipped_servers(plan: &Plan, seed: u64) -> Result<Self, String> {
+        Self::around(
+            PaxosScene::new(plan, seed)?.with_journals_in_files(),
+            plan,
+            ServerLimits::SHIPPED,
+            false,
+        )
+    }
+
+    fn around(
+        inner: PaxosScene,
+        plan: &Plan,
+        limits: ServerLimits,
+        fills_store: bool,
+    ) -> Result<Self, String> {
+        let inner = Rc::new(RefCell::new(inner.behind_streams()));
         let nodes = plan.schedule.nodes;
         let resp = plan.workload.get("resp").copied().unwrap_or(0);
         if resp >= u64::from(plan.schedule.clients) {
@@ -47,9 +69,7 @@ impl FullStack {
         let until = Instant::from_nanos(heal_time(&plan.schedule).unwrap_or(plan.schedule.end));
         let with_scripts = inner.borrow().workload().scripts;
         let with_patient = inner.borrow().workload().patient;
-        let is_smallest = inner.borrow().workload().smallest == 1;
         let late = scripts::late(inner.borrow().workload());
-        let limits = ServerLimits::of_run(inner.borrow().workload(), seed);
         let clients = (0..plan.schedule.clients).map(|number| {
             let scene = inner.clone();
             let client = ClientId(number);
@@ -80,7 +100,7 @@ impl FullStack {
                     let requests = oversized::run(runtime.clone(), nodes, until, limits.resp);
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, requests));
                 }
-                if number == 0 && is_smallest {
+                if number == 0 && fills_store {
                     let filling = full_store::run(runtime.clone(), NodeId(0));
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, filling));
                 }

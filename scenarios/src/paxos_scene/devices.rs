@@ -7,6 +7,11 @@ use seedfast_core::{DeviceId, Range};
 use seedfast_sim::{Damage, Devices, Violation};
 
 impl PaxosScene {
+    /// Leaves out the two checks that read a journal from the device, because a file system lies in between.
+    pub(crate) fn with_journals_in_files(self) -> Self {
+        PaxosScene { owns_devices: false, rested: None, ..self }
+    }
+
     /// Whether the damage would affect records whose loss no journal could detect, because nothing else on the device
     /// refers to them. These are the newest durable records and those that are about to become durable: the next group
     /// may already be in flight to the same segment or to the following one.

@@ -60,6 +60,7 @@ impl Monitor {
         for (name, help, value) in transport(&self.0.mesh.counts()) {
             metric(&[name, "_total"].concat(), help, value);
         }
+        metric("rdma_connections", "Open connections over RDMA.", self.0.runtime.rdma_counts().connections);
         let ring = self.0.runtime.counts();
         metric("ring_enters_total", "System calls that hand requests to the kernel and wait.", ring.enters);
         metric("ring_requests_total", "Requests handed to the kernel.", ring.submissions);

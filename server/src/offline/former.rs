@@ -23,7 +23,7 @@ use std::fs::{self, OpenOptions};
 use std::path::Path;
 
 /// Name of the journal of the former size. The file is unlinked as soon as it is open.
-const FILE: &str = "journal.former";
+pub(crate) const TEMPORARY: &str = "journal.former";
 
 /// Replaces `history`, which is of the cluster of `source`, by one snapshot of its final state, for journals of `size`
 /// bytes. `directory` holds a temporary file meanwhile.
@@ -43,7 +43,7 @@ pub(crate) fn condense(
     }
     // The first backup may be of a replacement, which never votes. The replica started here has the whole history.
     let source = &DirectoryIdentity { standing: DeviceOrigin::Founding, ..source.clone() };
-    let path = directory.join(FILE);
+    let path = directory.join(TEMPORARY);
     let made = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
     let file =

@@ -29,6 +29,7 @@ use crate::machine::ServedMachine;
 use archive::Archive;
 pub(crate) use backup::run as backup;
 use examine::{Examination, Listing, examine};
+pub(crate) use former::TEMPORARY;
 use medium::{GroupJournal, JournalSource, LockedFile};
 use report::Report;
 pub(crate) use restore::run as restore;
@@ -48,8 +49,8 @@ struct InspectedJournal {
     path: String,
     source: Box<dyn JournalSource>,
     identity: Option<DirectoryIdentity>,
-    /// Problems with the file `identity`.
-    problems: Vec<String>,
+    /// Why `serve` refuses the file `identity`.
+    refusal: Option<ExitError>,
 }
 
 /// Opens a data directory, a journal or a backup for reading.
@@ -70,18 +71,18 @@ fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
     let journal = identity::journal(path);
     // Its error message describes best what kind of directory this is.
     let identity = DirectoryIdentity::read(path);
-    let (identity, problems) = match identity {
-        Ok(identity) => (Some(identity), Vec::new()),
-        Err(why) if !journal.exists() => return Err(why),
-        Err(why) => (None, vec![why.to_string()]),
+    let (identity, refusal) = match identity {
+        Ok(identity) => (Some(identity), None),
+        Err(why) if !journal.exists() || path.join(identity::UNFINISHED).exists() => return Err(why),
+        Err(why) => (None, Some(why)),
     };
     let source = LockedFile::open(&journal).map_err(usage)?;
-    Ok(InspectedJournal { problems, ..InspectedJournal::new(&journal, Box::new(source), identity) })
+    Ok(InspectedJournal { refusal, ..InspectedJournal::new(&journal, Box::new(source), identity) })
 }
 
 impl InspectedJournal {
     fn new(path: &Path, source: Box<dyn JournalSource>, identity: Option<DirectoryIdentity>) -> Self {
-        InspectedJournal { path: path.display().to_string(), source, identity, problems: Vec::new() }
+        InspectedJournal { path: path.display().to_string(), source, identity, refusal: None }
     }
 
     fn groups(&self) -> usize {
@@ -114,7 +115,8 @@ impl InspectedJournal {
             );
         }
         let report = &mut examination.report;
-        report.problems.extend(self.problems.iter().cloned());
+        report.problems.extend(self.refusal.iter().map(ExitError::to_string));
+        report.recovery.recovers &= self.refusal.is_none();
         if let (Some(identity), Some(metadata)) = (&self.identity, &examination.metadata)
             && identity.standing != metadata.identity.standing
         {
@@ -165,6 +167,9 @@ pub(crate) fn inspect(options: &cli::Inspect) -> Result<ExitCode, ExitError> {
 /// `verify`: checks whether a replica starts from a journal, and prints its initial state.
 pub(crate) fn verify(options: &cli::Verify, machine: &ServedMachine) -> Result<ExitCode, ExitError> {
     let subject = open(&options.path)?;
+    if let Some(why) = subject.refusal {
+        return Err(why);
+    }
     subject.identity.iter().try_for_each(|identity| machine.check(identity, &options.path))?;
     each_group(&subject, |index| {
         let mut examination = subject.examine(index, None, &mut |_| ());

@@ -3,6 +3,7 @@
 //! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.
 
+mod peer_transport;
 mod runtime;
 mod stream;
 
@@ -11,6 +12,7 @@ use crate::access::{
 };
 use crate::exit_error::ExitError;
 use clap::Args;
+pub(crate) use peer_transport::RdmaUse;
 pub(crate) use runtime::{SecureListener, SecureRuntime};
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;

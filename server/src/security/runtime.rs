@@ -1,12 +1,12 @@
 //! The real runtime, with TLS around its streams wherever there is a certificate for them.
 
-use super::{Audience, Credentials, SecureStream};
+use super::{Audience, Credentials, RdmaUse, SecureStream};
 use crate::access::client_of;
 use rustls::ServerConnection;
 use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
 use seedfast_core::{Now, ObservationKind};
-use seedfast_runtime_real::{RealDevice, RealListener, RealRuntime, RealTask};
+use seedfast_runtime_real::{RDMA_PREFIX, RealDevice, RealListener, RealRuntime, RealTask};
 use std::fs::File;
 use std::io::Write;
 use std::rc::Rc;
@@ -17,12 +17,14 @@ use std::task::{Context, Poll, ready};
 pub(crate) struct SecureRuntime {
     pub(crate) real: RealRuntime,
     pub(crate) credentials: Credentials,
+    pub(crate) rdma: RdmaUse,
     /// The file that receives the observations of the replica, if a simulator runs this program and asks for them.
     pub(crate) observations: Option<Rc<File>>,
 }
 
 pub(crate) struct SecureListener {
-    listener: RealListener,
+    /// One for each transport, all at the same address.
+    listeners: Vec<RealListener>,
     audience: Audience,
     pub(crate) credentials: Credentials,
 }
@@ -34,8 +36,9 @@ impl SecureRuntime {
         audience: Audience,
         address: &str,
     ) -> Result<SecureListener, Error> {
+        let rdma = if matches!(audience, Audience::Peers) { self.rdma } else { RdmaUse::Never };
         Ok(SecureListener {
-            listener: self.real.listen(address).await?,
+            listeners: rdma.listen(&self.real, address).await?,
             audience,
             credentials: self.credentials.clone(),
         })
@@ -46,11 +49,13 @@ impl Listener for SecureListener {
     type Stream = SecureStream;
 
     fn address(&self) -> String {
-        self.listener.address()
+        self.listeners[0].address().trim_start_matches(RDMA_PREFIX).to_owned()
     }
 
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<Result<SecureStream, Error>> {
-        let socket = ready!(self.listener.poll_accept(cx))?;
+        let accepted =
+            self.listeners.iter_mut().map(|listener| listener.poll_accept(cx)).find(Poll::is_ready);
+        let socket = ready!(accepted.unwrap_or(Poll::Pending))?;
         let config = match self.audience {
             Audience::Peers => self.credentials.current().from_peers.clone(),
             Audience::Clients => self.credentials.current().from_clients.clone(),
@@ -75,7 +80,7 @@ impl Runtime for SecureRuntime {
     }
 
     async fn connect(&self, address: &str) -> Result<SecureStream, Error> {
-        let socket = self.real.connect(address).await?;
+        let socket = self.rdma.connect(&self.real, address).await?;
         let config = self.credentials.current().to_peers.clone();
         let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;
         Ok(SecureStream::new(socket, tls.map(Into::into)))

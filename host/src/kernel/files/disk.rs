@@ -18,6 +18,8 @@ pub(super) enum DiskTask {
     Journal,
     /// Reads pages of a file into the cache, from this one on.
     Load(InodeId, usize),
+    /// Reads only this page, after a `Load` has failed: the bad sector may be in a page that was only read ahead.
+    LoadOne(InodeId, usize),
     /// Writes the dirty pages of a file without a barrier.
     WriteBack(InodeId),
     /// Makes a file or a directory durable, and optionally all names.
@@ -110,10 +112,11 @@ impl NodeFiles {
         match task {
             DiskTask::Drain => chain.push(Step::Drain),
             DiskTask::Journal => chain.push(Step::Write { at: 0, buffer: out.pool().copy_from(&[0; 512]) }),
-            DiskTask::Load(inode, first) => {
+            DiskTask::Load(inode, first) | DiskTask::LoadOne(inode, first) => {
+                let count = if matches!(task, DiskTask::Load(..)) { READ_AHEAD } else { 1 };
                 let file = self.file(inode).expect("only files have pages");
                 let start = file.block(first);
-                let pages = (first..first + READ_AHEAD).zip(start..);
+                let pages = (first..first + count).zip(start..);
                 started
                     .pages
                     .extend(pages.take_while(|(page, block)| *page == first || file.block(*page) == *block));
@@ -151,7 +154,10 @@ impl NodeFiles {
         let Some(started) = self.disk.started.take() else { return };
         let ticket = started.ticket;
         let result = match (completion, started.task) {
-            (Completion::Data(bytes), DiskTask::Load(inode, _)) => {
+            (Completion::Failed(_), DiskTask::Load(inode, first)) if started.pages.len() > 1 => {
+                return self.disk.waiting.push_front((DiskTask::LoadOne(inode, first), ticket));
+            }
+            (Completion::Data(bytes), DiskTask::Load(inode, _) | DiskTask::LoadOne(inode, _)) => {
                 self.loaded(inode, &started.pages, bytes);
                 Ok(())
             }

@@ -29,8 +29,8 @@ use super::network::node_address;
 use super::{CallResult, Kernel};
 use disk::{DiskQueue, DiskTask};
 use names::Namespace;
-use seedfast_core::Geometry;
 use seedfast_core::random::Random;
+use seedfast_core::{Geometry, Range};
 use seedfast_sim::Formatted;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -210,6 +210,21 @@ impl Kernel {
     pub(crate) fn format(&mut self) -> Formatted {
         self.files = NodeFiles::new(&self.setup.files, &self.cluster.names);
         vec![(Geometry::disk(u64::from(BLOCKS) * BLOCK as u64), std::mem::take(&mut self.files.formatted))]
+    }
+
+    /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
+    pub(crate) fn offsets_in_file(&self, path: &str, range: Range) -> Option<Vec<Range>> {
+        let mut names = path.split('/').filter(|name| !name.is_empty());
+        let inode = names
+            .try_fold(names::ROOT, |directory, name| self.files.names.get(directory, name.as_bytes()))?;
+        let Inode::File(file) = &self.files.inodes[inode] else { return None };
+        let (length, end) = (BLOCK as u64, range.at + range.length);
+        let translate = |block: u64| {
+            let page = file.layout.blocks.iter().position(|own| block > 0 && u64::from(*own) == block)?;
+            let (from, to) = (range.at.max(block * length), end.min((block + 1) * length));
+            Some(Range { at: page as u64 * length + from % length, length: to - from })
+        };
+        (range.at / length..end.div_ceil(length)).map(translate).collect()
     }
 
     /// Returns when a call may change the file system: in a later turn than its first attempt, because only then have

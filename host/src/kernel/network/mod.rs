@@ -13,7 +13,7 @@ pub(crate) use address::{PortDirectory, encode_address, node_address};
 pub(super) use sockets::SocketObject;
 
 use super::Kernel;
-use seedfast_core::{GroupId, Instant, Kind, NodeId, PeerSet};
+use seedfast_core::{ConnectionId, GroupId, Instant, Kind, NodeId, PeerSet};
 use seedfast_runtime_sim::{Pipe, StreamChunk, flag};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use xxhash_rust::xxh3::xxh3_64;
@@ -25,10 +25,21 @@ const DATAGRAM: Kind = Kind(3);
 /// The capacity of each buffer of a socket, in bytes.
 const BUFFER: usize = 256 << 10;
 
+/// The number that stands for every client endpoint of the world in addresses. No node has it.
+const CLIENTS: u8 = 99;
+
+/// Where the frames of a connection go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum RemoteEnd {
+    Node(u8),
+    /// A client endpoint of the world, which only opens connections.
+    Client(ConnectionId),
+}
+
 /// Identifies one end of a connection. Both ends are on one node if it is a loopback connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ConnectionKey {
-    peer: u8,
+    peer: RemoteEnd,
     /// Unique for the opener throughout the run. The lowest 16 bits are the opener's port.
     stream: u64,
     is_opener: bool,
@@ -99,6 +110,14 @@ impl NetworkStack {
 }
 
 impl ConnectionKey {
+    /// Returns the number by which the peer's address is known.
+    fn host(self) -> u8 {
+        match self.peer {
+            RemoteEnd::Node(node) => node,
+            RemoteEnd::Client(_) => CLIENTS,
+        }
+    }
+
     fn kind(self) -> Kind {
         if self.is_opener { FROM_OPENER } else { FROM_ACCEPTOR }
     }
@@ -153,18 +172,27 @@ pub(crate) fn describe(kind: Kind, frame: &[u8]) -> Option<String> {
 
 impl Kernel {
     /// Sends the frame that `encode` writes, if it returns true.
-    fn transmit(&mut self, to: u8, kind: Kind, encode: impl FnOnce(&mut Self, &mut Vec<u8>) -> bool) -> bool {
+    fn transmit(
+        &mut self,
+        to: RemoteEnd,
+        kind: Kind,
+        encode: impl FnOnce(&mut Self, &mut Vec<u8>) -> bool,
+    ) -> bool {
         let mut frame = self.out.buffer();
         let is_written = encode(self, &mut frame);
-        if is_written && to != self.setup.node {
-            self.out.send(PeerSet::one(NodeId(to)), kind, GroupId(0), frame.freeze());
-            return true;
+        let frame = frame.freeze();
+        match to {
+            _ if !is_written => self.out.pool().recycle(frame),
+            RemoteEnd::Client(connection) => self.out.respond(connection, frame),
+            RemoteEnd::Node(node) if node != self.setup.node => {
+                self.out.send(PeerSet::one(NodeId(node)), kind, GroupId(0), frame)
+            }
+            RemoteEnd::Node(_) => {
+                self.network.loopback.push_back((kind, frame.to_vec()));
+                self.turn.has_changed = true;
+                self.out.pool().recycle(frame);
+            }
         }
-        if is_written {
-            self.network.loopback.push_back((kind, frame.to_vec()));
-            self.turn.has_changed = true;
-        }
-        self.out.pool().recycle(frame.freeze());
         is_written
     }
 
@@ -178,6 +206,24 @@ impl Kernel {
         if kind == DATAGRAM {
             return self.receive_datagram(from, frame);
         }
+        self.receive_chunk(RemoteEnd::Node(from), kind, frame);
+    }
+
+    pub(super) fn receive_from_client(&mut self, connection: ConnectionId, frame: &[u8]) {
+        self.receive_chunk(RemoteEnd::Client(connection), FROM_OPENER, frame);
+    }
+
+    /// Resets the connections of a client whose path to this node is gone.
+    pub(super) fn lose_client(&mut self, connection: ConnectionId) {
+        let peer = RemoteEnd::Client(connection);
+        for (_, lost) in self.network.connections.iter_mut().filter(|(key, _)| key.peer == peer) {
+            if !std::mem::replace(&mut lost.pipe.broken, true) {
+                (lost.error, lost.edges) = (Some(libc::ECONNRESET), lost.edges + 1);
+            }
+        }
+    }
+
+    fn receive_chunk(&mut self, from: RemoteEnd, kind: Kind, frame: &[u8]) {
         let Ok(chunk) = StreamChunk::decode(frame) else { return };
         let key = ConnectionKey { peer: from, stream: chunk.stream, is_opener: kind == FROM_ACCEPTOR };
         let now = Instant::from_nanos(self.now());
@@ -239,7 +285,7 @@ impl Kernel {
 
     /// Sends `scratch` as a datagram.
     fn send_datagram(&mut self, source: u16, (node, destination): (u8, u16)) {
-        self.transmit(node, DATAGRAM, |kernel, frame| {
+        self.transmit(RemoteEnd::Node(node), DATAGRAM, |kernel, frame| {
             frame.extend([source, destination].map(u16::to_le_bytes).as_flattened());
             frame.extend(&kernel.scratch);
             frame.extend(xxh3_64(frame).to_le_bytes());

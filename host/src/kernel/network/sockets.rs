@@ -159,13 +159,13 @@ impl Kernel {
         let listener = *self.socket_object(id)?;
         let port = self.network.ports.get_mut(&listener.port()).filter(|port| port.is_listening);
         let key = port.ok_or(Errno(EINVAL))?.connections.pop_front().ok_or(Errno(EAGAIN))?;
-        let peer = shown_address(listener.family, (key.peer, key.stream as u16));
+        let peer = shown_address(listener.family, (key.host(), key.stream as u16));
         let local = shown_address(listener.family, (self.setup.node, listener.local.port()));
         self.put_address(listener.family, peer, address, length)?;
         let socket = SocketObject {
             local,
             is_bound: false,
-            peer: Some((peer, key.peer)),
+            peer: Some((peer, key.host())),
             connection: Some(key),
             ..listener
         };
@@ -197,8 +197,11 @@ impl Kernel {
             }
             let ephemeral = self.ephemeral_port(false);
             let port = if socket.is_bound { socket.local.port() } else { ephemeral };
-            let key =
-                ConnectionKey { peer, stream: self.network.opened << 16 | u64::from(port), is_opener: true };
+            let key = ConnectionKey {
+                peer: super::RemoteEnd::Node(peer),
+                stream: self.network.opened << 16 | u64::from(port),
+                is_opener: true,
+            };
             let pipe = Pipe::open(key.stream, address.port(), BUFFER as u64);
             self.network.connections.insert(key, TcpConnection::new(pipe, ConnectionOwner::Program));
             let socket = self.socket_object(id)?;

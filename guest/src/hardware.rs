@@ -1,0 +1,189 @@
+//! Runs the server and the conformance suite over soft-RoCE, on a block device and on persistent memory.
+
+use crate::disk::PowerSupply;
+use crate::image::GuestImage;
+use crate::machine::{Guest, GuestSetup};
+use crate::nbd::ServedDisk;
+use crate::packages::entry;
+use crate::replicas::{REPLICAS, ReplicaInfo};
+use crate::writers::{GuestWriters, RoamingClient};
+use crate::{GuestResult, require};
+use seedfast_torture::TortureResult;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// The address of the interface that carries RDMA.
+const HOST: &str = "10.9.0.1";
+const LIBRARIES: &str = "/usr/lib/x86_64-linux-gnu";
+/// The number of writes, one after another, for which completions are counted.
+const COUNTED: usize = 200;
+
+type HardwareCheck = fn(&mut Guest) -> GuestResult<String>;
+
+const CHECKS: [(&str, HardwareCheck); 5] = [
+    ("without an RDMA device", without_a_device),
+    ("RDMA and a block device", over_rdma),
+    ("a mixed cluster", mixed),
+    ("persistent memory", on_persistent_memory),
+    ("conformance", conformance),
+];
+
+/// Runs every check, and prints a line for each. `packages` is the directory of [`crate::install`], `directory` receives
+/// the files of this run, and `suite` is the executable of the test `conformance` of `runtime-real`.
+///
+/// # Errors
+/// The first check that fails, or why the guest cannot run.
+pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> TortureResult {
+    let began = Instant::now();
+    // The kernel treats this part of its memory as persistent.
+    let kernel_arguments = "memmap=128M!512M";
+    let setup = GuestSetup {
+        packages: packages.into(),
+        directory: directory.into(),
+        processors: 2,
+        megabytes: 1024,
+        kernel_arguments,
+    };
+    image(packages, server, suite)?.write(&setup.image())?;
+    let mut guest = Guest::start(&setup, &Arc::new(PowerSupply::default()), None)?;
+    let mut disks = Vec::new();
+    for replica in REPLICAS {
+        disks.push(ServedDisk::new(directory)?);
+        disks[replica - 1].mount(&mut guest, replica)?;
+    }
+    println!("{:6.1} s  Linux {} has booted", began.elapsed().as_secs_f64(), guest.run("uname -r")?);
+    for (name, check) in CHECKS {
+        let found = check(&mut guest)?;
+        println!("{:6.1} s  {name}: {found}", began.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+fn image(packages: &Path, server: &Path, suite: &Path) -> GuestResult<GuestImage> {
+    let mut image = GuestImage::new(packages, server)?;
+    image.modules(&["rdma_rxe", "rdma_ucm", "dummy", "nd_pmem", "nd_e820"])?;
+    image.programs(&["ip", "rdma", "mke2fs"])?;
+    image.program("/bin/conformance", suite)?;
+    // These are loaded at run time, so that `ldd` does not list them.
+    let driver = entry(&Path::new(LIBRARIES).join("libibverbs"), "librxe-")?;
+    for path in
+        [&Path::new(LIBRARIES).join("librdmacm.so.1"), &driver, Path::new("/etc/libibverbs.d/rxe.driver")]
+    {
+        image.program(path, path)?;
+    }
+    Ok(image)
+}
+
+fn without_a_device(guest: &mut Guest) -> GuestResult<String> {
+    // The shell prefers its own `ip` to the one on the path.
+    guest.run(&format!("/bin/ip link set dummy0 up && /bin/ip address add {HOST}/24 dev dummy0"))?;
+    REPLICAS.into_iter().try_for_each(|replica| guest.format(replica, HOST, ""))?;
+    let (status, output) = guest.shell("kv serve --insecure --data /mnt/1/replica --rdma require")?;
+    require(status == 2 && output.contains("no RDMA device"), || {
+        format!("`--rdma require` ends with {status}: {output}")
+    })?;
+    guest.run("rdma link add rxe0 type rxe netdev dummy0")?;
+    Ok(output)
+}
+
+/// Waits until all replicas are connected to each other, and returns the number of connections over RDMA that each has.
+fn rdma_connections(guest: &mut Guest) -> GuestResult<[u64; 3]> {
+    guest.eventually("all replicas are connected", |guest| {
+        let infos = REPLICAS.map(|replica| ReplicaInfo::of(guest, replica));
+        let are_connected = infos.iter().all(|info| info.number("peers_connected") == 2);
+        Ok(are_connected.then(|| infos.map(|info| info.number("rdma_connections"))))
+    })
+}
+
+fn await_only_rdma(guest: &mut Guest) -> GuestResult {
+    guest.eventually("all connections use RDMA", |guest| {
+        Ok((rdma_connections(guest)? == [4; 3]).then_some(()))
+    })
+}
+
+/// Writes while the leader is killed and restarted with `options`, and checks the writes.
+fn survive_a_kill(guest: &mut Guest, options: &str) -> GuestResult<u64> {
+    let mut writers = GuestWriters::new();
+    writers.write(guest, 30, |guest| {
+        let leader = guest.eventually("a replica leads", |guest| {
+            Ok(REPLICAS
+                .into_iter()
+                .find(|replica| ReplicaInfo::of(guest, *replica).number("paxos_leads") == 1))
+        })?;
+        guest.kill(leader).and_then(|()| guest.serve(leader, options))
+    })?;
+    writers.write(guest, 30, |_| Ok(()))?;
+    writers.check(guest)?;
+    guest.check_equal().map(|_| writers.acknowledged.into_inner())
+}
+
+fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
+    REPLICAS.into_iter().try_for_each(|replica| guest.serve(replica, "--rdma require"))?;
+    await_only_rdma(guest)?;
+    let written = survive_a_kill(guest, "--rdma require")?;
+    await_only_rdma(guest)?;
+    let (idle, mut client) = (guest.check_equal()?, RoamingClient::new(guest));
+    let leader = idle.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0) + 1;
+    let (began, before) = (Instant::now(), ReplicaInfo::of(guest, leader));
+    for _ in 0..COUNTED {
+        guest.eventually("a write is acknowledged", |_| Ok(client.ask(&[b"INCR", b"counted"]).ok()))?;
+    }
+    let (took, after) = (began.elapsed(), ReplicaInfo::of(guest, leader));
+    // Followers reply to heartbeats too. An equally long pause shows how many completions that takes.
+    std::thread::sleep(took);
+    let later = ReplicaInfo::of(guest, leader);
+    let grown =
+        |name, from: &ReplicaInfo, to: &ReplicaInfo| to.number(name) as f64 - from.number(name) as f64;
+    let each = |name, from, to| grown(name, from, to) / (2 * COUNTED) as f64;
+    let [frames, sends, receives] =
+        ["peers_frames_received", "rdma_send_completions", "rdma_receive_completions"]
+            .map(|name| each(name, &before, &after));
+    let found = format!(
+        "for each batch and follower, the leader had {sends:.2} send and {receives:.2} receive completions for \
+         {frames:.2} frames; {:.2} receive completions without the writes",
+        each("rdma_receive_completions", &after, &later)
+    );
+    // The number of frames depends on the speed of the emulation, but the completions for each frame do not.
+    require(frames > 0.0 && sends <= 0.1 * frames && receives <= 1.1 * frames, || found.clone())?;
+    Ok(format!("{written} writes across a killed leader; {found}"))
+}
+
+fn mixed(guest: &mut Guest) -> GuestResult<String> {
+    // On a busy machine the emulation can be so slow that a replica gives RDMA up, so the start is repeated.
+    guest.eventually("two replicas use RDMA with each other", |guest| {
+        REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
+        for (replica, rdma) in REPLICAS.into_iter().zip(["prefer", "prefer --busy-poll", "never"]) {
+            guest.serve(replica, &format!("--rdma {rdma}"))?;
+        }
+        Ok((rdma_connections(guest)? == [2, 2, 0]).then_some(()))
+    })?;
+    GuestWriters::new().write(guest, 20, |_| Ok(()))?;
+    guest.check_equal()?;
+    REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
+    Ok("two replicas use RDMA with each other and TCP with the third".into())
+}
+
+fn on_persistent_memory(guest: &mut Guest) -> GuestResult<String> {
+    guest.run("/bin/mke2fs -q -t ext4 -b 4096 /dev/pmem0 && mkdir /pmem && mount -o dax /dev/pmem0 /pmem")?;
+    for replica in REPLICAS {
+        guest.run(&format!("rm -r /mnt/{replica}/replica; mkdir /pmem/{replica} && ln -s /pmem/{replica} /mnt/{replica}/replica"))?;
+        guest.format(replica, HOST, "--nvm")?;
+        guest.serve(replica, "")?;
+    }
+    let written = survive_a_kill(guest, "")?;
+    REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
+    // Stores and a fence are used only if the kernel granted `MAP_SYNC`.
+    let means = guest.run("grep -m 1 -o 'stores, [a-z]* and a fence' /tmp/log-1 && rm -r /pmem/[123]")?;
+    Ok(format!("{written} writes across a killed leader, by {means}"))
+}
+
+/// Runs the suite on both processors. Each case creates its devices, so only those that use them run on the slow media.
+fn conformance(guest: &mut Guest) -> GuestResult<String> {
+    let rdma = format!("SEEDFAST_RDMA_ADDRESS={HOST} conformance --ignored over_rdma >/tmp/rdma");
+    let devices = "conformance --ignored cases_of_devices";
+    let media = format!("TMPDIR=/mnt/1 {devices}; TMPDIR=/pmem SEEDFAST_NVM=1 {devices}");
+    let output = guest.run(&format!("{rdma} & {media}; wait $!; cat /tmp/rdma"))?;
+    require(output.matches("test result: ok. 1 passed").count() == 3, || output.clone())?;
+    Ok("every case holds over RDMA, and those of devices on the block device and on persistent memory".into())
+}

@@ -1,0 +1,167 @@
+//! Byte streams over RDMA (`docs/rdma.md`): one reliable connection each, with two-sided sends and pre-posted receives.
+//!
+//! The connection manager finds the device and the route from an IP address. Its ports are separate from those of TCP,
+//! so that one address can have a listener of each kind.
+
+mod credits;
+mod stream;
+
+pub(crate) use stream::RdmaStream;
+
+use crate::connect::{OneShot, explain};
+use crate::executor::TaskId;
+use crate::machine::Machine;
+use crate::sys_rdma::{RdmaEvent, RdmaId};
+use crate::sys_ring::RingRequest;
+use crate::sys_verbs::{self, Verbs};
+use seedfast_core::runtime::{Error, remember};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+/// The beginning of an address that is reached over RDMA, as in `rdma:10.0.0.1:7101`.
+pub const RDMA_PREFIX: &str = "rdma:";
+/// Maximum number of connections that wait to be accepted. Each holds two megabytes of locked memory.
+const MOST_WAITING: usize = 32;
+
+/// What the RDMA streams of a runtime have done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RdmaCounters {
+    /// Number of connections that are open now.
+    pub connections: u64,
+    /// Number of messages sent, including the empty ones that return credits.
+    pub sends: u64,
+    /// Number of completions of sends.
+    pub send_completions: u64,
+    /// Number of completions of receives.
+    pub receive_completions: u64,
+}
+
+/// Checks that this machine has what RDMA needs.
+///
+/// # Errors
+/// [`Error::Unsupported`] names the library or the device that is missing.
+pub fn check_rdma() -> Result<(), Error> {
+    verbs().map(drop)
+}
+
+fn verbs() -> Result<&'static Verbs, Error> {
+    sys_verbs::load().map_err(|why| Error::Unsupported(why.into()))
+}
+
+fn explain_rdma(address: &str, why: &io::Error) -> Error {
+    match why.raw_os_error() {
+        Some(libc::ENODEV) => {
+            Error::Unsupported(format!("no RDMA device of this machine leads to {address}"))
+        }
+        Some(libc::ENOMEM) => {
+            Error::Exhausted(format!("no memory can be locked for RDMA to {address}: raise `ulimit -l`"))
+        }
+        _ => explain(address, why),
+    }
+}
+
+/// Waits until a descriptor is readable, any number of times.
+struct Readiness {
+    descriptor: Rc<OwnedFd>,
+    request: Option<OneShot>,
+}
+
+impl Readiness {
+    fn new(descriptor: Rc<OwnedFd>) -> Self {
+        Readiness { descriptor, request: None }
+    }
+
+    fn poll(&mut self, machine: &Rc<Machine>, cx: &Context<'_>) -> Poll<()> {
+        let readable = || RingRequest::Readable { descriptor: self.descriptor.clone() };
+        let result = self.request.get_or_insert_with(|| OneShot::new(machine, readable())).poll(cx);
+        result.map(|_| self.request = None)
+    }
+
+    async fn next_event(&mut self, machine: &Rc<Machine>, id: &RdmaId) -> RdmaEvent {
+        loop {
+            match id.event() {
+                Some(event) => return event,
+                None => poll_fn(|cx| self.poll(machine, cx)).await,
+            }
+        }
+    }
+}
+
+/// Opens a stream to the first address behind `address`.
+pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<RdmaStream, Error> {
+    let (verbs, places) = (verbs()?, machine.lookups.resolve(address).await?);
+    let connected = async {
+        let id = RdmaId::new(verbs)?;
+        let mut events = Readiness::new(id.events()?);
+        let resolved = |event| match event {
+            RdmaEvent::Resolved => Ok(()),
+            _ => Err(io::Error::from(io::ErrorKind::HostUnreachable)),
+        };
+        id.resolve_address(places[0])?;
+        resolved(events.next_event(machine, &id).await)?;
+        id.resolve_route()?;
+        resolved(events.next_event(machine, &id).await)?;
+        let stream = RdmaStream::open(machine, id, true)?;
+        poll_fn(|cx| stream.poll_established(cx)).await.map(|()| stream)
+    };
+    connected.await.map_err(|why| explain_rdma(address, &why))
+}
+
+#[derive(Default)]
+struct AcceptQueue {
+    streams: VecDeque<RdmaStream>,
+    waker: Option<Waker>,
+}
+
+/// A listener. Like the kernel for TCP, a task accepts connections before they are asked for.
+pub(crate) struct RdmaListener {
+    machine: Rc<Machine>,
+    task: TaskId,
+    queue: Rc<RefCell<AcceptQueue>>,
+    pub(crate) address: String,
+}
+
+impl RdmaListener {
+    pub(crate) async fn open(machine: &Rc<Machine>, address: &str) -> Result<Self, Error> {
+        let (verbs, places) = (verbs()?, machine.lookups.resolve(address).await?);
+        let listening = RdmaId::new(verbs).and_then(|id| {
+            id.listen(places[0], MOST_WAITING)?;
+            Ok((Readiness::new(id.events()?), id))
+        });
+        let (mut events, id) = listening.map_err(|why| explain_rdma(address, &why))?;
+        let address = format!("{RDMA_PREFIX}{}", id.addresses()[0]);
+        let queue = Rc::<RefCell<AcceptQueue>>::default();
+        let (host, accepted) = (machine.clone(), queue.clone());
+        let task = machine.spawn(Box::pin(async move {
+            loop {
+                // A request that cannot be served is rejected, and its sender reports that.
+                if let RdmaEvent::Request(request) = events.next_event(&host, &id).await
+                    && accepted.borrow().streams.len() < MOST_WAITING
+                    && let Ok(stream) = RdmaStream::open(&host, request, false)
+                {
+                    let mut queue = accepted.borrow_mut();
+                    queue.streams.push_back(stream);
+                    queue.waker.take().into_iter().for_each(Waker::wake);
+                }
+            }
+        }));
+        Ok(RdmaListener { machine: machine.clone(), task, queue, address })
+    }
+
+    pub(crate) fn poll_accept(&mut self, cx: &Context<'_>) -> Poll<RdmaStream> {
+        let mut queue = self.queue.borrow_mut();
+        remember(&mut queue.waker, cx);
+        queue.streams.pop_front().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Drop for RdmaListener {
+    fn drop(&mut self) {
+        self.machine.end(self.task);
+    }
+}

@@ -1,0 +1,323 @@
+//! One RDMA connection as a stream of bytes.
+//!
+//! Reads and writes post their requests themselves. A task of the connection takes the completions and the events, and
+//! outlasts the handle until the last bytes are delivered.
+
+use super::credits::{FlowControl, MessageHeader, RECEIVES, SENDS};
+use super::{RdmaCounters, Readiness};
+use crate::machine::Machine;
+use crate::runtime::RealAlarm;
+use crate::sys_rdma::{MESSAGE, QueuePair, RdmaEvent, RdmaId};
+use crate::sys_verbs::WorkCompletion;
+use seedfast_core::runtime::{Alarm, Ends, Error, Stream, remember};
+use seedfast_core::time::{Duration, Instant};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+/// With busy polling, the time after the last completion from which the task waits for a notification instead.
+const SPIN: Duration = Duration::from_millis(1);
+/// Marks the id of a send, whose other bits are its number. The id of a receive is the number of its buffer.
+const SEND: u64 = 1 << 63;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RdmaPhase {
+    Opening,
+    Established,
+    Over(io::ErrorKind),
+}
+
+struct RdmaConnection {
+    machine: Rc<Machine>,
+    pair: QueuePair,
+    flow: FlowControl,
+    phase: RdmaPhase,
+    /// The buffers with unread bytes, in order.
+    unread: VecDeque<(usize, Range<usize>)>,
+    unsent: VecDeque<u8>,
+    is_closed: bool,
+    /// Whether written bytes were discarded.
+    has_lost: bool,
+    /// When the handle was dropped.
+    dropped: Option<Instant>,
+    /// The tasks that read and that write, and the connection's own.
+    wakers: [Option<Waker>; 3],
+}
+
+const READER: usize = 0;
+const WRITER: usize = 1;
+const OWN_TASK: usize = 2;
+
+impl RdmaConnection {
+    fn count(&self, change: impl FnOnce(&mut RdmaCounters)) {
+        change(&mut self.machine.rdma.borrow_mut());
+    }
+
+    fn wake(&mut self, task: usize) {
+        self.wakers[task].take().into_iter().for_each(Waker::wake);
+    }
+
+    fn is_over(&self) -> bool {
+        matches!(self.phase, RdmaPhase::Over(_))
+    }
+
+    fn end(&mut self, why: io::ErrorKind) {
+        if !self.is_over() {
+            self.pair.disconnect();
+            self.phase = RdmaPhase::Over(why);
+        }
+        self.has_lost |= !std::mem::take(&mut self.unsent).is_empty();
+        [READER, WRITER, OWN_TASK].into_iter().for_each(|task| self.wake(task));
+    }
+
+    /// Posts every message that flow control allows.
+    fn send(&mut self) {
+        while self.phase == RdmaPhase::Established
+            && let Some(message) = self.flow.next(!self.unsent.is_empty(), self.is_closed)
+        {
+            let first = self.unsent.as_slices().0;
+            let bytes = &first[..if message.has_bytes { first.len().min(MESSAGE) } else { 0 }];
+            let (buffer, length) = (RECEIVES + (message.number % SENDS) as usize, bytes.len());
+            let id = message.is_signalled.then_some(SEND | message.number);
+            if self.pair.send(buffer, bytes, message.header.encode(), id).is_err() {
+                return self.end(io::ErrorKind::ConnectionAborted);
+            }
+            self.count(|counters| counters.sends += 1);
+            self.unsent.drain(..length);
+            if message.has_bytes && self.unsent.is_empty() {
+                // Otherwise the next bytes could wrap around, and take two messages where one is enough.
+                self.unsent.clear();
+                self.wake(WRITER);
+            }
+        }
+    }
+
+    /// Handles a completion. Returns false if the connection cannot go on.
+    fn completed(&mut self, completion: &WorkCompletion) -> bool {
+        if completion.status != 0 {
+            return false;
+        }
+        if completion.id & SEND != 0 {
+            self.count(|counters| counters.send_completions += 1);
+            self.flow.sent(completion.id & !SEND);
+            return true;
+        }
+        self.count(|counters| counters.receive_completions += 1);
+        let (buffer, length) = (completion.id as usize, completion.length as usize);
+        if !self.flow.received(MessageHeader::decode(completion.immediate), length > 0) {
+            return false;
+        }
+        // The first message can overtake the connection manager's event.
+        if self.phase == RdmaPhase::Opening {
+            self.phase = RdmaPhase::Established;
+            self.wake(WRITER);
+        }
+        self.wake(READER);
+        self.unread.extend((length > 0).then_some((buffer, 0..length)));
+        length > 0 || self.pair.receive(buffer).is_ok()
+    }
+
+    /// Takes the completions that are there, but no more than can be there at once. Returns whether there were any.
+    fn take_completions(&mut self) -> bool {
+        let mut completions = [WorkCompletion::default(); RECEIVES + SENDS as usize];
+        let taken = self.pair.poll(&mut completions).ok();
+        if !taken
+            .is_some_and(|count| completions[..count].iter().all(|completion| self.completed(completion)))
+        {
+            self.end(io::ErrorKind::ConnectionAborted);
+        }
+        self.send();
+        taken != Some(0)
+    }
+
+    fn take_events(&mut self) {
+        while let Some(event) = self.pair.id.event() {
+            match event {
+                RdmaEvent::Established if !self.is_over() => {
+                    self.phase = RdmaPhase::Established;
+                    self.wake(WRITER);
+                    self.send();
+                }
+                RdmaEvent::Rejected => self.end(io::ErrorKind::ConnectionRefused),
+                _ => {
+                    // The last messages may have arrived just before the event.
+                    self.take_completions();
+                    self.end(io::ErrorKind::HostUnreachable);
+                }
+            }
+        }
+    }
+}
+
+impl Drop for RdmaConnection {
+    fn drop(&mut self) {
+        self.count(|counters| counters.connections -= 1);
+    }
+}
+
+/// Drives a connection until it is over.
+async fn drive(shared: Rc<RefCell<RdmaConnection>>, mut events: Readiness, mut notifications: Readiness) {
+    let machine = shared.borrow().machine.clone();
+    let (mut linger, mut active, mut is_armed) =
+        (RealAlarm::new(machine.clone()), machine.monotonic(), false);
+    poll_fn(|cx| {
+        let connection = &mut *shared.borrow_mut();
+        remember(&mut connection.wakers[OWN_TASK], cx);
+        while events.poll(&machine, cx).is_ready() {
+            connection.take_events();
+        }
+        while is_armed && notifications.poll(&machine, cx).is_ready() {
+            is_armed = false;
+        }
+        let is_spinning = machine.options.busy && machine.monotonic() < active + SPIN;
+        // A notification is only for later completions, so the queue is polled after asking for one.
+        if !is_spinning && !std::mem::replace(&mut is_armed, true) {
+            if connection.pair.arm().is_err() {
+                connection.end(io::ErrorKind::ConnectionAborted);
+            }
+            let _ = notifications.poll(&machine, cx);
+        }
+        if !connection.is_over() && connection.take_completions() {
+            active = machine.monotonic();
+        }
+        linger.set(connection.dropped.map(|dropped| dropped + machine.options.linger));
+        if connection.dropped.is_some() && (connection.flow.is_delivered() || linger.poll_due(cx).is_ready())
+        {
+            connection.end(io::ErrorKind::ConnectionAborted);
+        }
+        if is_spinning {
+            cx.waker().wake_by_ref();
+        }
+        if connection.is_over() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// A stream over RDMA. Dropping it sends what was written, for a bounded time, and closes it.
+pub(crate) struct RdmaStream(Rc<RefCell<RdmaConnection>>);
+
+impl RdmaStream {
+    /// Posts the receives, and asks for the connection or accepts it.
+    pub(super) fn open(machine: &Rc<Machine>, id: RdmaId, is_requester: bool) -> io::Result<Self> {
+        let pair = QueuePair::new(id, SENDS as usize, RECEIVES)?;
+        let (events, notifications) =
+            (Readiness::new(pair.id.events()?), Readiness::new(pair.notifications()?));
+        (0..RECEIVES).try_for_each(|buffer| pair.receive(buffer))?;
+        pair.open(is_requester)?;
+        machine.rdma.borrow_mut().connections += 1;
+        let connection = Rc::new(RefCell::new(RdmaConnection {
+            machine: machine.clone(),
+            pair,
+            flow: FlowControl::default(),
+            phase: RdmaPhase::Opening,
+            unread: VecDeque::new(),
+            unsent: VecDeque::new(),
+            is_closed: false,
+            has_lost: false,
+            dropped: None,
+            wakers: Default::default(),
+        }));
+        machine.spawn(Box::pin(drive(connection.clone(), events, notifications)));
+        Ok(RdmaStream(connection))
+    }
+
+    pub(super) fn poll_established(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        let connection = &mut *self.0.borrow_mut();
+        remember(&mut connection.wakers[WRITER], cx);
+        match connection.phase {
+            RdmaPhase::Opening => Poll::Pending,
+            // The other end may have said everything and left before this task ran.
+            RdmaPhase::Over(why) if !connection.flow.has_ended => Poll::Ready(Err(why.into())),
+            _ => Poll::Ready(Ok(())),
+        }
+    }
+}
+
+impl Stream for RdmaStream {
+    fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut Vec<u8>,
+        most: usize,
+    ) -> Poll<Result<usize, Error>> {
+        let (connection, mut count) = (&mut *self.0.borrow_mut(), 0);
+        while let Some((buffer, range)) = connection.unread.front_mut().filter(|_| count < most) {
+            let (buffer, length) = (*buffer, range.len().min(most - count));
+            connection.pair.read(buffer, range.start..range.start + length, into);
+            (range.start, count) = (range.start + length, count + length);
+            if range.start == range.end {
+                connection.unread.pop_front();
+                connection.flow.read();
+                if !connection.is_over() && connection.pair.receive(buffer).is_err() {
+                    connection.end(io::ErrorKind::ConnectionAborted);
+                }
+            }
+        }
+        connection.send();
+        if count > 0 || connection.flow.has_ended {
+            return Poll::Ready(Ok(count));
+        }
+        remember(&mut connection.wakers[READER], cx);
+        if connection.is_over() { Poll::Ready(Err(Error::Broken)) } else { Poll::Pending }
+    }
+
+    fn write(&mut self, bytes: &mut Vec<u8>) {
+        let connection = &mut *self.0.borrow_mut();
+        if connection.is_over() {
+            connection.has_lost |= !bytes.is_empty();
+        } else if !connection.is_closed {
+            connection.unsent.extend(&bytes[..]);
+            connection.send();
+        }
+        bytes.clear();
+    }
+
+    fn backlog(&self) -> usize {
+        self.0.borrow().unsent.len()
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        let connection = &mut *self.0.borrow_mut();
+        // As with TCP, an end that has left in order is no error until something is written to it.
+        if connection.is_over() && (connection.has_lost || !connection.flow.has_ended) {
+            return Poll::Ready(Err(Error::Broken));
+        }
+        if connection.unsent.is_empty() {
+            return Poll::Ready(Ok(()));
+        }
+        remember(&mut connection.wakers[WRITER], cx);
+        Poll::Pending
+    }
+
+    fn close(&mut self) {
+        let connection = &mut *self.0.borrow_mut();
+        connection.is_closed = true;
+        connection.send();
+    }
+
+    fn abort(&mut self) {
+        self.0.borrow_mut().end(io::ErrorKind::ConnectionAborted);
+    }
+
+    fn ends(&self) -> Option<Ends> {
+        let [local, peer] = self.0.borrow().pair.id.addresses().map(|address| address.to_string());
+        Some(Ends { peer, local, descriptor: -1 })
+    }
+}
+
+impl Drop for RdmaStream {
+    fn drop(&mut self) {
+        self.close();
+        let connection = &mut *self.0.borrow_mut();
+        connection.dropped = Some(connection.machine.monotonic());
+        // An attempt that is given up must not hold its memory for the time that a stream may linger.
+        if connection.phase == RdmaPhase::Opening && connection.unsent.is_empty() {
+            connection.end(io::ErrorKind::ConnectionAborted);
+        }
+        connection.wake(OWN_TASK);
+    }
+}
