@@ -121,8 +121,9 @@ mod tests {
 
     #[test]
     fn every_message_finds_a_receive_and_all_arrive_even_if_one_end_does_not_read() {
+        let mut most_used = 0;
         for seed in 0..300 {
-            let (mut random, mut most_used) = (Random::from_seed(seed), 0);
+            let mut random = Random::from_seed(seed);
             let lengths = [400, random.below(400) as u32];
             let mut ends = lengths.map(|unsent| ModelledEnd { unsent, ..ModelledEnd::default() });
             while !ends.iter().all(|end| end.flow.is_delivered() && end.unread + end.received.len() == 0) {
@@ -160,9 +161,10 @@ mod tests {
                     }
                 }
             }
-            assert!((usize::from(CREDITS)..=RECEIVES).contains(&most_used), "seed {seed}: {most_used}");
+            assert!(most_used <= RECEIVES, "seed {seed}: {most_used}");
             assert_eq!([ends[1].read, ends[0].read], lengths);
         }
+        assert!(most_used > CREDITS.into(), "no seed used a spare receive");
     }
 
     #[test]

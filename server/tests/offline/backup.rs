@@ -208,8 +208,10 @@ fn a_restore_to_a_smaller_journal_keeps_a_state_that_fits() {
     cluster.kill();
     let saved = save(&place, &directories);
     let data = place.path("too-small");
-    let words = format!("restore {{}} --data {{}} --id 1 --cluster {members} --found x --size 16MiB");
-    let outcome = run(&words, &[&saved[0], &data]).ended(1).with("4000");
+    // One backup alone may be of a follower that lacks the last write.
+    let words =
+        format!("restore {{}} {{}} {{}} --data {{}} --id 1 --cluster {members} --found x --size 16MiB");
+    let outcome = run(&words, &[&saved[0], &saved[1], &saved[2], &data]).ended(1).with("4000");
     outcome.with("at most 3145728 bytes").with("give a larger --size");
     assert!(!data.exists(), "a directory was left behind");
 
