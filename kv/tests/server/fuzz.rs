@@ -1,7 +1,7 @@
 //! Fuzzes every decoder that a stranger reaches: no input may cause a panic, a large allocation or a forged effect.
 //!
 //! Inputs are mutations of valid ones. Those that are still accepted join the corpus, so that mutations accumulate.
-//! `SEEDFAST_FUZZ_INPUTS` sets the number for all targets together.
+//! `SEEDFAST_FUZZ_INPUTS`, read when the test is built, sets the number for all targets together.
 
 use crate::harness::{Bench, Memory, array, service};
 use seedfast_core::buffer::Pool;
@@ -50,7 +50,7 @@ fn mutate(input: &mut Vec<u8>, other: &[u8], random: &mut Random) {
 /// Passes `percent` of all inputs to `target`, which returns whether it accepted one.
 fn fuzz(percent: u64, most_bytes: u64, mut corpus: Vec<Vec<u8>>, mut target: impl FnMut(&[u8]) -> bool) {
     let all =
-        std::env::var("SEEDFAST_FUZZ_INPUTS").map_or(200_000, |text| text.parse().expect("it is a number"));
+        option_env!("SEEDFAST_FUZZ_INPUTS").map_or(200_000, |text| text.parse().expect("it is a number"));
     let (inputs, given, mut accepted) = (all / 100 * percent, corpus.len(), 0);
     let (mut random, mut input) = (Random::from_seed(percent), Vec::new());
     for _ in 0..inputs {
