@@ -5,12 +5,13 @@ use seedfast_host::prelude::*;
 
 #[test]
 fn every_minimal_schedule_breaks_its_invariant() {
-    let (stale_read, early_purge) = (stale_read(), early_purge());
+    let scenarios =
+        [stale_read(), early_purge()].map(|cluster| &*Box::leak(Box::new(cluster)) as &dyn Scenario);
     for (text, invariant) in [
         (include_str!("../schedules/14-stale-read.repro"), "linearizable"),
         (include_str!("../schedules/15-early-purge.repro"), "crash loop"),
     ] {
-        let outcome = seedfast::judge_bundle(&[&stale_read, &early_purge], text).unwrap();
+        let outcome = seedfast::judge_bundle(&scenarios, text).unwrap();
         assert_eq!(outcome.broken.unwrap().violation.invariant, invariant);
     }
 }
