@@ -49,7 +49,7 @@ pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> To
     let mut guest = Guest::start(&setup, &Arc::new(PowerSupply::default()), None)?;
     let mut disks = Vec::new();
     for replica in REPLICAS {
-        disks.push(ServedDisk::new(directory)?);
+        disks.push(ServedDisk::new(directory, true)?);
         disks[replica - 1].mount(&mut guest, replica)?;
     }
     println!("{:6.1} s  Linux {} has booted", began.elapsed().as_secs_f64(), guest.run("uname -r")?);

@@ -25,22 +25,28 @@ const FLUSH: u16 = 3;
 /// A disk with a file system, and the thread that serves it.
 pub(crate) struct ServedDisk {
     disk: Arc<Mutex<CachedDisk>>,
+    has_journal: bool,
     /// The thread of the last connection.
     server: Option<thread::JoinHandle<io::Result<()>>>,
 }
 
 impl ServedDisk {
     /// Creates a disk with an empty ext4. `directory` holds a temporary file.
-    pub(crate) fn new(directory: &Path) -> GuestResult<Self> {
+    pub(crate) fn new(directory: &Path, has_journal: bool) -> GuestResult<Self> {
         let path = directory.join("disk");
         fs::File::create(&path)?.set_len(CAPACITY)?;
         // With checksums, Linux 6.1 refuses to mount a file system whose last commit block is torn (`docs/server.md`).
         let options =
             "-q -F -t ext4 -b 4096 -N 64 -O ^metadata_csum,^metadata_csum_seed -E lazy_itable_init=0";
-        output(Command::new(installed("mke2fs")).args(options.split(' ')).arg(&path))?;
+        output(
+            Command::new(installed("mke2fs"))
+                .args(options.split(' '))
+                .args(["-O", if has_journal { "has_journal" } else { "^has_journal" }])
+                .arg(&path),
+        )?;
         let disk = CachedDisk::new(&fs::read(&path)?);
         fs::remove_file(path)?;
-        Ok(ServedDisk { disk: Arc::new(Mutex::new(disk)), server: None })
+        Ok(ServedDisk { disk: Arc::new(Mutex::new(disk)), has_journal, server: None })
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, CachedDisk> {
@@ -56,10 +62,9 @@ impl ServedDisk {
         guest.run(&format!("nbd-client 10.0.2.2 {port} /dev/nbd{number} -N disk -b 512 >/dev/null"))?;
         self.server = Some(server);
         // Each commit of the file system flushes the disk, and would do the work of a sync that the server omits.
+        let options = if self.has_journal { "commit=600" } else { "rw" };
         guest
-            .run(&format!(
-                "mkdir /mnt/{number} && mount -t ext4 -o commit=600 /dev/nbd{number} /mnt/{number}"
-            ))
+            .run(&format!("mkdir /mnt/{number} && mount -t ext4 -o {options} /dev/nbd{number} /mnt/{number}"))
             .map(drop)
     }
 

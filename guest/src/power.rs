@@ -109,10 +109,15 @@ pub fn run(settings: &PowerSettings<'_>) -> TortureResult {
     GuestImage::new(packages, server)?.write(&setup.image())?;
     let power = Arc::new(PowerSupply::default());
     Guest::start(&setup, &power, None)?.save(BOOTED)?;
+    // Without flushes, ext4 replays a torn journal of its own over its metadata, before any write could be checked.
+    let has_journal = control != Some(PowerControl::IgnoredFlushes);
     let mut run = PowerRun {
         control,
         random: Random::from_seed(seed),
-        disks: REPLICAS.iter().map(|_| ServedDisk::new(directory)).collect::<GuestResult<_>>()?,
+        disks: REPLICAS
+            .iter()
+            .map(|_| ServedDisk::new(directory, has_journal))
+            .collect::<GuestResult<_>>()?,
         writers: GuestWriters::new(),
         is_formatted: false,
         scratch: None,
@@ -228,7 +233,11 @@ impl PowerRun {
         for (disk, replica) in self.disks.iter_mut().zip(REPLICAS) {
             disk.disk().has_forced_writes = has_forced_writes;
             disk.disk().ignores_flushes = false;
-            disk.mount(guest, replica)?;
+            // A file system that cannot be mounted is no finding about the server, and detects no control.
+            disk.mount(guest, replica).map_err(|stop| match stop {
+                GuestStop::Violation(why) => GuestStop::Cannot(why),
+                other => other,
+            })?;
             if !self.is_formatted {
                 guest.format(replica, HOST, "")?;
             }

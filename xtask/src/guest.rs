@@ -72,7 +72,7 @@ pub(crate) fn power(options: &Options) -> TaskResult {
                     println!("{control:?} was detected {what}\n");
                     Ok(())
                 }
-                Err(error) => cannot(format!("{control:?} failed before the first cut: {error}")),
+                Err(error) => cannot(format!("{control:?} could not be judged: {error}")),
                 Ok(()) => failed(format!("{control:?} was not detected in {CONTROL_CUTS} cuts")),
             }
         })
