@@ -21,9 +21,10 @@ const COUNTED: usize = 200;
 
 type HardwareCheck = fn(&mut Guest) -> GuestResult<String>;
 
-const CHECKS: [(&str, HardwareCheck); 5] = [
+const CHECKS: [(&str, HardwareCheck); 6] = [
     ("without an RDMA device", without_a_device),
     ("RDMA and a block device", over_rdma),
+    ("one-sided accepts", one_sided),
     ("a mixed cluster", mixed),
     ("persistent memory", on_persistent_memory),
     ("conformance", conformance),
@@ -36,12 +37,13 @@ const CHECKS: [(&str, HardwareCheck); 5] = [
 /// The first check that fails, or why the guest cannot run.
 pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> TortureResult {
     let began = Instant::now();
-    // The kernel treats this part of its memory as persistent.
-    let kernel_arguments = "memmap=128M!512M";
+    // The kernel treats these parts of its memory as persistent: one for a file system, and a region for each replica.
+    let kernel_arguments = "memmap=128M!512M,32M!672M,32M!736M,32M!800M";
     let setup = GuestSetup {
         packages: packages.into(),
         directory: directory.into(),
         processors: 2,
+        model: "max",
         megabytes: 1024,
         kernel_arguments,
     };
@@ -62,7 +64,7 @@ pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> To
 
 fn image(packages: &Path, server: &Path, suite: &Path) -> GuestResult<GuestImage> {
     let mut image = GuestImage::new(packages, server)?;
-    image.modules(&["rdma_rxe", "rdma_ucm", "dummy", "nd_pmem", "nd_e820"])?;
+    image.modules(&["rdma_rxe", "rdma_ucm", "dummy", "nd_pmem", "nd_e820", "dax_pmem", "device_dax"])?;
     image.programs(&["ip", "rdma", "mke2fs"])?;
     image.program("/bin/conformance", suite)?;
     // These are loaded at run time, so that `ldd` does not list them.
@@ -102,8 +104,8 @@ fn await_only_rdma(guest: &mut Guest) -> GuestResult {
     })
 }
 
-/// Writes while the leader is killed and restarted with `options`, and checks the writes.
-fn survive_a_kill(guest: &mut Guest, options: &str) -> GuestResult<u64> {
+/// Writes while the leader is killed and restarted with its `options`, and checks the writes.
+fn survive_a_kill(guest: &mut Guest, options: impl Fn(usize) -> String) -> GuestResult<u64> {
     let mut writers = GuestWriters::new();
     writers.write(guest, 30, |guest| {
         let leader = guest.eventually("a replica leads", |guest| {
@@ -111,7 +113,7 @@ fn survive_a_kill(guest: &mut Guest, options: &str) -> GuestResult<u64> {
                 .into_iter()
                 .find(|replica| ReplicaInfo::of(guest, *replica).number("paxos_leads") == 1))
         })?;
-        guest.kill(leader).and_then(|()| guest.serve(leader, options))
+        guest.kill(leader).and_then(|()| guest.serve(leader, &options(leader)))
     })?;
     writers.write(guest, 30, |_| Ok(()))?;
     writers.check(guest)?;
@@ -121,7 +123,7 @@ fn survive_a_kill(guest: &mut Guest, options: &str) -> GuestResult<u64> {
 fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
     REPLICAS.into_iter().try_for_each(|replica| guest.serve(replica, "--rdma require"))?;
     await_only_rdma(guest)?;
-    let written = survive_a_kill(guest, "--rdma require")?;
+    let written = survive_a_kill(guest, |_| "--rdma require".into())?;
     await_only_rdma(guest)?;
     let (idle, mut client) = (guest.check_equal()?, RoamingClient::new(guest));
     let leader = idle.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0) + 1;
@@ -149,6 +151,72 @@ fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
     Ok(format!("{written} writes across a killed leader; {found}"))
 }
 
+/// Makes short writes one after another. Returns the leader's index, and how a field of a replica grew for each write.
+fn count_writes(guest: &mut Guest) -> GuestResult<(usize, impl Fn(usize, &str) -> f64 + use<>)> {
+    let (before, mut client) = (guest.check_equal()?, RoamingClient::new(guest));
+    for _ in 0..COUNTED / 2 {
+        guest.eventually("a write is acknowledged", |_| Ok(client.ask(&[b"INCR", b"counted"]).ok()))?;
+    }
+    let after = REPLICAS.map(|replica| ReplicaInfo::of(guest, replica));
+    let leader = after.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0);
+    let grown =
+        move |index: usize, name: &str| after[index].number(name) as f64 - before[index].number(name) as f64;
+    Ok((leader, move |index, name: &str| grown(index, name) / (COUNTED / 2) as f64))
+}
+
+/// Restarts the replicas with `options`, kills the leader under load, and returns counts for each batch and follower: the
+/// leader's writes of the kind `kind`, the followers' wake-ups by them, and the frames that the leader received.
+fn count_one_sided(guest: &mut Guest, options: fn(usize) -> String, kind: &str) -> GuestResult<[f64; 3]> {
+    for replica in REPLICAS {
+        guest.kill(replica).and_then(|()| guest.serve(replica, &options(replica)))?;
+    }
+    survive_a_kill(guest, options)?;
+    // On a busy machine a write can time out, and batches then go as messages until the next grant.
+    guest.eventually("nearly all batches are written one-sided", |guest| {
+        let (leader, each) = count_writes(guest)?;
+        let wakeups = (0..REPLICAS.len()).map(|index| each(index, "rdma_region_wakeups")).sum();
+        let counts =
+            [each(leader, kind), wakeups, each(leader, "peers_frames_received")].map(|both| both / 2.0);
+        Ok((counts[0] > 0.9).then_some(counts))
+    })
+}
+
+fn one_sided(guest: &mut Guest) -> GuestResult<String> {
+    let volatile = count_one_sided(guest, |_| "--rdma require --one-sided".into(), "rdma_volatile_writes")?;
+    for replica in REPLICAS {
+        // These are the steps of `ndctl create-namespace --mode devdax`.
+        guest.run(&format!(
+            "cd /sys/bus/nd/devices; n=namespace{replica}.0; d=$(cat region{replica}/dax_seed); \
+             echo $n > $n/driver/unbind && cat /proc/sys/kernel/random/uuid > $d/uuid && echo ram > $d/mode && \
+             echo 2097152 > $d/align && echo $n > $d/namespace && echo $d > ../drivers/dax_pmem/bind && cd /"
+        ))?;
+    }
+    let options = |replica| format!("--rdma require --one-sided /dev/dax{replica}.0");
+    let durable = count_one_sided(guest, options, "rdma_durable_writes")?;
+    let show = |[writes, wakeups, frames]: [f64; 3]| {
+        format!("{writes:.2} writes, {wakeups:.2} wake-ups, {frames:.2} replies")
+    };
+    let found =
+        format!("for each batch and follower, in memory {}; on DAX {}", show(volatile), show(durable));
+    require(volatile[1] > 0.9 && durable[1] == 0.0 && durable[0] <= 1.05, || found.clone())?;
+    REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
+    for (options, refusal) in
+        [("", "may hold votes"), ("--rdma require --one-sided /dev/dax2.0", "belongs to replica 2")]
+    {
+        let (status, output) =
+            guest.shell(&format!("timeout 60 kv serve --insecure --data /mnt/1/replica {options}"))?;
+        require(status == 2 && output.contains(refusal), || {
+            format!("`serve {options}` ends with {status}: {output}")
+        })?;
+    }
+    // The later checks need no region, and no write of this one.
+    for replica in REPLICAS {
+        guest.run(&format!("rm -r /mnt/{replica}/replica"))?;
+        guest.format(replica, HOST, "")?;
+    }
+    Ok(found)
+}
+
 fn mixed(guest: &mut Guest) -> GuestResult<String> {
     // On a busy machine the emulation can be so slow that a replica gives RDMA up, so the start is repeated.
     guest.eventually("two replicas use RDMA with each other", |guest| {
@@ -171,7 +239,7 @@ fn on_persistent_memory(guest: &mut Guest) -> GuestResult<String> {
         guest.format(replica, HOST, "--nvm")?;
         guest.serve(replica, "")?;
     }
-    let written = survive_a_kill(guest, "")?;
+    let written = survive_a_kill(guest, |_| String::new())?;
     REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
     // Stores and a fence are used only if the kernel granted `MAP_SYNC`.
     let means = guest.run("grep -m 1 -o 'stores, [a-z]* and a fence' /tmp/log-1 && rm -r /pmem/[123]")?;

@@ -23,6 +23,8 @@ pub(crate) struct GuestSetup {
     pub(crate) packages: PathBuf,
     pub(crate) directory: PathBuf,
     pub(crate) processors: u8,
+    /// The model of the processors, by its name in QEMU.
+    pub(crate) model: &'static str,
     pub(crate) megabytes: u32,
     pub(crate) kernel_arguments: &'static str,
 }
@@ -59,12 +61,20 @@ impl Guest {
         let (console, into) = io::pipe()?;
         let mut qemu = Command::new("qemu-system-x86_64");
         // KVM can be opened on some machines on which it cannot run a guest, so it is never tried.
-        qemu.args("-accel tcg -cpu max -nodefaults -no-reboot -display none -serial stdio".split(' '))
-            .args(["-smp", &setup.processors.to_string(), "-m", &setup.megabytes.to_string()])
+        qemu.args("-accel tcg -nodefaults -no-reboot -display none -serial stdio".split(' '))
+            .args([
+                "-cpu",
+                setup.model,
+                "-smp",
+                &setup.processors.to_string(),
+                "-m",
+                &setup.megabytes.to_string(),
+            ])
+            // QEMU translates code again for each address at which it is loaded, so addresses are not randomised.
             .args([
                 "-append",
                 &format!(
-                    "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off {}",
+                    "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps nokaslr {}",
                     setup.kernel_arguments
                 ),
             ])

@@ -103,6 +103,8 @@ pub fn run(settings: &PowerSettings<'_>) -> TortureResult {
         packages: packages.into(),
         directory: directory.into(),
         processors: 1,
+        // Wide vector instructions are slow to emulate, and these checks need none.
+        model: "Westmere",
         megabytes: 512,
         kernel_arguments: "",
     };

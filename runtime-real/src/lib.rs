@@ -8,7 +8,8 @@
 //!   address that begins with [`RDMA_PREFIX`]
 //! - the endpoint is [`Mesh`](seedfast_core::transport::Mesh): framing and reconnecting are implemented in the core,
 //!   as in the simulation
-//! - [`RealDevice`]: a file or a block device, written directly where that is possible; or memory-mapped NVM
+//! - [`RealDevice`]: a file or a block device, written directly where that is possible; or memory-mapped NVM; or memory that
+//!   peers write into by RDMA
 //! - [`Options`]: the options of a runtime; [`Abilities`]: the features that this kernel supports
 //!
 //! Unsafe code is in the files named `sys_*.rs`, each block with its reason.
@@ -31,6 +32,7 @@ mod sys_nvm;
 mod sys_os;
 mod sys_provided;
 mod sys_rdma;
+mod sys_region;
 mod sys_ring;
 mod sys_signal;
 mod sys_socket;

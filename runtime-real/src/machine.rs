@@ -7,11 +7,12 @@ use crate::contention::CpuContention;
 use crate::executor::{ReadyQueue, TaskBody, TaskId, TaskTable};
 use crate::files::OpenFile;
 use crate::options::Options;
-use crate::rdma::RdmaCounters;
+use crate::rdma::{OpenGrant, RdmaCounters};
 use crate::sys_ring::{Abilities, Ring, RingCompletion, RingCounters, RingRequest, Token, Wait};
 use seedfast_core::runtime::Error;
 use seedfast_core::time::{Instant, Now, WallTime};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::future::Future;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -37,6 +38,8 @@ pub(crate) struct Machine {
     /// Number of dropped streams that still send what was written to them.
     pub(crate) lingering: Cell<usize>,
     pub(crate) rdma: RefCell<RdmaCounters>,
+    /// The regions that peers may write to, by their numbers.
+    pub(crate) grants: RefCell<BTreeMap<u32, OpenGrant>>,
     tasks: RefCell<TaskTable>,
     ready: Arc<ReadyQueue>,
     origin: std::time::Instant,
@@ -74,6 +77,7 @@ impl Machine {
             leaving: RefCell::default(),
             lingering: Cell::new(0),
             rdma: RefCell::default(),
+            grants: RefCell::default(),
             tasks: RefCell::default(),
             ready: Arc::new(ReadyQueue::new(writer)),
             origin: std::time::Instant::now(),

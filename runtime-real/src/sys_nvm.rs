@@ -108,7 +108,7 @@ impl Mapping {
     /// # Errors
     /// The file cannot be mapped; or it is on persistent memory, and this processor has no instruction for it.
     pub(crate) fn new(file: &File, length: u64, name: &str) -> Result<Self, Error> {
-        match map(file, length, libc::MAP_SHARED_VALIDATE | libc::MAP_SYNC) {
+        match map(file.as_raw_fd(), length, libc::MAP_SHARED_VALIDATE | libc::MAP_SYNC) {
             Ok(start) => {
                 let mapping = Mapping::from(start, length, WriteBack::Pages);
                 let Some(instruction) = Instruction::of_this_processor() else {
@@ -121,13 +121,31 @@ impl Mapping {
             }
             // The file is not on DAX (EOPNOTSUPP), or the kernel does not support the flags (EINVAL).
             Err(why) if [Some(libc::EOPNOTSUPP), Some(libc::EINVAL)].contains(&why.raw_os_error()) => {
-                match map(file, length, libc::MAP_SHARED) {
+                match map(file.as_raw_fd(), length, libc::MAP_SHARED) {
                     Ok(start) => Ok(Mapping::from(start, length, WriteBack::Pages)),
                     Err(why) => Err(Error::Other(format!("{name} cannot be mapped: {why}"))),
                 }
             }
             Err(why) => Err(Error::Other(format!("{name} cannot be mapped: {why}"))),
         }
+    }
+
+    /// Maps `length` zero bytes of ordinary memory.
+    pub(crate) fn anonymous(length: u64) -> io::Result<Self> {
+        let start = map(-1, length, libc::MAP_SHARED | libc::MAP_ANONYMOUS)?;
+        Ok(Mapping::from(start, length, WriteBack::Pages))
+    }
+
+    /// Copies a range, which a card may be writing to. The copy is then any mix of old and new bytes.
+    pub(crate) fn copy(&self, range: Range) -> Vec<u8> {
+        let (from, length) = (self.place(range.at, range.length), range.length as usize);
+        let mut bytes = Vec::with_capacity(length);
+        // SAFETY: the range was checked, the vector has room for it, and no reference to the mapping's bytes exists.
+        unsafe {
+            from.copy_to_nonoverlapping(bytes.as_mut_ptr(), length);
+            bytes.set_len(length);
+        }
+        bytes
     }
 
     fn from(start: NonNull<u8>, length: u64, write_back: WriteBack) -> Self {
@@ -155,7 +173,7 @@ impl Mapping {
     }
 
     /// Returns the address of `at`, after checking that `length` bytes from there lie within the mapping.
-    fn place(&self, at: u64, length: u64) -> *mut u8 {
+    pub(crate) fn place(&self, at: u64, length: u64) -> *mut u8 {
         let within = at.checked_add(length).is_some_and(|end| end <= self.length);
         assert!(within, "{length} bytes at {at} of a mapping of {}", self.length);
         self.start.as_ptr().wrapping_add(at as usize)
@@ -171,11 +189,11 @@ impl Mapping {
     }
 }
 
-fn map(file: &File, length: u64, flags: libc::c_int) -> io::Result<NonNull<u8>> {
+fn map(descriptor: libc::c_int, length: u64, flags: libc::c_int) -> io::Result<NonNull<u8>> {
     let protection = libc::PROT_READ | libc::PROT_WRITE;
     // SAFETY: a new mapping at an address of the kernel's choice touches nothing that exists.
     let start =
-        unsafe { libc::mmap(std::ptr::null_mut(), length as usize, protection, flags, file.as_raw_fd(), 0) };
+        unsafe { libc::mmap(std::ptr::null_mut(), length as usize, protection, flags, descriptor, 0) };
     match NonNull::new(start.cast()) {
         Some(address) if start != libc::MAP_FAILED => Ok(address),
         _ => Err(io::Error::last_os_error()),

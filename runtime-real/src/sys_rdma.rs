@@ -1,6 +1,6 @@
 //! Safe handles for RDMA: an id of the connection manager, and a reliable queue pair with its buffers.
 //!
-//! No memory is registered for remote access. A peer can only fill the receive buffers that were posted.
+//! A peer can only fill the receive buffers that were posted, unless `sys_region.rs` registers memory for it.
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::sys_memory::AlignedMemory;
@@ -19,8 +19,6 @@ use std::rc::Rc;
 
 /// The size of each buffer, and so the maximum length of a message.
 pub(crate) const MESSAGE: usize = 16 << 10;
-/// Names the protocol on top of the messages. Connections of any other are rejected.
-const PROTOCOL: &[u8] = b"seedfast stream 1";
 /// The number of bytes up to which a send is copied into its request, if the device allows that.
 const INLINE: u32 = 256;
 /// The time for each step of finding a peer, in milliseconds.
@@ -34,9 +32,9 @@ const RETRIES: u8 = 6;
 const PORT_SPACE_TCP: u32 = 0x106;
 const OPTION_ACK_TIMEOUT: c_int = 3;
 const RELIABLE_CONNECTION: u32 = 2;
-const LOCAL_WRITE: c_int = 1;
+pub(crate) const LOCAL_WRITE: c_int = 1;
 const SEND_WITH_IMMEDIATE: u32 = 3;
-const SEND_SIGNALED: u32 = 2;
+pub(crate) const SEND_SIGNALED: u32 = 2;
 const SEND_INLINE: u32 = 8;
 
 fn succeeded(result: c_int) -> io::Result<()> {
@@ -48,7 +46,7 @@ fn posted(result: c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(result.abs())) }
 }
 
-fn created<T>(pointer: *mut T) -> io::Result<*mut T> {
+pub(crate) fn created<T>(pointer: *mut T) -> io::Result<*mut T> {
     if pointer.is_null() { Err(io::Error::last_os_error()) } else { Ok(pointer) }
 }
 
@@ -65,9 +63,10 @@ fn watch(descriptor: c_int) -> io::Result<Rc<OwnedFd>> {
 pub(crate) enum RdmaEvent {
     /// An address or a route was resolved.
     Resolved,
-    /// A peer asks a listener for a connection. Dropping the id rejects it.
-    Request(RdmaId),
-    Established,
+    /// A peer asks a listener for a connection, with these bytes. Dropping the id rejects it.
+    Request(RdmaId, Vec<u8>),
+    /// The connection is open. The end that asked for it receives the bytes of the one that accepted.
+    Established(Vec<u8>),
     /// Nothing listens at the address.
     Rejected,
     /// The connection is over, or cannot be made.
@@ -76,7 +75,7 @@ pub(crate) enum RdmaEvent {
 
 /// A listener or one end of a connection, with a channel of its own for its events.
 pub(crate) struct RdmaId {
-    verbs: &'static Verbs,
+    pub(crate) verbs: &'static Verbs,
     channel: *mut c_int,
     raw: *mut RawConnectionId,
 }
@@ -133,23 +132,25 @@ impl RdmaId {
         loop {
             let mut event = null_mut();
             // SAFETY: the event and its private data are valid until they are acknowledged, and not used afterwards.
-            let (kind, id, is_ours) = unsafe {
+            let (kind, id, bytes) = unsafe {
                 succeeded((self.verbs.rdma_get_cm_event)(self.channel, &raw mut event)).ok()?;
                 let ConnectionParameters { private_data, private_length, .. } = (*event).parameters;
-                let is_ours = !private_data.is_null()
-                    && std::slice::from_raw_parts(private_data, private_length.into()).starts_with(PROTOCOL);
-                let read = ((*event).kind, (*event).id, is_ours);
+                let bytes = match private_data.is_null() {
+                    true => Vec::new(),
+                    false => std::slice::from_raw_parts(private_data, private_length.into()).to_vec(),
+                };
+                let read = ((*event).kind, (*event).id, bytes);
                 (self.verbs.rdma_ack_cm_event)(event);
                 read
             };
             return Some(match kind {
                 0 | 2 => RdmaEvent::Resolved,
-                4 => match self.adopt(id).filter(|_| is_ours) {
-                    Some(id) => RdmaEvent::Request(id),
+                4 => match self.adopt(id) {
+                    Some(id) => RdmaEvent::Request(id, bytes),
                     None => continue,
                 },
                 8 => RdmaEvent::Rejected,
-                9 => RdmaEvent::Established,
+                9 => RdmaEvent::Established(bytes),
                 _ => RdmaEvent::Ended,
             });
         }
@@ -184,7 +185,7 @@ impl Drop for RdmaId {
 /// The device accesses the buffers at any time, so they are only copied to and from, and never borrowed.
 pub(crate) struct QueuePair {
     pub(crate) id: RdmaId,
-    domain: Handle,
+    pub(crate) domain: Handle,
     region: *mut MemoryRegion,
     channel: *mut CompletionChannel,
     queue: Handle,
@@ -194,8 +195,8 @@ pub(crate) struct QueuePair {
 
 impl QueuePair {
     /// Creates the queue pair of an id whose route is resolved or that was requested.
-    pub(crate) fn new(id: RdmaId, sends: usize, receives: usize) -> io::Result<Self> {
-        let (verbs, memory) = (id.verbs, AlignedMemory::new((sends + receives) * MESSAGE));
+    pub(crate) fn new(id: RdmaId, sends: usize, receives: usize, buffers: usize) -> io::Result<Self> {
+        let (verbs, memory) = (id.verbs, AlignedMemory::new(buffers * MESSAGE));
         let (domain, region, channel, queue) = (null_mut(), null_mut(), null_mut(), null_mut());
         let mut pair = QueuePair { id, domain, region, channel, queue, inline: 0, memory };
         // SAFETY: each object is created from valid ones. Dropping the pair destroys those that exist, before the memory.
@@ -231,14 +232,15 @@ impl QueuePair {
         Ok(pair)
     }
 
-    /// Asks for the connection, or accepts it.
-    pub(crate) fn open(&self, is_requester: bool) -> io::Result<()> {
+    /// Asks for the connection, or accepts it. `greeting` goes to the other end, and `reads` is the number of one-sided
+    /// reads that may be in flight.
+    pub(crate) fn open(&self, is_requester: bool, greeting: &[u8], reads: u8) -> io::Result<()> {
         let parameters = ConnectionParameters {
-            private_data: PROTOCOL.as_ptr(),
-            private_length: PROTOCOL.len() as u8,
-            reads_and_flow_control: [0; 3],
+            private_data: greeting.as_ptr(),
+            private_length: greeting.len() as u8,
+            reads_and_flow_control: [reads, reads, 0],
             retries: RETRIES,
-            // Credits guarantee a posted receive for every message.
+            // Credits guarantee a posted receive for every message, and a one-sided write may fail.
             not_ready_retries: 0,
             shared_receive_queue: 0,
             queue_pair_number: 0,
@@ -286,7 +288,7 @@ impl QueuePair {
 
     /// Posts a buffer for a receive, whose completion has the buffer's number as its id.
     pub(crate) fn receive(&self, buffer: usize) -> io::Result<()> {
-        self.post(buffer as u64, buffer, MESSAGE, None)
+        self.post_request(buffer as u64, self.buffer(buffer, MESSAGE), None)
     }
 
     /// Copies a message into a buffer and sends it. Only a send with an `id` has a completion, unless it fails.
@@ -304,26 +306,30 @@ impl QueuePair {
         };
         let flags = if id.is_some() { SEND_SIGNALED } else { 0 }
             | if (1..=self.inline).contains(&message.len()) { SEND_INLINE } else { 0 };
-        self.post(id.unwrap_or(u64::MAX), buffer, message.len(), Some((flags, immediate)))
+        let send = (SEND_WITH_IMMEDIATE, flags, immediate, [0; 2]);
+        self.post_request(id.unwrap_or(u64::MAX), self.buffer(buffer, message.len()), Some(send))
     }
 
-    fn post(&self, id: u64, buffer: usize, length: usize, send: Option<(u32, [u8; 4])>) -> io::Result<()> {
+    /// The first `length` bytes of a buffer.
+    pub(crate) fn buffer(&self, buffer: usize, length: usize) -> WorkBuffer {
         // SAFETY: the region is valid.
         let local_key = unsafe { (*self.region).local_key };
-        let mut part =
-            WorkBuffer { address: self.address(buffer, &(0..length)), length: length as u32, local_key };
-        let ((flags, immediate), mut refused) = (send.unwrap_or_default(), null_mut());
-        let mut request = WorkRequest {
-            id,
-            next: null_mut(),
-            buffers: &raw mut part,
-            buffer_count: (length > 0).into(),
-            operation: SEND_WITH_IMMEDIATE,
-            flags,
-            immediate,
-            unused: [0; 11],
-        };
-        // SAFETY: the request is copied during the call, and its buffer is registered until the queue pair is destroyed.
+        WorkBuffer { address: self.address(buffer, &(0..length)), length: length as u32, local_key }
+    }
+
+    /// Posts a receive, or a request with an operation, flags, immediate data and the peer's address and key.
+    pub(crate) fn post_request(
+        &self,
+        id: u64,
+        mut part: WorkBuffer,
+        send: Option<(u32, u32, [u8; 4], [u64; 2])>,
+    ) -> io::Result<()> {
+        let ((operation, flags, immediate, remote), mut refused) = (send.unwrap_or_default(), null_mut());
+        let buffer_count = (part.length > 0).into();
+        let (next, buffers, unused) = (null_mut(), &raw mut part, [0; 9]);
+        let mut request =
+            WorkRequest { id, next, buffers, buffer_count, operation, flags, immediate, remote, unused };
+        // SAFETY: the request is copied during the call, and the card accesses only memory that is registered.
         unsafe {
             let context = (*self.id.raw).verbs;
             let post = if send.is_some() { (*context).post_send } else { (*context).post_recv };

@@ -69,6 +69,7 @@ pub(crate) struct QueuePairAttributes {
 pub(crate) struct MemoryRegion {
     before: [u32; 9],
     pub(crate) local_key: u32,
+    pub(crate) remote_key: u32,
 }
 
 /// `ibv_comp_channel`.
@@ -80,6 +81,7 @@ pub(crate) struct CompletionChannel {
 
 /// `ibv_sge`.
 #[repr(C)]
+#[derive(Clone, Copy)]
 pub(crate) struct WorkBuffer {
     pub(crate) address: *mut u8,
     pub(crate) length: u32,
@@ -96,7 +98,9 @@ pub(crate) struct WorkRequest {
     pub(crate) operation: u32,
     pub(crate) flags: u32,
     pub(crate) immediate: [u8; 4],
-    pub(crate) unused: [u64; 11],
+    /// The address and the key of the peer's memory, for a write or a read.
+    pub(crate) remote: [u64; 2],
+    pub(crate) unused: [u64; 9],
 }
 
 /// `ibv_wc`.

@@ -134,6 +134,15 @@ impl Numbering {
                 commands,
             },
             Observation::Accept { vote } => Observation::Accept { vote: self.vote(vote) },
+            Observation::RemoteVote { voter, grant, vote } => {
+                Observation::RemoteVote { voter: self.index(voter), grant, vote: self.vote(vote) }
+            }
+            Observation::RegionClosed { ballot: b, grant, first, votes } => Observation::RegionClosed {
+                ballot: ballot(b),
+                grant,
+                first: slot(first),
+                votes: self.votes(votes),
+            },
             Observation::Decide { slot: s, value } => Observation::Decide { slot: slot(s), value },
             Observation::Leader { ballot: b } => Observation::Leader { ballot: ballot(b) },
             Observation::StepDown { ballot: b } => Observation::StepDown { ballot: ballot(b) },

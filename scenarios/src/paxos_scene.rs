@@ -33,7 +33,7 @@ use crate::strange;
 use crate::stray::Straying;
 use crate::unobserved::Compared;
 use crate::workload::Workload;
-use configuration::{BATCH_AND_COMMAND_HEADERS, check};
+use configuration::{BATCH_AND_COMMAND_HEADERS, check, region_of};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::HaltCause;
 use seedfast_core::paxos::{Ballot, Config};
@@ -305,7 +305,7 @@ impl Scene for PaxosScene {
         let machine = self.builds.initial();
         let contents =
             old_device::contents(&identity, &device, &options, &self.workload, &self.numbering, machine);
-        vec![(device, contents)]
+        [(device, contents)].into_iter().chain(region_of(&self.workload, node)).collect()
     }
 
     fn replacement_devices(&mut self, node: NodeId, _: &[Geometry]) -> Formatted {

@@ -57,6 +57,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("promise-in-parts", "A promise consisted of several messages."),
     ("promise-on-its-way", "A long report of votes was not repeated, because it may only be late."),
     ("promise-overtaken", "A leader proposed before it received this acceptor's promise."),
+    ("promise-waited-for-region", "A promise was made after the region was revoked and read again."),
     ("promise-with-votes", "A promise reported votes."),
     (
         "proposal-for-decided-slot",
@@ -66,6 +67,9 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("read-at-follower", "A follower served a read."),
     ("read-waited-for-time", "A read waited for a slot with a later timestamp, because a key expires."),
     ("read-with-lease", "A leader served a read without a heartbeat round."),
+    ("region-broken", "A leader gave up a follower's region, because a write failed."),
+    ("region-full", "A leader sent a message, because a follower's region had no room."),
+    ("remote-vote-counted", "A leader counted a vote from the completion of a one-sided write."),
     ("reply-from-session-table", "A repeated command received the stored reply."),
     (
         "reply-overtaken-by-promise",
@@ -87,6 +91,7 @@ const PROTOCOL: &[(&str, &str)] = &[
         "A replica did not take over, because the request came too late or it cannot lead.",
     ),
     ("took-over", "A replica campaigned at the request of its leader."),
+    ("torn-record-in-region", "A follower read a record that was still being written."),
     ("transfer-given-up", "A snapshot transfer was given up because no peer continued it."),
     ("transfer-resumed", "A snapshot transfer continued after a restart."),
     ("upgrade-proposed", "A leader proposed a newer version."),
@@ -96,6 +101,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("vote-repeated", "An acceptor voted under a new ballot for the value that it already stores."),
     ("voted-out-of-order", "An acceptor voted in a slot before it voted in an earlier one."),
     ("votes-above-stop-sign", "A new leader dropped votes above a stop-sign."),
+    ("votes-in-revoked-region", "A follower found votes in its region after a revocation or a restart."),
     ("votes-recovered", "A replica recovered votes from its journal."),
     ("votes-too-far-ahead", "An election failed because reported votes were too far ahead."),
     ("window-full", "A leader had as many open slots as its window allows."),

@@ -99,6 +99,9 @@ settings! {
     smallest, "smallest", 0..=1, before 0, "1: the journal, the store and the configuration are those of the smallest server, and a connection fills the store (full-stack).";
     padding, "padding", 0..=65_536, "The number of bytes after each appended number, so that writes span sectors.";
     nvm, "nvm", 0..=32_767, "The replicas that use NVM instead of a disk: bit n for replica n.";
+    regions, "regions", 0..=32_767, before 0, "The replicas that have a region for one-sided accepts: bit n for replica n.";
+    persistent_regions, "persistent-regions", 0..=32_767, before 0, "The replicas whose region, if they have one, is persistent memory: bit n for replica n.";
+    region_kib, "region-kib", 1..=4_096, before 16, "The size of each region, in KiB.";
     journal_kib, "journal-kib", 32..=65_536, "The size of the log in each journal, in KiB.";
     strange, "strange", 0..=16, "The first replacement for lost devices: 0 for a correct device, otherwise a kind of wrong one.";
     stray, "stray", 0..=3, before 0, "The stray messages that replicas send: 1 copies of old ones, 2 ones that must be refused, 3 both.";
@@ -210,6 +213,9 @@ pub const fn calm() -> Workload {
         store_total: store.total as u64,
         padding: 0,
         nvm: 0,
+        regions: 0,
+        persistent_regions: 0,
+        region_kib: 16,
         journal_kib: 320,
         sector: 0,
         copy_bytes: 0,

@@ -218,6 +218,10 @@ pub(crate) struct Serve {
     /// Whether to connect to the other replicas over RDMA
     #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
     pub(crate) rdma: crate::security::RdmaUse,
+    /// Let leaders write accepts into this replica's memory by RDMA. On a DAX device they count as votes at once, so its platform must make the card's writes durable
+    #[arg(long, value_name = "DAX-DEVICE")]
+    #[expect(clippy::option_option, reason = "the flag is optional, and so is its value")]
+    pub(crate) one_sided: Option<Option<PathBuf>>,
     /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
     #[arg(long)]
     pub(crate) busy_poll: bool,

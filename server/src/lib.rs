@@ -40,6 +40,7 @@ mod offline;
 mod peers;
 mod program;
 mod record;
+mod region;
 mod remote;
 mod roster;
 mod security;

@@ -205,6 +205,9 @@ impl Monitor {
         line(text, "rdma_sends", rdma.sends);
         line(text, "rdma_send_completions", rdma.send_completions);
         line(text, "rdma_receive_completions", rdma.receive_completions);
+        line(text, "rdma_durable_writes", rdma.durable_writes);
+        line(text, "rdma_volatile_writes", rdma.volatile_writes);
+        line(text, "rdma_region_wakeups", rdma.region_wakeups);
         if let Some(why) = counts.last_refused {
             line(text, "peers_last_refused", peers::refused(why, &self.0.identity));
         }

@@ -51,7 +51,7 @@ pub(crate) async fn identification(data: &Path, own: &mut RealDevice) -> Result<
     Ok(Identification { journal, registry: data.join(FILE).display().to_string() })
 }
 
-async fn read_range(device: &mut RealDevice, range: Range) -> Option<Vec<u8>> {
+pub(crate) async fn read_range(device: &mut RealDevice, range: Range) -> Option<Vec<u8>> {
     device.read(OperationId { incarnation: Incarnation(0), number: 0 }, range);
     let mut inputs = Vec::new();
     poll_fn(|cx| device.poll_completed(cx, &mut inputs, 1)).await;

@@ -15,6 +15,7 @@ use crate::machine::ServedMachine;
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
+use crate::region;
 use crate::roster::{self, Roster};
 use crate::security::{Audience, Credentials, SecureRuntime};
 use crate::shared_replica::SharedReplica;
@@ -56,6 +57,7 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
     let who = cli::MemberArgs { id: options.id.unwrap_or(identity.node), cluster };
     check(&who, &options.data, &identity)?;
+    region::check(&options, &identity)?;
     seedfast_runtime_real::keep_freed_memory();
     let runtime = Options::new().busy_poll(options.busy_poll);
     let ended = seedfast_runtime_real::run(runtime, move |runtime| {
@@ -170,6 +172,10 @@ async fn node(
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
     let identification = peers::identification(data, &mut device).await?;
+    let region = match &options.one_sided {
+        Some(path) => Some(region::open(&runtime, path.as_deref(), data, &identity).await?),
+        None => None,
+    };
     let here = options.listen.as_ref().unwrap_or(&me.clients);
     let listener = listeners::listen(&secure, Audience::Clients, "clients", here).await?;
     let native = match &options.native {
@@ -215,7 +221,7 @@ async fn node(
     }
     let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
     let means = device.means();
-    let devices = vec![device];
+    let devices: Vec<_> = [device].into_iter().chain(region).collect();
     let start = start(&secure, identity.cluster, *id, &endpoint, &devices);
     let (mut replicas, mut processes) = (Vec::new(), Vec::new());
     for GroupSlots { id: group, .. } in identity.slot_map().iter() {

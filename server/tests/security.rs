@@ -77,6 +77,53 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
 }
 
 #[test]
+fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
+    let mut cluster = Cluster::formatted(3);
+    let [right, wrong] = ["right", "wrong"].map(|name| cluster.directory.path(name));
+    fs::write(&right, "a secret of enough bytes").and(fs::write(&wrong, "short")).unwrap();
+    serve(&mut cluster, 2, &["--peer-secret-file", &wrong]);
+    assert_eq!(ended(cluster.nodes[2].child.as_mut().unwrap()), Some(2));
+    fs::write(&wrong, "another secret of enough bytes").unwrap();
+    for (index, file) in [&right, &right, &wrong].into_iter().enumerate() {
+        serve(&mut cluster, index, &["--peer-secret-file", file]);
+    }
+    assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
+    until("the refusal", || cluster.log(0).contains("did not prove the secret").then_some(()));
+    until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
+    let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
+    Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
+    let reply = exchange(&Access::default(), peers, &hello.repeat(2));
+    assert!(reply.starts_with("SFSECRET") && !reply.contains("SEEDFAST"));
+    fs::copy(&right, &wrong).unwrap();
+    cluster.succeed(&["leader", "move", "--to", "3"]);
+    assert_eq!(cluster.ask(&["GET", "key"]), "value");
+}
+
+#[test]
+fn one_sided_accepts_are_refused_where_they_cannot_work() {
+    let mut cluster = Cluster::formatted(1);
+    let [own, key] = certificate(&cluster, "peer");
+    let mut refuses = |flags: &[&str], why: &str| {
+        serve(&mut cluster, 0, flags);
+        assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+        assert!(cluster.log(0).contains(why), "{}", cluster.log(0));
+    };
+    refuses(&["--one-sided"], "needs RDMA");
+    refuses(&["--rdma", "prefer", "--one-sided", "/dev/null"], "is not a DAX device");
+    let tls = ["--peer-ca", &own, "--peer-cert", &own, "--peer-key", &key];
+    refuses(&[&["--rdma", "prefer", "--one-sided"], &tls[..]].concat(), "bypass the TLS");
+}
+
+#[test]
+fn without_an_rdma_device_one_sided_accepts_fall_back_to_messages() {
+    let mut cluster = Cluster::formatted(3);
+    (0..3).for_each(|index| serve(&mut cluster, index, &["--rdma", "prefer", "--one-sided"]));
+    for count in 1..=20 {
+        assert_eq!(cluster.ask(&["INCR", "key"]), count.to_string());
+    }
+}
+
+#[test]
 fn clients_of_both_protocols_and_the_tools_need_tls_and_a_password() {
     let mut cluster = Cluster::formatted(1);
     let ([own, key], [right, wrong]) =

@@ -36,6 +36,11 @@ impl Schedule {
         bounded("restart_halted_after", self.restart_halted_after.unwrap_or_default())?;
         network(&self.network).map_err(|what| format!("`network`: {what}"))?;
         disk(&self.disk).map_err(|what| format!("`disk`: {what}"))?;
+        bounded("rdma.flush_max", self.rdma.flush_max)?;
+        bounded("rdma.timeout", self.rdma.timeout)?;
+        if self.rdma.failure.max(self.rdma.unflushed) > 1_000_000 {
+            return Err("`rdma`: a probability is above a million parts per million".into());
+        }
         turns(&self.turns).map_err(|what| format!("`turns`: {what}"))?;
         if self.clocks.len() > usize::from(self.nodes) {
             return Err(format!("there are {} clocks for {} nodes", self.clocks.len(), self.nodes));

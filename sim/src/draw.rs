@@ -81,9 +81,11 @@ pub enum Purpose {
     Orphan = 5,
     /// Failures and damage; the entity is `node << 8 | device`.
     Damage = 6,
+    /// The fate of a one-sided operation; the entity is the node that starts it.
+    Remote = 7,
 }
 
-const PURPOSES: usize = 7;
+const PURPOSES: usize = 8;
 
 /// The keys derived from a seed.
 #[derive(Clone, Debug)]

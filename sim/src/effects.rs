@@ -81,6 +81,20 @@ effects! {
     Hung = "hung",
     /// A client's connection broke.
     ConnectionBroken = "connection-broken",
+    /// Only some words of a one-sided write were visible for a while.
+    RemoteTorn = "remote-torn",
+    /// A one-sided write reached memory that it did not make durable.
+    RemoteVolatile = "remote-volatile",
+    /// A one-sided write named a region that was not granted to its node, or not any more.
+    RemoteRefused = "remote-refused",
+    /// A one-sided write failed, and nothing of it was applied.
+    RemoteFailedUnapplied = "remote-failed-unapplied",
+    /// A one-sided write failed after some of its words had arrived.
+    RemoteFailedPartly = "remote-failed-partly",
+    /// A one-sided write failed although all of it was applied.
+    RemoteFailedApplied = "remote-failed-applied",
+    /// A one-sided write found no receive with which to wake the owner's process.
+    ReceivesExhausted = "receives-exhausted",
     /// A barrier failed.
     FailedSync = "failed-sync",
     /// A write failed.

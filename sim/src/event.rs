@@ -1,7 +1,8 @@
 //! The events of the queue and the data that they carry.
 
+use crate::rdma::RemoteEvent;
 use crate::storage::Milestone;
-use seedfast_core::{Buffer, OperationId};
+use seedfast_core::Buffer;
 
 /// A message in transit between nodes.
 #[derive(Debug)]
@@ -72,11 +73,7 @@ pub(crate) enum QueuedEvent {
         generation: u32,
         milestone: Milestone,
     },
-    Refuse {
-        node: u8,
-        incarnation: u32,
-        op: OperationId,
-    },
+    Remote(RemoteEvent),
     Restart {
         node: u8,
         incarnation: u32,

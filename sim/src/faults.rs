@@ -145,6 +145,7 @@ impl World {
     fn heal(&mut self, scene: &mut dyn Scene) {
         self.active.retain(|active| matches!(active.fault, Fault::Impair { .. }));
         self.network.loss = 0;
+        self.rdma.failure = 0;
         self.network.duplication = 0;
         self.network.corruption = 0;
         self.disk = self.disk.sound();

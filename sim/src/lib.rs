@@ -21,6 +21,7 @@ mod node;
 pub mod outcome;
 mod panics;
 mod queue;
+mod rdma;
 mod run;
 pub mod scene;
 pub mod schedule;
@@ -40,8 +41,8 @@ pub use scene::{
     Progress, Scenario, Scene, Seen, Violation,
 };
 pub use schedule::{
-    Atlas, Caches, Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, Place, Ppm, Schedule, Target,
-    Timed, Turns,
+    Atlas, Caches, Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, Place, Ppm, Rdma, Schedule,
+    Target, Timed, Turns,
 };
 pub use trace::{NoTrace, TraceSink};
 pub use world::{CLUSTER, FRAME_LIMIT, QUEUE_DEPTH, TURNS_PER_INSTANT, World};

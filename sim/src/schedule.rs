@@ -6,9 +6,11 @@
 
 mod disk;
 mod impairment;
+mod rdma;
 
 pub use disk::{Atlas, Caches, Disk, Place};
 pub use impairment::Impairment;
+pub use rdma::Rdma;
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +45,9 @@ pub struct Schedule {
     pub network: Network,
     /// Behaviour of every device, unless a fault changes it.
     pub disk: Disk,
+    /// Behaviour of one-sided RDMA, for processes that use it.
+    #[serde(default, skip_serializing_if = "Rdma::is_default")]
+    pub rdma: Rdma,
     /// How inputs are gathered into bursts.
     pub turns: Turns,
     /// Each node's clocks at the beginning; a node beyond the end of the list has perfect clocks.

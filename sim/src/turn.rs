@@ -18,8 +18,8 @@ use crate::timers::{NEVER, TimerCheck};
 use crate::trace::encode::Carried;
 use crate::world::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
 use seedfast_core::{
-    Buffer, Completion, ConnectionId, ControlCommand, Durability, Failure, Incarnation, Input, Instant,
-    NodeId, ObservationKind, OperationId, Output, Start, Step, TimerId,
+    Buffer, Completion, ConnectionId, ControlCommand, Durability, Incarnation, Input, Instant, NodeId,
+    ObservationKind, Output, Start, Step, TimerId,
 };
 
 /// Delay from a halt to the restart of a process whose incarnation was running when faults ended, in nanoseconds.
@@ -76,14 +76,6 @@ impl World {
         if n < self.node_count && self.nodes[n].process.is_some() {
             let command = ControlCommand { connection: ConnectionId(0), bytes };
             self.arrive(n, Input::Control(command), Carried::default(), scene);
-        }
-    }
-
-    /// Fails an operation that this world does not support.
-    pub(crate) fn refuse(&mut self, n: usize, incarnation: u32, op: OperationId, scene: &mut dyn Scene) {
-        if self.nodes[n].process.is_some() && self.nodes[n].incarnation == incarnation {
-            let input = Input::Completed { op, result: Completion::Failed(Failure::Device) };
-            self.arrive(n, input, Carried::default(), scene);
         }
     }
 
@@ -378,14 +370,8 @@ impl World {
             }
             Output::Read { op, device, range } => self.read(n, op, usize::from(device.0), range),
             Output::Respond { connection, bytes } => self.respond(n, connection, bytes),
-            Output::RemoteWrite { op, .. } | Output::Grant { op, .. } | Output::Revoke { op, .. } => {
-                self.trace.unsupported(op);
-                if let Err(what) = self.nodes[n].check_name(op) {
-                    let what = format!("n{n}: {what}");
-                    return self.violate(Violation { invariant: "storage".into(), what });
-                }
-                let incarnation = self.nodes[n].incarnation;
-                self.queue.push(self.now, QueuedEvent::Refuse { node: n as u8, incarnation, op });
+            Output::RemoteWrite { .. } | Output::Grant { .. } | Output::Revoke { .. } => {
+                self.one_sided(n, output)
             }
             // In this world every node can reach every other one, whatever its address.
             Output::Peer { node, address } => self.trace.peer(node.0, address.as_deref()),

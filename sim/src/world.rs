@@ -18,8 +18,9 @@ use crate::network::Link;
 use crate::node::Node;
 use crate::outcome::{Broken, Outcome};
 use crate::queue::Queue;
+use crate::rdma::RemoteConnection;
 use crate::scene::{ClientId, ClientOutput, Progress, Scene, Violation};
-use crate::schedule::{Disk, Fault, Network, Schedule, Turns};
+use crate::schedule::{Disk, Fault, Network, Rdma, Schedule, Turns};
 use crate::storage::{LongReads, Submission};
 use crate::trace::{TraceSink, encode::Trace};
 use seedfast_core::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Output, Process, SessionId};
@@ -62,7 +63,10 @@ pub struct World {
     pub(crate) long_reads: LongReads,
     /// The pending steps of devices that hang, in order, each with its node.
     pub(crate) hanging: Vec<(usize, QueuedEvent)>,
+    /// Every grant of this run for one-sided writes, in order.
+    pub(crate) grants: Vec<RemoteConnection>,
 
+    pub(crate) rdma: Rdma,
     pub(crate) network: Network,
     pub(crate) disk: Disk,
     pub(crate) turns: Turns,
@@ -119,6 +123,8 @@ impl World {
             free_submissions: Vec::new(),
             long_reads: LongReads::default(),
             hanging: Vec::new(),
+            grants: Vec::new(),
+            rdma: Rdma::default(),
             network: Network::default(),
             disk: Disk::default(),
             turns: Turns::default(),
@@ -158,7 +164,7 @@ impl World {
         self.frame_limit = if schedule.frame_limit == 0 { FRAME_LIMIT } else { schedule.frame_limit };
         (self.restart_halted_after, self.halt_on_panic) =
             (schedule.restart_halted_after, schedule.halt_on_panic);
-        self.end = schedule.end;
+        (self.end, self.rdma) = (schedule.end, schedule.rdma);
         self.checks = scene.checks_every_turn();
 
         let endpoints = self.endpoints();
@@ -216,6 +222,7 @@ impl World {
         self.submissions.clear();
         self.free_submissions.clear();
         self.hanging.clear();
+        self.grants.clear();
         self.faults.clear();
         self.active.clear();
         self.starving = false;
@@ -284,9 +291,7 @@ impl World {
             QueuedEvent::SlowTurnEnd { node, incarnation } => {
                 self.slow_turn_end(usize::from(node), incarnation, scene);
             }
-            QueuedEvent::Refuse { node, incarnation, op } => {
-                self.refuse(usize::from(node), incarnation, op, scene)
-            }
+            QueuedEvent::Remote(event) => self.remote_event(event, scene),
             QueuedEvent::Restart { node, incarnation } => self.restart(usize::from(node), incarnation, scene),
             QueuedEvent::Fault(number) => {
                 let fault = self.faults[number as usize].clone();

@@ -395,7 +395,8 @@ impl Journal {
         in_flight == 0 || in_flight + spared < self.queue_depth
     }
 
-    pub(super) fn next_operation(&mut self) -> OperationId {
+    /// Returns the id of a new operation. Those on other devices get theirs here too, so that no two are equal.
+    pub(crate) fn next_operation(&mut self) -> OperationId {
         // An operation's number has to be unique only while the operation is in flight.
         self.operation = self.operation.wrapping_add(1);
         OperationId { incarnation: self.incarnation, number: self.operation }

@@ -28,6 +28,9 @@ use alloc::vec::Vec;
 /// A report of votes with at least this many bytes is not repeated while it may still be on its way.
 const LONG_REPORT: usize = 64 << 10;
 
+/// Number of slots by which votes from the region may be further ahead than others.
+const REGION_SLACK: u64 = 1 << 16;
+
 /// A long report of votes that was sent.
 #[derive(Clone, Copy)]
 struct SentPromise {
@@ -36,6 +39,15 @@ struct SentPromise {
     at: Instant,
     /// How long after that a copy may be sent.
     wait: Duration,
+}
+
+/// How much of the journal and of the log a vote may take.
+#[derive(Clone, Copy)]
+pub(crate) enum Allowance {
+    /// The proposal came as a message. This many bytes of the journal are reserved for one-sided ones.
+    Message { reserved: u64 },
+    /// The proposal was found in the region. The leader may have counted the vote already.
+    Region,
 }
 
 /// The part of the protocol's state that does not depend on the role, with the parameters that all roles use.
@@ -164,7 +176,13 @@ impl Acceptor {
     /// The caller has promised `ballot`, and has checked with `is_settled` that this node may vote in the slot. A
     /// refused vote is not an error: the leader repeats the accept, and this node may have more room by then. Slots are
     /// voted for in any order, so an accept that was lost does not delay those after it.
-    pub(crate) fn vote(&mut self, turn: &mut Turn<'_>, ballot: Ballot, entry: &Entry) -> Option<u64> {
+    pub(crate) fn vote(
+        &mut self,
+        turn: &mut Turn<'_>,
+        ballot: Ballot,
+        entry: &Entry,
+        allowance: Allowance,
+    ) -> Option<u64> {
         requires!("I4", ballot >= self.promised, "a vote under {ballot} while {} is promised", self.promised);
         requires!("I20", !self.amnesiac, "an amnesiac is to vote under {ballot}");
         let slot = entry.slot;
@@ -186,17 +204,22 @@ impl Acceptor {
             return None;
         }
         // The log holds a cell for every slot up to the highest vote, so one distant slot could use up the memory.
-        if slot.0 >= self.log.decided().0 + self.config.votes_ahead() {
+        // A restart may lower the decided prefix that the leader's limit for the region was based on.
+        let slack = if matches!(allowance, Allowance::Region) { REGION_SLACK } else { 0 };
+        if slot.0 >= self.log.decided().0 + self.config.votes_ahead() + slack {
             turn.out.sometimes(true, "vote-refused-far-ahead");
             return None;
         }
         let before = self.log.vote_for(slot, entry.id).cloned();
         let again = before.is_some();
         // Votes may use the journal's reserve if they refer to a value that the journal already holds, or if they are
-        // for the first undecided slot: deciding that slot is what frees space.
-        let has_room = match again || slot == self.log.decided() {
-            true => turn.has_room_at_all(vote_of((!again).then_some(entry.value.len()))),
-            false => turn.has_room(entry.value.len()),
+        // for the first undecided slot: deciding that slot is what frees space. So may those from the region, which
+        // hold up this node's next promise.
+        let has_room = match allowance {
+            Allowance::Message { reserved } if !again && slot != self.log.decided() => {
+                turn.has_room_beside(reserved, entry.value.len())
+            }
+            _ => turn.has_room_at_all(vote_of((!again).then_some(entry.value.len()))),
         };
         if !has_room {
             turn.out.sometimes(true, "acceptor-without-room");

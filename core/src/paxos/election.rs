@@ -11,6 +11,7 @@ use super::config::Config;
 use super::leader::{Leader, Resignation};
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
+use super::region::Deferred;
 use super::storage::{AcceptorRecord, PendingReply, vote_of};
 use super::timer::Timer;
 use super::turn::Turn;
@@ -256,6 +257,7 @@ impl Paxos {
     /// Cancels a pre-vote, because this node received a message from a leader or was drained.
     pub(crate) fn cancel_pre_vote(&mut self, turn: &mut Turn<'_>) {
         if matches!(self.role, Role::PreVote(_)) {
+            self.cancel_deferred();
             self.role = Role::Follower;
             self.election.arm(turn.now, &self.acceptor.config, turn.out);
         }
@@ -334,6 +336,9 @@ impl Paxos {
         if self.grantor.is_bound(turn.now, &self.acceptor.config) {
             self.role = Role::Follower;
             return;
+        }
+        if self.must_close_region(ballot) {
+            return self.defer(Deferred::Campaign(ballot));
         }
         let position = if ballot > self.acceptor.promised {
             self.promise(turn, ballot);

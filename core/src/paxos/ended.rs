@@ -18,6 +18,8 @@ pub(crate) enum HaltReason {
     /// A write or a sync failed, so it is unknown what the device stores. Only the recovery of the next run can
     /// determine it.
     Storage,
+    /// The region for one-sided accepts could not be revoked or read, so this node cannot determine its votes.
+    Region,
     /// The journal has no room for another promise. Votes and learned values are refused earlier, because a part of the
     /// journal is reserved for promises.
     Full,
@@ -59,7 +61,7 @@ impl HaltReason {
             // No data is lost: the device or the transport was set up for smaller batches.
             HaltReason::Segments(_) | HaltReason::Frames(_) => HaltCause::Foreign,
             HaltReason::Settings | HaltReason::Version(_) => HaltCause::Foreign,
-            HaltReason::Storage => HaltCause::Device,
+            HaltReason::Storage | HaltReason::Region => HaltCause::Device,
             HaltReason::Full => HaltCause::Full,
         }
     }
@@ -81,6 +83,10 @@ impl HaltReason {
             ),
             HaltReason::Settings => {
                 "the state machine's settings are longer than a batch or than 4,000 bytes: shorten them"
+                    .to_string()
+            }
+            HaltReason::Region => {
+                "the memory for one-sided accepts could not be revoked or read: check its device, then start again"
                     .to_string()
             }
             HaltReason::Full => "the device is full: give this node a larger one".to_string(),

@@ -1,10 +1,12 @@
 //! The follower: it promises ballots, votes for the proposals of the leader, and confirms its heartbeats. A promise or
 //! a vote is sent only when it is durable (I7).
 
+use super::acceptor::Allowance;
 use super::protocol::Paxos;
+use super::region::Deferred;
 use super::storage::{AcceptorRecord, PendingReply};
 use super::turn::Turn;
-use super::wire::{Accept, CatchUp, Heartbeat, HeartbeatReply, Message, Prepare, Reject};
+use super::wire::{Accept, CatchUp, Entry, Heartbeat, HeartbeatReply, Message, Prepare, Reject};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::{ensures, requires};
@@ -32,6 +34,9 @@ impl Paxos {
         // The leader may be serving reads with this node's lease (I36). The candidate repeats its prepare.
         if ballot > self.acceptor.promised && self.grantor.is_bound(turn.now, &self.acceptor.config) {
             return turn.out.sometimes(true, "prepare-during-lease");
+        }
+        if self.must_close_region(ballot) {
+            return self.defer(Deferred::Message(from, Message::Prepare(prepare)));
         }
         // An equal ballot is a repeated prepare, a request for the next part of a long report, or another attempt of a
         // candidate whose campaign timed out. The journal already holds this promise, so it costs no write.
@@ -68,25 +73,50 @@ impl Paxos {
     /// An entry for which this node does not vote is not rejected. The leader sends it again until it is decided, or
     /// receives the decided value if this node has one.
     pub(crate) fn on_accept(&mut self, turn: &mut Turn<'_>, from: NodeId, accept: Accept) {
-        let Accept { ballot, commit, entries } = accept;
-        if !self.admits(turn, from, ballot) {
+        if !self.admits(turn, from, accept.ballot) {
             return;
         }
+        if self.must_close_region(accept.ballot) {
+            return self.defer_leader(turn, from, accept.commit, Message::Accept(accept));
+        }
+        let Accept { ballot, commit, entries } = accept;
         // A quorum has promised this ballot, although its prepare may not have reached this node. Its first accept or
         // heartbeat therefore counts as a prepare, and the promise is recorded before the votes.
         self.follow(turn, from, ballot);
+        let allowance = self.notice_accept();
+        let settled = self.vote_for_all(turn, ballot, &entries, allowance);
+        self.acceptor.recycle_entries(entries);
+        self.advance_commit(turn, from, ballot, commit);
+        // Acceptors that hold the decided value do not vote for this one, so the proposal may never reach a quorum.
+        // Send the leader the decided value, or offer it a snapshot. The reply to the first such slot also contains the
+        // decided values after it.
+        if let Some(slot) = settled {
+            turn.out.sometimes(true, "proposal-for-decided-slot");
+            self.on_catch_up(turn, from, CatchUp { from: slot, stateless: false, messages: 1 });
+        }
+    }
+
+    /// Votes for proposals of `ballot`, which is promised, and acknowledges the votes. Returns the first slot that is settled.
+    pub(crate) fn vote_for_all(
+        &mut self,
+        turn: &mut Turn<'_>,
+        ballot: Ballot,
+        entries: &[Entry],
+        allowance: Allowance,
+    ) -> Option<Slot> {
+        let from = ballot.node();
         let mut settled = None;
         let mut run: Option<SlotRun> = None;
-        for entry in &entries {
+        for entry in entries {
             let slot = entry.slot;
-            // The leader may lack a value that was decided before its election. This node sends it below.
+            // The leader may lack a value that was decided before its election. The caller sends it.
             if self.acceptor.is_settled(entry) {
                 settled = settled.or(Some(slot));
                 continue;
             }
             // A slot without a new vote leaves a gap, which ends the run: an acknowledgement that covered it would
             // count as a vote (I10).
-            let Some(position) = self.acceptor.vote(turn, ballot, entry) else { continue };
+            let Some(position) = self.acceptor.vote(turn, ballot, entry, allowance) else { continue };
             // Votes that are already durable are acknowledged immediately, so they are not combined with new ones,
             // which have to wait for the journal.
             let is_durable = |position| position <= turn.storage.durable();
@@ -105,18 +135,10 @@ impl Paxos {
                 }
             }
         }
-        self.acceptor.recycle_entries(entries);
         if let Some(done) = run {
             self.acknowledge(turn, from, ballot, &done);
         }
-        self.advance_commit(turn, from, ballot, commit);
-        // Acceptors that hold the decided value do not vote for this one, so the proposal may never reach a quorum.
-        // Send the leader the decided value, or offer it a snapshot. The reply to the first such slot also contains the
-        // decided values after it.
-        if let Some(slot) = settled {
-            turn.out.sometimes(true, "proposal-for-decided-slot");
-            self.on_catch_up(turn, from, CatchUp { from: slot, stateless: false, messages: 1 });
-        }
+        settled
     }
 
     /// Acknowledges the votes of `run` as soon as they are durable. `Acceptor::vote` returns no position while an
@@ -188,6 +210,9 @@ impl Paxos {
         let Heartbeat { ballot, round, commit } = heartbeat;
         if !self.admits(turn, from, ballot) {
             return;
+        }
+        if self.must_close_region(ballot) {
+            return self.defer_leader(turn, from, commit, Message::Heartbeat(heartbeat));
         }
         self.follow(turn, from, ballot);
         self.advance_commit(turn, from, ballot, commit);

@@ -183,6 +183,7 @@ impl Paxos {
             let value = cell.vote.clone();
             acceptor.decide(slot, value, turn.out);
         }
+        self.notice_commit(commit);
         self.note_commit(turn, from, commit);
     }
 

@@ -36,6 +36,8 @@ pub(crate) struct Cell {
     pub(crate) chosen: Option<Value>,
     /// Leader only: the acceptors whose votes for its proposal are durable.
     pub(crate) acks: PeerSet,
+    /// Leader only: the acceptors in whose region the proposal is durable.
+    pub(crate) remote: PeerSet,
     /// Leader only: when the value was proposed.
     pub(crate) proposed: Instant,
     /// Leader only: when the proposal was last sent.
@@ -175,6 +177,7 @@ impl Log {
         // The votes of other acceptors were cast under the earlier ballot. They do not count under this one, even if
         // the value is the same (I10).
         cell.acks = PeerSet::EMPTY;
+        cell.remote = PeerSet::EMPTY;
         let after = cell.bytes();
         self.bytes = self.bytes + after - before;
     }

@@ -30,6 +30,7 @@ mod plausible;
 mod properties;
 mod protocol;
 mod reconfigure;
+mod region;
 mod replica;
 mod restart;
 mod running;

@@ -7,8 +7,8 @@ use super::batch::{BatchCommands, stop_sign};
 use super::members::Members;
 use super::wire::{
     Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
-    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotOffer,
-    SnapshotPiece, TakeOver, Volunteer,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
+    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use super::{Ballot, Slot};
 use crate::id::NodeId;
@@ -63,6 +63,8 @@ impl Acceptor {
             Message::LeaseGrant(LeaseGrant { ballot, .. }) => own(*ballot),
             Message::LeaseRelease(LeaseRelease { ballot, .. }) => theirs(*ballot),
             Message::ReadIndex(ReadIndex { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
+            Message::RegionOffer(RegionOffer { ballot, .. }) => own(*ballot),
+            Message::RegionBroken(RegionBroken { ballot, .. }) => theirs(*ballot),
             Message::CatchUp(CatchUp { from, .. }) => within(*from),
             Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
             Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),

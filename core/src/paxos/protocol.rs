@@ -9,6 +9,7 @@ use super::grantor::Grantor;
 use super::leader::Leader;
 use super::learner::Repair;
 use super::observe::{Observation, observe};
+use super::region::Region;
 use super::steering::Steering;
 use super::storage::PendingReply;
 use super::timer::Timer;
@@ -52,6 +53,8 @@ pub(crate) struct Paxos {
     pub(crate) repair: Repair,
     pub(crate) grantor: Grantor,
     pub(crate) versions: Versions,
+    /// The memory for one-sided accepts, if this replica has a second device.
+    pub(crate) region: Option<Box<Region>>,
     /// Number of frames that were refused because they belong to another cluster or group.
     pub(crate) foreign_frames: u64,
     /// The decided prefix that a learner has to reach to become a voter, and by when.
@@ -74,6 +77,7 @@ impl Paxos {
             repair,
             grantor,
             versions,
+            region: None,
             foreign_frames: 0,
             catch_up_goal,
         }
@@ -171,6 +175,12 @@ impl Paxos {
             }
             Message::TakeOver(take_over) => self.on_take_over(turn, from, take_over),
             Message::LeaseRelease(release) => self.grantor.on_release(release),
+            Message::RegionOffer(offer) => {
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.on_region_offer(&self.acceptor, turn, from, offer);
+                }
+            }
+            Message::RegionBroken(broken) => self.on_region_broken(turn, broken),
             Message::ReadIndex(index) => self.on_read_index(turn, from, index),
             // `running.rs` passes these to the snapshot task.
             Message::Snapshot(_) | Message::Fetch(_) | Message::Piece(_) => {}
@@ -238,6 +248,9 @@ impl Paxos {
 
     /// Ends a burst of inputs, after which `reads` reads are waiting.
     pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
+        if self.region.is_some() {
+            self.tend_region(turn);
+        }
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);
             leader.close(&mut self.acceptor, turn, reads);
@@ -298,6 +311,7 @@ impl Paxos {
         requires!("I4", ballot >= promised, "promised {ballot} after {promised}");
         requires!("I20", !self.acceptor.amnesiac, "an amnesiac is to promise {ballot}");
         if ballot > promised {
+            requires!("I39", self.is_region_closed(), "{ballot} is promised before the region is closed");
             self.step_down(turn);
             self.acceptor.promised = ballot;
             // The candidate of this ballot may still fail. It is followed only when it sends an accept or a heartbeat.

@@ -35,6 +35,7 @@ impl Paxos {
         }
         requires!("C1", next.first <= acceptor.log.decided(), "configuration {} is not decided", next.epoch);
         self.step_down(turn);
+        self.cancel_deferred();
         self.leader = None;
         self.acceptor.set_members(next);
         self.announce_members(turn.out);

@@ -10,6 +10,7 @@ use super::log::{Cell, Log, Value};
 use super::members::Members;
 use super::observe::{Observation, VoteSeen, observe};
 use super::protocol::Paxos;
+use super::region::Region;
 use super::running::Running;
 use super::snapshots::Snapshots;
 use super::storage::{ID, Storage};
@@ -29,6 +30,7 @@ use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::storage::Completion;
 use crate::time::{Instant, Now, WallTime};
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 const DEVICE: DeviceId = DeviceId(0);
@@ -52,7 +54,8 @@ impl Restart {
             incarnation: start.incarnation,
             device: DEVICE,
             geometry: start.devices[0],
-            queue_depth: start.queue_depth,
+            // The region has one read in flight at a time.
+            queue_depth: start.queue_depth.saturating_sub(u32::from(start.devices.len() > 1)),
         };
         let recovery = Recovery::begin(setting, out);
         Restart { start, started: now.monotonic, recovery, found: Vec::new() }
@@ -119,6 +122,8 @@ impl Restart {
         storage.begin_epoch(acceptor.members.epoch);
         let snapshots = Snapshots::new(first, &restored.snapshot);
         let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
+        let serial = storage.journal.identity().serial;
+        paxos.region = start.devices.get(1).and_then(|device| Region::new(device, serial)).map(Box::new);
         // A replica that has yet to read its snapshot does not campaign, and sets this timer again after it has read
         // it.
         paxos.election.arm_first(now, config, out);

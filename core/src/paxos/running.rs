@@ -1,6 +1,7 @@
 //! The turns of a replica that takes part in the protocol: each input is passed to the part that it concerns, and then
 //! everything that follows from it is done.
 
+use super::Slot;
 use super::batch::{BatchCommand, largest_payload};
 use super::control;
 use super::ended::HaltReason;
@@ -103,12 +104,14 @@ impl Running {
                 // The group also stores the decided prefix. A slot counts as decided only after its value was appended
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
                 let acceptor = &paxos.acceptor;
-                let ended = turn.storage.end_burst(now, acceptor.log.decided(), &acceptor.config, turn.out);
+                let needed = if paxos.region.is_some() { acceptor.members.first } else { Slot(0) };
+                let decided = (acceptor.log.decided(), needed);
+                let ended = turn.storage.end_burst(now, decided, &acceptor.config, turn.out);
                 return ended.map_err(|_| HaltReason::Full);
             }
+            Input::Landed { .. } => paxos.notice_remote_writes(),
             // `Writable` and `Closed` need no action: lost frames are sent again after a timeout, and the driver
-            // discards responses to a closed connection. `Landed` never arrives, because this node grants no peer
-            // access to its memory.
+            // discards responses to a closed connection.
             _ => {}
         }
         Ok(())
@@ -151,6 +154,9 @@ fn completed(
     op: OperationId,
     result: &Completion,
 ) -> Result<(), HaltReason> {
+    if let Some(operation) = turn.storage.take_operation(op) {
+        return turn.step(|turn| paxos.on_region_completion(turn, operation, result));
+    }
     match turn.storage.completed(turn.now, op, result.clone(), turn.out) {
         JournalEvent::Durable => {
             // This is reported before any reply that depends on it, because the simulator then checks on the

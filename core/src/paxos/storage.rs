@@ -4,6 +4,7 @@
 use super::config::Config;
 use super::log::Value;
 use super::observe::{Observation, observe};
+use super::region::RegionOperation;
 use super::timer::Timer;
 use super::{Ballot, Slot};
 use crate::buffer::Buffer;
@@ -15,6 +16,7 @@ use crate::storage::{Completion, Failure};
 use crate::time::{Duration, Instant, Now};
 use crate::{invariant, requires};
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 /// Length in bytes of the value's id, which precedes the value in the payload of a vote.
 pub(crate) const ID: usize = 8;
@@ -83,6 +85,8 @@ pub(crate) struct Storage {
     resting: bool,
     /// The configuration that new records belong to.
     epoch: u32,
+    /// The one-sided operations in flight, oldest first.
+    operations: VecDeque<(OperationId, RegionOperation)>,
 }
 
 impl Storage {
@@ -95,6 +99,7 @@ impl Storage {
             usual: Duration::ZERO,
             resting: false,
             epoch: 0,
+            operations: VecDeque::new(),
         }
     }
 
@@ -144,6 +149,24 @@ impl Storage {
     }
 }
 
+/// One-sided operations.
+impl Storage {
+    /// Starts these operations, and leaves the list empty.
+    pub(crate) fn start_all(&mut self, operations: &mut Vec<RegionOperation>, out: &mut Outbox) {
+        for mut operation in operations.drain(..) {
+            let op = self.journal.next_operation();
+            out.push(operation.start(op));
+            self.operations.push_back((op, operation));
+        }
+    }
+
+    /// Returns the one-sided operation that has completed, if `op` is one.
+    pub(crate) fn take_operation(&mut self, op: OperationId) -> Option<RegionOperation> {
+        let index = self.operations.iter().position(|(other, _)| *other == op)?;
+        self.operations.remove(index).map(|(_, operation)| operation)
+    }
+}
+
 /// Records.
 impl Storage {
     /// Appends a record to the group of this burst.
@@ -168,18 +191,20 @@ impl Storage {
 
     /// Submits the records of this burst as one group, and writes the mark of the journal when it is idle. The group
     /// also stores the decided prefix. If that has grown by [`DECIDED_LAG`] slots, it is written even without other
-    /// records, so that more slots are known to be decided after a restart.
+    /// records, so that more slots are known to be decided after a restart. So it is if the journal has less than
+    /// `needed`.
     ///
     /// # Errors
     /// [`Full`] if the group does not fit into the log; nothing is written then.
     pub(crate) fn end_burst(
         &mut self,
         now: Now,
-        decided: Slot,
+        (decided, needed): (Slot, Slot),
         config: &Config,
         out: &mut Outbox,
     ) -> Result<(), Full> {
-        let lags = decided.0 - self.journal.submitted_decided() >= DECIDED_LAG;
+        let submitted = self.journal.submitted_decided();
+        let lags = decided.0 - submitted >= DECIDED_LAG || submitted < needed.0;
         self.journal.commit(decided.0, lags, out)?;
         if self.waiting_since.is_none() && self.journal.is_busy() {
             self.waiting_since = Some(now.monotonic);

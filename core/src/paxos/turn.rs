@@ -5,6 +5,7 @@
 //! passes records to the journal.
 
 use super::Slot;
+use super::region::RegionOperation;
 use super::storage::{AcceptorRecord, PendingReply, Storage};
 use crate::id::NodeId;
 use crate::outbox::Outbox;
@@ -20,6 +21,8 @@ pub(crate) struct Effects {
     record_bytes: u64,
     /// The replies to hold back, each with the journal position that must be durable first.
     replies: Vec<(u64, PendingReply)>,
+    /// The one-sided operations to start, in order.
+    pub(crate) operations: Vec<RegionOperation>,
     pub(crate) tasks: Tasks,
 }
 
@@ -84,6 +87,11 @@ impl Turn<'_> {
         self.storage.has_room(self.effects.record_bytes, bytes)
     }
 
+    /// Whether [`has_room`](Self::has_room) holds if `reserved` more bytes are left free.
+    pub(crate) fn has_room_beside(&self, reserved: u64, bytes: usize) -> bool {
+        self.storage.has_room(self.effects.record_bytes + reserved, bytes)
+    }
+
     /// Whether `records` bytes of records fit if they may use the reserve.
     pub(crate) fn has_room_at_all(&self, records: u64) -> bool {
         self.storage.has_room_at_all(self.effects.record_bytes, records)
@@ -112,6 +120,9 @@ impl StorageTurn<'_> {
             step(&mut Turn { now: self.now, storage: self.storage, effects: self.effects, out: self.out });
         if !self.effects.records.is_empty() || !self.effects.replies.is_empty() {
             self.store();
+        }
+        if !self.effects.operations.is_empty() {
+            self.storage.start_all(&mut self.effects.operations, self.out);
         }
         result
     }

@@ -335,10 +335,12 @@ impl<R: Runtime> Drive<'_, R> {
                 self.runtime.observe(kind, &bytes);
                 self.out.pool().recycle(bytes);
             }
-            // One-sided operations need a transport that supports them. Without one they fail, which the boundary
-            // allows.
+            // One-sided operations need a device that supports them. Without one they fail, which the boundary allows.
             Output::RemoteWrite { op, .. } | Output::Grant { op, .. } | Output::Revoke { op, .. } => {
-                self.inputs.push(Input::Completed { op, result: Completion::Failed(Failure::Device) });
+                let address_of = |node| ports.endpoint.address_of(node);
+                if !ports.devices.iter_mut().any(|device| device.one_sided(&output, &address_of)) {
+                    self.inputs.push(Input::Completed { op, result: Completion::Failed(Failure::Device) });
+                }
             }
             Output::Peer { node, address } => ports.endpoint.peer(node, address.as_deref()),
             Output::Halt { why } => self.halted = Some(String::from_utf8_lossy(&why).into_owned()),

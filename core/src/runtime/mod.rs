@@ -20,6 +20,7 @@ use crate::buffer::Buffer;
 use crate::id::{ClusterId, GroupId, Kind, NodeId, ObservationKind, OperationId, PeerSet};
 use crate::input::Input;
 use crate::outbox::Outbox;
+use crate::output::Output;
 use crate::storage::{Chain, Durability, Geometry, Range};
 use crate::time::{Instant, Now};
 use alloc::string::String;
@@ -149,6 +150,9 @@ pub trait Endpoint: 'static {
     /// A `#` ends the address; applications may keep their own data about the peer after it.
     fn peer(&mut self, node: NodeId, address: Option<&[u8]>);
 
+    /// The address of a peer, if it has one.
+    fn address_of(&self, node: NodeId) -> Option<String>;
+
     /// Returns the buffers of sent frames to `out`, so that they are reused.
     fn reclaim(&mut self, out: &mut Outbox);
 }
@@ -167,7 +171,13 @@ pub trait Device: 'static {
     /// Starts a read. [`Input::Completed`] reports its end.
     fn read(&mut self, op: OperationId, range: Range);
 
-    /// Appends at most `most` completions ([`Input::Completed`]); pending if there is none.
+    /// Carries out a grant, a revocation or a remote write, and returns whether this device supports them. `address_of`
+    /// returns the address of a peer.
+    fn one_sided(&mut self, _output: &Output, _address_of: &dyn Fn(NodeId) -> Option<String>) -> bool {
+        false
+    }
+
+    /// Appends at most `most` inputs ([`Input::Completed`], [`Input::Landed`]); pending if there is none.
     fn poll_completed(&mut self, cx: &mut Context<'_>, into: &mut Vec<Input>, most: usize) -> Poll<()>;
 
     /// Returns the chains and buffers of completed writes to `out`, so that they are reused.

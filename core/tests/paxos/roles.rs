@@ -7,8 +7,8 @@ use seedfast_core::journal::{DeviceOrigin, Identity, RecordKind};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
     Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
-    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotName,
-    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, describe, kind,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
+    SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, describe, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId, founding};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Output, Step};
@@ -212,6 +212,20 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         ),
         (1, "", Message::LeaseRelease(LeaseRelease { ballot: old, round: 1 })),
         (1, "without a grant", Message::ReadIndex(ReadIndex { ballot: old, commit: Slot(2), clock: 0 })),
+        (
+            1,
+            "",
+            Message::RegionOffer(RegionOffer {
+                ballot: own,
+                number: 1,
+                region: 1,
+                key: 1,
+                ring: 64,
+                until: 64,
+                below: Slot(9),
+            }),
+        ),
+        (1, "without a region", Message::RegionBroken(RegionBroken { ballot: old, number: 1 })),
     ]
 }
 

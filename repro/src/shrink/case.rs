@@ -119,6 +119,7 @@ pub(crate) fn cost(case: &Trial, calm: &BTreeMap<String, u64>) -> Cost {
         frame_limit,
         network,
         disk,
+        rdma,
         turns,
         clocks,
         faults,
@@ -138,6 +139,7 @@ pub(crate) fn cost(case: &Trial, calm: &BTreeMap<String, u64>) -> Cost {
         digits: 0,
         size: 0,
     };
+    cost.unlike += u64::from(rdma.failure > 0) + u64::from(rdma.unflushed > 0);
     for (name, value) in workload {
         let distance = value.abs_diff(calm.get(name).copied().unwrap_or_default());
         cost.unlike += u64::from(distance > 0);

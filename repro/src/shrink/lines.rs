@@ -91,7 +91,7 @@ fn note(event: &Event<'_>, node: &mut NodeProgress, found: &mut BTreeMap<u32, St
         | EventKind::Submit { .. }
         | EventKind::Read { .. }
         | EventKind::Respond { .. }
-        | EventKind::Unsupported { .. }
+        | EventKind::Remote { .. }
         | EventKind::Peer { .. }
         | EventKind::Halt { .. } => node.effects += 1,
         EventKind::Down { .. } => {

@@ -62,12 +62,15 @@ pub(crate) fn knobs(plan: &Plan, calm: &BTreeMap<String, u64>) -> Vec<Knob> {
             plan.workload.insert(name.clone(), value);
         }));
     }
-    let Schedule { frame_limit, network, disk, turns, clocks, faults, end, .. } = &plan.schedule;
+    let Schedule { frame_limit, network, disk, rdma, turns, clocks, faults, end, .. } = &plan.schedule;
     knobs.push(Knob::new(u64::from(*frame_limit), 0, |plan, value| {
         plan.schedule.frame_limit = u32::try_from(value).unwrap_or(u32::MAX);
     }));
     of_network(&mut knobs, network, |plan| Some(&mut plan.schedule.network));
     of_disk(&mut knobs, disk, |plan| Some(&mut plan.schedule.disk));
+    knobs.push(Knob::new(rdma.failure.into(), 0, |plan, value| plan.schedule.rdma.failure = value as u32));
+    knobs
+        .push(Knob::new(rdma.unflushed.into(), 0, |plan, value| plan.schedule.rdma.unflushed = value as u32));
     knobs.push(Knob::new(turns.burst.into(), 0, |plan, value| plan.schedule.turns.burst = value as u32));
     knobs.push(Knob::new(turns.burst_max, 0, |plan, value| plan.schedule.turns.burst_max = value));
     for (index, clock) in clocks.iter().enumerate() {

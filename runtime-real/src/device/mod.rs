@@ -1,4 +1,4 @@
-//! Devices: a file or a block device, or memory-mapped NVM.
+//! Devices: a file or a block device, memory-mapped NVM, or a region that peers write into.
 //!
 //! A device is identified by its path; the prefix `nvm:` opens it as persistent memory. A file is created with
 //! [`create`] in full length, so that later writes can neither find the file system full nor change the file's
@@ -12,14 +12,19 @@ mod nvm;
 mod quicker;
 #[cfg(test)]
 mod refusals;
+mod region;
+
+pub use region::{REGION_BYTES, REGION_PREFIX};
 
 use crate::machine::Machine;
 use crate::sys_os;
 use file::FileDevice;
 use nvm::NvmDevice;
-use seedfast_core::id::OperationId;
+use region::RegionDevice;
+use seedfast_core::id::{NodeId, OperationId};
 use seedfast_core::input::Input;
 use seedfast_core::outbox::Outbox;
+use seedfast_core::output::Output;
 use seedfast_core::runtime::{Device, Error};
 use seedfast_core::storage::{Chain, Durability, Failure, Geometry, Range, Step};
 use std::fmt;
@@ -70,6 +75,7 @@ pub struct RealDevice(Backend);
 enum Backend {
     File(FileDevice),
     Nvm(Box<NvmDevice>),
+    Region(RegionDevice),
 }
 
 /// Creates a file of `capacity` bytes that can be opened as a device: every byte is zero and allocated on the medium.
@@ -187,6 +193,9 @@ impl RealDevice {
     /// # Errors
     /// The device does not exist, is empty, may not be used, is in use, or is not supported by this machine.
     pub(crate) fn open(machine: &Rc<Machine>, name: &str) -> Result<Self, Error> {
+        if let Some(path) = name.strip_prefix(REGION_PREFIX) {
+            return Ok(RealDevice(Backend::Region(RegionDevice::open(machine, path)?)));
+        }
         let device = match name.strip_prefix("nvm:") {
             Some(path) => Backend::Nvm(Box::new(NvmDevice::open(machine, path)?)),
             None => Backend::File(FileDevice::open(machine, name)?),
@@ -199,6 +208,7 @@ impl RealDevice {
         match &self.0 {
             Backend::File(device) => device.means(),
             Backend::Nvm(device) => device.means(),
+            Backend::Region(device) => device.memory.borrow().means(),
         }
     }
 }
@@ -208,6 +218,7 @@ impl Device for RealDevice {
         match &self.0 {
             Backend::File(device) => device.geometry(),
             Backend::Nvm(device) => device.geometry(),
+            Backend::Region(device) => device.geometry(),
         }
     }
 
@@ -215,6 +226,7 @@ impl Device for RealDevice {
         match &self.0 {
             Backend::File(device) => device.queue_depth(),
             Backend::Nvm(device) => device.queue_depth(),
+            Backend::Region(_) => 1,
         }
     }
 
@@ -223,6 +235,7 @@ impl Device for RealDevice {
         match &mut self.0 {
             Backend::File(device) => device.submit(op, chain, durability),
             Backend::Nvm(device) => device.submit(op, chain, durability),
+            Backend::Region(device) => device.submit(op, &chain, durability),
         }
     }
 
@@ -231,6 +244,7 @@ impl Device for RealDevice {
         match &mut self.0 {
             Backend::File(device) => device.read(op, range),
             Backend::Nvm(device) => device.read(op, range),
+            Backend::Region(device) => device.read(op, range),
         }
     }
 
@@ -238,13 +252,21 @@ impl Device for RealDevice {
         match &mut self.0 {
             Backend::File(device) => device.poll_completed(cx, into, most),
             Backend::Nvm(device) => device.poll_completed(cx, into, most),
+            Backend::Region(device) => device.inputs.poll(cx, into, most),
         }
+    }
+
+    fn one_sided(&mut self, output: &Output, address_of: &dyn Fn(NodeId) -> Option<String>) -> bool {
+        let Backend::Region(device) = &mut self.0 else { return false };
+        device.one_sided(output, address_of);
+        true
     }
 
     fn reclaim(&mut self, out: &mut Outbox) {
         match &mut self.0 {
             Backend::File(device) => device.reclaim(out),
             Backend::Nvm(device) => device.reclaim(out),
+            Backend::Region(_) => {}
         }
     }
 }

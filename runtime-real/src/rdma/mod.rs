@@ -1,20 +1,26 @@
 //! Byte streams over RDMA (`docs/rdma.md`): one reliable connection each, with two-sided sends and pre-posted receives.
+//! One-sided writes have connections of their own (`grant.rs`, `writer.rs`), which the same listener accepts.
 //!
 //! The connection manager finds the device and the route from an IP address. Its ports are separate from those of TCP,
 //! so that one address can have a listener of each kind.
 
 mod credits;
+mod grant;
 mod stream;
+mod writer;
 
+pub(crate) use grant::OpenGrant;
 pub(crate) use stream::RdmaStream;
+pub(crate) use writer::{QueuedWrite, RegionWriter};
 
 use crate::connect::{OneShot, explain};
 use crate::executor::TaskId;
 use crate::machine::Machine;
-use crate::sys_rdma::{RdmaEvent, RdmaId};
+use crate::sys_rdma::{QueuePair, RdmaEvent, RdmaId};
 use crate::sys_ring::RingRequest;
 use crate::sys_verbs::{self, Verbs};
 use seedfast_core::runtime::{Error, remember};
+use seedfast_core::{Duration, Input, Instant};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -27,11 +33,15 @@ use std::task::{Context, Poll, Waker};
 pub const RDMA_PREFIX: &str = "rdma:";
 /// Maximum number of connections that wait to be accepted. Each holds two megabytes of locked memory.
 const MOST_WAITING: usize = 32;
+/// Maximum number of one-sided reads in flight on a connection. Every card supports this many.
+const READS: u8 = 4;
+/// With busy polling, the time after the last completion from which a task waits for a notification instead.
+const SPIN: Duration = Duration::from_millis(1);
 
-/// What the RDMA streams of a runtime have done.
+/// What the RDMA connections of a runtime have done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RdmaCounters {
-    /// Number of connections that are open now.
+    /// Number of streams that are open now.
     pub connections: u64,
     /// Number of messages sent, including the empty ones that return credits.
     pub sends: u64,
@@ -39,6 +49,12 @@ pub struct RdmaCounters {
     pub send_completions: u64,
     /// Number of completions of receives.
     pub receive_completions: u64,
+    /// Number of one-sided writes that completed as durable. Each has one completion here, and none at the peer.
+    pub durable_writes: u64,
+    /// Number of those that completed as volatile.
+    pub volatile_writes: u64,
+    /// Number of one-sided writes of peers that woke this process.
+    pub region_wakeups: u64,
 }
 
 /// Checks that this machine has what RDMA needs.
@@ -92,10 +108,86 @@ impl Readiness {
     }
 }
 
-/// Opens a stream to the first address behind `address`.
-pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<RdmaStream, Error> {
+/// Wakes the task of a queue pair when there are events or completions.
+struct CompletionWatch {
+    machine: Rc<Machine>,
+    events: Readiness,
+    notifications: Readiness,
+    is_armed: bool,
+    /// When the last completion was taken.
+    active: Instant,
+}
+
+impl CompletionWatch {
+    fn new(machine: &Rc<Machine>, pair: &QueuePair) -> io::Result<Self> {
+        let (events, notifications) =
+            (Readiness::new(pair.id.events()?), Readiness::new(pair.notifications()?));
+        Ok(CompletionWatch {
+            machine: machine.clone(),
+            events,
+            notifications,
+            is_armed: false,
+            active: machine.monotonic(),
+        })
+    }
+
+    fn saw_completion(&mut self) {
+        self.active = self.machine.monotonic();
+    }
+
+    /// Passes the events to `handle`, and asks to be woken for the next completion. Returns false if that fails or
+    /// `handle` returned false. A notification is only for later completions, so the caller polls the queue afterwards.
+    fn poll(
+        &mut self,
+        pair: &QueuePair,
+        cx: &Context<'_>,
+        mut handle: impl FnMut(RdmaEvent) -> bool,
+    ) -> bool {
+        let (machine, mut is_open) = (&self.machine, true);
+        while self.events.poll(machine, cx).is_ready() {
+            while let Some(event) = pair.id.event() {
+                is_open &= handle(event);
+            }
+        }
+        while self.is_armed && self.notifications.poll(machine, cx).is_ready() {
+            self.is_armed = false;
+        }
+        if machine.options.busy && machine.monotonic() < self.active + SPIN {
+            cx.waker().wake_by_ref();
+        } else if !std::mem::replace(&mut self.is_armed, true) {
+            is_open &= pair.arm().is_ok();
+            let _ = self.notifications.poll(machine, cx);
+        }
+        is_open
+    }
+}
+
+/// The completions of one-sided operations and the writes of peers, until the driver collects them.
+#[derive(Default)]
+pub(crate) struct OneSidedInputs(RefCell<(VecDeque<Input>, Option<Waker>)>);
+
+impl OneSidedInputs {
+    pub(crate) fn push(&self, input: Input) {
+        let (inputs, waker) = &mut *self.0.borrow_mut();
+        inputs.push_back(input);
+        waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    pub(crate) fn poll(&self, cx: &Context<'_>, into: &mut Vec<Input>, most: usize) -> Poll<()> {
+        let (inputs, waker) = &mut *self.0.borrow_mut();
+        if inputs.is_empty() {
+            remember(waker, cx);
+            return Poll::Pending;
+        }
+        into.extend(inputs.drain(..inputs.len().min(most)));
+        Poll::Ready(())
+    }
+}
+
+/// Returns an id with the route to the first address behind `address`.
+async fn resolve(machine: &Rc<Machine>, address: &str) -> Result<RdmaId, Error> {
     let (verbs, places) = (verbs()?, machine.lookups.resolve(address).await?);
-    let connected = async {
+    let routed = async {
         let id = RdmaId::new(verbs)?;
         let mut events = Readiness::new(id.events()?);
         let resolved = |event| match event {
@@ -105,7 +197,15 @@ pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<Rdma
         id.resolve_address(places[0])?;
         resolved(events.next_event(machine, &id).await)?;
         id.resolve_route()?;
-        resolved(events.next_event(machine, &id).await)?;
+        resolved(events.next_event(machine, &id).await).map(|()| id)
+    };
+    routed.await.map_err(|why| explain_rdma(address, &why))
+}
+
+/// Opens a stream to the first address behind `address`.
+pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<RdmaStream, Error> {
+    let id = resolve(machine, address).await?;
+    let connected = async {
         let stream = RdmaStream::open(machine, id, true)?;
         poll_fn(|cx| stream.poll_established(cx)).await.map(|()| stream)
     };
@@ -140,7 +240,12 @@ impl RdmaListener {
         let task = machine.spawn(Box::pin(async move {
             loop {
                 // A request that cannot be served is rejected, and its sender reports that.
-                if let RdmaEvent::Request(request) = events.next_event(&host, &id).await
+                let RdmaEvent::Request(request, greeting) = events.next_event(&host, &id).await else {
+                    continue;
+                };
+                if let Some(region) = greeting.strip_prefix(grant::PROTOCOL) {
+                    let _ = grant::accept(&host, request, region);
+                } else if greeting.starts_with(stream::PROTOCOL)
                     && accepted.borrow().streams.len() < MOST_WAITING
                     && let Ok(stream) = RdmaStream::open(&host, request, false)
                 {

@@ -4,13 +4,13 @@
 //! outlasts the handle until the last bytes are delivered.
 
 use super::credits::{FlowControl, MessageHeader, RECEIVES, SENDS};
-use super::{RdmaCounters, Readiness};
+use super::{CompletionWatch, RdmaCounters};
 use crate::machine::Machine;
 use crate::runtime::RealAlarm;
 use crate::sys_rdma::{MESSAGE, QueuePair, RdmaEvent, RdmaId};
 use crate::sys_verbs::WorkCompletion;
 use seedfast_core::runtime::{Alarm, Ends, Error, Stream, remember};
-use seedfast_core::time::{Duration, Instant};
+use seedfast_core::time::Instant;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -19,8 +19,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-/// With busy polling, the time after the last completion from which the task waits for a notification instead.
-const SPIN: Duration = Duration::from_millis(1);
+/// Names the protocol on top of the messages. Connections of any other are rejected.
+pub(super) const PROTOCOL: &[u8] = b"seedfast stream 1";
 /// Marks the id of a send, whose other bits are its number. The id of a receive is the number of its buffer.
 const SEND: u64 = 1 << 63;
 
@@ -33,7 +33,7 @@ enum RdmaPhase {
 
 struct RdmaConnection {
     machine: Rc<Machine>,
-    pair: QueuePair,
+    pair: Rc<QueuePair>,
     flow: FlowControl,
     phase: RdmaPhase,
     /// The buffers with unread bytes, in order.
@@ -134,20 +134,18 @@ impl RdmaConnection {
         taken != Some(0)
     }
 
-    fn take_events(&mut self) {
-        while let Some(event) = self.pair.id.event() {
-            match event {
-                RdmaEvent::Established if !self.is_over() => {
-                    self.phase = RdmaPhase::Established;
-                    self.wake(WRITER);
-                    self.send();
-                }
-                RdmaEvent::Rejected => self.end(io::ErrorKind::ConnectionRefused),
-                _ => {
-                    // The last messages may have arrived just before the event.
-                    self.take_completions();
-                    self.end(io::ErrorKind::HostUnreachable);
-                }
+    fn on_event(&mut self, event: &RdmaEvent) {
+        match event {
+            RdmaEvent::Established(_) if !self.is_over() => {
+                self.phase = RdmaPhase::Established;
+                self.wake(WRITER);
+                self.send();
+            }
+            RdmaEvent::Rejected => self.end(io::ErrorKind::ConnectionRefused),
+            _ => {
+                // The last messages may have arrived just before the event.
+                self.take_completions();
+                self.end(io::ErrorKind::HostUnreachable);
             }
         }
     }
@@ -160,37 +158,26 @@ impl Drop for RdmaConnection {
 }
 
 /// Drives a connection until it is over.
-async fn drive(shared: Rc<RefCell<RdmaConnection>>, mut events: Readiness, mut notifications: Readiness) {
-    let machine = shared.borrow().machine.clone();
-    let (mut linger, mut active, mut is_armed) =
-        (RealAlarm::new(machine.clone()), machine.monotonic(), false);
+async fn drive(shared: Rc<RefCell<RdmaConnection>>, mut watch: CompletionWatch) {
+    let (machine, pair) = (shared.borrow().machine.clone(), shared.borrow().pair.clone());
+    let mut linger = RealAlarm::new(machine.clone());
     poll_fn(|cx| {
         let connection = &mut *shared.borrow_mut();
         remember(&mut connection.wakers[OWN_TASK], cx);
-        while events.poll(&machine, cx).is_ready() {
-            connection.take_events();
-        }
-        while is_armed && notifications.poll(&machine, cx).is_ready() {
-            is_armed = false;
-        }
-        let is_spinning = machine.options.busy && machine.monotonic() < active + SPIN;
-        // A notification is only for later completions, so the queue is polled after asking for one.
-        if !is_spinning && !std::mem::replace(&mut is_armed, true) {
-            if connection.pair.arm().is_err() {
-                connection.end(io::ErrorKind::ConnectionAborted);
-            }
-            let _ = notifications.poll(&machine, cx);
+        let is_watched = watch.poll(&pair, cx, |event| {
+            connection.on_event(&event);
+            true
+        });
+        if !is_watched {
+            connection.end(io::ErrorKind::ConnectionAborted);
         }
         if !connection.is_over() && connection.take_completions() {
-            active = machine.monotonic();
+            watch.saw_completion();
         }
         linger.set(connection.dropped.map(|dropped| dropped + machine.options.linger));
         if connection.dropped.is_some() && (connection.flow.is_delivered() || linger.poll_due(cx).is_ready())
         {
             connection.end(io::ErrorKind::ConnectionAborted);
-        }
-        if is_spinning {
-            cx.waker().wake_by_ref();
         }
         if connection.is_over() { Poll::Ready(()) } else { Poll::Pending }
     })
@@ -203,11 +190,10 @@ pub(crate) struct RdmaStream(Rc<RefCell<RdmaConnection>>);
 impl RdmaStream {
     /// Posts the receives, and asks for the connection or accepts it.
     pub(super) fn open(machine: &Rc<Machine>, id: RdmaId, is_requester: bool) -> io::Result<Self> {
-        let pair = QueuePair::new(id, SENDS as usize, RECEIVES)?;
-        let (events, notifications) =
-            (Readiness::new(pair.id.events()?), Readiness::new(pair.notifications()?));
+        let pair = Rc::new(QueuePair::new(id, SENDS as usize, RECEIVES, SENDS as usize + RECEIVES)?);
+        let watch = CompletionWatch::new(machine, &pair)?;
         (0..RECEIVES).try_for_each(|buffer| pair.receive(buffer))?;
-        pair.open(is_requester)?;
+        pair.open(is_requester, PROTOCOL, 0)?;
         machine.rdma.borrow_mut().connections += 1;
         let connection = Rc::new(RefCell::new(RdmaConnection {
             machine: machine.clone(),
@@ -221,7 +207,7 @@ impl RdmaStream {
             dropped: None,
             wakers: Default::default(),
         }));
-        machine.spawn(Box::pin(drive(connection.clone(), events, notifications)));
+        machine.spawn(Box::pin(drive(connection.clone(), watch)));
         Ok(RdmaStream(connection))
     }
 

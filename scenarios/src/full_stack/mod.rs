@@ -35,7 +35,7 @@ pub mod servers;
 pub mod shipped;
 pub mod unruly;
 
-use crate::library::EVERYTHING;
+use crate::library::{EVERYTHING, everything};
 use crate::probes;
 use crate::sampler::clients::clients;
 use crate::sampler::{Draws, MICRO, MILLI, SECOND, Sketch};
@@ -83,7 +83,8 @@ impl Scenario for FullStackScenario {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        let mut plan = EVERYTHING.plan(seed);
+        // The simulated runtime has no one-sided operations, so no plan has regions.
+        let mut plan = everything::sketch(seed, 0).plan();
         // The last client is the probe, whose command has to have a name.
         let most = u64::from(plan.schedule.clients).saturating_sub(1);
         if plan.schedule.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. })) {

@@ -6,13 +6,14 @@
 //! more crashes, also during recovery; a power loss on all nodes; partitions and bad links; loss, duplication,
 //! reordering and corruption of messages; the loss of all messages of one kind; pauses and slow turns; clock faults;
 //! slow, failing, full, damaged and lost devices; small journals, windows, batches and session tables; planned changes
-//! of the leader and of the members; leases. In a few runs a minority stays impaired after all other faults have ended,
+//! of the leader and of the members; leases; one-sided accepts over RDMA.
+//! In a few runs a minority stays impaired after all other faults have ended,
 //! and clients continue: see `partial-failure`.
 
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
 use crate::sampler::{
-    Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator,
+    Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator, rdma,
 };
 use crate::strange;
 use seedfast_sim::{Fault, Nanos, Plan};
@@ -23,6 +24,13 @@ pub const EVERYTHING: Mix = Mix {
     name: "everything",
     about: "the default mix: crashes, partitions, and faults of clocks, networks and disks",
     plan,
+};
+
+/// The default mix, with one-sided accepts in every run.
+pub const RDMA: Mix = Mix {
+    name: "rdma",
+    about: "the default mix with one-sided accepts: writes that tear, fail and stay volatile",
+    plan: with_regions,
 };
 
 /// Maximum deviation of a clock's rate in parts per billion: a fifth.
@@ -48,7 +56,14 @@ const SIZES: [u8; 100] = {
 };
 
 fn plan(seed: u64) -> Plan {
-    sketch(seed, 0).plan()
+    // The seeds with one-sided accepts have the same remainder, so that `--shard 3/4` selects them.
+    if seed % 4 == 2 { with_regions(seed) } else { sketch(seed, 0).plan() }
+}
+
+fn with_regions(seed: u64) -> Plan {
+    let mut sketch = sketch(seed, 0);
+    rdma::regions(&mut sketch, &mut Draws::new("everything", seed).of("rdma"));
+    sketch.plan()
 }
 
 /// Draws a run whose batches, devices and deadlines allow for commands of at least `longest` bytes.

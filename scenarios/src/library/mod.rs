@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 pub use clocks::CLOCKS;
 pub use crashes::CRASHES;
-pub use everything::EVERYTHING;
+pub use everything::{EVERYTHING, RDMA};
 pub use leases::LEASES;
 pub use lossy::LOSSY;
 pub use media::{AMNESIA, BIT_ROT, FULL_DISK, NO_GOOD_COPY, SLOW_DISK, SNAPSHOTS, TORN_DISK, TORN_NVM};
@@ -71,7 +71,7 @@ impl Scenario for Mix {
 }
 
 /// Every scenario of this library, the default mix first.
-pub const ALL: [&dyn Scenario; 21] = [
+pub const ALL: [&dyn Scenario; 22] = [
     &EVERYTHING,
     &STEADY,
     &PARTITIONS,
@@ -92,5 +92,6 @@ pub const ALL: [&dyn Scenario; 21] = [
     &SLOW_DISK,
     &AMNESIA,
     &SNAPSHOTS,
+    &RDMA,
     &STANDARD,
 ];

@@ -7,6 +7,7 @@
 use super::majority::Majority;
 use super::phase_one::PhaseOne;
 use super::promises::TruthfulPromises;
+use super::remote_votes::RemoteVotes;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::PeerSet;
 use seedfast_core::paxos::observe::MembersSeen;
@@ -18,6 +19,7 @@ struct ConfigurationOracles {
     promises: TruthfulPromises,
     phase_one: PhaseOne,
     majority: Majority,
+    remote_votes: RemoteVotes,
 }
 
 /// The decided configurations of one group.
@@ -57,7 +59,13 @@ impl Configurations {
 
     fn push(&mut self, members: MembersSeen, promises: TruthfulPromises) {
         let (phase_one, majority) = (PhaseOne::new(members.voters), Majority::new(members.voters.len()));
-        self.chain.push(ConfigurationOracles { members, promises, phase_one, majority });
+        self.chain.push(ConfigurationOracles {
+            members,
+            promises,
+            phase_one,
+            majority,
+            remote_votes: RemoteVotes::default(),
+        });
     }
 
     fn epoch_of(&self, ballot: Ballot) -> usize {
@@ -137,6 +145,7 @@ impl Oracle for Configurations {
                 }
                 let oracles = self.under(by, ballot)?;
                 oracles.promises.see(by, step)?;
+                oracles.remote_votes.see(by, step, |slot| oracles.majority.proven(slot))?;
                 oracles.phase_one.see(by, step)
             }
             ProtocolStep::StopSign { value, next } => {
@@ -151,6 +160,17 @@ impl Oracle for Configurations {
                 let oracles = self.under(by, vote.ballot)?;
                 oracles.promises.see(by, step)?;
                 oracles.majority.see(by, step)
+            }
+            // A node that has left the configuration of the ballot never promises in it again.
+            ProtocolStep::RegionClosed { ballot, .. } if self.epoch_of(ballot) == self.nodes[by.index()] => {
+                let oracles = &mut self.chain[self.nodes[by.index()]];
+                oracles.remote_votes.see(by, step, |slot| oracles.majority.proven(slot))
+            }
+            ProtocolStep::RemoteVote { voter, vote, .. } => {
+                let voter = By { node: voter, ..by };
+                let oracles = self.under(voter, vote.ballot)?;
+                oracles.remote_votes.see(by, step, |slot| oracles.majority.proven(slot))?;
+                oracles.majority.see(voter, &ProtocolStep::Accept { vote })
             }
             ProtocolStep::Decide { slot, value } | ProtocolStep::Apply { slot, value, .. } => {
                 let epoch = self.chain.partition_point(|oracles| oracles.members.first <= slot) - 1;

@@ -84,6 +84,14 @@ impl Events {
                 "accept",
                 format_args!("\"b\":{},\"s\":{},\"v\":\"{:016x}\"", vote.ballot.0, vote.slot, vote.value.0),
             ),
+            ProtocolStep::RemoteVote { voter, vote, .. } => self.line(
+                by,
+                "remote-vote",
+                format_args!(
+                    "\"b\":{},\"s\":{},\"v\":\"{:016x}\",\"of\":{}",
+                    vote.ballot.0, vote.slot, vote.value.0, voter.0
+                ),
+            ),
             ProtocolStep::Decide { slot, value } => {
                 self.line(by, "decide", format_args!("\"s\":{slot},\"v\":\"{:016x}\"", value.0));
             }
@@ -138,8 +146,8 @@ impl Events {
             ProtocolStep::Configure { members } => {
                 self.line(by, "configure", format_args!("{}", configuration(members)))
             }
-            // This step refers to journal records, which no other event does.
-            ProtocolStep::Durable { .. } => {}
+            // These steps refer to journal records, which no other event does.
+            ProtocolStep::Durable { .. } | ProtocolStep::RegionClosed { .. } => {}
         }
     }
 

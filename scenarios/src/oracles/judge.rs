@@ -145,9 +145,10 @@ impl Judge {
                 self.once.see(by, step)?;
                 self.digests.see(by, step)?;
             }
-            ProtocolStep::StopSign { .. } | ProtocolStep::Configure { .. } => {
-                self.configurations.see(by, step)?
-            }
+            ProtocolStep::StopSign { .. }
+            | ProtocolStep::Configure { .. }
+            | ProtocolStep::RemoteVote { .. }
+            | ProtocolStep::RegionClosed { .. } => self.configurations.see(by, step)?,
             ProtocolStep::Halt { cause, why } => {
                 self.liveness.halt(by.at, by.node, *cause, why, &self.amnesia)?
             }

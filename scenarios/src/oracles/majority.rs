@@ -29,6 +29,11 @@ impl Majority {
         Majority { slots: BySlot::default(), quorum: PeerSet::first(nodes).majority() }
     }
 
+    /// The value that a node has reported as decided at `slot`, if any.
+    pub fn proven(&mut self, slot: Slot) -> Option<ValueId> {
+        self.slots.at(slot).proven
+    }
+
     fn decided(&mut self, by: By, slot: Slot, value: ValueId) -> Verdict {
         let at = self.slots.at(slot);
         if at.proven == Some(value) {

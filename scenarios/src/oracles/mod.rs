@@ -40,6 +40,7 @@ pub mod prefix;
 pub mod promises;
 pub(crate) mod reference;
 pub mod regular;
+pub mod remote_votes;
 pub mod replay;
 pub mod service;
 pub mod serving;

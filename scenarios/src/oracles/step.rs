@@ -98,6 +98,8 @@ pub enum ProtocolStep<'a> {
     Promise { ballot: Ballot, from: Slot, votes: Votes<'a> },
     Propose { ballot: Ballot, slot: Slot, value: ValueId, quorum: PeerSet, commands: Commands<'a> },
     Accept { vote: VoteSeen },
+    RemoteVote { voter: NodeId, grant: u64, vote: VoteSeen },
+    RegionClosed { ballot: Ballot, grant: u64, first: Slot, votes: Votes<'a> },
     Decide { slot: Slot, value: ValueId },
     Leader { ballot: Ballot },
     StepDown { ballot: Ballot },
@@ -138,13 +140,7 @@ impl<'a> ProtocolStep<'a> {
                 quorum: PeerSet(fields.u64()?),
                 commands: Commands::read(fields)?,
             },
-            4 => ProtocolStep::Accept {
-                vote: VoteSeen {
-                    slot: slot(fields)?,
-                    ballot: ballot(fields)?,
-                    value: ValueId(fields.u64()?),
-                },
-            },
+            4 => ProtocolStep::Accept { vote: vote(fields)? },
             5 => ProtocolStep::Decide { slot: slot(fields)?, value: ValueId(fields.u64()?) },
             6 => ProtocolStep::Leader { ballot: ballot(fields)? },
             7 => ProtocolStep::StepDown { ballot: ballot(fields)? },
@@ -182,11 +178,26 @@ impl<'a> ProtocolStep<'a> {
                 ProtocolStep::StopSign { value: ValueId(fields.u64()?), next: MembersSeen::decode(fields)? }
             }
             20 => ProtocolStep::Configure { members: MembersSeen::decode(fields)? },
+            21 => ProtocolStep::RemoteVote {
+                voter: NodeId(fields.u8()?),
+                grant: fields.u64()?,
+                vote: vote(fields)?,
+            },
+            22 => ProtocolStep::RegionClosed {
+                ballot: ballot(fields)?,
+                grant: fields.u64()?,
+                first: slot(fields)?,
+                votes: Votes::read(fields)?,
+            },
             _ => return Ok(None),
         };
         fields.end()?;
         Ok(Some(step))
     }
+}
+
+fn vote(fields: &mut Reader<'_>) -> Result<VoteSeen, Malformed> {
+    Ok(VoteSeen { slot: slot(fields)?, ballot: ballot(fields)?, value: ValueId(fields.u64()?) })
 }
 
 fn ballot(fields: &mut Reader<'_>) -> Result<Ballot, Malformed> {
@@ -219,6 +230,8 @@ mod tests {
             Observation::Promise { ballot, from: slot, votes: votes.clone() },
             Observation::Propose { ballot, slot, value, quorum: PeerSet(7), commands: commands.clone() },
             Observation::Accept { vote: vote(8) },
+            Observation::RemoteVote { voter: NodeId(2), grant: 6, vote: vote(8) },
+            Observation::RegionClosed { ballot, grant: 6, first: slot, votes: votes.clone() },
             Observation::Decide { slot, value },
             Observation::Leader { ballot },
             Observation::StepDown { ballot },
@@ -248,6 +261,12 @@ mod tests {
                     Observation::Propose { ballot, slot, value, quorum, commands: commands.iter().collect() }
                 }
                 ProtocolStep::Accept { vote } => Observation::Accept { vote },
+                ProtocolStep::RemoteVote { voter, grant, vote } => {
+                    Observation::RemoteVote { voter, grant, vote }
+                }
+                ProtocolStep::RegionClosed { ballot, grant, first, votes } => {
+                    Observation::RegionClosed { ballot, grant, first, votes: votes.iter().collect() }
+                }
                 ProtocolStep::Decide { slot, value } => Observation::Decide { slot, value },
                 ProtocolStep::Leader { ballot } => Observation::Leader { ballot },
                 ProtocolStep::StepDown { ballot } => Observation::StepDown { ballot },

@@ -94,6 +94,19 @@ impl ObservationBuilder {
         })
     }
 
+    pub(crate) fn remote_vote(self, voter: u8, slot: u64, ballot: Ballot, value: u64) -> Observed {
+        self.observed(Observation::RemoteVote {
+            voter: NodeId(voter),
+            grant: 5,
+            vote: votes(&[(slot, ballot, value)])[0],
+        })
+    }
+
+    /// The closing of a region without votes.
+    pub(crate) fn region_closed(self, ballot: Ballot, grant: u64) -> Observed {
+        self.observed(Observation::RegionClosed { ballot, grant, first: Slot(0), votes: Vec::new() })
+    }
+
     pub(crate) fn decide(self, slot: u64, value: u64) -> Observed {
         self.observed(Observation::Decide { slot: Slot(slot), value: ValueId(value) })
     }

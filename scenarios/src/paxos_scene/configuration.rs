@@ -8,10 +8,10 @@ use seedfast_core::journal::frame::HEADER;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::paxos::wire::least_frame_limit;
 use seedfast_core::paxos::{Config, FIRST_VERSION};
-use seedfast_core::{Duration, Geometry, NodeId};
+use seedfast_core::{Duration, Geometry, Media, NodeId};
 use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
-use seedfast_sim::Schedule;
+use seedfast_sim::{Formatted, Schedule};
 
 /// Size of a journal segment, in bytes. A small journal has segments of half this size.
 const SEGMENT: u64 = 16 << 10;
@@ -83,6 +83,14 @@ pub fn device_of(workload: &Workload, node: NodeId) -> Geometry {
     }
     let sector = |size: u64| if workload.sector >= size { 4096 } else { 512 };
     Geometry { alignment: sector(1), atomic: sector(2), ..Geometry::disk(capacity) }
+}
+
+/// Returns the empty second device of node `node`, if it has a region for one-sided accepts.
+pub(super) fn region_of(workload: &Workload, node: NodeId) -> Formatted {
+    let has = |nodes: u64| nodes >> node.0 & 1 == 1;
+    let media = if has(workload.persistent_regions) { Media::Nvm } else { Media::Memory };
+    let geometry = Geometry { media, ..Geometry::nvm(workload.region_kib << 10) };
+    has(workload.regions).then_some((geometry, Vec::new())).into_iter().collect()
 }
 
 /// Returns the configuration of a group of `nodes` replicas: the server's defaults, except for what the workload sets.

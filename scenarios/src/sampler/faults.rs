@@ -192,10 +192,9 @@ pub fn degrade(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
 /// Drops all messages of one kind.
 pub fn starve(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
     let at = time(draw, when);
-    // The kinds of leases come last, and are not sent without them.
-    let sent =
-        if sketch.workload.clock_drift > 0 { kind::ALL.len() } else { usize::from(kind::LEASE_GRANT.0) - 1 };
-    let (message, _) = draw.one_of(&kind::ALL[..sent]);
+    // The kinds of leases are not sent without them. Those after them are starved by `rdma.rs`.
+    let last = if sketch.workload.clock_drift > 0 { kind::READ_INDEX } else { kind::TAKE_OVER };
+    let (message, _) = draw.one_of(&kind::ALL[..usize::from(last.0)]);
     let to = draw.percent(50).then(|| draw.node(sketch.nodes));
     sketch.fault(at, Fault::Starve { message: message.0, to, lasts: draw.between(100, 1_500) * MILLI });
 }

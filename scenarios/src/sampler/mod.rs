@@ -14,13 +14,16 @@ pub mod generic;
 pub mod impaired;
 pub mod media;
 pub mod operator;
+pub mod rdma;
 
 use crate::deadlines::Deadlines;
 use crate::paxos_scene;
 use crate::workload::{self, Workload};
 use seedfast_core::random::{Random, mix};
 use seedfast_core::transport::Limits;
-use seedfast_sim::{Clock, Disk, Fault, Impairment, Nanos, Network, Plan, Schedule, Target, Timed, Turns};
+use seedfast_sim::{
+    Clock, Disk, Fault, Impairment, Nanos, Network, Plan, Rdma, Schedule, Target, Timed, Turns,
+};
 
 /// A microsecond in nanoseconds.
 pub const MICRO: Nanos = 1_000;
@@ -104,6 +107,8 @@ pub struct Sketch {
     pub network: Network,
     /// The properties of every device.
     pub disk: Disk,
+    /// The properties of one-sided RDMA.
+    pub rdma: Rdma,
     /// How inputs are gathered into bursts.
     pub turns: Turns,
     /// The clocks at the beginning of the run.
@@ -136,6 +141,7 @@ impl Sketch {
             frame_limit: Limits::default().frame,
             network: environment::calm_network(),
             disk: environment::calm_disk(),
+            rdma: Rdma::default(),
             turns: Turns::default(),
             clocks: Vec::new(),
             faults: Vec::new(),
@@ -199,6 +205,7 @@ impl Sketch {
             frame_limit: self.frame_limit,
             network: self.network,
             disk: self.disk,
+            rdma: self.rdma,
             turns: self.turns,
             clocks: self.clocks,
             faults: self.faults,

@@ -229,6 +229,9 @@ impl StoryScene {
                 raise(&mut self.nodes[index], vote.ballot);
                 self.add_event(by, format!("accepts slot {} under {}", vote.slot, vote.ballot));
             }
+            ProtocolStep::RemoteVote { voter, vote, .. } => {
+                self.add_event(by, format!("counts its write to {voter} as a vote at slot {}", vote.slot));
+            }
             ProtocolStep::Decide { slot, .. } => {
                 self.add_event(by, format!("learns that slot {slot} is decided"))
             }
@@ -278,7 +281,10 @@ impl StoryScene {
                 by,
                 format!("enters configuration {} of {:?}", members.epoch, numbers(members.voters)),
             ),
-            ProtocolStep::Ask { .. } | ProtocolStep::Refused { .. } | ProtocolStep::Durable { .. } => {}
+            ProtocolStep::Ask { .. }
+            | ProtocolStep::Refused { .. }
+            | ProtocolStep::Durable { .. }
+            | ProtocolStep::RegionClosed { .. } => {}
         }
     }
 }

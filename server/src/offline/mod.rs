@@ -64,7 +64,8 @@ fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
         let identity = archive.identity.clone();
         return Ok(InspectedJournal::new(path, Box::new(archive), Some(identity)));
     }
-    if !path.is_dir() {
+    // A path that does not exist gets the message of `serve`: a loss of power may have undone a `format`.
+    if !path.is_dir() && !matches!(path.try_exists(), Ok(false)) {
         let source = LockedFile::open(path).map_err(usage)?;
         return Ok(InspectedJournal::new(path, Box::new(source), None));
     }

@@ -1,10 +1,11 @@
-//! Who may connect: certificates for peers, TLS and passwords for clients (`docs/server.md`, "Security").
+//! Who may connect: certificates or a secret for peers, TLS and passwords for clients (`docs/server.md`, "Security").
 //!
 //! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.
 
 mod peer_transport;
 mod runtime;
+mod secret;
 mod stream;
 
 use crate::access::{
@@ -19,6 +20,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
+use secret::SHORTEST_SECRET;
 use seedfast_core::runtime::{Stream, read, write_all};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -44,6 +46,9 @@ pub(crate) struct SecurityOptions {
     /// The private key of --peer-cert
     #[arg(long, value_name = "PEM", requires = "peer_ca")]
     peer_key: Option<PathBuf>,
+    /// Instead of certificates: peers prove that they know a secret in this file, and send their data unencrypted
+    #[arg(long, value_name = "FILE", conflicts_with = "peer_ca")]
+    peer_secret_file: Option<PathBuf>,
     /// This replica's certificate for clients, which must use TLS then
     #[arg(long, value_name = "PEM", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
@@ -74,6 +79,7 @@ struct Secrets {
     to_peers: Option<Arc<ClientConfig>>,
     from_clients: Option<Arc<ServerConfig>>,
     passwords: Option<Vec<String>>,
+    peer_secrets: Option<Vec<String>>,
 }
 
 /// The last valid contents of the files. Connections that are open keep those with which they began.
@@ -121,16 +127,29 @@ impl SecurityOptions {
         Ok(credentials)
     }
 
+    pub(crate) fn has_peer_tls(&self) -> bool {
+        self.peer_ca.is_some()
+    }
+
     fn contents(&self) -> Vec<Option<Vec<u8>>> {
-        let SecurityOptions { peer_ca, peer_cert, peer_key, tls_cert, tls_key, password_file, insecure: _ } =
-            self;
-        let files = [peer_ca, peer_cert, peer_key, tls_cert, tls_key, password_file];
+        let SecurityOptions {
+            peer_ca,
+            peer_cert,
+            peer_key,
+            peer_secret_file,
+            tls_cert,
+            tls_key,
+            password_file,
+            insecure: _,
+        } = self;
+        let files = [peer_ca, peer_cert, peer_key, peer_secret_file, tls_cert, tls_key, password_file];
         files.into_iter().flatten().map(|path| std::fs::read(path).ok()).collect()
     }
 
     fn load(&self) -> Result<Secrets, String> {
         let passwords = self.password_file.as_deref().map(read_passwords).transpose()?;
-        let mut secrets = Secrets { passwords, ..Secrets::default() };
+        let peer_secrets = self.peer_secret_file.as_deref().map(read_peer_secrets).transpose()?;
+        let mut secrets = Secrets { passwords, peer_secrets, ..Secrets::default() };
         let unusable = |certificate: &Path, why| {
             format!("{} cannot be used with its key ({why}): check both files", certificate.display())
         };
@@ -178,7 +197,9 @@ impl SecurityOptions {
             return Ok(());
         }
         let (whom, flags) = match audience {
-            Audience::Peers if self.peer_ca.is_none() => ("peers", "--peer-ca, --peer-cert and --peer-key"),
+            Audience::Peers if self.peer_ca.is_none() && self.peer_secret_file.is_none() => {
+                ("peers", "--peer-secret-file, or --peer-ca, --peer-cert and --peer-key")
+            }
             Audience::Clients if self.password_file.is_none() => ("clients", "--password-file"),
             Audience::Clients if self.tls_cert.is_none() => {
                 warn!(
@@ -205,6 +226,17 @@ impl SecurityOptions {
 fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     builder.expect("the default provider has the default versions")
+}
+
+fn read_peer_secrets(path: &Path) -> Result<Vec<String>, String> {
+    let secrets = read_passwords(path)?;
+    if secrets.iter().any(|secret| secret.len() < SHORTEST_SECRET) {
+        return Err(format!(
+            "{} has a secret of less than {SHORTEST_SECRET} bytes: create one with `openssl rand -hex 32`",
+            path.display()
+        ));
+    }
+    Ok(secrets)
 }
 
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {

@@ -56,6 +56,9 @@ impl Listener for SecureListener {
         let accepted =
             self.listeners.iter_mut().map(|listener| listener.poll_accept(cx)).find(Poll::is_ready);
         let socket = ready!(accepted.unwrap_or(Poll::Pending))?;
+        if let (Audience::Peers, Some(secrets)) = (self.audience, &self.credentials.current().peer_secrets) {
+            return Poll::Ready(Ok(SecureStream::with_secret(socket, secrets, true)));
+        }
         let config = match self.audience {
             Audience::Peers => self.credentials.current().from_peers.clone(),
             Audience::Clients => self.credentials.current().from_clients.clone(),
@@ -81,6 +84,9 @@ impl Runtime for SecureRuntime {
 
     async fn connect(&self, address: &str) -> Result<SecureStream, Error> {
         let socket = self.rdma.connect(&self.real, address).await?;
+        if let Some(secrets) = &self.credentials.current().peer_secrets {
+            return Ok(SecureStream::with_secret(socket, secrets, false));
+        }
         let config = self.credentials.current().to_peers.clone();
         let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;
         Ok(SecureStream::new(socket, tls.map(Into::into)))

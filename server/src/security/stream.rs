@@ -1,5 +1,7 @@
-//! A stream that may have TLS around it. Reads drive the handshake; what is written before its end waits for it.
+//! A stream that may have TLS around it, or begin with the proof of a secret. Reads drive either handshake; what is
+//! written before its end waits for it.
 
+use super::secret::SecretHandshake;
 use rustls::Connection;
 use seedfast_core::runtime::{Ends, Error, Stream};
 use seedfast_runtime_real::RealStream;
@@ -17,6 +19,16 @@ const WARNINGS: Duration = Duration::from_secs(5);
 pub(crate) struct SecureStream {
     socket: RealStream,
     tls: Option<Box<TlsState>>,
+    /// The exchange of proofs, until the other end has proven itself.
+    unproven: Option<Box<UnprovenState>>,
+}
+
+struct UnprovenState {
+    handshake: SecretHandshake,
+    /// The beginning of the next message.
+    received: Vec<u8>,
+    /// What was written meanwhile.
+    held: Vec<u8>,
 }
 
 struct TlsState {
@@ -36,7 +48,39 @@ impl SecureStream {
             tls.send(&mut socket);
             tls
         });
-        SecureStream { socket, tls }
+        SecureStream { socket, tls, unproven: None }
+    }
+
+    /// Creates a stream that carries no data until both ends have proven that they know one of `secrets`.
+    pub(super) fn with_secret(mut socket: RealStream, secrets: &[String], is_listener: bool) -> Self {
+        let (handshake, mut first) =
+            SecretHandshake::new(secrets, seedfast_runtime_real::entropy(), is_listener);
+        socket.write(&mut first);
+        let unproven = Some(Box::new(UnprovenState { handshake, received: Vec::new(), held: Vec::new() }));
+        SecureStream { socket, tls: None, unproven }
+    }
+
+    fn poll_proven(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        while let Some(UnprovenState { handshake, received, held }) = self.unproven.as_deref_mut() {
+            let missing = handshake.expected() - received.len();
+            if missing > 0 {
+                if ready!(self.socket.poll_read(cx, received, missing))? == 0 {
+                    return Poll::Ready(Err(Error::Broken));
+                }
+                continue;
+            }
+            let refusal =
+                "a peer did not prove the secret: check that all replicas have the same --peer-secret-file";
+            let (mut reply, is_proven) =
+                handshake.receive(received).map_err(|_| failed(&self.socket, refusal))?;
+            received.clear();
+            if is_proven {
+                reply.append(held);
+                self.unproven = None;
+            }
+            self.socket.write(&mut reply);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -60,19 +104,19 @@ impl TlsState {
         self.received.shrink_to(CHUNK);
         let result = self.connection.process_new_packets();
         self.send(socket);
-        Poll::Ready(result.map(|_| taken > 0).map_err(|why| failed(socket, &why)))
+        let explain = |why| {
+            format!("a TLS connection failed ({why}): check that both ends use TLS, and their certificates")
+        };
+        Poll::Ready(result.map(|_| taken > 0).map_err(|why| failed(socket, &explain(why))))
     }
 }
 
-fn failed(socket: &RealStream, why: &rustls::Error) -> Error {
+fn failed(socket: &RealStream, why: &str) -> Error {
     thread_local!(static WARNED: Cell<Option<Instant>> = const { Cell::new(None) });
     if WARNED.get().is_none_or(|at| at.elapsed() >= WARNINGS) {
         WARNED.set(Some(Instant::now()));
         let (with, at) = socket.ends().map(|ends| (ends.peer, ends.local)).unzip();
-        warn!(
-            with,
-            at, "a TLS connection failed ({why}): check that both ends use TLS, and their certificates"
-        );
+        warn!(with, at, "{why}");
     }
     Error::Broken
 }
@@ -84,6 +128,7 @@ impl Stream for SecureStream {
         into: &mut Vec<u8>,
         most: usize,
     ) -> Poll<Result<usize, Error>> {
+        ready!(self.poll_proven(cx))?;
         let Some(tls) = &mut self.tls else { return self.socket.poll_read(cx, into, most) };
         let mut count = 0;
         while count < most {
@@ -111,6 +156,9 @@ impl Stream for SecureStream {
     }
 
     fn write(&mut self, bytes: &mut Vec<u8>) {
+        if let Some(unproven) = &mut self.unproven {
+            return unproven.held.append(bytes);
+        }
         let Some(tls) = &mut self.tls else { return self.socket.write(bytes) };
         // This fails only if the keys are used up. No later bytes may follow the gap.
         if tls.connection.writer().write_all(bytes).is_err() {

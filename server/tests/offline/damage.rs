@@ -87,7 +87,7 @@ fn other_files_are_distinguished_from_damaged_journals() {
     (newer[12], newer[512 + 12]) = (2, 2);
     inspect(&newer).ended(2).with("NewerFormat").with("start a newer program");
     let place = TestDirectory::new();
-    run("inspect {}", &[&place.path("nothing")]).ended(2).with("No such file");
+    run("inspect {}", &[&place.path("nothing")]).ended(2).with("does not exist");
     run("inspect {}", &[&place.0]).ended(2).with("is empty");
 }
 

@@ -1,6 +1,8 @@
 //! Decodes a trace into typed events, for display, for diagrams, and to find the first event that differs.
 
-use super::event::{Actor, Event, EventKind, ImageWrite, SendOutcome, TracedStep, TurnCause};
+use super::event::{
+    Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,
+};
 use super::{MAGIC, fate, stop, tag};
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::{Geometry, Incarnation, Instant, Media, Now, OperationId, Range, WallTime};
@@ -87,6 +89,11 @@ impl<'a> TraceReader<'a> {
 
     fn op(&mut self) -> Result<OperationId, Malformed> {
         Ok(OperationId { incarnation: Incarnation(self.fields.u32()?), number: self.fields.u32()? })
+    }
+
+    /// Reads a byte that is an index into `values`.
+    fn one_of<T: Copy, const N: usize>(&mut self, values: [T; N]) -> Result<T, Malformed> {
+        values.get(usize::from(self.fields.u8()?)).copied().ok_or(Malformed)
     }
 
     fn range(&mut self) -> Result<Range, Malformed> {
@@ -234,7 +241,12 @@ impl<'a> TraceReader<'a> {
                 EventKind::Respond { connection, sent: self.sent(message, 255)?, bytes }
             }
             tag::OBSERVE => EventKind::Observe { kind: self.fields.u8()?, bytes: self.fields.block()? },
-            tag::UNSUPPORTED => EventKind::Unsupported { op: self.op()? },
+            tag::REMOTE => {
+                use RemoteAction::{Grant, Revoke, Write, WriteAndFlush};
+                let (op, action) = (self.op()?, self.one_of([Grant, Revoke, Write, WriteAndFlush])?);
+                let (peer, region, range) = (self.fields.u8()?, self.fields.u32()?, self.range()?);
+                EventKind::Remote { op, action, peer, region, range, bytes: self.fields.block()? }
+            }
             tag::PEER => {
                 let (node, known) = (self.fields.u8()?, self.fields.u8()? != 0);
                 let address = self.fields.block()?;
@@ -326,6 +338,12 @@ impl<'a> TraceReader<'a> {
                     _ => EventKind::Vanished { device, op, step },
                 };
                 (Actor::Node(node), op.incarnation.0, what)
+            }
+            tag::PLACED => {
+                let (node, incarnation) = (self.fields.u8()?, self.fields.u32()?);
+                let (from, op) = (self.fields.u8()?, self.op()?);
+                let placement = self.one_of([Placement::Part, Placement::Whole, Placement::Durable])?;
+                (Actor::Node(node), incarnation, EventKind::Placed { from, op, placement })
             }
             tag::VERDICT => {
                 (Actor::World, 0, EventKind::Verdict { invariant: self.text()?, what: self.text()? })

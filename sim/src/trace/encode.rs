@@ -3,12 +3,12 @@
 mod clients;
 mod fields;
 
-use super::{MAGIC, TraceSink, tag};
+use super::{MAGIC, Placement, RemoteAction, TraceSink, tag};
 use crate::disk::SurvivingWrite;
 use fields::{Fields, TraceBuffer};
 use seedfast_core::{
     Completion, Durability, Failure, GroupId, Input, Kind, Media, Now, ObservationKind, OperationId, PeerSet,
-    Step,
+    Range, Step,
 };
 use std::ops::ControlFlow;
 use xxhash_rust::xxh3::Xxh3Default;
@@ -313,10 +313,43 @@ impl Trace {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// A process requests an operation that this world does not support.
-    pub(crate) fn unsupported(&mut self, op: OperationId) {
-        let mut fields = self.record::<16>(tag::UNSUPPORTED);
+    /// A process starts a one-sided operation.
+    pub(crate) fn remote(
+        &mut self,
+        op: OperationId,
+        action: RemoteAction,
+        peer: u8,
+        region: u32,
+        range: Range,
+        bytes: &[u8],
+    ) {
+        let mut fields = self.record::<32>(tag::REMOTE);
         fields.op(op);
+        fields.u8(action as u8);
+        fields.u8(peer);
+        fields.u32(region);
+        fields.u64(range.at);
+        fields.u64(range.length);
+        fields.end();
+        self.block(bytes);
+    }
+
+    /// A one-sided write of `from` has an effect on the memory of `node`, in this incarnation of it.
+    pub(crate) fn placed(
+        &mut self,
+        at: u64,
+        node: (u8, u32),
+        from: u8,
+        op: OperationId,
+        placement: Placement,
+    ) {
+        let mut fields = self.record::<32>(tag::PLACED);
+        fields.u64(at);
+        fields.u8(node.0);
+        fields.u32(node.1);
+        fields.u8(from);
+        fields.op(op);
+        fields.u8(placement as u8);
         fields.end();
     }
 

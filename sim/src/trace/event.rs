@@ -96,10 +96,29 @@ pub enum EventKind<'a> {
         /// The encoded observation.
         bytes: &'a [u8],
     },
-    /// Output: an operation that this world does not support and therefore fails.
-    Unsupported {
+    /// Output: a one-sided operation.
+    Remote {
         /// Identifier of the operation.
         op: OperationId,
+        /// The kind of the operation.
+        action: RemoteAction,
+        /// The node that is written to or that may write; for a revocation, the node itself.
+        peer: u8,
+        /// The name of the region.
+        region: u32,
+        /// The range of the device that is granted, or that of the region that is written.
+        range: Range,
+        /// The bytes of a write.
+        bytes: &'a [u8],
+    },
+    /// A one-sided write had an effect on the node's memory.
+    Placed {
+        /// The node that wrote.
+        from: u8,
+        /// Identifier of the write at that node.
+        op: OperationId,
+        /// How much of it is there now.
+        placement: Placement,
     },
     /// Output: the address of a peer.
     Peer {
@@ -231,6 +250,30 @@ pub enum EventKind<'a> {
         /// Description of the violation.
         what: &'a str,
     },
+}
+
+/// The kind of a one-sided operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RemoteAction {
+    /// Allows a peer to write.
+    Grant = 0,
+    /// Ends a grant.
+    Revoke = 1,
+    /// Writes to a peer.
+    Write = 2,
+    /// Writes to a peer, and makes the bytes durable if the peer can.
+    WriteAndFlush = 3,
+}
+
+/// How much of a one-sided write is in the memory of its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// Any subset of its words.
+    Part = 0,
+    /// All of it, visibly.
+    Whole = 1,
+    /// All of it, durably.
+    Durable = 2,
 }
 
 /// The input that caused a turn.

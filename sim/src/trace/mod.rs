@@ -10,7 +10,9 @@ mod show;
 mod sink;
 
 pub use decode::TraceReader;
-pub use event::{Actor, Event, EventKind, ImageWrite, SendOutcome, TracedStep, TurnCause};
+pub use event::{
+    Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,
+};
 pub use sink::{Compare, File, Memory, NoTrace, TraceSink};
 
 /// The first eight bytes of every trace; the last one is the version of the format.
@@ -35,9 +37,9 @@ pub(crate) mod tag {
     pub(crate) const READ: u8 = 0x23;
     pub(crate) const RESPOND: u8 = 0x24;
     pub(crate) const OBSERVE: u8 = 0x25;
-    pub(crate) const UNSUPPORTED: u8 = 0x26;
     pub(crate) const PEER: u8 = 0x27;
     pub(crate) const HALT: u8 = 0x28;
+    pub(crate) const REMOTE: u8 = 0x29;
     pub(crate) const STOPPED: u8 = 0x30;
     pub(crate) const FAULT: u8 = 0x31;
     pub(crate) const FAULT_ENDED: u8 = 0x32;
@@ -46,6 +48,7 @@ pub(crate) mod tag {
     pub(crate) const WRITE_LANDED: u8 = 0x35;
     pub(crate) const DURABLE: u8 = 0x36;
     pub(crate) const VANISHED: u8 = 0x37;
+    pub(crate) const PLACED: u8 = 0x38;
     pub(crate) const CLIENT_START: u8 = 0x40;
     pub(crate) const CLIENT_RESPONSE: u8 = 0x41;
     pub(crate) const CLIENT_CLOSED: u8 = 0x42;

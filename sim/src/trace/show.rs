@@ -1,6 +1,6 @@
 //! Formats each event as one aligned line.
 
-use super::event::{Actor, Event, EventKind, SendOutcome, TracedStep, TurnCause};
+use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use core::fmt;
 use seedfast_core::OperationId;
 
@@ -137,7 +137,20 @@ impl fmt::Display for EventKind<'_> {
             EventKind::Observe { kind, bytes } => {
                 write!(f, "  observe     kind {kind}, {}", ShownBytes(bytes))
             }
-            EventKind::Unsupported { op } => write!(f, "  unsupported {}", ShownOperation(*op)),
+            EventKind::Remote { op, action, peer, region, range, .. } => {
+                let (op, end) = (ShownOperation(*op), range.at.saturating_add(range.length));
+                let at = format_args!("region {region} at {}..{end}", range.at);
+                match action {
+                    RemoteAction::Grant => write!(f, "  grant       {op} to n{peer} {at}"),
+                    RemoteAction::Revoke => write!(f, "  revoke      {op} region {region}"),
+                    RemoteAction::Write => write!(f, "  remote      {op} to n{peer} {at}"),
+                    RemoteAction::WriteAndFlush => write!(f, "  remote      {op} to n{peer} {at}, flushed"),
+                }
+            }
+            EventKind::Placed { from, op, placement } => {
+                let how = ["in part", "whole", "durably"][*placement as usize];
+                write!(f, "placed        {} of n{from} {how}", ShownOperation(*op))
+            }
             EventKind::Peer { node, address } => match address {
                 Some(address) => {
                     write!(f, "  peer        n{node} is at {}", String::from_utf8_lossy(address))

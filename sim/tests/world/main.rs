@@ -12,4 +12,5 @@ mod media_mix;
 mod network_faults;
 mod nvm;
 mod process_faults;
+mod rdma;
 mod wal;

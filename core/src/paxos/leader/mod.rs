@@ -5,6 +5,7 @@ mod closing;
 mod heartbeat;
 mod lease;
 mod propose;
+mod remote;
 mod transfer;
 mod upgrade;
 
@@ -26,6 +27,7 @@ use alloc::vec::Vec;
 use closing::ChangePhase;
 use lease::{LeaderLease, PeerLease};
 pub(crate) use propose::FRAME_BYTES;
+use remote::RemoteRing;
 use transfer::LeaderTransfer;
 use upgrade::PendingUpgrade;
 
@@ -83,6 +85,8 @@ struct PeerProgress {
     /// The highest heartbeat round that this peer has confirmed.
     round: u64,
     lease: PeerLease,
+    /// The latest ring that this peer has offered for one-sided accepts.
+    ring: Option<RemoteRing>,
 }
 
 /// Why a leader gives up its leadership although no higher ballot was promised.
@@ -136,6 +140,7 @@ impl Leader {
             last_reply: now.monotonic,
             round: FIRST_ROUND,
             lease: PeerLease::default(),
+            ring: None,
         };
         let timers = [(Timer::Heartbeat, config.heartbeat), (Timer::Retransmit, config.retransmit)];
         let mut leader = Leader {
@@ -300,8 +305,7 @@ impl Leader {
     /// under another ballot does not count, even if it is for the same value. This node's own vote need not be among
     /// them.
     fn count_vote(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, from: NodeId, slot: Slot) {
-        let (me, voters) = (acceptor.me, acceptor.config.voters);
-        let majority = voters.majority();
+        let (me, majority) = (acceptor.me, acceptor.config.voters.majority());
         let Some(cell) = acceptor.log.get_mut(slot).filter(|cell| cell.ballot == self.ballot) else { return };
         let is_new = !cell.acks.contains(from);
         cell.acks = cell.acks.with(from);
@@ -310,10 +314,18 @@ impl Leader {
             let took = turn.now.monotonic.since(cell.proposed);
             self.device.others_voted(turn.now, slot, took, cell.acks.contains(me));
         }
-        if cell.acks.len() < majority || cell.chosen.is_some() {
+        Self::decide_with_quorum(acceptor, turn, slot);
+    }
+
+    /// Decides `slot` if a quorum has voted for this leader's proposal, by replies or in their regions.
+    #[inline]
+    fn decide_with_quorum(acceptor: &mut Acceptor, turn: &mut Turn<'_>, slot: Slot) {
+        let (voters, Some(cell)) = (acceptor.config.voters, acceptor.log.get(slot)) else { return };
+        let votes = PeerSet(cell.acks.0 | cell.remote.0);
+        if votes.len() < voters.majority() || cell.chosen.is_some() {
             return;
         }
-        ensures!("I10", cell.acks.and(voters) == cell.acks, "{:?} are not all voters", cell.acks);
+        ensures!("I10", votes.and(voters) == votes, "{votes:?} are not all voters");
         // No message announces the decision. The next accept or heartbeat carries it as the commit index, and until
         // then no client waits for a follower.
         let value = cell.vote.clone();

@@ -247,14 +247,22 @@ impl Leader {
             return;
         }
         let mut slots = core::mem::take(&mut self.unsent);
-        self.send_accepts(acceptor, turn, acceptor.config.voters, &slots);
+        let written = self.write_accepts(acceptor, turn, &slots);
+        let others = PeerSet(acceptor.config.voters.0 & !written.0);
+        self.send_accepts(acceptor, turn, others, &slots);
         slots.clear();
         self.unsent = slots;
     }
 
     /// Sends this leader's proposals for `slots` to `to`, in as few frames as their sizes allow. Each frame also
     /// carries the commit index, so that followers learn of decisions without further messages while clients are busy.
-    fn send_accepts(&self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, to: PeerSet, slots: &[Slot]) {
+    pub(super) fn send_accepts(
+        &self,
+        acceptor: &mut Acceptor,
+        turn: &mut Turn<'_>,
+        to: PeerSet,
+        slots: &[Slot],
+    ) {
         let (ballot, commit) = (self.ballot, acceptor.log.decided());
         let mut entries = core::mem::take(&mut acceptor.entries);
         let empty = Filling::new(FRAME_BYTES, acceptor.frame_limit);
@@ -306,7 +314,9 @@ impl Leader {
                 // A proposal is lost only if the peer has confirmed a later heartbeat. Otherwise it may still wait in
                 // front of a slow link, and copies would make this queue longer.
                 let reached = self.peers.iter().filter(|peer| peer.round > cell.round).map(|peer| peer.node);
-                let to: PeerSet = reached.filter(|node| !cell.acks.contains(*node)).collect();
+                let to: PeerSet = reached
+                    .filter(|node| !cell.acks.contains(*node) && !cell.remote.contains(*node))
+                    .collect();
                 if !to.is_empty() {
                     // The wait doubles: copies of large values must not load slow acceptors even more.
                     cell.patience = cell.patience.times(2).min(config.election_max.times(4));

@@ -4,8 +4,8 @@ use super::entries::Entry;
 use super::fields::BodyReader;
 use super::{
     Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
-    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotOffer,
-    SnapshotPiece, TakeOver, Volunteer,
+    Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
+    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -73,6 +73,12 @@ impl fmt::Display for Message {
             }
             Message::ReadIndex(ReadIndex { ballot, commit, .. }) => {
                 write!(f, "read-index ballot={ballot} commit={commit}")
+            }
+            Message::RegionOffer(RegionOffer { ballot, number, until, below, .. }) => {
+                write!(f, "region-offer ballot={ballot} grant={number} until={until} below={below}")
+            }
+            Message::RegionBroken(RegionBroken { ballot, number }) => {
+                write!(f, "region-broken ballot={ballot} grant={number}")
             }
             Message::Learn(Learn { decided, entries }) => {
                 write!(f, "learn decided={decided} slots=")?;

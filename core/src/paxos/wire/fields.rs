@@ -3,8 +3,8 @@
 use super::entries::{ENTRY, Entry};
 use super::messages::{
     Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Nominate,
-    PreVote, PreVoteReply, Prepare, Promise, ReadIndex, Reject, SnapshotName, SnapshotOffer, SnapshotPiece,
-    TakeOver, Volunteer,
+    PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject, SnapshotName,
+    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
@@ -63,6 +63,8 @@ fields!(TakeOver { ballot, commit, expires });
 fields!(LeaseGrant { ballot, round, nanos, clock });
 fields!(LeaseRelease { ballot, round });
 fields!(ReadIndex { ballot, commit, clock });
+fields!(RegionOffer { ballot, number, region, key, ring, until, below });
+fields!(RegionBroken { ballot, number });
 fields!(SnapshotName { slot, bytes, checksum });
 fields!(Entry { slot, ballot, id, value });
 fields!(Ballot { 0 });

@@ -8,6 +8,7 @@ use super::fields::{BodyReader, WireField};
 use crate::buffer::Buffer;
 use crate::codec::Malformed;
 use crate::id::Kind;
+use crate::journal::layout::GRAIN;
 use crate::paxos::{Ballot, Slot};
 use alloc::vec::Vec;
 
@@ -76,6 +77,8 @@ messages! {
     18, LEASE_GRANT, "lease-grant" => LeaseGrant(LeaseGrant);
     19, LEASE_RELEASE, "lease-release" => LeaseRelease(LeaseRelease);
     20, READ_INDEX, "read-index" => ReadIndex(ReadIndex);
+    21, REGION_OFFER, "region-offer" => RegionOffer(RegionOffer);
+    22, REGION_BROKEN, "region-broken" => RegionBroken(RegionBroken);
 }
 
 /// Asks whether the receiver would promise a ballot.
@@ -294,6 +297,34 @@ pub struct ReadIndex {
     pub clock: u64,
 }
 
+/// Lets the leader write its accepts into a ring in the sender's memory. Later offers of the same grant raise the limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RegionOffer {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The number of the grant, which is higher than those of the sender's earlier ones.
+    pub number: u64,
+    /// The name of the region for the runtime.
+    pub region: u32,
+    /// The seed of the checksums of records.
+    pub key: u64,
+    /// The size of the ring in bytes.
+    pub ring: u32,
+    /// The position up to which the leader may write. Positions begin at 0 and never wrap.
+    pub until: u64,
+    /// The first slot that the leader must not write.
+    pub below: Slot,
+}
+
+/// A write into the receiver's region failed, so the leader needs a new grant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RegionBroken {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// The number of the grant.
+    pub number: u64,
+}
+
 /// The name of a snapshot, which follows from its contents: replicas that took a snapshot at the same slot have the
 /// same bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -320,6 +351,9 @@ impl Message {
             Message::Fetch(Fetch { name, offset, until }) => offset < until && until <= name.bytes,
             Message::Piece(SnapshotPiece { name, offset, ref bytes }) => {
                 (1..=name.bytes.saturating_sub(offset)).contains(&(bytes.len() as u64))
+            }
+            Message::RegionOffer(RegionOffer { ring, .. }) => {
+                ring > 0 && u64::from(ring).is_multiple_of(GRAIN)
             }
             _ => true,
         }

@@ -298,6 +298,10 @@ impl<R: Runtime> Endpoint for Mesh<R> {
         }
     }
 
+    fn address_of(&self, node: NodeId) -> Option<String> {
+        self.shared.state.borrow().peer(node).map(|peer| peer.address.clone())
+    }
+
     fn reclaim(&mut self, out: &mut Outbox) {
         self.shared.state.borrow_mut().reclaim(out);
     }

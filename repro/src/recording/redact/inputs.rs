@@ -115,6 +115,8 @@ impl Learned<'_> {
             | Message::LeaseGrant(_)
             | Message::LeaseRelease(_)
             | Message::ReadIndex(_)
+            | Message::RegionOffer(_)
+            | Message::RegionBroken(_)
             | Message::Reject(_)
             | Message::Accepted(_)
             | Message::Heartbeat(_)

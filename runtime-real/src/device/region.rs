@@ -1,0 +1,124 @@
+//! Memory that peers write into by RDMA: ordinary memory, or persistent memory behind a DAX device.
+//!
+//! Files on persistent memory do not qualify, because the kernel does not let a card pin their pages.
+
+use super::{explain, open_alone};
+use crate::machine::Machine;
+use crate::rdma::{OneSidedInputs, OpenGrant, QueuedWrite, RegionWriter};
+use crate::sys_nvm::Mapping;
+use seedfast_core::nvm::{self, DirtyLines};
+use seedfast_core::runtime::Error;
+use seedfast_core::storage::{Chain, Completion, Durability, Geometry, Media, Range};
+use seedfast_core::{Buffer, Input, NodeId, OperationId, Output};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::rc::Rc;
+
+/// The beginning of the name of a region. The path of a DAX device follows, or nothing for ordinary memory.
+pub const REGION_PREFIX: &str = "region:";
+/// The size of a region in bytes. DAX devices are mapped in multiples of 2 MiB.
+pub const REGION_BYTES: u64 = 6 << 20;
+
+pub(super) struct RegionDevice {
+    machine: Rc<Machine>,
+    pub(super) memory: Rc<RefCell<Mapping>>,
+    /// The DAX device, which is locked while it is open.
+    file: Option<File>,
+    pub(super) inputs: Rc<OneSidedInputs>,
+    /// The connection to the latest region of each peer.
+    writers: BTreeMap<NodeId, RegionWriter>,
+    /// The regions that this device has granted.
+    granted: Vec<u32>,
+}
+
+/// Opens a DAX device, and maps its beginning.
+fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
+    let found = fs::metadata(path).map_err(|why| explain(path, &why))?;
+    let entry = format!("/sys/dev/char/{}:{}", libc::major(found.rdev()), libc::minor(found.rdev()));
+    let is_dax =
+        fs::read_link(format!("{entry}/subsystem")).is_ok_and(|subsystem| subsystem.ends_with("dax"));
+    if !(found.file_type().is_char_device() && is_dax) {
+        let remedy = "create one with `ndctl create-namespace --mode devdax`";
+        return Err(Error::Invalid(format!("{path} is not a DAX device such as /dev/dax0.0: {remedy}")));
+    }
+    // Bytes beyond its end could be mapped, and the first access would end the process.
+    let size = fs::read_to_string(format!("{entry}/size")).ok().and_then(|size| size.trim().parse().ok());
+    if size < Some(REGION_BYTES) {
+        return Err(Error::Invalid(format!(
+            "{path} has less than {REGION_BYTES} bytes: create a larger one"
+        )));
+    }
+    let (file, ..) = open_alone(path, false)?;
+    let mapping = Mapping::new(&file, REGION_BYTES, path)?;
+    Ok((file, mapping))
+}
+
+impl RegionDevice {
+    pub(super) fn open(machine: &Rc<Machine>, path: &str) -> Result<Self, Error> {
+        let (file, mapping) = match path {
+            "" => (None, Mapping::anonymous(REGION_BYTES).map_err(|why| explain("memory for RDMA", &why))?),
+            path => open_dax(path).map(|(file, mapping)| (Some(file), mapping))?,
+        };
+        let (machine, memory) = (machine.clone(), Rc::new(RefCell::new(mapping)));
+        Ok(RegionDevice {
+            machine,
+            memory,
+            file,
+            inputs: Rc::default(),
+            writers: BTreeMap::new(),
+            granted: Vec::new(),
+        })
+    }
+
+    pub(super) fn geometry(&self) -> Geometry {
+        let media = if self.file.is_some() { Media::Nvm } else { Media::Memory };
+        Geometry { media, ..Geometry::nvm(REGION_BYTES) }
+    }
+
+    pub(super) fn submit(&mut self, op: OperationId, chain: &Chain, durability: Durability) {
+        nvm::run(chain, durability, &mut DirtyLines::default(), &mut *self.memory.borrow_mut());
+        self.inputs.push(Input::Completed { op, result: Completion::Done });
+    }
+
+    pub(super) fn read(&mut self, op: OperationId, range: Range) {
+        let result = Completion::Data(Buffer::from(self.memory.borrow().copy(range)));
+        self.inputs.push(Input::Completed { op, result });
+    }
+
+    /// Carries out a grant, a revocation or a write. `address_of` returns the address of a peer.
+    pub(super) fn one_sided(&mut self, output: &Output, address_of: &dyn Fn(NodeId) -> Option<String>) {
+        let (machine, inputs) = (&self.machine, self.inputs.clone());
+        match *output {
+            Output::Grant { op, to, region, range, .. } => {
+                super::check(&self.geometry(), range.at, range.length);
+                let (memory, is_persistent) = (self.memory.clone(), self.file.is_some());
+                let grant = OpenGrant { to, memory, range, is_persistent, inputs, connection: None };
+                let earlier = machine.grants.borrow_mut().insert(region, grant);
+                assert!(earlier.is_none(), "region {region} was granted twice");
+                self.granted.push(region);
+                self.inputs.push(Input::Completed { op, result: Completion::Done });
+            }
+            Output::Revoke { op, region } => {
+                machine.grants.borrow_mut().remove(&region);
+                self.granted.retain(|granted| *granted != region);
+                inputs.push(Input::Completed { op, result: Completion::Done });
+            }
+            Output::RemoteWrite { op, to, region, at, ref buffer, durability } => {
+                if self.writers.get(&to).is_none_or(|writer| writer.region != region) {
+                    let address = address_of(to).unwrap_or_default();
+                    self.writers.insert(to, RegionWriter::open(machine, inputs, address, region));
+                }
+                self.writers[&to].write(QueuedWrite { op, at, buffer: buffer.clone(), durability });
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Drop for RegionDevice {
+    fn drop(&mut self) {
+        self.machine.grants.borrow_mut().retain(|region, _| !self.granted.contains(region));
+    }
+}
