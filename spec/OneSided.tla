@@ -17,6 +17,7 @@
 (*  - A completion may arrive at any later time.  One with an error has no *)
 (*    effect, and so is no step: its write may stop after any half.        *)
 (*  - The journal keeps a prefix of its records, so Sync may come early.   *)
+(*    But a checkpoint stores the promise without the votes before it.     *)
 (*                                                                         *)
 (* Paper: M. Aguilera and others, "Microsecond Consensus for Microsecond   *)
 (* Applications" (2020), for permissions in place of ballot checks.        *)
@@ -34,6 +35,7 @@ Mistakes == { "none",
     "restart_ignores_region", \* a restart reads only the journal
     "grant_before_durable",   \* the region is granted before the promise is durable
     "released_before_sync",   \* space is released before its vote is in the journal
+    "promise_before_sync",    \* the promise rises before the votes are durable
     "last_half_polled" }      \* a record counts as whole when its end has arrived
 
 ASSUME Bug \in Mistakes
@@ -121,6 +123,7 @@ ReadAgain ==
 \* A prepare, an accept or a heartbeat of a higher ballot, or a campaign of this node.
 Raise(b) ==
     /\ phase = "closed" /\ b > mem.bal
+    /\ disk.vbal = mem.vbal \/ Bug = "promise_before_sync"
     /\ mem' = [mem EXCEPT !.bal = b]
     /\ UNCHANGED <<disk, region, kept, writer, phase, released, counted, promises>>
 
@@ -132,6 +135,10 @@ Vote ==
 
 Sync ==
     /\ disk' = mem
+    /\ UNCHANGED <<mem, region, kept, writer, phase, released, counted, promises>>
+
+Checkpoint ==
+    /\ disk' = [disk EXCEPT !.bal = mem.bal]
     /\ UNCHANGED <<mem, region, kept, writer, phase, released, counted, promises>>
 
 SendPromise ==
@@ -148,7 +155,8 @@ Crash(power) ==
 
 Next ==
     \/ \E h \in Half : Place(h) \/ Evict(h)
-    \/ Complete \/ Grant \/ Read \/ Release \/ Revoke \/ ReadAgain \/ Vote \/ Sync \/ SendPromise
+    \/ Complete \/ Grant \/ Read \/ Release \/ Revoke \/ ReadAgain \/ Vote \/ Sync
+    \/ Checkpoint \/ SendPromise
     \/ \E b \in Ballot : Raise(b)
     \/ \E power \in BOOLEAN : Crash(power)
 

@@ -56,6 +56,14 @@ fn a_follower_with_a_persistent_region_is_woken_only_for_a_reply_that_the_leader
     );
 }
 
+/// A checkpoint made a promise durable before the votes from the region, and a loss of power then took them.
+#[test]
+fn votes_of_the_region_are_durable_before_the_promise_rises() {
+    let plan = RDMA.plan(45_566);
+    let mut scene = RDMA.scene(&plan, 45_566).expect("the plan was drawn");
+    assert_eq!(World::new().run(45_566, &plan.schedule, &mut *scene, &mut NoTrace).broken, None);
+}
+
 /// I39.
 #[test]
 fn remote_votes_are_reported_although_writes_tear_fail_and_are_revoked() {

@@ -5,7 +5,8 @@
 //! No code of the follower compares ballots when a write arrives. The grant takes the place of that check (I39):
 //!
 //! - The ring is granted only to the leader of the promised ballot, and only when that promise is durable.
-//! - The promise rises only while the region is closed: revoked, read again, and with all its votes in the journal.
+//! - The promise rises only while the region is closed: revoked, read again, and with all its votes durable in the
+//!   journal. Their place before the promise is not sufficient, because a checkpoint can make that durable first.
 //! - Space is offered again only when the votes in it are durable in the journal.
 //! - A restart revokes the grant, so the region is read first.
 //!
@@ -89,7 +90,7 @@ pub(crate) enum Deferred {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RegionPhase {
-    /// No peer can write, and every vote of the region is in the journal, durable or not.
+    /// No peer can write, and every vote of the region is durable in the journal.
     Closed,
     /// The record of the next grant is not durable yet.
     Recording,
@@ -104,6 +105,8 @@ enum RegionPhase {
     Revoked,
     /// The region was read, and some of its votes may still wait for room in the journal.
     Draining,
+    /// Its votes are in the journal, up to the record with this number.
+    Syncing(u64),
 }
 
 /// The progress of one grant. Positions count bytes from the beginning of the grant, and never wrap.
@@ -182,7 +185,7 @@ impl Region {
 
 /// What the rest of the protocol asks and reports.
 impl Paxos {
-    /// Whether every vote that a leader may count for this node is in its log.
+    /// Whether every vote that a leader may count for this node is durable in its journal.
     pub(crate) fn is_region_closed(&self) -> bool {
         self.region.as_ref().is_none_or(|region| matches!(region.phase, RegionPhase::Closed))
     }
@@ -308,7 +311,13 @@ impl Paxos {
         // which this node is behind its region could not read the votes.
         let is_configuration_durable = turn.storage.journal.durable_decided() >= acceptor.members.first.0;
         let number = region.progress.number;
-        if region.phase == RegionPhase::Draining && region.pending.1.is_empty() && is_configuration_durable {
+        if region.phase == RegionPhase::Draining && region.pending.1.is_empty() {
+            region.phase = RegionPhase::Syncing(turn.position());
+        }
+        if let RegionPhase::Syncing(last) = region.phase
+            && last <= turn.storage.durable()
+            && is_configuration_durable
+        {
             observe_closed(acceptor, turn);
             (region.phase, region.progress) = (RegionPhase::Closed, RingProgress::default());
         } else if region.phase == RegionPhase::Recording && !is_wanted {
@@ -323,7 +332,7 @@ impl Paxos {
                     && region.backoff.0 <= now
                     && turn.has_room(0) =>
                 {
-                    // Waiting for this record also covers the promise, and the votes that the new grant will overwrite.
+                    // Waiting for this record also covers the promise.
                     let number = turn.persist(AcceptorRecord::Promise(acceptor.promised));
                     region.phase = RegionPhase::Recording;
                     region.progress = RingProgress { number, ..RingProgress::default() };
@@ -353,7 +362,8 @@ impl Paxos {
             RegionPhase::Recording
             | RegionPhase::Granting
             | RegionPhase::Revoking
-            | RegionPhase::Draining => {}
+            | RegionPhase::Draining
+            | RegionPhase::Syncing(_) => {}
         }
     }
 
