@@ -107,6 +107,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 53_797, include_str!("plans/everything-53797.json")),
         (&EVERYTHING, 82_024, include_str!("plans/everything-82024.json")),
         (&EVERYTHING, 198_796, include_str!("plans/everything-198796.json")),
+        (&EVERYTHING, 125_974, include_str!("plans/everything-125974.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),
         (&NO_GOOD_COPY, 188, include_str!("plans/no-good-copy-188.json")),

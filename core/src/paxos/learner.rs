@@ -286,9 +286,12 @@ impl Paxos {
                 at = at.next();
             }
             if entries.is_empty() {
-                return;
+                break;
             }
             acceptor.send(PeerSet::one(from), &Message::Learn(Learn { decided, entries }), turn.out);
+        }
+        if at >= decided {
+            turn.effects.tasks.supplied = Some(from);
         }
     }
 

@@ -359,6 +359,9 @@ impl Running {
                 service.applied(),
             );
         }
+        if let Some(peer) = tasks.supplied {
+            snapshots.note_supplied(peer);
+        }
         if let Some(proposed) = tasks.lost_leadership {
             service.lost_leadership(proposed, paxos.leader, out);
         }

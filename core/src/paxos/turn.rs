@@ -37,6 +37,8 @@ pub(crate) struct Tasks {
     pub(crate) lost_leadership: Option<Slot>,
     /// A peer requested slots that are not in the log any more. It needs a snapshot of at least this slot.
     pub(crate) offer_snapshot: Option<(NodeId, Slot)>,
+    /// A peer was sent all decided values that it lacks, so the log need not be kept for it.
+    pub(crate) supplied: Option<NodeId>,
     /// The journal is short of room, and a new snapshot would free some.
     pub(crate) free_room: bool,
 }
@@ -44,7 +46,10 @@ pub(crate) struct Tasks {
 impl Tasks {
     /// Whether there is nothing to do.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lost_leadership.is_none() && self.offer_snapshot.is_none() && !self.free_room
+        self.lost_leadership.is_none()
+            && self.offer_snapshot.is_none()
+            && self.supplied.is_none()
+            && !self.free_room
     }
 }
 

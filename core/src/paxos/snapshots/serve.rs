@@ -39,6 +39,8 @@ pub(super) struct Serving {
     reading: Option<u32>,
     /// The peers that fetch the snapshot, or install it.
     fetching: PeerSet,
+    /// Those of them that still need something: the reply to their last request did not reach the end of the log.
+    behind: PeerSet,
     /// When one of them last sent a request or was sent a piece.
     last: Option<Instant>,
     /// Since when a full log has been waiting for a transfer to complete.
@@ -68,7 +70,7 @@ impl Serving {
     }
 
     fn may_wait(&self, now: Now) -> bool {
-        self.impatient.is_none_or(|until| until <= now.monotonic)
+        !self.behind.is_empty() && self.impatient.is_none_or(|until| until <= now.monotonic)
     }
 
     /// Whether the snapshot that a full log needs is put off for a transfer. The current snapshot is served until the
@@ -123,7 +125,7 @@ impl Snapshots {
         let CatchUp { from, stateless, .. } = request;
         let (log, config, serving) = (&paxos.acceptor.log, &paxos.acceptor.config, &mut self.serving);
         if !serving.is_busy(now, config.retransmit) {
-            serving.fetching = PeerSet::EMPTY;
+            (serving.fetching, serving.behind) = (PeerSet::EMPTY, PeerSet::EMPTY);
         }
         if !serving.fetching.contains(peer) {
             return;
@@ -131,11 +133,18 @@ impl Snapshots {
         let lacks_snapshot = stateless || self.held.as_ref().is_some_and(|held| from < held.name.slot);
         let is_close = from.0 + config.tail_slots.max(config.window.into()) >= log.decided().0;
         if lacks_snapshot || !is_close {
-            serving.last = Some(now.monotonic);
+            (serving.last, serving.behind) = (Some(now.monotonic), serving.behind.with(peer));
         } else {
-            serving.fetching = serving.fetching.without(peer);
+            (serving.fetching, serving.behind) =
+                (serving.fetching.without(peer), serving.behind.without(peer));
             serving.last = serving.last.filter(|_| !serving.fetching.is_empty());
         }
+    }
+
+    /// Records that `peer` was sent the log up to its end. It sends no further request unless that is lost, so a full
+    /// log that waited for one would refuse clients in vain (I31). While there is room, the log is still kept for it.
+    pub(crate) fn note_supplied(&mut self, peer: NodeId) {
+        self.serving.behind = self.serving.behind.without(peer);
     }
 
     /// Processes a peer's request for a range of a snapshot.
@@ -149,7 +158,8 @@ impl Snapshots {
         }
         let serving = &mut self.serving;
         // From now on, this snapshot is kept for a while although a new one may be due.
-        (serving.last, serving.fetching) = (Some(turn.now.monotonic), serving.fetching.with(from));
+        serving.last = Some(turn.now.monotonic);
+        (serving.fetching, serving.behind) = (serving.fetching.with(from), serving.behind.with(from));
         match serving.asked.iter_mut().find(|asked| asked.peer == from) {
             // The new range continues the one that is being served.
             Some(asked) if asked.range.end == range.start => asked.range.end = range.end,
