@@ -114,6 +114,8 @@ struct LiveTask {
     body: Option<TaskBody>,
     mark: Arc<TaskWaker>,
     waker: Waker,
+    /// Whether the task is put off when the thread is busy.
+    is_background: bool,
 }
 
 /// A task that was taken out to be run.
@@ -134,7 +136,7 @@ impl TaskTable {
         let id = TaskId { place, generation: slot.generation };
         let mark = Arc::new(TaskWaker { id, ready: ready.clone(), queued: AtomicBool::new(false) });
         let waker = Waker::from(mark.clone());
-        slot.task = Some(LiveTask { body: Some(body), mark, waker });
+        slot.task = Some(LiveTask { body: Some(body), mark, waker, is_background: false });
         if let Some(task) = &slot.task {
             task.waker.wake_by_ref();
         }
@@ -143,6 +145,16 @@ impl TaskTable {
 
     fn slot(&mut self, id: TaskId) -> Option<&mut TaskSlot> {
         self.slots.get_mut(id.place as usize).filter(|slot| slot.generation == id.generation)
+    }
+
+    pub(crate) fn move_to_background(&mut self, id: TaskId) {
+        if let Some(task) = self.slot(id).and_then(|slot| slot.task.as_mut()) {
+            task.is_background = true;
+        }
+    }
+
+    pub(crate) fn is_background(&mut self, id: TaskId) -> bool {
+        self.slot(id).and_then(|slot| slot.task.as_ref()).is_some_and(|task| task.is_background)
     }
 
     /// Takes a task's body out to run it; `None` if the task has ended.

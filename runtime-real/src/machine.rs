@@ -10,9 +10,9 @@ use crate::options::Options;
 use crate::rdma::{OpenGrant, RdmaCounters};
 use crate::sys_ring::{Abilities, Ring, RingCompletion, RingCounters, RingRequest, Token, Wait};
 use seedfast_core::runtime::Error;
-use seedfast_core::time::{Instant, Now, WallTime};
+use seedfast_core::time::{Duration, Instant, Now, WallTime};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::future::Future;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -54,6 +54,9 @@ pub(crate) struct Machine {
 
 /// Maximum number of times that the ready tasks are run before the kernel is checked again.
 const ROUNDS: usize = 16;
+/// How long background tasks may run before the kernel and the alarms are checked again. It is a small part of the
+/// interval of heartbeats, and yet long enough for a request of each of a thousand clients.
+const SLICE: Duration = Duration::from_millis(10);
 
 /// Minimum number of completions that are worth waiting for together.
 const FEW: usize = 3;
@@ -154,6 +157,12 @@ impl Machine {
         self.tasks.borrow_mut().spawn(body, &self.ready)
     }
 
+    pub(crate) fn spawn_background(&self, body: TaskBody) -> TaskId {
+        let id = self.spawn(body);
+        self.tasks.borrow_mut().move_to_background(id);
+        id
+    }
+
     /// Ends a task. Its body is dropped while nothing is borrowed, because dropping it may call the machine again.
     pub(crate) fn end(&self, id: TaskId) {
         let body = self.tasks.borrow_mut().end(id);
@@ -173,21 +182,35 @@ impl Machine {
             *into.borrow_mut() = Some(value);
         }));
         let (mut batch, mut events) = (Vec::new(), Vec::new());
+        // The background tasks that are ready and found the slice used up, oldest first.
+        let mut deferred = VecDeque::new();
         loop {
+            let mut slice = TimeSlice::default();
             for _ in 0..ROUNDS {
                 self.ready.take(&mut batch);
-                if batch.is_empty() {
+                if batch.is_empty() && (deferred.is_empty() || slice.is_over) {
                     break;
                 }
                 self.round.set(self.round.get() + 1);
                 for id in batch.drain(..) {
+                    let is_background = self.tasks.borrow_mut().is_background(id);
+                    if !is_background || (deferred.is_empty() && slice.has_time(self)) {
+                        self.poll(id);
+                    } else {
+                        deferred.push_back(id);
+                    }
+                }
+                while !deferred.is_empty()
+                    && slice.has_time(self)
+                    && let Some(id) = deferred.pop_front()
+                {
                     self.poll(id);
                 }
                 if let Some(value) = result.borrow_mut().take() {
                     return value;
                 }
             }
-            self.wait();
+            self.wait(!deferred.is_empty());
             self.harvest(&mut events);
             self.fire_alarms();
         }
@@ -206,8 +229,8 @@ impl Machine {
     }
 
     /// Submits the queued requests, and waits if no task is ready.
-    fn wait(&self) {
-        if self.ready.some() {
+    fn wait(&self, has_deferred: bool) {
+        if has_deferred || self.ready.some() {
             return self.ring.borrow_mut().enter(Wait::No, 1);
         }
         if self.options.busy && self.spin() {
@@ -344,6 +367,24 @@ impl Machine {
     /// Whether no new operation may begin.
     pub(crate) fn is_over(&self) -> bool {
         self.over.get()
+    }
+}
+
+/// The time that background tasks have between two checks of the kernel. It begins with the first of them.
+#[derive(Default)]
+struct TimeSlice {
+    end: Option<Instant>,
+    is_over: bool,
+}
+
+impl TimeSlice {
+    /// Whether another background task may run. The first one always may.
+    fn has_time(&mut self, machine: &Machine) -> bool {
+        if !self.is_over {
+            let now = machine.monotonic();
+            self.is_over = now >= *self.end.get_or_insert(now + SLICE);
+        }
+        !self.is_over
     }
 }
 

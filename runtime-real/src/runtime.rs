@@ -64,6 +64,12 @@ impl Drop for Closing {
 }
 
 impl RealRuntime {
+    /// Starts a task whose amount of work others decide, such as the connection of a client. However many such tasks are
+    /// ready, they hold up the other tasks, their alarms and their input for only 10 ms and one poll at a time.
+    pub fn spawn_background(&self, task: impl Future<Output = ()> + 'static) -> RealTask {
+        RealTask { id: self.machine.spawn_background(Box::pin(task)), machine: self.machine.clone() }
+    }
+
     /// The counters of system calls, requests and completions so far.
     pub fn counts(&self) -> RingCounters {
         self.machine.counts()

@@ -197,7 +197,8 @@ fn accept_all(
                     number += 1;
                     debug!(number, "{whom} connected");
                     let visit = serve_stream(stream);
-                    host.spawn(async move {
+                    // Hundreds of clients with much to parse would otherwise delay heartbeats beyond an election timeout.
+                    host.spawn_background(async move {
                         visit.await;
                         debug!(number, "{whom} disconnected");
                     });

@@ -19,6 +19,8 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 const UNREAD: (usize, usize, usize) = (20, 300, 200_000);
 /// Incomplete requests: their number, and the length that each announces in bytes.
 const HALF_SENT: (usize, usize) = (200, 4 << 20);
+/// The number of arguments of one byte in the other incomplete requests. They fit the limit, and are slow to parse.
+const TINY_ARGUMENTS: usize = 280_000;
 /// Tiny entries: the number that one command adds, and the maximum number of commands.
 const TINY: (u32, u32) = (2_000, 1_000);
 /// Sessions with stored replies: their number, the replies of each, and the length of a reply in bytes.
@@ -50,11 +52,12 @@ pub(super) fn unread(replica: &ReplicaPorts) -> io::Result<Vec<TcpStream>> {
 /// which is correct too.
 pub(super) fn half_sent(replica: &ReplicaPorts) -> io::Result<Vec<TcpStream>> {
     let (connections, length) = HALF_SENT;
-    let mut request = format!("*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n${length}\r\n").into_bytes();
-    request.resize(request.len() + length - 10, b'x');
-    let streams = (0..connections).map(|_| {
+    let mut large = format!("*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n${length}\r\n").into_bytes();
+    large.resize(large.len() + length - 10, b'x');
+    let many = format!("*{}\r\n{}", TINY_ARGUMENTS + 1, "$1\r\nx\r\n".repeat(TINY_ARGUMENTS)).into_bytes();
+    let streams = [&large, &many].into_iter().cycle().take(connections).map(|request| {
         let mut stream = connect(replica.resp)?;
-        let _ = stream.write_all(&request);
+        let _ = stream.write_all(request);
         Ok(stream)
     });
     streams.collect()
