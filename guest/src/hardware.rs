@@ -182,7 +182,10 @@ fn count_one_sided(guest: &mut Guest, options: fn(usize) -> String, kind: &str) 
 }
 
 fn one_sided(guest: &mut Guest) -> GuestResult<String> {
-    let volatile = count_one_sided(guest, |_| "--rdma require --one-sided".into(), "rdma_volatile_writes")?;
+    // The secret is the only authentication of peers that works with one-sided accepts.
+    guest.run("cat /proc/sys/kernel/random/uuid >/tmp/secret")?;
+    let options = |_| "--rdma require --one-sided --peer-secret-file /tmp/secret".into();
+    let volatile = count_one_sided(guest, options, "rdma_volatile_writes")?;
     for replica in REPLICAS {
         // These are the steps of `ndctl create-namespace --mode devdax`.
         guest.run(&format!(

@@ -1,10 +1,13 @@
-//! Blocking connections to a replica, with TLS and a password if it requires them.
+//! Connections of clients to a replica, with TLS and a password if it requires them.
 
+use crate::security::SecureStream;
 use rustls::client::WantsClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ConfigBuilder, RootCertStore, StreamOwned};
+use seedfast_core::runtime::Stream;
+use seedfast_runtime_real::RealStream;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
@@ -37,6 +40,15 @@ impl Access {
     /// The password, which each protocol sends in its own way.
     pub fn password(&self) -> Option<&str> {
         self.password.as_deref()
+    }
+
+    /// Puts TLS, if there is an authority to trust, around a stream of the runtime that is connected to `host:port`.
+    ///
+    /// # Errors
+    /// The host is neither a name nor an IP address.
+    pub fn secure(&self, socket: RealStream, address: &str) -> Result<impl Stream + use<>, String> {
+        let tls = self.tls.clone().map(|config| client_of(config, address)).transpose()?;
+        Ok(SecureStream::new(socket, tls.map(Into::into)))
     }
 
     /// Connects to `host:port` and completes the handshake. `timeout` applies to each step, and to later reads and writes.

@@ -2,11 +2,10 @@
 //!
 //! ```text
 //! load --to HOST:PORT [--protocol resp|etcd] [--get] [--clients N] [--connections N] [--depth N] [--value BYTES]
-//! [--keys N]
-//!      [--millis N] [--busy]
+//!      [--keys N] [--millis N] [--busy] [--ca PEM]
 //! ```
 //! Each client has its own connection. If there are fewer connections than clients, the clients share them, like the
-//! tasks of a program with a small connection pool.
+//! tasks of a program with a small connection pool. With `--ca` they use TLS, and trust that authority.
 //!
 //! It prints one JSON object: responses per second, latencies in microseconds at the client, and the CPU time of the
 //! load generator per response. Both protocols use the same I/O code, so that the client's cost is comparable.
@@ -17,6 +16,7 @@ mod resp;
 use seedfast_core::Duration;
 use seedfast_core::runtime::{Runtime, Stream};
 use seedfast_runtime_real::{Options, RealRuntime};
+use seedfast_server::access::Access;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -45,6 +45,7 @@ struct Received {
 #[derive(Clone)]
 struct Settings {
     to: String,
+    access: Access,
     etcd: bool,
     get: bool,
     clients: usize,
@@ -89,6 +90,7 @@ fn fail(why: &str) -> ! {
 fn settings() -> Settings {
     let mut settings = Settings {
         to: String::new(),
+        access: Access::default(),
         etcd: false,
         get: false,
         clients: 64,
@@ -107,6 +109,11 @@ fn settings() -> Settings {
         match word.as_str() {
             "--to" => settings.to = words.next().unwrap_or_default(),
             "--protocol" => settings.etcd = words.next().as_deref() == Some("etcd"),
+            "--ca" => {
+                let file = words.next().unwrap_or_default();
+                settings.access =
+                    Access::from_files(Some(file.as_ref()), None).unwrap_or_else(|why| fail(&why));
+            }
             "--get" => settings.get = true,
             "--clients" => settings.clients = number(&mut words).max(1) as usize,
             "--connections" => settings.connections = number(&mut words) as usize,
@@ -183,7 +190,8 @@ async fn client(
     number: u64,
     mut protocol: impl Protocol,
 ) -> Result<(), String> {
-    let mut stream = runtime.connect(&settings.to).await.map_err(|why| why.to_string())?;
+    let socket = runtime.connect(&settings.to).await.map_err(|why| why.to_string())?;
+    let mut stream = settings.access.secure(socket, &settings.to)?;
     tally.borrow_mut().ready += 1;
     let value = vec![b'v'; settings.value];
     let value = (!settings.get).then_some(&value[..]);

@@ -40,7 +40,7 @@ struct TlsState {
 }
 
 impl SecureStream {
-    pub(super) fn new(mut socket: RealStream, tls: Option<Connection>) -> Self {
+    pub(crate) fn new(mut socket: RealStream, tls: Option<Connection>) -> Self {
         let tls = tls.map(|mut connection| {
             // Records go to the socket at once, whose backlog the callers limit.
             connection.set_buffer_limit(None);

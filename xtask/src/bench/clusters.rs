@@ -57,6 +57,8 @@ pub(super) struct Kv {
     server: PathBuf,
     place: PathBuf,
     running: BenchProcesses,
+    /// The file with the authority of the replicas' certificates, while they require TLS of clients.
+    pub(super) authority: Option<String>,
 }
 
 /// The commands that a cluster has executed, and the resources that it has used.
@@ -97,7 +99,8 @@ impl Kv {
             format.args(["format", "--id", &node.to_string(), "--cluster", &cluster(), "--size", SIZE]);
             shell::text(format.arg("--data").arg(place.join(format!("kv-{node}"))))?;
         }
-        Ok(Kv { server: programs.server.clone(), place: place.into(), running: BenchProcesses::default() })
+        let running = BenchProcesses::default();
+        Ok(Kv { server: programs.server.clone(), place: place.into(), running, authority: None })
     }
 
     /// Starts the replicas with these additional options, and waits for a leader.
@@ -118,6 +121,10 @@ impl Kv {
 
     /// Returns the address at which the leader serves clients.
     pub(super) fn leader(&self) -> TaskResult<String> {
+        let info = |to: &str| match &self.authority {
+            Some(authority) => info_over_tls(to, authority),
+            None => info(to),
+        };
         retry("the cluster", || {
             (1..=NODES).map(clients).find(|to| info(to).is_some_and(|info| info.contains("role:master")))
         })
@@ -191,6 +198,12 @@ pub(super) fn info(to: &str) -> Option<String> {
     let mut text = String::new();
     stream.read_to_string(&mut text).ok()?;
     Some(text)
+}
+
+fn info_over_tls(to: &str, authority: &str) -> Option<String> {
+    let mut ask = Command::new("redis-cli");
+    ask.args(["--tls", "--cacert", authority, "-p", to.rsplit(':').next()?, "INFO"]);
+    String::from_utf8(ask.output().ok()?.stdout).ok()
 }
 
 /// Three members of etcd.

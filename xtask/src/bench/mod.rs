@@ -5,6 +5,7 @@ mod clusters;
 mod figures;
 mod reads;
 mod record;
+mod security;
 mod service;
 
 use crate::options::Options;

@@ -13,11 +13,12 @@
 //! - `kv.syscalls_per_command.64`: the system calls of all three replicas together; `kv.cpu_us_per_put.N`: their
 //!   processor time
 //! - `kv.record_...`: see [`record`]; `kv.get_per_s.lease...` and its relatives: see [`reads`]
+//! - `kv.security...`: see [`security`]
 //! - `machine.load`: the load average of the last minute; other programs on the machine affect every figure
 
 use super::clusters::{Etcd, Kv};
 use super::figures::Figures;
-use super::{reads, record};
+use super::{reads, record, security};
 use crate::{TaskResult, shell};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -55,7 +56,7 @@ impl Programs {
     }
 }
 
-/// Measures everything `runs` times, or only reads or the cost of recording if `only` selects that.
+/// Measures everything `runs` times, or only reads or the cost of recording or of security if `only` selects that.
 pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResult {
     let programs = Programs::build()?;
     let place = shell::target().join("bench-service");
@@ -74,6 +75,11 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
     }
     if only == reads::FIGURES {
         let measured = (0..runs).try_for_each(|_| reads::measure(&mut kv, figures));
+        let _ = std::fs::remove_dir_all(&place);
+        return measured;
+    }
+    if only == security::FIGURES {
+        let measured = (0..runs).try_for_each(|_| security::measure(&programs, &mut kv, &place, figures));
         let _ = std::fs::remove_dir_all(&place);
         return measured;
     }
@@ -116,6 +122,7 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
         figures.add("kv.busy_p50_us.1", measured["p50_us"]);
         kv.stop();
         reads::measure(&mut kv, figures)?;
+        security::measure(&programs, &mut kv, &place, figures)?;
         record::measure(&programs, &mut kv, &place, figures)?;
         figures.add("machine.load", load());
     }

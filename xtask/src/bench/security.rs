@@ -1,0 +1,59 @@
+//! What authentication and encryption cost, at 64 clients with a connection each.
+//!
+//! - `kv.security.put_per_s.MODE`: puts per second, where `MODE` is `plain`, `secret` (the peers' shared secret),
+//!   `peer_tls`, or `tls` (for peers and clients)
+//! - `kv.security.ratio.MODE`: that over `plain` in the same round, because the machine's speed varies between rounds
+//!
+//! The load runs on the same machine, so `tls` includes the cost of TLS in the clients.
+
+use super::clusters::Kv;
+use super::figures::Figures;
+use super::service::{Programs, puts};
+use crate::{TaskResult, shell};
+use std::path::Path;
+
+/// The first part of the names of these figures.
+pub(super) const FIGURES: &str = "kv.security";
+
+/// Measures each mode once.
+pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &mut Figures) -> TaskResult {
+    create_credentials(place)?;
+    let [authority, certificate, key, secret] =
+        ["ca.pem", "own.pem", "own.key", "secret"].map(|name| place.join(name).display().to_string());
+    let peer_tls = ["--peer-ca", &authority, "--peer-cert", &certificate, "--peer-key", &key];
+    let tls = [&peer_tls[..], &["--tls-cert", &certificate, "--tls-key", &key]].concat();
+    let modes: [(&str, &[&str], &[&str]); 4] = [
+        ("secret", &["--peer-secret-file", &secret], &[]),
+        ("plain", &[], &[]),
+        ("tls", &tls, &["--ca", &authority]),
+        ("peer_tls", &peer_tls, &[]),
+    ];
+    let mut rates = Vec::new();
+    for (mode, server, load) in modes {
+        kv.authority = (!load.is_empty()).then(|| authority.clone());
+        kv.start(server)?;
+        rates.push((mode, puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"]));
+        kv.stop();
+    }
+    let (_, plain) = rates[1];
+    for (mode, rate) in rates {
+        figures.add(&format!("{FIGURES}.put_per_s.{mode}"), rate);
+        figures.add(&format!("{FIGURES}.ratio.{mode}"), rate / plain);
+    }
+    Ok(())
+}
+
+/// Creates an authority, one certificate for all replicas, and a secret.
+fn create_credentials(place: &Path) -> TaskResult {
+    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 1";
+    let signed =
+        "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
+    for line in [
+        format!("{new} -subj /CN=authority -keyout ca.key -out ca.pem"),
+        format!("{new} -subj /CN=replica -keyout own.key -out own.pem {signed}"),
+        "rand -hex -out secret 32".to_owned(),
+    ] {
+        shell::text(shell::command("openssl").args(line.split(' ')).current_dir(place))?;
+    }
+    Ok(())
+}
