@@ -426,8 +426,13 @@ impl Running {
         self.run_tasks(service, now, out);
         let Some(head) = installed else { return };
         let (slot, digest) = (head.slot, service.digest());
-        // The replica that took the snapshot computed the digest in the header from its state at that slot.
-        ensures!("I21", digest == head.digest, "what came out of the snapshot below {slot} is another state");
+        // The replica that took the snapshot made the header from its state at that slot. It has the digest, and also the
+        // members and settings, which this replica must pass on with its own snapshots.
+        ensures!(
+            "I21",
+            service.head() == head,
+            "what came out of the snapshot below {slot} is another state"
+        );
         observe(out, || Observation::Install { slot, digest });
         self.apply(service, now, out);
     }
