@@ -1,7 +1,7 @@
 //! One-sided accepts in the simulated world: what they cost, and that campaigns reach their hard cases.
 
 use seedfast_core::paxos::wire::kind;
-use seedfast_scenarios::library::{RDMA, STEADY};
+use seedfast_scenarios::library::{EVERYTHING, RDMA, STEADY};
 use seedfast_sim::trace::{EventKind, Memory, RemoteAction, TraceReader, TurnCause};
 use seedfast_sim::{Disk, Network, NoTrace, Scenario, World};
 use std::collections::BTreeSet;
@@ -59,8 +59,8 @@ fn a_follower_with_a_persistent_region_is_woken_only_for_a_reply_that_the_leader
 /// A checkpoint made a promise durable before the votes from the region, and a loss of power then took them.
 #[test]
 fn votes_of_the_region_are_durable_before_the_promise_rises() {
-    let plan = RDMA.plan(45_566);
-    let mut scene = RDMA.scene(&plan, 45_566).expect("the plan was drawn");
+    let plan = EVERYTHING.plan(45_566);
+    let mut scene = EVERYTHING.scene(&plan, 45_566).expect("the plan was drawn");
     assert_eq!(World::new().run(45_566, &plan.schedule, &mut *scene, &mut NoTrace).broken, None);
 }
 

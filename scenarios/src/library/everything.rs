@@ -26,13 +26,6 @@ pub const EVERYTHING: Mix = Mix {
     plan,
 };
 
-/// The default mix, with one-sided accepts in every run.
-pub const RDMA: Mix = Mix {
-    name: "rdma",
-    about: "the default mix with one-sided accepts: writes that tear, fail and stay volatile",
-    plan: with_regions,
-};
-
 /// Maximum deviation of a clock's rate in parts per billion: a fifth.
 const DRIFT: u64 = 200_000_000;
 
@@ -60,7 +53,7 @@ fn plan(seed: u64) -> Plan {
     if seed % 4 == 2 { with_regions(seed) } else { sketch(seed, 0).plan() }
 }
 
-fn with_regions(seed: u64) -> Plan {
+pub(super) fn with_regions(seed: u64) -> Plan {
     let mut sketch = sketch(seed, 0);
     rdma::regions(&mut sketch, &mut Draws::new("everything", seed).of("rdma"));
     sketch.plan()

@@ -45,6 +45,9 @@ fn plan(seed: u64) -> Plan {
         54..=68 if nodes > 4 => impaired::one_connected_node(&mut sketch, &mut draw, &strikes),
         69..=72 => impaired::unheard_follower(&mut sketch, &mut draw, &strikes),
         73..=76 => return_over_slow_link(&mut sketch, &mut draw, &strikes),
+        77..=82 if nodes > 4 => {
+            impaired::one_connected_node_with_an_old_ballot(&mut sketch, &mut draw, &strikes)
+        }
         _ => impaired::minority(&mut sketch, &mut draws.of("impaired"), &strikes),
     }
     sketch.go_on();

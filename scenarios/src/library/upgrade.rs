@@ -66,6 +66,11 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw, voters: u8) {
     // At the first request, the leader's last frames of a node that was just downgraded may be of the new build.
     let last = draw.node(voters);
     restart(sketch, LAST_DOWNGRADE - 60 * MILLI, last);
+    if draw.percent(80) {
+        for to in 0..voters {
+            sketch.fault(LAST_DOWNGRADE - 60 * MILLI, Fault::Sever { from: last, to, lasts: 150 * MILLI });
+        }
+    }
     for step in 0..8 {
         operator::command(
             sketch,

@@ -75,11 +75,29 @@ pub fn one_connected_node(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nan
     sketch.impair(when.start + MILLI, Target::Focus, Impairment::Down, restarts);
     let other = (connected + 1 + draw.node(nodes - 1)) % nodes;
     sketch.impair(elected, Target::Node(other), Impairment::Down, None);
+    connect_only_to(sketch, connected, elected);
+}
+
+/// As [`one_connected_node`], but that node missed several elections, and returns when no leader is left to show it the
+/// current ballot. It can learn that only from the refusals of its pre-votes.
+pub fn one_connected_node_with_an_old_ballot(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
+    let (connected, cut) = (draw.node(sketch.nodes), when.start + 3 * SECOND);
+    let returns = cut + draw.between(1_000, 1_500) * MILLI;
+    sketch.impair(when.start, Target::Node(connected), Impairment::Down, Some(returns - when.start));
+    for at in [MILLI, SECOND, 2 * SECOND] {
+        sketch.impair(when.start + at, Target::Focus, Impairment::Down, Some(draw.between(10, 300) * MILLI));
+    }
+    connect_only_to(sketch, connected, cut);
+}
+
+/// Cuts all links for good, except for those of `connected`.
+fn connect_only_to(sketch: &mut Sketch, connected: u8, at: Nanos) {
+    let nodes = sketch.nodes;
     let others = || (0..nodes).filter(|&node| node != connected);
     for (from, to) in
         others().flat_map(|from| others().map(move |to| (from, to))).filter(|(from, to)| from != to)
     {
         let fault = Fault::Sever { from, to, lasts: 1_000 * SECOND };
-        sketch.faults.push(Timed { at: elected, fault });
+        sketch.faults.push(Timed { at, fault });
     }
 }
