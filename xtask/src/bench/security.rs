@@ -10,6 +10,7 @@ use super::clusters::Kv;
 use super::figures::Figures;
 use super::service::{Programs, puts};
 use crate::{TaskResult, shell};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The first part of the names of these figures.
@@ -28,14 +29,15 @@ pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &
         ("tls", &tls, &["--ca", &authority]),
         ("peer_tls", &peer_tls, &[]),
     ];
-    let mut rates = Vec::new();
+    let mut rates = BTreeMap::new();
     for (mode, server, load) in modes {
         kv.authority = (!load.is_empty()).then(|| authority.clone());
         kv.start(server)?;
-        rates.push((mode, puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"]));
+        rates.insert(mode, puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"]);
         kv.stop();
     }
-    let (_, plain) = rates[1];
+    kv.authority = None;
+    let plain = rates["plain"];
     for (mode, rate) in rates {
         figures.add(&format!("{FIGURES}.put_per_s.{mode}"), rate);
         figures.add(&format!("{FIGURES}.ratio.{mode}"), rate / plain);
