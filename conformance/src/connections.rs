@@ -105,18 +105,21 @@ async fn a_dropped_listener_refuses_connections<R: Runtime>(runtime: R, site: Si
     read_to_end(&mut stream, 8).await.map(drop)
 }
 
+/// The number of streams that the server drops as soon as it has accepted them, which races with the handshake.
+const DROPPED_AT_ONCE: usize = 20;
+
 async fn a_dropped_stream_ends_or_breaks_at_the_other_end_server<R: Runtime>(
     runtime: R,
     site: Site,
 ) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
-    // The first stream is dropped while bytes are in flight to it, the second while it is idle.
-    for expected in [1, 0] {
+    // The first stream is dropped while bytes are in flight to it, the others while they are idle.
+    for expected in [1].into_iter().chain([0; DROPPED_AT_ONCE]) {
         let mut stream = accepted(&mut listener).await?;
         read_exact(&mut stream, expected).await?;
         drop(stream);
     }
-    // Wait until the other end has observed both.
+    // Wait until the other end has observed them all.
     let mut word = accepted(&mut listener).await?;
     read_to_end(&mut word, 8).await.map(drop)
 }
@@ -129,9 +132,13 @@ async fn a_dropped_stream_ends_or_breaks_at_the_other_end<R: Runtime>(runtime: R
     let _ = poll_fn(|cx| busy.poll_flush(cx)).await;
     let _ = poll_fn(|cx| busy.poll_read(cx, &mut bytes, 8)).await;
     claim!(bytes.is_empty(), "a read returned bytes that were never sent");
-    let mut idle = reach(&runtime, &site.services[SERVER]).await?;
-    let _ = poll_fn(|cx| idle.poll_read(cx, &mut bytes, 8)).await;
-    claim!(bytes.is_empty(), "a read returned bytes that were never sent");
+    for _ in 0..DROPPED_AT_ONCE {
+        let connected = runtime.connect(&site.services[SERVER]).await;
+        let mut idle =
+            connected.map_err(|error| format!("a stream that was accepted did not open: {error}"))?;
+        let _ = poll_fn(|cx| idle.poll_read(cx, &mut bytes, 8)).await;
+        claim!(bytes.is_empty(), "a read returned bytes that were never sent");
+    }
     let mut word = reach(&runtime, &site.services[SERVER]).await?;
     word.close();
     read_to_end(&mut word, 8).await.map(drop)

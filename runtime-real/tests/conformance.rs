@@ -127,7 +127,8 @@ impl Host for Loopback {
             match receiver.recv_timeout(LONG) {
                 Ok(one) => verdict = verdict.and(one),
                 Err(RecvTimeoutError::Disconnected) => verdict = verdict.and(Err("a role panicked".into())),
-                Err(RecvTimeoutError::Timeout) => return Err("it did not end in time".into()),
+                // A role that has failed often leaves another one waiting, and its error is the cause.
+                Err(RecvTimeoutError::Timeout) => return verdict.and(Err("it did not end in time".into())),
             }
         }
         let _ = std::fs::remove_dir_all(directory);

@@ -36,6 +36,8 @@ struct RdmaConnection {
     pair: Rc<QueuePair>,
     flow: FlowControl,
     phase: RdmaPhase,
+    /// Whether this end asked for the connection.
+    is_requester: bool,
     /// The buffers with unread bytes, in order.
     unread: VecDeque<(usize, Range<usize>)>,
     unsent: VecDeque<u8>,
@@ -200,6 +202,7 @@ impl RdmaStream {
             pair,
             flow: FlowControl::default(),
             phase: RdmaPhase::Opening,
+            is_requester,
             unread: VecDeque::new(),
             unsent: VecDeque::new(),
             is_closed: false,
@@ -300,8 +303,9 @@ impl Drop for RdmaStream {
         self.close();
         let connection = &mut *self.0.borrow_mut();
         connection.dropped = Some(connection.machine.monotonic());
-        // An attempt that is given up must not hold its memory for the time that a stream may linger.
-        if connection.phase == RdmaPhase::Opening && connection.unsent.is_empty() {
+        // An attempt that is given up must not hold its memory for the time that a stream may linger. An accepted
+        // stream completes its handshake, because the other end is not always notified of an end in the middle of it.
+        if connection.phase == RdmaPhase::Opening && connection.is_requester {
             connection.end(io::ErrorKind::ConnectionAborted);
         }
         connection.wake(OWN_TASK);
