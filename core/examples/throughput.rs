@@ -1,8 +1,9 @@
 //! Measures the CPU time of a command in three replicas together, on one thread and over in-memory devices.
 //!
-//! `throughput [COMMANDS]` prints one JSON object. The measurement includes frames with their checksums, journals,
-//! which are copied to memory, and sessions. It is valid only if all three replicas have applied every command, so the
-//! sums of the payloads are compared. The window is the number of commands without a response at the client.
+//! `throughput [COMMANDS [CASE]]` prints one JSON object; a single case such as `8B.64` is for profiling. The measurement
+//! includes frames with their checksums, journals, which are copied to memory, and sessions. It is valid only if all
+//! three replicas have applied every command, so the sums of the payloads are compared. The window is the number of
+//! commands without a response at the client.
 
 use seedfast_core::SessionId;
 use seedfast_core::client::{Response, Status, Verb};
@@ -80,8 +81,10 @@ fn measure(payload: usize, in_flight: usize, total: u64) -> f64 {
 fn main() {
     let total: u64 =
         std::env::args().nth(1).map_or(1_000_000, |text| text.parse().expect("a number of commands"));
+    let only = std::env::args().nth(2).unwrap_or_default();
     let figures: Vec<String> = [(8, 1), (8, 64), (8, 4096), (256, 1), (256, 64), (256, 4096)]
         .into_iter()
+        .filter(|(payload, in_flight)| only.is_empty() || only == format!("{payload}B.{in_flight}"))
         .map(|(payload, in_flight)| {
             let total = if in_flight == 1 { total / 10 } else { total };
             let nanos = measure(payload, in_flight, total);

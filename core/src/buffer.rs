@@ -3,9 +3,15 @@
 //!
 //! A [`Pool`] provides a [`BufferMut`]; freezing it gives a [`Buffer`], which is cheap to clone and to slice and never
 //! changes again. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady state nothing is
-//! allocated. All of it is safe code: a buffer is an `Arc<Vec<u8>>` and a range, and an empty one needs no storage.
+//! allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one needs no storage.
+//!
+//! A process runs on one thread, so the count is not atomic, which would cost a simulation a seventh of its time. The
+//! cargo feature `send` makes it atomic, for a host that moves buffers or a replica between threads.
 
-use alloc::sync::Arc;
+#[cfg(not(feature = "send"))]
+use alloc::rc::Rc as Counted;
+#[cfg(feature = "send")]
+use alloc::sync::Arc as Counted;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Deref, DerefMut};
@@ -14,7 +20,7 @@ use core::ops::{Deref, DerefMut};
 #[derive(Clone, Default)]
 pub struct Buffer {
     /// May be `None` if there are no bytes.
-    storage: Option<Arc<Vec<u8>>>,
+    storage: Option<Counted<Vec<u8>>>,
     start: u32,
     end: u32,
 }
@@ -33,7 +39,7 @@ impl Buffer {
     /// Whether no other handle shares this buffer's storage.
     #[inline]
     pub fn is_unique(&self) -> bool {
-        self.storage.as_ref().is_none_or(|storage| Arc::strong_count(storage) == 1)
+        self.storage.as_ref().is_none_or(|storage| Counted::strong_count(storage) == 1)
     }
 
     /// The part `start..end` of this buffer, sharing its storage.
@@ -53,7 +59,7 @@ impl Buffer {
 impl From<Vec<u8>> for Buffer {
     fn from(bytes: Vec<u8>) -> Self {
         let end = u32::try_from(bytes.len()).expect("a buffer holds less than 4 GiB");
-        Buffer { storage: Some(Arc::new(bytes)), start: 0, end }
+        Buffer { storage: Some(Counted::new(bytes)), start: 0, end }
     }
 }
 
@@ -92,7 +98,7 @@ pub struct BufferMut {
     bytes: Vec<u8>,
     /// The unshared, empty allocation that [`freeze`](Self::freeze) will reuse for its reference count, if there is
     /// one.
-    shell: Option<Arc<Vec<u8>>>,
+    shell: Option<Counted<Vec<u8>>>,
 }
 
 impl BufferMut {
@@ -110,9 +116,9 @@ impl BufferMut {
     #[inline(always)]
     pub fn freeze(mut self) -> Buffer {
         let end = u32::try_from(self.bytes.len()).expect("a buffer holds less than 4 GiB");
-        match self.shell.as_mut().and_then(Arc::get_mut) {
+        match self.shell.as_mut().and_then(Counted::get_mut) {
             Some(slot) => *slot = self.bytes,
-            None => self.shell = Some(Arc::new(self.bytes)),
+            None => self.shell = Some(Counted::new(self.bytes)),
         }
         Buffer { storage: self.shell, start: 0, end }
     }
@@ -124,7 +130,7 @@ impl TryFrom<Buffer> for BufferMut {
 
     #[inline]
     fn try_from(mut buffer: Buffer) -> Result<Self, Buffer> {
-        match buffer.storage.as_mut().map(Arc::get_mut) {
+        match buffer.storage.as_mut().map(Counted::get_mut) {
             None => Ok(BufferMut::default()),
             Some(None) => Err(buffer),
             Some(Some(storage)) => {
@@ -192,8 +198,7 @@ impl Pool {
     /// Gives a handle back; its storage becomes a spare one if this was the last handle.
     #[inline(always)]
     pub fn recycle(&mut self, buffer: Buffer) {
-        // Reading the count is much cheaper than the atomic operations of an attempt to take shared storage.
-        let unshared = buffer.storage.as_ref().filter(|storage| Arc::strong_count(storage) == 1);
+        let unshared = buffer.storage.as_ref().filter(|storage| Counted::strong_count(storage) == 1);
         let capacity = unshared.map_or(0, |storage| storage.capacity());
         if self.free.len() < self.most
             && self.capacity + capacity <= MOST_KEPT

@@ -54,3 +54,11 @@ pub use output::Output;
 pub use process::Process;
 pub use storage::{Completion, Durability, Failure, Geometry, Media, Range, Step};
 pub use time::{Duration, Instant, Now, WallTime};
+
+/// What the feature `send` promises. The compiler checks the function although nothing calls it.
+#[cfg(feature = "send")]
+const _: () = {
+    fn _can_be_sent<M: machine::ChunkedMachine + Send>(all: (paxos::Replica<M>, Input, Outbox)) -> impl Send {
+        all
+    }
+};

@@ -72,7 +72,10 @@ fn format() -> TaskResult {
 fn clippy() -> TaskResult {
     component("clippy", "clippy")?;
     let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
-    shell::run(shell::cargo().args(arguments))
+    shell::run(shell::cargo().args(arguments))?;
+    // No crate of the workspace enables this feature.
+    let send = ["check", "--quiet", "--locked", "-p", "seedfast-core", "--features", "send"];
+    shell::run(shell::cargo().args(send))
 }
 
 /// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
