@@ -118,6 +118,7 @@ pub(crate) fn run(
         Some(Control::Transfer(to)) => status = transfer(paxos, turn, to),
         Some(Control::Drain) => {
             paxos.steering.drained_since.get_or_insert(turn.now.monotonic);
+            // A pre-vote in progress could make this node the leader right after it was drained.
             paxos.cancel_pre_vote(turn);
             // Any successor will do now, and the one that an earlier command named may be down.
             stop_seeking(paxos);

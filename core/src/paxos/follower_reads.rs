@@ -41,6 +41,8 @@ impl<M: ChunkedMachine> Service<M> {
             return Err(Status::NotLeader);
         }
         let arrived = now.monotonic;
+        // The client's bound is in real time, and this clock may be slow. The interval is shortened by the largest
+        // drift, so that the state is never older than the client allows.
         let needs = Instant::from_nanos(
             arrived.as_nanos().saturating_sub(config.on_other_clock(staleness).as_nanos()),
         );
@@ -61,6 +63,7 @@ impl<M: ChunkedMachine> Service<M> {
                 // Only the leader can advance the time of the log, which a key with a deadline may need.
                 Some(current) if !self.machine.is_outdated(now.wall, Some(&read.query)) => {
                     out.sometimes(true, "read-at-follower");
+                    // The response states an upper bound, so here the drift is added.
                     let staleness = config.at_most(read.arrived.since(current));
                     self.read(read.waiter, read.query, Some(staleness), paxos.leader, out);
                 }

@@ -34,6 +34,8 @@ impl Paxos {
             return;
         }
         requires!("C1", next.first <= acceptor.log.decided(), "configuration {} is not decided", next.epoch);
+        // An election of the previous configuration gives no right to propose in this one, even if it has the same
+        // voters: their votes from here on are counted separately.
         self.step_down(turn);
         self.cancel_deferred();
         self.leader = None;
@@ -49,6 +51,8 @@ impl Paxos {
         // timeouts of the others start an ordinary election.
         let (stays, lowest) = (members.voters.contains(leader), members.voters.iter().next());
         if leader == me {
+            // The others cannot vote in the new configuration before they know that the stop-sign is decided, so they
+            // get it as if they had asked.
             let request =
                 CatchUp { from: Slot(members.first.0.saturating_sub(1)), stateless: false, messages: 1 };
             for peer in members.audience().without(me).iter() {
@@ -79,6 +83,7 @@ impl Paxos {
         let decided = self.acceptor.log.decided();
         turn.out.sometimes(true, "message-of-other-configuration");
         if epoch > self.acceptor.members.epoch {
+            // The sender has decided a stop-sign that this node lacks, so it has at least one more slot.
             self.note_commit(turn, from, decided.next());
         } else {
             let hint = Message::Learn(Learn { decided, entries: Vec::new() });

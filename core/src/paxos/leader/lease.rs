@@ -40,6 +40,7 @@ impl LeaderLease {
         if config.has_leases()
             && self.rounds.back().is_none_or(|(_, at)| *at + config.heartbeat.over(2) <= now)
         {
+            // No grant lasts longer than `election_min`, so one for an older round would have expired already.
             self.rounds.retain(|(_, at)| now < *at + config.election_min);
             self.rounds.push_back((round, now));
         }
@@ -76,6 +77,7 @@ impl Leader {
         // Both readings of the peer's clock lie between `since` and now. If they are further apart than that, leases
         // end sooner there than this node assumes.
         let compared = peer.reference.map(|(since, earlier)| (now.since(since), clock.wrapping_sub(earlier)));
+        // Readings of two incarnations have different origins, and say nothing about the rate.
         let compared = compared.filter(|(_, theirs)| *theirs < RESTARTED);
         if compared.is_some_and(|(ours, theirs)| config.on_other_clock(Duration::from_nanos(theirs)) > ours) {
             turn.out.sometimes(true, "leases-suspended");
@@ -98,6 +100,7 @@ impl Leader {
     /// Gives up the leases of all rounds so far, so that a successor need not wait for their end. A leader that uses
     /// no leases does so too, because its followers may grant them.
     pub(crate) fn release_lease(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
+        // A grant for one of these rounds may still be in flight, and must not begin a lease again.
         self.lease.rounds.clear();
         self.peers.iter_mut().for_each(|peer| peer.lease.until = Instant::ZERO);
         let release = Message::LeaseRelease(LeaseRelease { ballot: self.ballot, round: self.round });

@@ -27,6 +27,7 @@ impl RemoteRing {
     /// Returns the position for a record of `size` bytes, if the follower has offered the space.
     fn place(&self, size: u64) -> Option<u64> {
         let ring = u64::from(self.offer.ring);
+        // A record never wraps around the end of the ring, because it has to be one write with one completion.
         let at = if self.tail % ring + size <= ring { self.tail } else { self.tail.next_multiple_of(ring) };
         (size <= ring && at + size <= self.offer.until).then_some(at)
     }
@@ -42,6 +43,8 @@ impl Leader {
         offer: RegionOffer,
     ) {
         let ballot = self.ballot;
+        // A grant stands for the promise of one ballot. A write under another one would be a vote that the follower may
+        // have promised not to give (I39).
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.node == from && offer.ballot == ballot)
         else {
             return;
@@ -51,8 +54,10 @@ impl Leader {
             // would then begin there again, and overwrite votes that it has counted.
             Some(ring) if offer.number < ring.offer.number => {}
             Some(ring) if offer.number == ring.offer.number => {
+                // Offers may overtake each other, and the follower never takes back space that it has offered.
                 ring.offer.until = ring.offer.until.max(offer.until);
                 ring.offer.below = ring.offer.below.max(offer.below);
+                // The follower still offers this grant, so the first report may have been lost.
                 if ring.is_broken {
                     report_broken(acceptor, turn, from, &offer);
                 }
@@ -68,6 +73,7 @@ impl Leader {
         turn: &mut Turn<'_>,
         slots: &[Slot],
     ) -> PeerSet {
+        // The follower cannot refuse a write, so the leader keeps to the slots for which it has agreed to vote.
         let is_usable =
             |ring: &RemoteRing| !ring.is_broken && slots.last().is_some_and(|last| *last < ring.offer.below);
         if !self.peers.iter().any(|peer| peer.ring.as_ref().is_some_and(is_usable)) {
@@ -80,6 +86,7 @@ impl Leader {
         };
         let entries: Vec<Entry> = slots.iter().filter_map(entry).collect();
         let slots: Vec<Slot> = entries.iter().map(|entry| entry.slot).collect();
+        // The record holds an ordinary frame, so the follower checks it with the same code as a message.
         let accept = Message::Accept(Accept { ballot, commit, entries });
         let frame =
             accept.encode_as(&acceptor.address(), acceptor.me, acceptor.config.newest_version, turn.out);
@@ -97,6 +104,7 @@ impl Leader {
                 let write = RemoteAccept { to, ballot, number, region, at, record, slots };
                 turn.effects.operations.push(RegionOperation::Write(write));
             };
+            // An empty record sends the reader to the beginning of the ring. It would otherwise wait here for ever.
             if position > ring.tail {
                 write(ring.tail, &[], Vec::new());
             }
@@ -118,6 +126,7 @@ impl Leader {
         result: &Completion,
     ) {
         let &RemoteAccept { to, ballot, number, ref slots, .. } = write;
+        // The write may be from an earlier term of this node, and votes of different ballots form no quorum.
         if ballot != self.ballot {
             return;
         }
@@ -152,6 +161,7 @@ impl Leader {
     }
 }
 
+/// Asks the follower to end a grant. It sees no failed write itself, and would keep the ring open for nothing.
 fn report_broken(acceptor: &Acceptor, turn: &mut Turn<'_>, to: NodeId, offer: &RegionOffer) {
     turn.out.sometimes(true, "region-broken");
     let broken = RegionBroken { ballot: offer.ballot, number: offer.number };

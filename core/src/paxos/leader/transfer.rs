@@ -73,6 +73,7 @@ impl Leader {
             LeaderTransfer::Seeking { nominees, .. } => nominees.contains(from),
             LeaderTransfer::Chosen { .. } | LeaderTransfer::Finishing { .. } => false,
         };
+        // An offer to an earlier term is old, and its sender may have failed or fallen behind since.
         if is_wanted && volunteer.ballot == self.ballot {
             self.transfer = LeaderTransfer::Chosen { successor: from, expires: volunteer.expires };
         }
@@ -98,6 +99,7 @@ impl Leader {
         if self.open.count() == 0 && commit >= self.next && reads == 0 {
             self.transfer = LeaderTransfer::Finishing { successor, expires, is_sent: true, until };
             steering.expect_leader(turn, &acceptor.config);
+            // Followers that have granted a lease would refuse the successor until it has expired.
             self.release_lease(acceptor, turn);
             let take_over = Message::TakeOver(TakeOver { ballot: self.ballot, commit, expires });
             acceptor.send(PeerSet::one(successor), &take_over, turn.out);
@@ -121,6 +123,7 @@ impl Leader {
             }
             LeaderTransfer::Seeking { until, .. } if until <= now => {
                 turn.out.sometimes(true, "handover-without-volunteer");
+                // Clients were served all the time, so another attempt may follow at once.
                 self.transfer = LeaderTransfer::None { not_before: now };
             }
             LeaderTransfer::Seeking { nominees, .. } => {
@@ -128,6 +131,8 @@ impl Leader {
             }
             LeaderTransfer::Finishing { until, .. } if until <= now => {
                 turn.out.sometimes(true, "handover-given-up");
+                // Clients have waited in vain. A peer that volunteers again and again without taking over must not stop
+                // them most of the time.
                 let delay = config.election_max.times(RETRY_DELAY << self.failed_transfers);
                 self.failed_transfers = MOST_DOUBLINGS.min(self.failed_transfers + 1);
                 self.transfer = LeaderTransfer::None { not_before: now + delay };

@@ -35,15 +35,19 @@ impl Leader {
         force: bool,
     ) -> Result<(), ChangeRefused> {
         let (config, silent) = (&acceptor.config, self.silent(acceptor, now));
+        // The request may be repeated, for example after its response was lost.
         if versions.usable() >= config.newest_version {
             return Ok(());
         }
+        // A term that is about to end might not propose the upgrade. In one that has just begun, a silent peer may only
+        // have had no time to respond.
         if self.is_transferring() || (!silent.is_empty() && now.monotonic < self.begun + config.election_min)
         {
             return Err(ChangeRefused::Busy);
         }
         let awaited: PeerSet =
             config.peers(acceptor.me).iter().filter(|peer| !silent.contains(*peer)).collect();
+        // `force` does not cover this: a voter that is known to run an older build would halt at the upgrade (I38).
         if let Some(peer) = awaited.iter().find(|peer| versions.of(*peer) < Some(config.newest_version)) {
             return Err(ChangeRefused::OldBuild(peer));
         }
@@ -54,6 +58,7 @@ impl Leader {
         self.upgrade =
             Some(PendingUpgrade { round, awaited, until, settings: versions.raising(config.newest_version) });
         self.wants_round = true;
+        // Without a peer to wait for, no confirmation will ask for the batch that carries the settings.
         self.wants_time |= awaited.is_empty();
         Ok(())
     }

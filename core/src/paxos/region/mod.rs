@@ -311,6 +311,7 @@ impl Paxos {
         // which this node is behind its region could not read the votes.
         let is_configuration_durable = turn.storage.journal.durable_decided() >= acceptor.members.first.0;
         let number = region.progress.number;
+        // All votes of the revoked ring are in the journal now. The region is closed once they are durable.
         if region.phase == RegionPhase::Draining && region.pending.1.is_empty() {
             region.phase = RegionPhase::Syncing(turn.position());
         }
@@ -358,6 +359,7 @@ impl Paxos {
                 region.phase = RegionPhase::Revoking;
                 start(RegionOperation::Revoke { region: region.name() });
             }
+            // No write can arrive any more, so this read sees every vote that the leader may have counted.
             RegionPhase::Revoked => region.read_all(turn),
             RegionPhase::Recording
             | RegionPhase::Granting
@@ -371,6 +373,7 @@ impl Paxos {
         turn.out.sometimes(true, "promise-waited-for-region");
         match deferred {
             Deferred::Message(from, message) => self.on_message(turn, from, message),
+            // The ballot was chosen before the wait, and a campaign needs one above the promise.
             Deferred::Campaign(ballot) if ballot > self.acceptor.promised && self.may_campaign(turn) => {
                 self.campaign(turn, ballot)
             }
@@ -418,6 +421,8 @@ impl Region {
         if !self.pending.1.is_empty() {
             return None;
         }
+        // The leader overwrites space that is offered again. Until the journal has its votes durably, the ring holds
+        // their only copy at this node (I39).
         if progress.journaled.is_none() && progress.released < progress.head {
             progress.journaled = Some((progress.head, turn.position()));
         }

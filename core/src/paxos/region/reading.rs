@@ -53,6 +53,7 @@ impl Region {
 
     /// Processes the bytes of a read.
     pub(super) fn on_read(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, bytes: &Buffer) {
+        // Proposals of an earlier configuration must not become votes in this one.
         if self.pending.0 != acceptor.members.epoch {
             self.pending = (acceptor.members.epoch, alloc::vec::Vec::new());
         }
@@ -64,6 +65,8 @@ impl Region {
         } else {
             self.take_next(acceptor, turn, bytes);
         }
+        // A record may be read twice, and the ring does not begin with the oldest one. Under one ballot a slot has one
+        // value, so any of the copies will do.
         self.pending.1.sort_by_key(|entry| entry.slot);
         self.pending.1.dedup_by_key(|entry| entry.slot);
     }
@@ -71,6 +74,8 @@ impl Region {
     /// Takes the whole records at the head. A torn one is still being written, and is read again later.
     fn take_next(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>, bytes: &Buffer) {
         let (key, mut at) = (self.key(acceptor.promised), 0);
+        // If this read ends in the middle of new records, the next one is longer, so that the reader catches up with
+        // the leader in a few reads.
         let mut wanted = 2 * bytes.len() as u64;
         while at < bytes.len() {
             // Anything else was written in an earlier lap or under an earlier grant.
@@ -79,9 +84,11 @@ impl Region {
             };
             let Some(header) = RingHeader::read(key, &bytes[at..]).filter(is_next) else { return };
             let left = self.ring - self.progress.head % self.ring;
+            // No correct leader writes a record across the end of the ring.
             if header.size() > left {
                 return;
             }
+            // The next record did not fit into the rest of the ring, and is at its beginning.
             if header.length == 0 {
                 self.progress.head += left;
                 break;
