@@ -5,7 +5,7 @@
 //! changes again. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady state nothing is
 //! allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one needs no storage.
 //!
-//! A process runs on one thread, so the count is not atomic, which would cost a simulation a seventh of its time. The
+//! A process runs on one thread, so the count is not atomic, which would cost a simulation a tenth of its time. The
 //! cargo feature `send` makes it atomic, for a host that moves buffers or a replica between threads.
 
 #[cfg(not(feature = "send"))]

@@ -5,6 +5,7 @@
 use super::cluster::{ClusterSetup, TIMEOUT, TortureCluster};
 use super::resp::RespConnection;
 use super::settings::TortureSettings;
+use super::stall::StallProbe;
 use super::watch;
 use super::writer::Writers;
 use crate::{TortureError, TortureResult, failed};
@@ -21,6 +22,8 @@ pub(super) const JOURNAL: u64 = 256 << 20;
 const STEADY: Duration = Duration::from_millis(1_500);
 /// The longest gap between acknowledged writes that counts as steady.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The goal for the longest time without a write. The logs of a run that misses it are kept.
+const GOAL: Duration = Duration::from_secs(3);
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -30,9 +33,13 @@ pub fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> TortureResu
     let mut cluster = TortureCluster::format(settings, binary, setup)?;
     (0..cluster.len()).try_for_each(|index| cluster.start(index))?;
     let writers = Writers::begin(WRITERS, &cluster.replicas(), settings.value_bytes);
-    let mut gaps = Vec::new();
+    let probe = StallProbe::begin(&settings.out)
+        .map_err(|why| TortureError::Cannot(format!("cannot write to {}: {why}", settings.out.display())))?;
+    // The longest gap, the number of its failover, and how long the machine stalled in that one.
+    let (mut gaps, mut worst) = (Vec::new(), (Duration::ZERO, 0, Duration::ZERO));
     let measured = wait_until_steady(&mut cluster, &writers).and_then(|mut leader| {
         (1..=kills).try_for_each(|number| {
+            probe.take();
             let gap = match settings.planned {
                 true => hand_over(&mut cluster, &writers, &mut leader),
                 false => fail_over(&mut cluster, &writers, &mut leader, settings.restart_after),
@@ -44,6 +51,7 @@ pub fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> TortureResu
                 cannot => cannot,
             })?;
             gaps.push(gap);
+            worst = worst.max((gap, number, probe.take()));
             if number % 20 == 0 {
                 eprintln!(
                     "{number} failovers, longest time without a write so far {}",
@@ -76,7 +84,20 @@ pub fn run(settings: &TortureSettings, binary: &Path, kills: u64) -> TortureResu
         quantile(90),
         quantile(100)
     );
-    conclude(settings, cluster, writers, measured)
+    let (longest, number, stall) = worst;
+    println!(
+        "the longest was number {number}, during which a probe of the disk waited for {} in all",
+        seconds(Some(&stall))
+    );
+    let keep = settings.keep || longest > GOAL;
+    if longest > GOAL {
+        println!(
+            "that is more than {}, so data and logs stay in {}",
+            seconds(Some(&GOAL)),
+            settings.out.display()
+        );
+    }
+    conclude(&TortureSettings { keep, ..settings.clone() }, cluster, writers, measured)
 }
 
 /// Stops the writers and the replicas, and checks that no acknowledged write was lost.

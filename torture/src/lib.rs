@@ -32,6 +32,7 @@ mod resp;
 mod run;
 mod settings;
 mod shell;
+mod stall;
 mod trial;
 mod watch;
 mod writer;
