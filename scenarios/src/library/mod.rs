@@ -9,7 +9,7 @@ pub mod media;
 pub mod partial;
 pub mod partitions;
 pub mod rdma;
-mod reconfiguration;
+pub mod reconfiguration;
 pub mod standard;
 pub mod steady;
 pub mod steering;
