@@ -91,5 +91,9 @@ fn main() {
             std::format!("\"core.ns_per_command.{payload}B.{in_flight}\": {nanos:.1}")
         })
         .collect();
+    assert!(
+        !figures.is_empty(),
+        "there is no case `{only}`: name 8B or 256B, and 1, 64 or 4096, as in 8B.64"
+    );
     println!("{{{}}}", figures.join(", "));
 }
