@@ -21,8 +21,9 @@ use core::ops::{Deref, DerefMut};
 pub struct Buffer {
     /// May be `None` if there are no bytes.
     storage: Option<Counted<Vec<u8>>>,
-    start: u32,
-    end: u32,
+    /// The offset of the first byte in the high half, and the length in the low half. With two fields instead of three,
+    /// a buffer is passed in registers.
+    span: u64,
 }
 
 impl Buffer {
@@ -36,6 +37,23 @@ impl Buffer {
         Self::from(bytes.to_vec())
     }
 
+    /// The number of bytes.
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.span as u32 as usize
+    }
+
+    /// Whether there are no bytes.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    #[inline]
+    fn start(&self) -> usize {
+        (self.span >> 32) as usize
+    }
+
     /// Whether no other handle shares this buffer's storage.
     #[inline]
     pub fn is_unique(&self) -> bool {
@@ -46,20 +64,17 @@ impl Buffer {
     ///
     /// # Panics
     /// If the range does not lie within the buffer.
+    #[inline]
     pub fn slice(&self, start: usize, end: usize) -> Buffer {
         assert!(start <= end && end <= self.len(), "a slice must lie within its buffer");
-        Buffer {
-            storage: self.storage.clone(),
-            start: self.start + start as u32,
-            end: self.start + end as u32,
-        }
+        let span = ((self.start() + start) as u64) << 32 | (end - start) as u64;
+        Buffer { storage: self.storage.clone(), span }
     }
 }
 
 impl From<Vec<u8>> for Buffer {
     fn from(bytes: Vec<u8>) -> Self {
-        let end = u32::try_from(bytes.len()).expect("a buffer holds less than 4 GiB");
-        Buffer { storage: Some(Counted::new(bytes)), start: 0, end }
+        BufferMut(Counted::new(bytes)).freeze()
     }
 }
 
@@ -68,7 +83,7 @@ impl Deref for Buffer {
     #[inline]
     fn deref(&self) -> &[u8] {
         match &self.storage {
-            Some(bytes) => &bytes[self.start as usize..self.end as usize],
+            Some(bytes) => &bytes[self.start()..self.start() + self.len()],
             None => &[],
         }
     }
@@ -92,14 +107,10 @@ impl fmt::Debug for Buffer {
     }
 }
 
-/// Bytes being written by their only owner; dereferences to a `Vec<u8>`.
+/// Bytes being written by their only owner; dereferences to a `Vec<u8>`. The vector already lies beside its reference
+/// count, so freezing and recycling move only a pointer.
 #[derive(Default)]
-pub struct BufferMut {
-    bytes: Vec<u8>,
-    /// The unshared, empty allocation that [`freeze`](Self::freeze) will reuse for its reference count, if there is
-    /// one.
-    shell: Option<Counted<Vec<u8>>>,
-}
+pub struct BufferMut(Counted<Vec<u8>>);
 
 impl BufferMut {
     /// An empty buffer outside any pool.
@@ -108,36 +119,32 @@ impl BufferMut {
     }
 
     /// An empty buffer outside any pool, with capacity for `bytes` bytes.
+    #[cold]
     pub fn with_capacity(bytes: usize) -> Self {
-        BufferMut { bytes: Vec::with_capacity(bytes), shell: None }
+        BufferMut(Counted::new(Vec::with_capacity(bytes)))
     }
 
     /// Ends writing: from here on the bytes are shared and never change.
-    #[inline(always)]
-    pub fn freeze(mut self) -> Buffer {
-        let end = u32::try_from(self.bytes.len()).expect("a buffer holds less than 4 GiB");
-        match self.shell.as_mut().and_then(Counted::get_mut) {
-            Some(slot) => *slot = self.bytes,
-            None => self.shell = Some(Counted::new(self.bytes)),
-        }
-        Buffer { storage: self.shell, start: 0, end }
+    #[inline]
+    pub fn freeze(self) -> Buffer {
+        let length = u32::try_from(self.len()).expect("a buffer holds less than 4 GiB");
+        Buffer { storage: Some(self.0), span: length.into() }
     }
 }
 
-/// Empties the buffer for writing if this is its only handle; otherwise returns it as the error.
+/// Empties the buffer for writing if it is the only handle of some storage; otherwise returns it as the error.
 impl TryFrom<Buffer> for BufferMut {
     type Error = Buffer;
 
     #[inline]
-    fn try_from(mut buffer: Buffer) -> Result<Self, Buffer> {
-        match buffer.storage.as_mut().map(Counted::get_mut) {
-            None => Ok(BufferMut::default()),
-            Some(None) => Err(buffer),
-            Some(Some(storage)) => {
-                let mut bytes = core::mem::take(storage);
-                bytes.clear();
-                Ok(BufferMut { bytes, shell: buffer.storage })
+    fn try_from(buffer: Buffer) -> Result<Self, Buffer> {
+        match buffer.storage {
+            Some(storage) if Counted::strong_count(&storage) == 1 => {
+                let mut spare = BufferMut(storage);
+                spare.clear();
+                Ok(spare)
             }
+            _ => Err(buffer),
         }
     }
 }
@@ -146,14 +153,14 @@ impl Deref for BufferMut {
     type Target = Vec<u8>;
     #[inline]
     fn deref(&self) -> &Vec<u8> {
-        &self.bytes
+        &self.0
     }
 }
 
 impl DerefMut for BufferMut {
     #[inline]
     fn deref_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.bytes
+        Counted::get_mut(&mut self.0).expect("a buffer that is being written has one handle")
     }
 }
 
@@ -198,13 +205,20 @@ impl Pool {
     /// Gives a handle back; its storage becomes a spare one if this was the last handle.
     #[inline(always)]
     pub fn recycle(&mut self, buffer: Buffer) {
-        let unshared = buffer.storage.as_ref().filter(|storage| Counted::strong_count(storage) == 1);
-        let capacity = unshared.map_or(0, |storage| storage.capacity());
-        if self.free.len() < self.most
-            && self.capacity + capacity <= MOST_KEPT
-            && (1..=LARGEST_KEPT).contains(&capacity)
-            && let Ok(spare) = BufferMut::try_from(buffer)
+        if let Some(storage) = buffer.storage
+            && Counted::strong_count(&storage) == 1
         {
+            self.keep(BufferMut(storage));
+        }
+    }
+
+    fn keep(&mut self, mut spare: BufferMut) {
+        let capacity = spare.capacity();
+        if (1..=LARGEST_KEPT).contains(&capacity)
+            && self.free.len() < self.most
+            && self.capacity <= MOST_KEPT - capacity
+        {
+            spare.clear();
             self.capacity += capacity;
             self.free.push(spare);
         }

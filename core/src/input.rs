@@ -8,7 +8,7 @@ use crate::storage::{Completion, Geometry, Range};
 use alloc::vec::Vec;
 
 /// One input. A process receives one in each turn.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 // A tag of its own is faster to match than one that the compiler hides in a field.
 #[repr(u8)]
 pub enum Input {
@@ -107,6 +107,29 @@ pub struct ControlCommand {
     pub connection: ConnectionId,
     /// The verb and its arguments, in the encoding of the process.
     pub bytes: Buffer,
+}
+
+// Drivers pass a clone to each turn. A derived one is too long to be inlined, although they know the variant.
+impl Clone for Input {
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        match *self {
+            Input::Start(ref start) => Input::Start(start.clone()),
+            Input::Receive { from, kind, group, ref frame } => {
+                Input::Receive { from, kind, group, frame: frame.clone() }
+            }
+            Input::Timer { id } => Input::Timer { id },
+            Input::EndOfBurst => Input::EndOfBurst,
+            Input::Completed { op, ref result } => Input::Completed { op, result: result.clone() },
+            Input::Request { group, connection, session, sequence, ref bytes } => {
+                Input::Request { group, connection, session, sequence, bytes: bytes.clone() }
+            }
+            Input::Writable { peer } => Input::Writable { peer },
+            Input::Closed { connection } => Input::Closed { connection },
+            Input::Control(ref command) => Input::Control(command.clone()),
+            Input::Landed { from, region, range } => Input::Landed { from, region, range },
+        }
+    }
 }
 
 impl Input {

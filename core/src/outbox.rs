@@ -2,8 +2,9 @@
 
 use crate::buffer::{Buffer, BufferMut, Pool};
 use crate::id::{ConnectionId, DeviceId, GroupId, Kind, ObservationKind, OperationId, PeerSet, TimerId};
+use crate::input::Input;
 use crate::output::Output;
-use crate::storage::{Chain, Durability, Range};
+use crate::storage::{Chain, Completion, Durability, Range};
 use crate::time::Instant;
 use alloc::vec::Vec;
 
@@ -59,6 +60,17 @@ impl Outbox {
         }
         if self.chains.len() < SPARE_CHAINS {
             self.chains.push(chain);
+        }
+    }
+
+    /// Takes back the buffer of an input whose turn has ended.
+    #[inline(always)]
+    pub fn recycle_input(&mut self, input: Input) {
+        match input {
+            Input::Receive { frame: bytes, .. }
+            | Input::Request { bytes, .. }
+            | Input::Completed { result: Completion::Data(bytes), .. } => self.pool.recycle(bytes),
+            _ => {}
         }
     }
 
@@ -137,6 +149,12 @@ impl Outbox {
     #[inline]
     pub fn outputs(&self) -> &[Output] {
         &self.outputs
+    }
+
+    /// The outputs so far, for a driver that carries them out in their place and then clears the list.
+    #[inline]
+    pub fn outputs_mut(&mut self) -> &mut Vec<Output> {
+        &mut self.outputs
     }
 
     /// Moves the outputs from the index `first` on to `into`.

@@ -168,22 +168,22 @@ impl List {
             let middle = low.midpoint(high);
             if start_of(middle + 1) <= from { low = middle + 1 } else { high = middle }
         }
+        // Only the first and the last element may be cut, so whole elements are appended as far as they fit.
         let (mut at, mut index) = (from, low);
+        out.reserve(to - from);
         while at < to {
             let start = start_of(index);
-            let (first, last) = (start - 4 * index, self.ends[index] as usize);
-            if at < start + 4 {
-                let length = ((last - first) as u32).to_le_bytes();
-                let end = to.min(start + 4);
-                out.extend_from_slice(&length[at - start..end - start]);
-                at = end;
+            let element = &self.bytes[start - 4 * index..self.ends[index] as usize];
+            let (length, end) = ((element.len() as u32).to_le_bytes(), start + 4 + element.len());
+            if at == start && end <= to {
+                out.extend_from_slice(&length);
+                out.extend_from_slice(element);
+            } else {
+                let (skipped, wanted) = (at - start, to.min(end) - start);
+                out.extend_from_slice(&length[skipped.min(4)..wanted.min(4)]);
+                out.extend_from_slice(&element[skipped.saturating_sub(4)..wanted.saturating_sub(4)]);
             }
-            let end = to.min(start_of(index + 1));
-            if at < end {
-                out.extend_from_slice(&self.bytes[first + at - start - 4..first + end - start - 4]);
-                at = end;
-            }
-            index += 1;
+            (at, index) = (end, index + 1);
         }
     }
 

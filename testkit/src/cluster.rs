@@ -13,6 +13,7 @@ use seedfast_core::{
     Kind, NodeId, Now, Outbox, Output, PeerSet, Process, SessionId, Start, TimerId, WallTime,
 };
 use std::collections::VecDeque;
+use std::mem::take;
 
 /// The group of every cluster here.
 pub const GROUP: GroupId = GroupId(1);
@@ -54,7 +55,6 @@ pub struct TestCluster<M = Sum> {
     config: Config,
     /// The outbox of all turns.
     pub out: Outbox,
-    outputs: Vec<Output>,
     /// Every output and its node, if the test has put a vector here.
     pub log: Option<Vec<(usize, Output)>>,
     /// The responses to all clients.
@@ -134,7 +134,6 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
             config,
             log: None,
             out: Outbox::new(false),
-            outputs: Vec::new(),
             responses: Vec::new(),
             now: 0,
             longest_frame: usize::MAX,
@@ -204,21 +203,30 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
     /// Runs one turn of node `id` and executes its outputs.
     pub fn turn(&mut self, id: usize, input: Input) {
         let now = self.now();
-        // A second handle, so that the buffer can be recycled after the turn.
-        let buffer = match &input {
-            Input::Receive { frame: bytes, .. } | Input::Request { bytes, .. } => Some(bytes.clone()),
-            _ => None,
-        };
-        self.nodes[id].replica.turn(now, input, &mut self.out);
-        if let Some(buffer) = buffer {
-            self.out.pool().recycle(buffer);
+        self.nodes[id].replica.turn(now, input.clone(), &mut self.out);
+        self.out.recycle_input(input);
+        if !self.out.outputs().is_empty() {
+            self.carry_out_all(id);
         }
-        let mut outputs = std::mem::take(&mut self.outputs);
-        self.out.swap(&mut outputs);
-        for output in outputs.drain(..) {
-            self.carry_out(id, output);
+    }
+
+    #[inline(never)]
+    fn carry_out_all(&mut self, id: usize) {
+        let mut outputs = take(self.out.outputs_mut());
+        for output in &mut outputs {
+            if !self.nodes[id].is_up {
+                break;
+            }
+            if let Some(log) = &mut self.log {
+                log.push((id, output.clone()));
+            }
+            match output {
+                Output::Respond { bytes, .. } if !self.nodes[id].cut => self.responses.push(take(bytes)),
+                _ => self.carry_out(id, output),
+            }
         }
-        self.outputs = outputs;
+        outputs.clear();
+        *self.out.outputs_mut() = outputs;
     }
 
     /// Counts an effect of a node. Returns whether the node crashed instead.
@@ -231,15 +239,10 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
         !self.nodes[id].is_up
     }
 
-    fn carry_out(&mut self, id: usize, output: Output) {
-        if !self.nodes[id].is_up {
-            return;
-        }
-        if let Some(log) = &mut self.log {
-            log.push((id, output.clone()));
-        }
-        match output {
-            Output::Send { to, kind, group, frame } => {
+    #[inline(never)]
+    fn carry_out(&mut self, id: usize, output: &mut Output) {
+        match *output {
+            Output::Send { to, kind, group, ref frame } => {
                 assert!(frame.len() <= self.longest_frame, "a frame of {} bytes", frame.len());
                 self.sent[usize::from(kind.0)] += 1;
                 if self.crashes(id) || self.lost == Some(kind) || self.nodes[id].cut {
@@ -253,8 +256,8 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
                 }
             }
             Output::Timer { id: TimerId(timer), at } => self.nodes[id].timers[timer as usize] = at,
-            Output::Submit { op, chain, durability, .. } => {
-                for step in steps(&chain, durability) {
+            Output::Submit { op, ref mut chain, durability, .. } => {
+                for step in steps(chain, durability) {
                     if self.crashes(id) {
                         return;
                     }
@@ -263,7 +266,7 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
                 if self.crashes(id) {
                     return;
                 }
-                self.out.recycle_chain(chain);
+                self.out.recycle_chain(take(chain));
                 let result = self.nodes[id].completions.pop_front().unwrap_or(Completion::Done);
                 if self.write_time > Duration::ZERO && self.slow.is_none_or(|slow| slow == id) {
                     let at = self.now + self.write_time.as_nanos();
@@ -278,8 +281,9 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
                 let result = self.nodes[id].device.read(range);
                 self.nodes[id].inbox.push_back(Input::Completed { op, result });
             }
-            Output::Respond { bytes, .. } if !self.nodes[id].cut => self.responses.push(bytes),
-            Output::Halt { why } => self.nodes[id].halted = Some(String::from_utf8_lossy(&why).into_owned()),
+            Output::Halt { ref why } => {
+                self.nodes[id].halted = Some(String::from_utf8_lossy(why).into_owned())
+            }
             _ => {}
         }
     }

@@ -220,8 +220,10 @@ impl Layout {
     }
 
     /// `bytes` rounded up to the unit.
+    #[inline]
     pub const fn padded(&self, bytes: u64) -> u64 {
-        bytes.next_multiple_of(self.unit)
+        // The unit is a power of two, and every command needs this, so a mask replaces the division.
+        (bytes + (self.unit - 1)) & !(self.unit - 1)
     }
 }
 

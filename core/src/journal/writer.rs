@@ -403,6 +403,7 @@ impl Journal {
     }
 
     /// Submits one write.
+    #[inline(always)]
     pub(super) fn write(
         &mut self,
         at: u64,

@@ -259,6 +259,7 @@ impl HaltCause {
 }
 
 /// Reports `what` to the oracles, if observations are recorded.
+#[inline(always)]
 pub(crate) fn observe(out: &mut Outbox, what: impl FnOnce() -> Observation) {
     if out.observing() {
         let what = what();

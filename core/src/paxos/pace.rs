@@ -48,6 +48,11 @@ impl Pace {
         self.limited_since
     }
 
+    /// Whether a round is being timed that no quorum has confirmed yet.
+    pub(crate) fn is_measuring(&self) -> bool {
+        self.measured.is_some()
+    }
+
     /// Records that the limit kept a batch back.
     pub(crate) fn reached(&mut self) {
         self.is_reached = true;

@@ -26,6 +26,7 @@ const SLOTS: Slot = Slot(3 << 62);
 impl Acceptor {
     /// Whether a correct replica `from` can have sent this message to this node. Only the numbers and the values in it
     /// are checked. Old messages and copies pass, because the code of the roles has to handle them anyway.
+    #[inline(always)]
     pub(crate) fn is_plausible(&self, from: NodeId, message: &Message) -> bool {
         let is_new = self.amnesiac || self.highest_seen == Ballot::ZERO;
         let highest = self.highest_seen.round().max(if is_new { FIRST } else { 0 });

@@ -102,6 +102,7 @@ impl Paxos {
     ///
     /// # Errors
     /// Why the frame is ignored.
+    #[inline(always)]
     pub(crate) fn decode(&mut self, from: NodeId, kind: Kind, frame: &Buffer) -> Result<Message, FrameError> {
         let acceptor = &mut self.acceptor;
         let (members, epoch) = (&acceptor.members, epoch_of(frame));
@@ -111,7 +112,9 @@ impl Paxos {
             return Err(FrameError::Sender);
         }
         let address = Address { epoch, ..acceptor.address() };
-        let message = Message::decode_with(&address, from, kind, frame, &mut acceptor.entries)?;
+        // The message is checked in its place, because moving it takes longer than the checks.
+        let decoded = Message::decode_with(&address, from, kind, frame, &mut acceptor.entries);
+        let message = decoded.as_ref().map_err(|refusal| *refusal)?;
         if !message.is_about_decisions() {
             if epoch != members.epoch {
                 return Err(FrameError::Epoch);
@@ -122,9 +125,9 @@ impl Paxos {
                 return Err(FrameError::Sender);
             }
         }
-        if !acceptor.is_plausible(from, &message) {
+        if !acceptor.is_plausible(from, message) {
             // The ballot in it may be real all the same.
-            acceptor.approach(from, &message);
+            acceptor.approach(from, message);
             return Err(FrameError::Implausible);
         }
         self.versions.note(from, newest_of(frame));
@@ -135,7 +138,7 @@ impl Paxos {
         if wants_to_lead && self.versions.of(from) < Some(self.versions.current) {
             return Err(FrameError::Version);
         }
-        Ok(message)
+        decoded
     }
 
     /// Processes a message of another voter.
@@ -247,14 +250,17 @@ impl Paxos {
     }
 
     /// Ends a burst of inputs, after which `reads` reads are waiting.
+    #[inline]
     pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
         if self.region.is_some() {
             self.tend_region(turn);
         }
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);
-            leader.close(&mut self.acceptor, turn, reads);
-            leader.hand_over(&self.acceptor, turn, &mut self.steering, reads);
+            if leader.is_transferring() {
+                leader.close(&mut self.acceptor, turn, reads);
+                leader.hand_over(&self.acceptor, turn, &mut self.steering, reads);
+            }
         }
     }
 

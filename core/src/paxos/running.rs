@@ -133,6 +133,7 @@ impl Running {
 }
 
 /// Processes a timer of the protocol. An idle leader's heartbeats are also the occasion to let time pass in the log.
+#[inline(never)]
 fn on_timer(paxos: &mut Paxos, machine: &impl ChunkedMachine, turn: &mut Turn<'_>, timer: Timer) {
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
@@ -147,6 +148,7 @@ fn on_timer(paxos: &mut Paxos, machine: &impl ChunkedMachine, turn: &mut Turn<'_
 ///
 /// # Errors
 /// The device has failed.
+#[inline(never)]
 fn completed(
     paxos: &mut Paxos,
     snapshots: &mut Snapshots,
@@ -185,6 +187,7 @@ fn completed(
 
 /// Processes a frame from another node. The group that the transport reports is not used: the frame contains its own,
 /// protected by its checksum (I17).
+#[inline(never)]
 fn receive(
     paxos: &mut Paxos,
     snapshots: &mut Snapshots,
@@ -221,6 +224,7 @@ fn receive(
 /// # Errors
 /// The status of a request that is rejected. This attempt had no effect and is in no log, so the client may send the
 /// request again even without a session.
+#[inline(never)]
 fn request<M: ChunkedMachine>(
     paxos: &mut Paxos,
     service: &mut Service<M>,
@@ -338,6 +342,7 @@ impl Running {
     }
 
     /// Enters a configuration that was decided, and does what the protocol requested of the other parts.
+    #[inline(never)]
     fn run_tasks<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
         if let Some(next) = paxos.acceptor.log.reached.take() {
@@ -369,6 +374,7 @@ impl Running {
 
     /// Applies all decided slots in order (I11), and takes a snapshot when one is due. A replica without a state
     /// applies nothing, because these slots follow a snapshot that it has yet to read or to fetch.
+    #[inline(never)]
     fn apply<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         while self.paxos.acceptor.has_state
             && service.applied() < self.paxos.acceptor.log.decided()
@@ -391,7 +397,6 @@ impl Running {
                 service.adopt(settings);
                 self.paxos.versions.current = self.paxos.versions.current.max(service.version());
             }
-            self.snapshots.note_applied(value.bytes.len());
             ensures!(
                 "I11",
                 service.applied() <= acceptor.log.decided(),
@@ -399,7 +404,9 @@ impl Running {
             );
             // This is checked after every slot and not after the last one. Otherwise replicas that apply different
             // numbers of slots in a turn would take their snapshots at different slots (I32).
-            self.take_snapshot(service, now, out);
+            if self.snapshots.note_applied(&self.paxos, &self.storage, service.applied(), value.bytes.len()) {
+                self.take_snapshot(service, now, out);
+            }
         }
     }
 
@@ -415,6 +422,7 @@ impl Running {
 
     /// Does a bounded part of the current snapshot task. If that installed a snapshot, applies the decided slots that
     /// follow.
+    #[inline(never)]
     fn work_on_snapshot<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         // A snapshot can become due without a newly applied slot: because a peer or an operator requested it, or
         // because the delay after one that did not fit has passed.
@@ -438,6 +446,7 @@ impl Running {
     }
 
     /// Serves the reads that a quorum has confirmed, up to the limit of one burst.
+    #[inline(never)]
     fn serve_reads<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };

@@ -19,6 +19,7 @@ use crate::codec::{Malformed, Reader, Write};
 use crate::id::ClusterId;
 use crate::machine::{Chunk, ChunkedMachine};
 use crate::time::WallTime;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -105,7 +106,8 @@ pub(crate) struct SnapshotWriter {
     pub(crate) head: SnapshotHeader,
     part: SnapshotSection,
     bytes: u64,
-    hash: Xxh3,
+    /// It is boxed, because its state is large and the snapshot task is moved in each step.
+    hash: Box<Xxh3>,
 }
 
 impl SnapshotWriter {
@@ -138,7 +140,7 @@ impl SnapshotWriter {
                 piece.extend(head.members.iter().flat_map(Members::encode));
             });
         }
-        SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: Xxh3::new() }
+        SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: Box::default() }
     }
 
     /// Appends to `piece` until it holds about `most` bytes. The amount of work is bounded, so the piece may be
@@ -196,7 +198,8 @@ pub(crate) struct SnapshotReader {
     coming: Option<Coming>,
     sessions: Option<Sessions>,
     bytes: u64,
-    hash: Xxh3,
+    /// It is boxed, because its state is large and the snapshot task is moved in each step.
+    hash: Box<Xxh3>,
 }
 
 impl SnapshotReader {
@@ -210,7 +213,7 @@ impl SnapshotReader {
             coming: Some(sessions.coming()),
             sessions: None,
             bytes: 0,
-            hash: Xxh3::new(),
+            hash: Box::default(),
         }
     }
 

@@ -196,6 +196,7 @@ impl Storage {
     ///
     /// # Errors
     /// [`Full`] if the group does not fit into the log; nothing is written then.
+    #[inline(always)]
     pub(crate) fn end_burst(
         &mut self,
         now: Now,
@@ -286,11 +287,13 @@ impl Storage {
 
     /// Whether at least `quarters` quarters of the memory for the log, of which `log_bytes` bytes are in use, or of the
     /// journal's ring are in use.
+    #[inline(always)]
     pub(crate) fn is_filled(&self, quarters: u64, log_bytes: u64, config: &Config) -> bool {
         log_bytes * 4 >= config.log_bytes * quarters || self.is_ring_filled(quarters)
     }
 
     /// Whether at least `quarters` quarters of the journal's ring are in use.
+    #[inline(always)]
     pub(crate) fn is_ring_filled(&self, quarters: u64) -> bool {
         let (used, lap) = self.journal.log_used();
         used * 4 >= lap * quarters

@@ -137,6 +137,7 @@ impl Message {
     }
 
     /// Decodes a frame as [`decode`](Self::decode) does, but reuses the vector `spare` for the message's entries.
+    #[inline(always)]
     pub(crate) fn decode_with(
         address: &Address,
         sender: NodeId,
@@ -144,22 +145,23 @@ impl Message {
         frame: &Buffer,
         spare: &mut Vec<Entry>,
     ) -> Result<Self, FrameError> {
-        let mut fields = Reader::new(frame);
-        let checksum = fields.u64()?;
-        if checksum != xxh3_64(&frame[8..]) {
+        let (checksum, checked) = frame.split_first_chunk().ok_or(Malformed)?;
+        if u64::from_le_bytes(*checksum) != xxh3_64(checked) {
             return Err(FrameError::Damaged);
         }
         // The checksum was verified first, so whatever is wrong from here on was sent like this and did not change on
-        // the way.
-        if fields.u8()? != VERSION {
+        // the way. The frames of another version may have another header.
+        if checked.first().is_some_and(|version| *version != VERSION) {
             return Err(FrameError::Version);
         }
-        let kind = Kind(fields.u8()?);
-        let named = NodeId(fields.u8()?);
-        fields.u8()?;
-        let group = GroupId(fields.u32()?);
-        let cluster = ClusterId(u128::from(fields.u64()?) | u128::from(fields.u64()?) << 64);
-        let epoch = fields.u32()?;
+        let mut fields = Reader::new(frame);
+        let mut header = Reader::new(&fields.bytes(HEADER)?[9..]);
+        let kind = Kind(header.u8()?);
+        let named = NodeId(header.u8()?);
+        header.u8()?;
+        let group = GroupId(header.u32()?);
+        let cluster = ClusterId(u128::from(header.u64()?) | u128::from(header.u64()?) << 64);
+        let epoch = header.u32()?;
         // A wrongly configured peer may send well-formed messages of another cluster, group or configuration. Its votes
         // must not count here (I17).
         if cluster != address.cluster {
@@ -178,10 +180,11 @@ impl Message {
         if kind != as_kind {
             return Err(FrameError::Kind);
         }
-        let mut body = BodyReader { fields, frame, spare };
-        let message = Self::read_body(kind, &mut body)?;
-        body.fields.end()?;
-        Ok(message)
+        let message = Self::read_body(kind, &mut BodyReader { fields, frame, spare });
+        if message.as_ref().is_ok_and(|message| !message.is_consistent()) {
+            return Err(FrameError::Damaged);
+        }
+        message
     }
 
     /// Returns the vector of the message's entries, emptied for reuse.

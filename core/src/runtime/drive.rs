@@ -7,7 +7,6 @@
 
 use super::clients::Clients;
 use super::{Alarm, Device, Endpoint, Runtime, remember};
-use crate::buffer::Buffer;
 use crate::ensures;
 use crate::id::{ClusterId, Incarnation, NodeId, TimerId};
 use crate::input::{Input, Start};
@@ -280,11 +279,8 @@ impl<R: Runtime> Drive<'_, R> {
     ) {
         let before = self.out.outputs().len();
         tap.input(now, &input);
-        let held = buffer_of(&input);
-        process.turn(now, input, &mut self.out);
-        if let Some(held) = held {
-            self.out.pool().recycle(held);
-        }
+        process.turn(now, input.clone(), &mut self.out);
+        self.out.recycle_input(input);
         let outputs = &self.out.outputs()[before..];
         tap.outputs(outputs);
         // Timers are set at once: a later turn of this burst must not get one that this turn cancelled.
@@ -345,16 +341,6 @@ impl<R: Runtime> Drive<'_, R> {
             Output::Peer { node, address } => ports.endpoint.peer(node, address.as_deref()),
             Output::Halt { why } => self.halted = Some(String::from_utf8_lossy(&why).into_owned()),
         }
-    }
-}
-
-/// Returns the buffer of an input, if it has one. It is recycled after the turn.
-fn buffer_of(input: &Input) -> Option<Buffer> {
-    match input {
-        Input::Receive { frame, .. } => Some(frame.clone()),
-        Input::Completed { result: Completion::Data(bytes), .. } => Some(bytes.clone()),
-        Input::Request { bytes, .. } => Some(bytes.clone()),
-        _ => None,
     }
 }
 

@@ -77,10 +77,17 @@ impl Journal {
     ///
     /// # Errors
     /// [`Full`] if the group does not fit into the ring; nothing is submitted then.
+    #[inline]
     pub fn commit(&mut self, decided: u64, even_empty: bool, out: &mut Outbox) -> Result<(), Full> {
         if self.group.is_some() || (self.open.is_none() && !even_empty) || !self.may_submit(0) {
             return Ok(());
         }
+        self.submit_group(decided, out)
+    }
+
+    /// Submits the open group, or a note if there is none. Most bursts do not get here.
+    #[inline(never)]
+    fn submit_group(&mut self, decided: u64, out: &mut Outbox) -> Result<(), Full> {
         if self.open.is_none() {
             if !self.has_room(0) {
                 return Ok(());

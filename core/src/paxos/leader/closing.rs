@@ -61,6 +61,7 @@ impl Leader {
 
     /// Ends a burst, after which `reads` reads are waiting: proposes the stop-sign once no request waits here any more.
     /// This term ends with the configuration, and no client is left in doubt then.
+    #[cold]
     pub(crate) fn close(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, reads: usize) {
         let (now, timeout) = (turn.now.monotonic, acceptor.config.election_max);
         if let ChangePhase::Requested(next) = &self.closing {

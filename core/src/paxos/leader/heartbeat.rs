@@ -117,6 +117,10 @@ impl Leader {
     /// Adapts the number of bytes in flight to the links. The round that a quorum has confirmed counts and not that of
     /// the slowest peer, because a single slow link delays no decision.
     pub(super) fn adjust_pace(&mut self, acceptor: &Acceptor, now: Now) {
+        // The replies after those of a quorum change nothing.
+        if !self.pace.is_measuring() {
+            return;
+        }
         let config = &acceptor.config;
         let most = u64::from(config.window) * u64::from(config.batch_bytes);
         let (in_flight, confirmed) = (self.bytes_in_flight(acceptor), self.confirmed(acceptor));
@@ -155,8 +159,8 @@ impl Leader {
     pub(crate) fn confirmed(&self, acceptor: &Acceptor) -> u64 {
         let majority = acceptor.config.voters.majority();
         let rounds = || self.peers.iter().map(|peer| peer.round).chain([self.round]);
-        let by_majority = |round: &u64| rounds().filter(|other| other >= round).count() >= majority;
-        rounds().filter(by_majority).max().unwrap_or(0)
+        let by_majority = |round: u64| rounds().filter(|other| *other >= round).count() >= majority;
+        rounds().fold(0, |best, round| if round > best && by_majority(round) { round } else { best })
     }
 
     /// Reports a read that is served to the oracles.

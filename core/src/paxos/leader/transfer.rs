@@ -81,6 +81,7 @@ impl Leader {
 
     /// Ends a burst, after which `reads` reads are waiting: lets the successor take over once no request waits here any
     /// more. The client of a command that is still in flight could not find out whether it was executed.
+    #[cold]
     pub(crate) fn hand_over(
         &mut self,
         acceptor: &Acceptor,

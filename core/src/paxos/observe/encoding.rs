@@ -21,6 +21,7 @@ kinds! {
 
 impl Observation {
     /// Returns the kind of this observation.
+    #[inline(always)]
     pub fn kind(&self) -> ObservationKind {
         match self {
             Observation::Prepare { .. } => PREPARE,
@@ -49,6 +50,7 @@ impl Observation {
     }
 
     /// Appends the encoded fields to `out`.
+    #[inline(always)]
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Observation::Prepare { ballot, from } => {

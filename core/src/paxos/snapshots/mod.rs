@@ -88,7 +88,8 @@ pub(crate) struct Snapshots {
     timer: Option<Instant>,
     /// The slot below which the oracles were last informed that the log is discarded.
     trimmed: Slot,
-    /// Whether the last step left nothing that time or another turn could continue, and no slot was applied since.
+    /// Whether the last step left nothing that time or another turn could continue, and no slot that was applied since
+    /// has called for a snapshot.
     is_settled: bool,
 }
 
@@ -196,7 +197,7 @@ impl Snapshots {
     }
 
     /// Whether a [`step`](Self::step) would do nothing, and no snapshot is due. That holds in most turns.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn is_idle(&self, paxos: &Paxos, storage: &Storage) -> bool {
         self.is_settled
             && matches!(self.work, SnapshotTask::Idle)

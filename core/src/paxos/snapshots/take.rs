@@ -89,10 +89,19 @@ impl Snapshots {
             || is_filled(3)
     }
 
-    /// Records that a value of `bytes` bytes was applied.
-    pub(crate) fn note_applied(&mut self, bytes: usize) {
+    /// Records that the slot before `applied` was applied, whose value has `bytes` bytes. Returns whether there is a
+    /// reason for a snapshot now.
+    pub(crate) fn note_applied(
+        &mut self,
+        paxos: &Paxos,
+        storage: &Storage,
+        applied: Slot,
+        bytes: usize,
+    ) -> bool {
         self.applied_bytes += bytes as u64;
-        self.is_settled = false;
+        let is_called_for = self.is_called_for(paxos, storage, applied);
+        self.is_settled &= !is_called_for;
+        is_called_for
     }
 
     /// Freezes the current state and starts to write it. The caller has checked that a snapshot is due, and `head`

@@ -36,7 +36,7 @@ macro_rules! fields {
                 $(self.$field.write(out);)*
             }
 
-            #[inline]
+            #[inline(always)]
             fn read(body: &mut BodyReader<'_>) -> Result<Self, Malformed> {
                 Ok($name { $($field: WireField::read(body)?),* })
             }

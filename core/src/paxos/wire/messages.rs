@@ -3,10 +3,10 @@
 //! A new message needs a struct and a line in the table below. The compiler then asks for its encoding, its checks, its
 //! description and its handler.
 
+use super::FrameError;
 use super::entries::Entry;
 use super::fields::{BodyReader, WireField};
 use crate::buffer::Buffer;
-use crate::codec::Malformed;
 use crate::id::Kind;
 use crate::journal::layout::GRAIN;
 use crate::paxos::{Ballot, Slot};
@@ -45,12 +45,16 @@ macro_rules! messages {
                 }
             }
 
-            pub(super) fn read_body(kind: Kind, body: &mut BodyReader<'_>) -> Result<Self, Malformed> {
-                let message = match kind {
-                    $(kind::$kind => Message::$variant($body::read(body)?),)*
-                    _ => return Err(Malformed),
-                };
-                if message.is_consistent() { Ok(message) } else { Err(Malformed) }
+            #[inline(always)]
+            pub(super) fn read_body(kind: Kind, body: &mut BodyReader<'_>) -> Result<Self, FrameError> {
+                match kind {
+                    $(kind::$kind => {
+                        let fields = $body::read(body)?;
+                        body.fields.end()?;
+                        Ok(Message::$variant(fields))
+                    })*
+                    _ => Err(FrameError::Damaged),
+                }
             }
         }
     };
@@ -339,8 +343,8 @@ pub struct SnapshotName {
 
 impl Message {
     /// Whether the fields agree with each other, as receivers assume.
-    #[inline]
-    fn is_consistent(&self) -> bool {
+    #[inline(always)]
+    pub(super) fn is_consistent(&self) -> bool {
         match *self {
             // The candidate treats all slots below `to` as reported, and a vote under its own ballot or a higher one
             // would take precedence over one that may have decided the slot (I6).
