@@ -10,6 +10,10 @@ use seedfast_scenarios::library::STANDARD;
 use seedfast_sim::{NoTrace, Scenario, World};
 use std::time::Instant;
 
+/// The allocator of the command `seedfast`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn cpu_nanos() -> u64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     text.split(' ').next().and_then(|field| field.parse().ok()).unwrap_or(0)

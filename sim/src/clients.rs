@@ -164,7 +164,7 @@ impl World {
         match self.stream_at(from, to, connection, length) {
             Ok(at) => {
                 self.trace.fate(fate::ON_ITS_WAY, at, 0);
-                self.queue.push(at, QueuedEvent::Stream { id, connection, cargo });
+                self.queue.push(at, QueuedEvent::Stream { id, connection, cargo: cargo.into() });
             }
             Err(stopped) => {
                 self.trace.fate(stopped, 0, 0);
@@ -192,6 +192,7 @@ impl World {
     }
 
     /// Sends a process's response to a client.
+    #[inline(never)]
     pub(crate) fn respond(&mut self, n: usize, name: ConnectionId, bytes: Buffer) {
         self.nodes[n].has_sent = true;
         let id = self.next_id();
@@ -221,7 +222,7 @@ impl World {
         known.node_open = false;
         let (from, to) = (usize::from(known.node), self.node_count + usize::from(known.client));
         if let Ok(at) = self.stream_at(from, to, connection, 0) {
-            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, cargo: Cargo::Broken });
+            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, cargo: Cargo::Broken.into() });
         }
     }
 
@@ -238,6 +239,7 @@ impl World {
     }
 
     /// Delivers what was sent on a connection, unless a fault stops it.
+    #[inline(never)]
     pub(crate) fn stream_arrives(&mut self, id: u64, connection: u64, cargo: Cargo, scene: &mut dyn Scene) {
         let known = &self.connections[connection as usize - 1];
         let (c, n) = (usize::from(known.client), usize::from(known.node));
@@ -256,7 +258,7 @@ impl World {
             if self.links[index].clogged {
                 self.effects.count(Effect::Clogged);
                 self.trace.stopped(self.now, id, stop::CLOGGED);
-                self.held.push((index, QueuedEvent::Stream { id, connection, cargo }));
+                self.held.push((index, QueuedEvent::Stream { id, connection, cargo: cargo.into() }));
                 return;
             }
         }
@@ -331,6 +333,7 @@ impl World {
         }
     }
 
+    #[inline(never)]
     pub(crate) fn check_client_timer(&mut self, c: usize, slot: u16, scene: &mut dyn Scene) {
         match self.clients[c].timers.strike(slot, self.now, self.now) {
             TimerCheck::Stale => {}

@@ -52,9 +52,6 @@ impl LocalClock {
             return self.reading;
         }
         let elapsed = now.saturating_sub(self.since);
-        if self.rate == ONE {
-            return self.reading.saturating_add(elapsed);
-        }
         self.reading.saturating_add(((u128::from(elapsed) * u128::from(self.rate)) >> 40) as u64)
     }
 

@@ -161,7 +161,8 @@ impl DeviceModel {
     }
 
     fn unit(&self) -> u64 {
-        u64::from(self.geometry().atomic)
+        // It is a power of two. Written like this, it turns every division by it into a shift.
+        1 << self.geometry().atomic.trailing_zeros()
     }
 
     /// Sets both images to zero.

@@ -44,16 +44,15 @@ pub(crate) enum Cargo {
 }
 
 /// An event that is due at a later time.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 #[repr(u8)]
 pub(crate) enum QueuedEvent {
-    #[default]
-    Nothing,
     Deliver(MessageInTransit),
     Stream {
         id: u64,
         connection: u64,
-        cargo: Cargo,
+        /// Boxed, because it is the largest payload and a rare one.
+        cargo: Box<Cargo>,
     },
     Timer {
         endpoint: u8,

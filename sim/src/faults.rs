@@ -32,7 +32,9 @@ impl World {
     }
 
     /// Makes a fault strike.
-    pub(crate) fn strike(&mut self, number: u32, fault: Fault, scene: &mut dyn Scene) {
+    #[cold]
+    pub(crate) fn strike(&mut self, number: u32, scene: &mut dyn Scene) {
+        let fault = self.faults[number as usize].clone();
         let target = fault.target().map(|target| self.aim(target, scene));
         self.trace.fault(self.now, number, target.map_or(255, |n| n as u8), &fault.to_string());
         let n = target.unwrap_or_default();
@@ -111,6 +113,7 @@ impl World {
     }
 
     /// Ends a fault that lasted, unless it was replaced or healed before.
+    #[cold]
     pub(crate) fn fault_ends(&mut self, number: u32, scene: &mut dyn Scene) {
         let Some(index) = self.active.iter().position(|active| active.number == number) else { return };
         let ended = self.active.remove(index);

@@ -19,6 +19,7 @@ mod kinds;
 mod network;
 mod node;
 pub mod outcome;
+mod outputs;
 mod panics;
 mod queue;
 mod rdma;

@@ -12,7 +12,9 @@ use crate::timers::NEVER;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LinkDecision {
     Lost,
-    Deliver(Delivery),
+    /// The message arrives once and unchanged, at this time.
+    Deliver(u64),
+    Disturbed(Delivery),
 }
 
 /// Time and faults of a delivery.
@@ -103,8 +105,30 @@ impl Link {
     /// Decides the fate of a message between nodes.
     #[inline(always)]
     pub(crate) fn decide(&mut self, draws: KeyedDraws, now: u64, length: usize) -> LinkDecision {
+        let mut is_disturbed = self.throttle != 0;
+        if self.rare {
+            let (first, second) = (draws.bits(1), draws.bits(2));
+            if hits(first >> 32, self.loss) {
+                return LinkDecision::Lost;
+            }
+            is_disturbed |= hits(first & 0xffff_ffff, self.tail)
+                || hits(second >> 32, self.duplication)
+                || hits(second & 0xffff_ffff, self.reordering)
+                || (self.corruption != 0 && hits(draws.bits(3) >> 32, self.corruption));
+        }
+        let at = now + self.ordinary(draws.bits(0));
+        if is_disturbed {
+            LinkDecision::Disturbed(self.disturb(draws, now, at, length))
+        } else {
+            LinkDecision::Deliver(at)
+        }
+    }
+
+    /// Decides what happens to a message that is not lost, and would otherwise arrive at `at`.
+    #[cold]
+    fn disturb(&mut self, draws: KeyedDraws, now: u64, at: u64, length: usize) -> Delivery {
         let mut delivery = Delivery {
-            at: now + self.ordinary(draws.bits(0)),
+            at,
             copy: NEVER,
             corrupt: false,
             corrupt_copy: false,
@@ -113,11 +137,7 @@ impl Link {
             throttled: false,
         };
         if self.rare {
-            let bits = draws.bits(1);
-            if hits(bits >> 32, self.loss) {
-                return LinkDecision::Lost;
-            }
-            if hits(bits & 0xffff_ffff, self.tail) {
+            if hits(draws.bits(1) & 0xffff_ffff, self.tail) {
                 delivery.late = true;
                 delivery.at += scale(draws.bits(4), self.tail_max) + 1;
             }
@@ -145,7 +165,7 @@ impl Link {
                 delivery.copy = delivery.copy.saturating_add(wait);
             }
         }
-        LinkDecision::Deliver(delivery)
+        delivery
     }
 
     /// Decides the fate of bytes on a stream: returns their earliest arrival time, or `None` if they are lost.
@@ -153,7 +173,7 @@ impl Link {
         let draws = self.identify(now);
         match self.decide(draws, now, length) {
             LinkDecision::Lost => None,
-            LinkDecision::Deliver(delivery) => Some(delivery.at),
+            LinkDecision::Deliver(at) | LinkDecision::Disturbed(Delivery { at, .. }) => Some(at),
         }
     }
 }
@@ -204,7 +224,7 @@ mod tests {
         for now in 0..1_000 {
             let (a, b) = (calm.identify(now), lossy.identify(now));
             match (calm.decide(a, now, 8), lossy.decide(b, now, 8)) {
-                (LinkDecision::Deliver(a), LinkDecision::Deliver(b)) => assert_eq!(a.at, b.at),
+                (LinkDecision::Deliver(a), LinkDecision::Deliver(b)) => assert_eq!(a, b),
                 (_, LinkDecision::Lost) => lost += 1,
                 other => panic!("{other:?}"),
             }
@@ -228,8 +248,8 @@ mod tests {
         let at = |link: &mut Link| {
             let draws = link.identify(0);
             match link.decide(draws, 0, 1_000) {
-                LinkDecision::Deliver(delivery) => delivery.at,
-                LinkDecision::Lost => panic!("nothing is lost here"),
+                LinkDecision::Disturbed(delivery) => delivery.at,
+                other => panic!("{other:?}"),
             }
         };
         assert_eq!((at(&mut link), at(&mut link)), (1_000_000, 2_000_000));

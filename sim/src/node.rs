@@ -2,6 +2,7 @@
 
 use crate::clock::LocalClock;
 use crate::disk::DeviceModel;
+use crate::effects::{Effect, EffectCounters};
 use crate::scene::Formatted;
 use crate::schedule::{Clock, Cut, Disk, Loss};
 use crate::timers::Timers;
@@ -99,8 +100,6 @@ pub(crate) struct Node {
     pub(crate) tear: Option<Tear>,
     /// Whether this incarnation has sent anything.
     pub(crate) has_sent: bool,
-    /// Whether this incarnation halted itself.
-    pub(crate) halted: bool,
 }
 
 impl Default for Node {
@@ -136,7 +135,6 @@ impl Default for Node {
             incarnation_at_heal: None,
             tear: None,
             has_sent: false,
-            halted: false,
         }
     }
 }
@@ -185,7 +183,6 @@ impl Node {
         self.harvested = 0;
         self.pending_crash = None;
         self.has_sent = false;
-        self.halted = false;
     }
 
     /// Whether the running incarnation may use this identifier for a new operation.
@@ -211,6 +208,23 @@ impl Node {
             ));
         }
         Ok(())
+    }
+
+    /// Counts the faults of the clocks that a turn sees for the first time, and returns the turn's reading: `now`, or
+    /// the one from before a pause.
+    #[cold]
+    pub(crate) fn notice_clock_faults(&mut self, now: Now, effects: &mut EffectCounters) -> Now {
+        let faults = [
+            (unseen::DRIFT, Effect::Drift),
+            (unseen::STEP, Effect::ClockStep),
+            (unseen::FREEZE, Effect::Freeze),
+        ];
+        faults
+            .into_iter()
+            .filter(|(bit, _)| self.unseen & bit != 0)
+            .for_each(|(_, effect)| effects.count(effect));
+        self.unseen = 0;
+        self.stale.take().inspect(|_| effects.count(Effect::StaleSample)).unwrap_or(now)
     }
 
     /// Whether inputs must wait.

@@ -1,99 +1,155 @@
 //! The event queue, in the total order of (time, sequence number).
 //!
-//! A run seldom has more than a few dozen pending events, and most new ones are due before most of those. A short
-//! sorted list therefore holds the next events: adding one moves a few entries, and removing one moves none. A heap
-//! holds the events for which the list has no room.
+//! Most events are due within milliseconds, and seldom at nearly the same time as another one. They go to a timing wheel
+//! (Varghese and Lauck, "Hashed and hierarchical timing wheels", 1987) with room for one event in each tick. Two levels
+//! of bits find its first event without a branch, whereas the processor mispredicts those of a heap or a sorted list. A
+//! heap holds all other events, and the next event is the earlier one of the two first ones.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Maximum number of entries in the sorted list.
-const NEAR: usize = 64;
+/// Duration of a tick, in nanoseconds.
+const TICK: u64 = 1 << 13;
+/// Number of ticks in a word of bits, and number of words.
+const WORD: usize = u64::BITS as usize;
 /// Number of bits in the index of a payload.
 const SLOT_BITS: u32 = 24;
 
 /// When a payload is due.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct QueueEntry {
-    at: u64,
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QueueEntry {
+    pub(crate) at: u64,
     /// The sequence number, and below it the index of the payload, which never decides because sequence numbers differ.
     order: u64,
 }
 
+/// The events of the next 33 ms, at most one in each tick.
+struct Wheel {
+    entries: Box<[QueueEntry; WORD * WORD]>,
+    /// A bit for each tick that has an entry.
+    ticks: [u64; WORD],
+    /// A bit for each word of `ticks` that is not zero.
+    words: u64,
+    /// The word at which the wheel begins, counted from time zero. No entry is earlier, or a whole turn later.
+    begin: u64,
+}
+
+impl Wheel {
+    fn word_of(at: u64) -> u64 {
+        at / TICK / WORD as u64
+    }
+
+    fn tick_of(at: u64) -> usize {
+        (at / TICK) as usize % (WORD * WORD)
+    }
+
+    /// Adds an entry, unless its tick is taken or outside the wheel. Returns whether it was added.
+    #[inline(always)]
+    fn insert(&mut self, entry: QueueEntry) -> bool {
+        let tick = Self::tick_of(entry.at);
+        let (word, bit) = (tick / WORD, 1 << (tick % WORD));
+        if Self::word_of(entry.at).wrapping_sub(self.begin) >= WORD as u64 || self.ticks[word] & bit != 0 {
+            return false;
+        }
+        self.entries[tick] = entry;
+        self.ticks[word] |= bit;
+        self.words |= 1 << word;
+        true
+    }
+
+    #[inline(always)]
+    fn first(&self) -> Option<QueueEntry> {
+        let begin = self.begin as usize % WORD;
+        let ahead = core::num::NonZero::new(self.words.rotate_right(begin as u32))?.trailing_zeros() as usize;
+        let word = (begin + ahead) % WORD;
+        Some(self.entries[word * WORD + self.ticks[word].trailing_zeros() as usize % WORD])
+    }
+
+    #[inline(always)]
+    fn remove(&mut self, entry: QueueEntry) {
+        let tick = Self::tick_of(entry.at);
+        let word = tick / WORD;
+        self.ticks[word] &= !(1 << (tick % WORD));
+        self.words &= !(u64::from(self.ticks[word] == 0) << word);
+    }
+}
+
 /// A queue of `T` that reuses its memory.
 pub(crate) struct Queue<T> {
-    /// Entries in descending order, all due before those in `far`. It is empty only if `far` is.
-    near: Vec<QueueEntry>,
-    far: BinaryHeap<Reverse<QueueEntry>>,
-    slab: Vec<T>,
+    wheel: Wheel,
+    heap: BinaryHeap<Reverse<QueueEntry>>,
+    slab: Vec<Option<T>>,
     free: Vec<u32>,
     pushed: u64,
 }
 
-impl<T: Default> Queue<T> {
+impl<T> Queue<T> {
     pub(crate) fn new() -> Self {
-        Queue { near: Vec::new(), far: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), pushed: 0 }
+        let entries = Box::new([QueueEntry::default(); WORD * WORD]);
+        let wheel = Wheel { entries, ticks: [0; WORD], words: 0, begin: 0 };
+        Queue { wheel, heap: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), pushed: 0 }
     }
 
     /// Removes all entries and keeps the allocated memory.
     pub(crate) fn clear(&mut self) {
-        self.near.clear();
-        self.far.clear();
+        (self.wheel.ticks, self.wheel.words, self.wheel.begin) = ([0; WORD], 0, 0);
+        self.heap.clear();
         self.slab.clear();
         self.free.clear();
         self.pushed = 0;
     }
 
     /// Queues a payload for time `at`, after all payloads that were pushed before for the same time.
-    #[inline(always)]
     pub(crate) fn push(&mut self, at: u64, payload: T) {
+        self.push_with(at, || payload);
+    }
+
+    /// Queues a payload that is built in its place. `push` builds it on the stack first, and the copy has to wait until
+    /// each of its fields was stored.
+    #[inline(always)]
+    pub(crate) fn push_with(&mut self, at: u64, payload: impl FnOnce() -> T) {
         let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
-        self.slab[slot as usize] = payload;
-        self.insert(at, slot);
+        self.slab[slot as usize].get_or_insert_with(payload);
+        self.pushed += 1;
+        let entry = QueueEntry { at, order: self.pushed << SLOT_BITS | u64::from(slot) };
+        if !self.wheel.insert(entry) {
+            self.push_to_heap(entry);
+        }
     }
 
     #[cold]
     fn add_slot(&mut self) -> u32 {
         assert!(self.slab.len() < 1 << SLOT_BITS, "too many events wait at once");
-        self.slab.push(T::default());
+        self.slab.push(None);
         (self.slab.len() - 1) as u32
     }
 
-    fn insert(&mut self, at: u64, slot: u32) {
-        self.pushed += 1;
-        let entry = QueueEntry { at, order: self.pushed << SLOT_BITS | u64::from(slot) };
-        if self.near.len() == NEAR {
-            self.far.extend(self.near.drain(..NEAR / 2).map(Reverse));
+    #[inline(never)]
+    fn push_to_heap(&mut self, entry: QueueEntry) {
+        self.heap.push(Reverse(entry));
+    }
+
+    /// The entry of the next payload.
+    #[inline(always)]
+    pub(crate) fn first(&self) -> Option<QueueEntry> {
+        match (self.wheel.first(), self.heap.peek()) {
+            (Some(near), Some(far)) => Some(near.min(far.0)),
+            (near, far) => near.or(far.map(|far| far.0)),
         }
-        if self.far.peek().is_some_and(|first| first.0.at <= at) {
-            self.far.push(Reverse(entry));
+    }
+
+    /// Removes and returns the next payload, whose entry is `first`.
+    #[inline(always)]
+    pub(crate) fn remove(&mut self, first: QueueEntry) -> T {
+        if self.heap.peek().is_some_and(|far| far.0.order == first.order) {
+            self.heap.pop();
         } else {
-            let mut hole = self.near.len();
-            self.near.push(QueueEntry { at: 0, order: 0 });
-            let near = &mut self.near[..=hole];
-            while hole > 0 && near[hole - 1].at <= at {
-                near[hole] = near[hole - 1];
-                hole -= 1;
-            }
-            near[hole] = entry;
+            self.wheel.remove(first);
         }
-    }
-
-    /// Time of the next payload.
-    #[inline]
-    pub(crate) fn next_at(&self) -> Option<u64> {
-        self.near.last().map(|entry| entry.at)
-    }
-
-    /// Removes and returns the next payload.
-    #[inline]
-    pub(crate) fn pop(&mut self) -> Option<T> {
-        let slot = (self.near.pop()?.order % (1 << SLOT_BITS)) as u32;
-        if self.near.is_empty() {
-            self.near.extend(self.far.pop().map(|first| first.0));
-        }
+        self.wheel.begin = self.wheel.begin.max(Wheel::word_of(first.at));
+        let slot = (first.order % (1 << SLOT_BITS)) as u32;
         self.free.push(slot);
-        Some(core::mem::take(&mut self.slab[slot as usize]))
+        self.slab[slot as usize].take().expect("an entry has a payload")
     }
 }
 
@@ -101,29 +157,30 @@ impl<T: Default> Queue<T> {
 mod tests {
     use super::*;
     use seedfast_core::random::Random;
+    use std::collections::BTreeSet;
 
     #[test]
     fn entries_are_ordered_by_time_and_then_by_insertion() {
         let mut random = Random::new(&[3; 32]);
         let mut queue = Queue::new();
-        let mut reference: Vec<(u64, u64)> = Vec::new();
-        let mut serial = 0;
-        for _ in 0..20_000 {
-            if random.below(5) < 3 {
-                let at = random.below(50);
-                queue.push(at, serial);
-                reference.push((at, serial));
-                serial += 1;
-            } else if let Some(expected) = reference.iter().copied().min() {
-                assert_eq!(queue.next_at(), Some(expected.0));
-                assert_eq!(queue.pop(), Some(expected.1));
-                reference.retain(|&entry| entry != expected);
+        // Delays within one tick, within one word, around one turn of the wheel, and far beyond it.
+        for longest in [50, TICK * 50, TICK * 4_200, TICK * 100_000] {
+            queue.clear();
+            let (mut reference, mut now) = (BTreeSet::new(), 0_u64);
+            for serial in 0..40_000 {
+                if serial < 20_000 && random.below(100) < 51 {
+                    // Some entries are due before the last one that was removed.
+                    let at = (now + random.below(longest)).saturating_sub(longest / 50);
+                    queue.push(at, serial);
+                    reference.insert((at, serial));
+                } else {
+                    let next = queue.first().map(|first| (first.at, queue.remove(first)));
+                    assert_eq!(next, reference.pop_first());
+                    now = next.map_or(now, |(at, _)| at);
+                }
             }
+            assert!(reference.is_empty());
+            queue.push(now, 0);
         }
-        reference.sort_unstable();
-        for (at, serial) in reference {
-            assert_eq!((queue.next_at(), queue.pop()), (Some(at), Some(serial)));
-        }
-        assert_eq!(queue.pop(), None);
     }
 }

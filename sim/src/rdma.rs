@@ -95,6 +95,7 @@ mod draw {
 
 impl World {
     /// Carries out a grant, a revocation or a write of the process on `n`.
+    #[inline(never)]
     pub(crate) fn one_sided(&mut self, n: usize, output: Output) {
         let checked = match output {
             Output::Grant { op, to, region, device, range } => {
@@ -254,6 +255,7 @@ impl World {
         Ok(())
     }
 
+    #[inline(never)]
     pub(crate) fn remote_event(&mut self, event: RemoteEvent, scene: &mut dyn Scene) {
         match event {
             RemoteEvent::Begin(write) => self.begin_write(write),

@@ -74,6 +74,8 @@ pub(crate) struct Submission {
     outstanding: u32,
     /// The device's counter at the time of submission.
     mark: u64,
+    /// The draws for the durations of its steps.
+    timing: KeyedDraws,
     phase: SubmissionPhase,
     /// Whether the process that submitted it is gone.
     orphan: bool,
@@ -84,7 +86,7 @@ pub(crate) struct Submission {
     /// On NVM, the progress of the lowering.
     lowering: Lowering,
     /// On NVM, the write whose words are being stored.
-    open: Option<execute::OpenWrite>,
+    open: Option<Box<execute::OpenWrite>>,
     /// On NVM, whether one of its fences has taken effect.
     fenced: bool,
 }
@@ -116,6 +118,7 @@ const READ_MIX: u64 = 2 << 32;
 
 impl World {
     /// Submits a chain of a process.
+    #[inline(never)]
     pub(crate) fn submit(
         &mut self,
         n: usize,
@@ -132,6 +135,7 @@ impl World {
     }
 
     /// Starts a read of a process.
+    #[inline(never)]
     pub(crate) fn read(&mut self, n: usize, op: OperationId, device: usize, range: Range) {
         self.trace.read(op, device as u8, range.at, range.length);
         let checked = match self.nodes[n].devices().get(device) {
@@ -148,6 +152,7 @@ impl World {
         }
     }
 
+    #[cold]
     fn misuse(&mut self, n: usize, device: usize, what: &str) {
         self.violate(Violation {
             invariant: "storage".into(),
@@ -174,8 +179,9 @@ impl World {
             self.misuse(n, device, &what);
             return None;
         }
-        let mut submission = Submission {
-            generation: 0,
+        let s = self.free_submissions.pop().map_or(self.submissions.len(), |s| s as usize);
+        let submission = Submission {
+            generation: self.submissions.get(s).map_or(0, |former| former.generation + 1),
             live: true,
             node: n as u8,
             device: device as u8,
@@ -185,6 +191,7 @@ impl World {
             step: 0,
             outstanding: 0,
             mark,
+            timing: operation_draws(self.draw.key(Purpose::Disk, (n << 8 | device) as u64), op),
             phase: SubmissionPhase::Writing,
             orphan: false,
             broken: false,
@@ -193,17 +200,11 @@ impl World {
             open: None,
             fenced: false,
         };
-        Some(match self.free_submissions.pop() {
-            Some(slot) => {
-                submission.generation = self.submissions[slot as usize].generation + 1;
-                self.submissions[slot as usize] = submission;
-                slot as usize
-            }
-            None => {
-                self.submissions.push(submission);
-                self.submissions.len() - 1
-            }
-        })
+        match self.submissions.get_mut(s) {
+            Some(former) => *former = submission,
+            None => self.submissions.push(submission),
+        }
+        Some(s)
     }
 
     fn release(&mut self, s: usize) {
@@ -222,7 +223,7 @@ impl World {
 
     fn schedule(&mut self, s: usize, at: u64, milestone: Milestone) {
         let generation = self.submissions[s].generation;
-        self.queue.push(at, QueuedEvent::Storage { submission: s as u32, generation, milestone });
+        self.queue.push_with(at, || QueuedEvent::Storage { submission: s as u32, generation, milestone });
     }
 
     /// The draws for one part of an operation.
@@ -233,8 +234,8 @@ impl World {
     }
 
     fn device_time(&mut self, s: usize, step: u16, sync: bool) -> u64 {
-        let draws = self.storage_draws(s, Purpose::Disk, u64::from(step) << 1 | u64::from(sync));
-        let disk = self.nodes[usize::from(self.submissions[s].node)].disk;
+        let draws = self.submissions[s].timing.part(u64::from(step) << 1 | u64::from(sync));
+        let disk = &self.nodes[usize::from(self.submissions[s].node)].disk;
         let (low, high) =
             if sync { (disk.sync_min, disk.sync_max) } else { (disk.write_min, disk.write_max) };
         let mut time = draws.between(0, low, high);
@@ -293,7 +294,7 @@ impl World {
     fn begin_report(&mut self, s: usize) {
         self.submissions[s].phase = SubmissionPhase::Reporting;
         let most = self.nodes[usize::from(self.submissions[s].node)].disk.write_min;
-        let delay = self.storage_draws(s, Purpose::Disk, REPORT).between(0, 0, most);
+        let delay = self.submissions[s].timing.part(REPORT).between(0, 0, most);
         self.schedule(s, self.now + delay, Milestone::Reported);
     }
 
@@ -322,6 +323,7 @@ impl World {
         }
     }
 
+    #[inline(never)]
     pub(crate) fn storage_event(
         &mut self,
         s: u32,
@@ -461,7 +463,7 @@ impl World {
     }
 
     /// Delivers a completion. `hash` is that of the bytes that were read, if there are any.
-    #[inline]
+    #[inline(never)]
     fn completed(&mut self, n: usize, op: OperationId, result: Completion, hash: u64, scene: &mut dyn Scene) {
         if self.nodes[n].process.is_some() {
             self.arrive(n, Input::Completed { op, result }, Carried { id: hash, changed: false }, scene);

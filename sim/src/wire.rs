@@ -4,9 +4,10 @@
 //! transit when a cut began is therefore lost if the link is still cut when the message would arrive, and arrives
 //! otherwise.
 
+use crate::draw::KeyedDraws;
 use crate::effects::Effect;
 use crate::event::{MessageInTransit, QueuedEvent};
-use crate::network::{LinkDecision, damage};
+use crate::network::{Delivery, LinkDecision, damage};
 use crate::scene::{Scene, Violation};
 use crate::timers::NEVER;
 use crate::trace::encode::Carried;
@@ -16,101 +17,91 @@ use seedfast_core::{Buffer, GroupId, Input, Kind, NodeId, PeerSet};
 
 impl World {
     /// Sends a process's frame to several peers.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn send(&mut self, from: usize, to: PeerSet, kind: Kind, group: GroupId, frame: Buffer) {
         self.nodes[from].has_sent = true;
         if frame.len() > self.frame_limit as usize {
-            let (length, limit) = (frame.len(), self.frame_limit);
-            let what = format!("n{from} sent a frame of {length} bytes; the limit is {limit}");
-            self.violate(Violation { invariant: "boundary".into(), what });
-            return;
+            return self.sent_too_much(from, frame.len());
         }
         let to = to.without(NodeId(from as u8));
         self.trace.send(to, kind, group, self.messages + 1, &frame);
-        let endpoints = self.endpoints();
-        let mut rest = to.0;
-        while rest != 0 {
-            let peer = rest.trailing_zeros() as usize;
-            rest &= rest - 1;
-            let id = self.next_id();
-            if peer >= self.node_count {
+        for peer in to.iter() {
+            let (id, to) = (self.next_id(), usize::from(peer.0));
+            if to >= self.node_count {
                 self.trace.fate(fate::NO_RECEIVER, 0, 0);
                 continue;
             }
-            let index = from * endpoints + peer;
-            let link = &mut self.links[index];
-            let draws = link.identify(self.now);
-            if (link.troubled || self.starving)
-                && let Some(stopped) = self.stopped_at_send(from, peer, kind)
+            let index = self.link(from, to);
+            let draws = self.links[index].identify(self.now);
+            if (self.links[index].troubled || self.starving)
+                && let Some(stopped) = self.stopped_at_send(from, to, kind)
             {
                 self.trace.fate(stopped, 0, 0);
                 continue;
             }
-            let LinkDecision::Deliver(delivery) = self.links[index].decide(draws, self.now, frame.len())
-            else {
-                self.effects.count(Effect::Lost);
-                self.trace.fate(fate::LOST, 0, 0);
-                continue;
+            let message = || MessageInTransit {
+                id,
+                frame: frame.clone(),
+                group: group.0,
+                from: from as u8,
+                to: peer.0,
+                kind: kind.0,
+                flags: 0,
             };
-            if delivery.late {
-                self.effects.count(Effect::Late);
-            }
-            if delivery.throttled {
-                self.effects.count(Effect::Throttled);
-            }
-            let mut encoded = fate::ON_ITS_WAY;
-            let message = |frame, flags| {
-                QueuedEvent::Deliver(MessageInTransit {
-                    id,
-                    frame,
-                    group: group.0,
-                    from: from as u8,
-                    to: peer as u8,
-                    kind: kind.0,
-                    flags,
-                })
-            };
-            if delivery.held_back {
-                encoded |= fate::HELD_BACK;
-            }
-            if delivery.corrupt {
-                encoded |= fate::CORRUPT;
-            }
-            if delivery.copy != NEVER {
-                encoded |= fate::DOUBLED;
-                if delivery.corrupt_copy {
-                    encoded |= fate::COPY_CORRUPT;
+            match self.links[index].decide(draws, self.now, frame.len()) {
+                LinkDecision::Deliver(at) => {
+                    self.trace.fate(fate::ON_ITS_WAY, at, 0);
+                    self.queue.push_with(at, || QueuedEvent::Deliver(message()));
                 }
-            }
-            self.trace.fate(encoded, delivery.at, delivery.copy);
-            let bytes = if delivery.corrupt {
-                let mut copy = self.out.buffer();
-                copy.extend_from_slice(&frame);
-                damage(draws, false, &mut copy);
-                copy.freeze()
-            } else {
-                frame.clone()
-            };
-            self.queue.push(
-                delivery.at,
-                message(bytes, if delivery.corrupt { MessageInTransit::CHANGED } else { 0 }),
-            );
-            if delivery.copy != NEVER {
-                let mut flags = MessageInTransit::COPY;
-                let bytes = if delivery.corrupt_copy {
-                    flags |= MessageInTransit::CHANGED;
-                    let mut copy = self.out.buffer();
-                    copy.extend_from_slice(&frame);
-                    damage(draws, true, &mut copy);
-                    copy.freeze()
-                } else {
-                    frame.clone()
-                };
-                self.queue.push(delivery.copy, message(bytes, flags));
+                LinkDecision::Disturbed(delivery) => self.send_disturbed(message(), delivery, draws),
+                LinkDecision::Lost => {
+                    self.effects.count(Effect::Lost);
+                    self.trace.fate(fate::LOST, 0, 0);
+                }
             }
         }
         // If no copy was queued, the buffer can be reused at once.
         self.out.pool().recycle(frame);
+    }
+
+    #[cold]
+    fn sent_too_much(&mut self, from: usize, length: usize) {
+        let what = format!("n{from} sent a frame of {length} bytes; the limit is {}", self.frame_limit);
+        self.violate(Violation { invariant: "boundary".into(), what });
+    }
+
+    /// Queues a message that is delayed, duplicated or damaged.
+    #[cold]
+    fn send_disturbed(&mut self, message: MessageInTransit, delivery: Delivery, draws: KeyedDraws) {
+        if delivery.late {
+            self.effects.count(Effect::Late);
+        }
+        if delivery.throttled {
+            self.effects.count(Effect::Throttled);
+        }
+        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        let encoded = fate::ON_ITS_WAY
+            | flag(delivery.held_back, fate::HELD_BACK)
+            | flag(delivery.corrupt, fate::CORRUPT)
+            | flag(delivery.copy != NEVER, fate::DOUBLED)
+            | flag(delivery.corrupt_copy, fate::COPY_CORRUPT);
+        self.trace.fate(encoded, delivery.at, delivery.copy);
+        let mut queue = |at: u64, is_copy: bool, is_corrupt: bool| {
+            let frame = if is_corrupt {
+                let mut damaged = self.out.buffer();
+                damaged.extend_from_slice(&message.frame);
+                damage(draws, is_copy, &mut damaged);
+                damaged.freeze()
+            } else {
+                message.frame.clone()
+            };
+            let flags = flag(is_copy, MessageInTransit::COPY) | flag(is_corrupt, MessageInTransit::CHANGED);
+            self.queue.push(at, QueuedEvent::Deliver(MessageInTransit { frame, flags, ..message }));
+        };
+        queue(delivery.at, false, delivery.corrupt);
+        if delivery.copy != NEVER {
+            queue(delivery.copy, true, delivery.corrupt_copy);
+        }
     }
 
     #[cold]

@@ -23,7 +23,7 @@ use crate::scene::{ClientId, ClientOutput, Progress, Scene, Violation};
 use crate::schedule::{Disk, Fault, Network, Rdma, Schedule, Turns};
 use crate::storage::{LongReads, Submission};
 use crate::trace::{TraceSink, encode::Trace};
-use seedfast_core::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Output, Process, SessionId};
+use seedfast_core::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Process, SessionId};
 use std::collections::BTreeMap;
 
 /// Identifier of the cluster in every [`Start`](seedfast_core::Start).
@@ -44,7 +44,6 @@ pub struct World {
     pub(crate) trace: Trace,
     pub(crate) effects: EffectCounters,
     pub(crate) out: Outbox,
-    pub(crate) spare: Vec<Output>,
     pub(crate) client_spare: Vec<ClientOutput>,
 
     pub(crate) nodes: Vec<Node>,
@@ -109,7 +108,6 @@ impl World {
             trace: Trace::new(),
             effects: EffectCounters::new(),
             out: Outbox::new(true),
-            spare: Vec::new(),
             client_spare: Vec::new(),
             nodes: Vec::new(),
             node_count: 0,
@@ -207,9 +205,7 @@ impl World {
         self.queue.clear();
         self.effects = EffectCounters::new();
         // A panic can have left outputs behind.
-        self.spare.clear();
-        self.out.swap(&mut self.spare);
-        self.spare.clear();
+        self.out.outputs_mut().clear();
         self.client_spare.clear();
         for node in &mut self.nodes {
             node.process = None;
@@ -238,12 +234,12 @@ impl World {
 
     /// Processes the next event. Returns false when the run is over (done, violated, its end reached, stopped by the
     /// sink) or no event is left.
-    #[inline]
     pub fn step(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> bool {
         if self.over {
             return false;
         }
-        let Some(at) = self.queue.next_at() else { return false };
+        let Some(first) = self.queue.first() else { return false };
+        let at = first.at;
         if at > self.end {
             self.now = self.end;
             self.over = true;
@@ -253,9 +249,8 @@ impl World {
             self.now = at;
             self.turns_now = 0;
         }
-        if let Some(event) = self.queue.pop() {
-            self.happen(event, scene);
-        }
+        let event = self.queue.remove(first);
+        self.happen(event, scene);
         self.settle(scene, trace)
     }
 
@@ -274,7 +269,7 @@ impl World {
         !self.over
     }
 
-    #[inline]
+    #[inline(always)]
     fn happen(&mut self, event: QueuedEvent, scene: &mut dyn Scene) {
         match event {
             QueuedEvent::Deliver(message) => self.deliver(message, scene),
@@ -283,7 +278,7 @@ impl World {
             }
             QueuedEvent::BurstEnd { node, burst } => self.burst_end(usize::from(node), burst, scene),
             QueuedEvent::Stream { id, connection, cargo } => {
-                self.stream_arrives(id, connection, cargo, scene)
+                self.stream_arrives(id, connection, *cargo, scene)
             }
             QueuedEvent::Storage { submission, generation, milestone } => {
                 self.storage_event(submission, generation, milestone, scene);
@@ -293,18 +288,14 @@ impl World {
             }
             QueuedEvent::Remote(event) => self.remote_event(event, scene),
             QueuedEvent::Restart { node, incarnation } => self.restart(usize::from(node), incarnation, scene),
-            QueuedEvent::Fault(number) => {
-                let fault = self.faults[number as usize].clone();
-                self.strike(number, fault, scene);
-            }
+            QueuedEvent::Fault(number) => self.strike(number, scene),
             QueuedEvent::FaultEnd(number) => self.fault_ends(number, scene),
-            QueuedEvent::Nothing => {}
         }
     }
 
     /// Processes all events up to and including true time `at`, and advances the clock to it.
     pub fn run_until(&mut self, at: Instant, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
-        while !self.over && self.queue.next_at().is_some_and(|next| next <= at.as_nanos()) {
+        while !self.over && self.queue.first().is_some_and(|next| next.at <= at.as_nanos()) {
             self.step(scene, trace);
         }
         if !self.over && self.now < at.as_nanos() {
@@ -316,8 +307,8 @@ impl World {
     /// Makes a fault strike now.
     pub fn inject(&mut self, fault: Fault, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
         let number = self.faults.len() as u32;
-        self.faults.push(fault.clone());
-        self.strike(number, fault, scene);
+        self.faults.push(fault);
+        self.strike(number, scene);
         self.settle(scene, trace);
     }
 
@@ -427,6 +418,7 @@ impl World {
     }
 
     /// Ends the run with a violation; only the first one is kept.
+    #[cold]
     pub(crate) fn violate(&mut self, violation: Violation) {
         self.over = true;
         if self.broken.is_none() {

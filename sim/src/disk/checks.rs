@@ -18,8 +18,8 @@ impl DeviceModel {
     }
 
     fn is_aligned(&self, range: Range) -> bool {
-        let alignment = u64::from(self.geometry().alignment);
-        range.at.is_multiple_of(alignment) && range.length.is_multiple_of(alignment)
+        // The alignment is a power of two.
+        (range.at | range.length).trailing_zeros() >= self.geometry().alignment.trailing_zeros()
     }
 
     /// Checks a read: direct I/O refuses a misaligned read as it does a misaligned write.

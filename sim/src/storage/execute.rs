@@ -37,6 +37,7 @@ impl World {
     }
 
     /// Starts a chain for NVM after it was admitted.
+    #[inline(never)]
     pub(super) fn begin_execution(&mut self, s: usize) {
         if let Err(what) = self.check_chain(s) {
             let submission = &self.submissions[s];
@@ -101,6 +102,7 @@ impl World {
     }
 
     /// Executes the rest of a submission.
+    #[inline(never)]
     pub(super) fn executed(&mut self, s: usize, scene: &mut dyn Scene) {
         self.execute(s, u64::MAX);
         let submission = &self.submissions[s];
@@ -241,7 +243,7 @@ impl World {
         let suspect = self.suspect(s, step as u16, range);
         let words = (range.length / WORD) as u32;
         let write = self.nodes[n].devices[d].open_write(op, step as u16, range.at, words, fenced);
-        self.submissions[s].open = Some(OpenWrite { step, write, range, suspect });
+        self.submissions[s].open = Some(Box::new(OpenWrite { step, write, range, suspect }));
     }
 
     /// Closes the open write, if there is one; no more of its words are stored.

@@ -4,12 +4,11 @@
 //! each time, in memory that the allocator has just returned to the kernel, took a fifth of a campaign's time.
 
 use super::{READ_MIX, SubmissionPhase};
-use crate::draw::Purpose;
 use crate::scene::Scene;
 use crate::world::World;
 use seedfast_core::{Buffer, BufferMut, Completion, Failure};
 use std::collections::BTreeMap;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// Reads of more than this many bytes are long. The pool of the outbox keeps no buffers of that size.
 const LONG: u64 = 64 << 10;
@@ -38,7 +37,7 @@ impl LongReads {
             self.hashes.clear();
         }
         let zeros = self.zeros.slice(0, length);
-        let hash = *self.hashes.entry(length).or_insert_with(|| xxh3_64(&zeros));
+        let hash = *self.hashes.entry(length).or_insert_with(|| XxHash3_64::oneshot(&zeros));
         (hash, zeros)
     }
 
@@ -58,6 +57,7 @@ impl LongReads {
 
 impl World {
     /// Carries out a read and delivers its result.
+    #[inline(never)]
     pub(super) fn read_now(&mut self, s: usize, scene: &mut dyn Scene) {
         let submission = &self.submissions[s];
         let SubmissionPhase::Reading(range) = submission.phase else { return };
@@ -69,10 +69,10 @@ impl World {
             self.release(s);
             return self.completed(n, op, Completion::Failed(Failure::Media), 0, scene);
         }
-        let draws = self.storage_draws(s, Purpose::Disk, READ_MIX);
+        let draws = self.submissions[s].timing.part(READ_MIX);
         let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
         let read = |into: &mut Vec<u8>| device.read(range, |unit| draws.bits(unit) & 1 == 0, into);
-        let hashed = |bytes: Buffer| (xxh3_64(&bytes), bytes);
+        let hashed = |bytes: Buffer| (XxHash3_64::oneshot(&bytes), bytes);
         let (hash, bytes) = if range.length <= LONG {
             let mut buffer = self.out.buffer();
             read(&mut buffer);

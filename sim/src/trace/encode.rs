@@ -11,10 +11,10 @@ use seedfast_core::{
     Range, Step,
 };
 use std::ops::ControlFlow;
-use xxhash_rust::xxh3::Xxh3Default;
+use twox_hash::XxHash3_128;
 
-/// The buffer is hashed and handed to the sink when it holds this much.
-const FLUSH: usize = 64 << 10;
+/// The buffer is hashed and handed to the sink when it holds this much. More would not stay in the first cache.
+const FLUSH: usize = 8 << 10;
 
 /// What is recorded of an input besides the input itself.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,20 +38,20 @@ struct TurnHead {
 /// The trace of the current run.
 pub(crate) struct Trace {
     buffer: TraceBuffer,
-    hasher: Xxh3Default,
+    hasher: XxHash3_128,
     flushed: u64,
     records: u64,
 }
 
 impl Trace {
     pub(crate) fn new() -> Self {
-        Trace { buffer: TraceBuffer::default(), hasher: Xxh3Default::new(), flushed: 0, records: 0 }
+        Trace { buffer: TraceBuffer::default(), hasher: XxHash3_128::new(), flushed: 0, records: 0 }
     }
 
     /// Begins the trace of another run.
     pub(crate) fn begin(&mut self, seed: u64, nodes: u8, clients: u8, end: u64) {
         self.buffer.clear();
-        self.hasher.reset();
+        self.hasher = XxHash3_128::new();
         (self.flushed, self.records) = (0, 0);
         self.buffer.extend_from_slice(&MAGIC);
         self.buffer.extend_from_slice(&seed.to_le_bytes());
@@ -71,8 +71,9 @@ impl Trace {
     }
 
     /// Hashes the buffered bytes and passes them to the sink.
+    #[cold]
     pub(crate) fn flush(&mut self, sink: &mut dyn TraceSink) -> ControlFlow<()> {
-        self.hasher.update(&self.buffer);
+        self.hasher.write(&self.buffer);
         self.flushed += self.buffer.len() as u64;
         let flow = sink.write(&self.buffer);
         self.buffer.clear();
@@ -81,7 +82,7 @@ impl Trace {
 
     /// Hash and length of everything flushed.
     pub(crate) fn digest(&self) -> (u128, u64) {
-        (self.hasher.digest128(), self.flushed)
+        (self.hasher.finish_128(), self.flushed)
     }
 
     /// Begins a record whose fields of fixed size have at most `N` bytes.
@@ -354,6 +355,7 @@ impl Trace {
     }
 
     /// A process reports the address of a peer.
+    #[cold]
     pub(crate) fn peer(&mut self, node: u8, address: Option<&[u8]>) {
         let mut fields = self.record::<8>(tag::PEER);
         fields.u8(node);
@@ -363,12 +365,14 @@ impl Trace {
     }
 
     /// A process halts itself.
+    #[cold]
     pub(crate) fn halt(&mut self, why: &[u8]) {
         self.record::<1>(tag::HALT).end();
         self.block(why);
     }
 
     /// A message in transit did not arrive (or waits in a clogged link).
+    #[cold]
     pub(crate) fn stopped(&mut self, at: u64, id: u64, why: u8) {
         let mut fields = self.record::<24>(tag::STOPPED);
         fields.u64(at);

@@ -26,23 +26,26 @@ impl TraceBuffer {
         self.length = 0;
     }
 
+    /// Makes room for `more` bytes, and returns it together with the length that is to include them.
     #[inline(always)]
-    fn reserve(&mut self, more: usize) {
-        if self.length + more > self.bytes.len() {
-            self.grow(more);
+    fn room(&mut self, more: usize) -> (&mut [u8], &mut usize) {
+        if self.bytes[self.length..].len() < more {
+            return self.grow(more);
         }
+        (&mut self.bytes[self.length..][..more], &mut self.length)
     }
 
     #[cold]
-    fn grow(&mut self, more: usize) {
+    fn grow(&mut self, more: usize) -> (&mut [u8], &mut usize) {
         self.bytes.resize((self.length + more).next_power_of_two(), 0);
+        (&mut self.bytes[self.length..][..more], &mut self.length)
     }
 
     #[inline(always)]
     pub(super) fn extend_from_slice(&mut self, bytes: &[u8]) {
-        self.reserve(bytes.len());
-        self.bytes[self.length..self.length + bytes.len()].copy_from_slice(bytes);
-        self.length += bytes.len();
+        let (room, length) = self.room(bytes.len());
+        *length += bytes.len();
+        room.copy_from_slice(bytes);
     }
 
     pub(super) fn push(&mut self, byte: u8) {
@@ -52,9 +55,8 @@ impl TraceBuffer {
     /// Begins fields of at most `N` bytes, the first of which is `tag`.
     #[inline(always)]
     pub(super) fn fields<const N: usize>(&mut self, tag: u8) -> Fields<'_, N> {
-        self.reserve(N);
-        let bytes = (&mut self.bytes[self.length..self.length + N]).try_into().expect("these are N bytes");
-        let mut fields = Fields { bytes, length: 0, total: &mut self.length };
+        let (room, total) = self.room(N);
+        let mut fields = Fields { bytes: room.try_into().expect("these are N bytes"), length: 0, total };
         fields.u8(tag);
         fields
     }

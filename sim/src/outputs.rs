@@ -1,0 +1,198 @@
+//! How the outputs of a turn take effect: in order, and only those before a crash that cuts the turn.
+
+use crate::draw::{KeyedDraws, Purpose};
+use crate::effects::Effect;
+use crate::node::{PendingCrash, Tear};
+use crate::scene::{Devices, Scene, Seen, Violation};
+use crate::schedule::{Cut, Loss};
+use crate::timers::NEVER;
+use crate::world::World;
+use core::mem::take;
+use seedfast_core::{Buffer, Durability, Incarnation, Instant, NodeId, ObservationKind, Output, Step};
+
+/// Delay from a halt to the restart of a process whose incarnation was running when faults ended, in nanoseconds.
+const RESTARTED: u64 = 1_000_000;
+
+/// Whether the output submits a write.
+fn submits_a_write(output: &Output) -> bool {
+    matches!(output, Output::Submit { chain, .. } if chain.iter().any(|step| matches!(step, Step::Write { .. })))
+}
+
+fn is_effect(output: &Output) -> bool {
+    !matches!(output, Output::Observe { .. })
+}
+
+impl World {
+    /// Carries out the outputs of one turn, or only those before the crash that cuts it.
+    #[inline(always)]
+    pub(crate) fn carry_out(&mut self, n: usize, scene: &mut dyn Scene) {
+        if self.nodes[n].pending_crash.is_some() {
+            self.carry_out_until_crash(n, scene);
+        } else {
+            self.carry_out_all(n, scene);
+        }
+    }
+
+    /// Carries out all outputs, up to a halt. Returns whether the process is still running.
+    #[inline(never)]
+    fn carry_out_all(&mut self, n: usize, scene: &mut dyn Scene) -> bool {
+        // Outputs are large, so they stay in the list, and only their buffers are moved out.
+        let mut index = 0;
+        while let Some(output) = self.out.outputs_mut().get_mut(index) {
+            index += 1;
+            match *output {
+                Output::Send { to, kind, group, ref mut frame } => {
+                    let frame = take(frame);
+                    self.send(n, to, kind, group, frame);
+                }
+                Output::Timer { id, at } => {
+                    let due = at.map_or(NEVER, Instant::as_nanos);
+                    self.trace.set_timer(id.0, due);
+                    let slot = self.nodes[n].timers.set(id.0, due);
+                    self.arm(n, slot, due);
+                }
+                Output::Observe { kind, ref mut bytes } => {
+                    let bytes = take(bytes);
+                    self.observe(n, kind, bytes, scene);
+                }
+                Output::Submit { op, device, ref mut chain, durability } => {
+                    let chain = take(chain);
+                    self.submit(n, op, usize::from(device.0), chain, durability);
+                }
+                Output::Read { op, device, range } => self.read(n, op, usize::from(device.0), range),
+                Output::Respond { connection, ref mut bytes } => {
+                    let bytes = take(bytes);
+                    self.respond(n, connection, bytes);
+                }
+                Output::RemoteWrite { .. } | Output::Grant { .. } | Output::Revoke { .. } => {
+                    let output = output.clone();
+                    self.one_sided(n, output);
+                }
+                // In this world every node can reach every other one, whatever its address.
+                Output::Peer { node, ref address } => self.trace.peer(node.0, address.as_deref()),
+                Output::Halt { ref why } => {
+                    self.trace.halt(why);
+                    self.halt(n, scene);
+                    return false;
+                }
+            }
+        }
+        self.out.outputs_mut().clear();
+        true
+    }
+
+    /// Ends a process that has halted itself. Its later outputs have no effect.
+    #[cold]
+    fn halt(&mut self, n: usize, scene: &mut dyn Scene) {
+        self.out.outputs_mut().clear();
+        self.effects.count(Effect::Halted);
+        // An incarnation that was running when faults ended halted because of an earlier error. That error is over, so
+        // the process is restarted, as an operator would do.
+        let over = self.nodes[n].incarnation_at_heal == Some(self.nodes[n].incarnation);
+        self.crash(n, Loss::Process, over.then_some(RESTARTED).or(self.restart_halted_after), 0, scene);
+    }
+
+    /// Carries out the outputs of a node that is to crash in its next suitable turn.
+    #[cold]
+    fn carry_out_until_crash(&mut self, n: usize, scene: &mut dyn Scene) {
+        let total = self.out.outputs().len();
+        let crash =
+            self.nodes[n].pending_crash.and_then(|crash| Some((crash, self.outputs_before(n, crash)?)));
+        self.out.outputs_mut().truncate(crash.map_or(total, |(_, kept)| kept));
+        if self.carry_out_all(n, scene)
+            && let Some((crash, kept)) = crash
+        {
+            if kept < total {
+                self.effects.count(Effect::OutputsCut);
+            }
+            self.crash(n, crash.loss, crash.restart_after, (total - kept) as u32, scene);
+        }
+    }
+
+    /// Returns how many outputs of this turn precede the crash, or `None` if the turn does not suit it.
+    fn outputs_before(&mut self, n: usize, crash: PendingCrash) -> Option<usize> {
+        let outputs = self.out.outputs();
+        // An observation is not an effect: it is kept or dropped together with the next effect after it.
+        let effects = || outputs.iter().enumerate().filter(|(_, output)| is_effect(output));
+        let count = effects().count();
+        let after = match crash.cut {
+            Cut::AfterOutput(after) => Some(usize::from(after)).filter(|after| *after < count)?,
+            Cut::AfterWrite => effects().position(|(_, output)| submits_a_write(output))? + 1,
+            Cut::Tear => {
+                let mut tears = effects().map(|(_, output)| self.tearable(n, output)).enumerate();
+                let (index, tear) = tears.find(|(_, tear)| tear.is_some())?;
+                self.nodes[n].tear = tear;
+                index + 1
+            }
+            Cut::Drawn | Cut::Now => (count > 0).then(|| self.draw_cut(n, count))?,
+        };
+        if after == count {
+            return Some(outputs.len());
+        }
+        Some(effects().take(after).last().map_or(0, |(index, _)| index + 1))
+    }
+
+    /// Finds what a crash can tear in an output: the first write in a durable chain that is longer than an atomic
+    /// unit.
+    fn tearable(&self, n: usize, output: &Output) -> Option<Tear> {
+        let Output::Submit { op, device, chain, durability: Durability::Durable } = output else {
+            return None;
+        };
+        let unit = self.nodes[n].devices.get(usize::from(device.0))?.geometry().atomic;
+        chain.iter().zip(0..).find_map(|(step, number)| match step {
+            Step::Write { at, buffer } if buffer.len() as u64 > u64::from(unit) => {
+                let (unit, length) = (unit.into(), buffer.len() as u64);
+                Some(Tear { op: *op, step: number, unit, at: *at, length })
+            }
+            _ => None,
+        })
+    }
+
+    /// Draws after how many of `total` effects the crash happens. The draw is keyed by the node's incarnation.
+    fn draw_cut(&self, n: usize, total: usize) -> usize {
+        let key = self.draw.key(Purpose::Cut, n as u64);
+        KeyedDraws::of(key, u64::from(self.nodes[n].incarnation)).below(0, total as u64 + 1) as usize
+    }
+
+    #[inline(never)]
+    fn observe(&mut self, n: usize, kind: ObservationKind, bytes: Buffer, scene: &mut dyn Scene) {
+        self.trace.observe(kind, &bytes);
+        if kind == ObservationKind::PROBE {
+            self.count_probe(&bytes);
+        } else if kind == ObservationKind::CONTRACT {
+            self.contract_broken(n, &bytes);
+        } else {
+            let seen = Seen {
+                at: Instant::from_nanos(self.now),
+                node: NodeId(n as u8),
+                incarnation: Incarnation(self.nodes[n].incarnation),
+                kind,
+                bytes: &bytes,
+                devices: Devices { all: &self.nodes[n].devices, part: None },
+            };
+            self.moved = true;
+            if let Err(violation) = scene.observe(seen) {
+                self.violate(violation);
+            }
+        }
+        self.out.pool().recycle(bytes);
+    }
+
+    #[cold]
+    fn count_probe(&mut self, name: &[u8]) {
+        let name = String::from_utf8_lossy(name);
+        match self.probes.get_mut(&*name) {
+            Some(count) => *count += 1,
+            None => {
+                self.probes.insert(name.into_owned(), 1);
+            }
+        }
+    }
+
+    #[cold]
+    fn contract_broken(&mut self, n: usize, text: &[u8]) {
+        let text = String::from_utf8_lossy(text);
+        let invariant = text.split([' ', ':']).next().unwrap_or_default().to_string();
+        self.violate(Violation { invariant, what: format!("n{n}: {text}") });
+    }
+}
