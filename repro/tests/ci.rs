@@ -2,7 +2,7 @@
 
 mod fakes;
 
-use fakes::{Scratch, read, seedfast};
+use fakes::{Scratch, read_text, seedfast};
 use roxmltree::{Document, Node};
 
 /// Returns the cases of a file: the suite, the name and the outcome.
@@ -55,7 +55,7 @@ fn a_campaign_is_one_suite_for_each_scenario() {
     let run = |arguments: &[&str]| {
         let flags = ["--junit", &file, "--out", scratch.path(), "--jobs", "2"];
         let code = seedfast(&[&["run"], arguments, &flags].concat()).code;
-        (code, String::from_utf8(read(&file)).expect("it is text"))
+        (code, read_text(&file))
     };
     let (code, text) = run(&["pings", "broken", "panics", "--seeds", "0..60", "--keep-going"]);
     assert_eq!(code, 1);
@@ -118,7 +118,7 @@ fn a_missing_part_of_a_merge_is_a_separate_error() {
     assert_eq!(seedfast(&flags).code, 0);
     let merge = |more: &[&str]| {
         let ran = seedfast(&[&["merge", &part, "--junit", &file, "--annotate"], more].concat());
-        (ran, cases(&String::from_utf8(read(&file)).expect("it is text")))
+        (ran, cases(&read_text(&file)))
     };
     let holds = [("pings", "holds", "passed"), ("pings", "repeats", "passed")];
     let (ran, found) = merge(&[]);

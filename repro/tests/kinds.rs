@@ -52,8 +52,7 @@ impl Scenario for TwoPanics {
 }
 
 fn object(arguments: &[&str]) -> Value {
-    let ran = seedfast_over(&[&TwoPanics], &[arguments, &["--json"]].concat());
-    serde_json::from_str(&ran.out).unwrap_or_else(|_| panic!("{ran:?}"))
+    seedfast_over(&[&TwoPanics], &[arguments, &["--json"]].concat()).json()
 }
 
 #[test]

@@ -2,12 +2,8 @@
 
 mod fakes;
 
-use fakes::{Ran, Scratch, read, seedfast};
+use fakes::{Scratch, read_text, remove_fields, saved_campaign, seedfast};
 use serde_json::Value;
-
-fn json(ran: &Ran) -> Value {
-    serde_json::from_str(&ran.out).unwrap_or_else(|error| panic!("{error}: {ran:?}"))
-}
 
 /// A campaign over scenarios that hold, break, and panic.
 const CAMPAIGN: [&str; 9] =
@@ -17,9 +13,15 @@ const CAMPAIGN: [&str; 9] =
 fn parts(scratch: &Scratch, parts: &[(&str, &str)]) {
     for (shard, directory) in parts {
         let more = ["--shard", shard, "--out", &scratch.file(directory), "--json"];
-        let ran = seedfast(&[&CAMPAIGN[..], &more].concat());
-        assert_eq!(ran.code, 1, "{ran:?}");
+        seedfast(&[&CAMPAIGN[..], &more].concat()).exits(1);
     }
+}
+
+/// Marks the file of a campaign as that of an interrupted one, and returns its new text.
+fn interrupt(scratch: &Scratch, name: &str) -> String {
+    let text = read_text(scratch.file(name)).replace("\"is_complete\":true", "\"is_complete\":false");
+    scratch.put(name, &text);
+    text
 }
 
 #[test]
@@ -30,16 +32,17 @@ fn parts_add_up_to_the_whole_campaign() {
         let paths: Vec<String> = directories.iter().map(|name| scratch.file(name)).collect();
         let arguments: Vec<&str> =
             ["merge", "--json"].into_iter().chain(paths.iter().map(String::as_str)).collect();
-        let ran = seedfast(&arguments);
-        assert_eq!(ran.code, 1, "{ran:?}");
-        json(&ran)
+        seedfast(&arguments).exits(1).json()
     };
     let (mut one, mut other, mut whole) =
         (merge(&["a", "b", "c"]), merge(&["c", "a", "b"]), merge(&["whole"]));
     assert_eq!(one["parts"].as_array().map(Vec::len), Some(3));
     assert_eq!((&one["seeds"], &one["missing"]), (&150.into(), &Value::Array(Vec::new())));
+    // A campaign and its parts differ in time, in places, and in that each part runs the first seed of each scenario
+    // twice.
+    let differing = ["wall_seconds", "work_seconds", "seeds_per_second", "bundle", "parts", "rerun_checked"];
     for found in [&mut one, &mut other, &mut whole] {
-        remove_differences(found);
+        remove_fields(found, &differing);
     }
     assert_eq!(one, other, "the result does not depend on the order of the directories");
     assert_eq!(one, whole);
@@ -47,38 +50,19 @@ fn parts_add_up_to_the_whole_campaign() {
     assert!(one["signatures"].as_array().is_some_and(|signatures| signatures.len() == 2), "{one}");
 }
 
-/// Removes what differs between a campaign and its parts: time, places, and that each part runs the first seed of each
-/// scenario twice.
-fn remove_differences(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            for name in
-                ["wall_seconds", "work_seconds", "seeds_per_second", "bundle", "parts", "rerun_checked"]
-            {
-                fields.remove(name);
-            }
-            fields.values_mut().for_each(remove_differences);
-        }
-        Value::Array(items) => items.iter_mut().for_each(remove_differences),
-        _ => {}
-    }
-}
-
 #[test]
 fn signatures_have_their_seed_count_and_the_quickest_failure() {
     let scratch = Scratch::new("merge-signatures");
     parts(&scratch, &[("1/2", "a"), ("2/2", "b")]);
-    let found = json(&seedfast(&["merge", "--json", scratch.path()]));
+    let found = seedfast(&["merge", "--json", scratch.path()]).json();
     for signature in found["signatures"].as_array().expect("a list") {
         let scenario = signature["scenario"].as_str().expect("a name");
         // The failure of each seed when it is run alone.
         let mut broke = Vec::new();
         for seed in 10..160 {
             let of_seed = format!("{seed}..{}", seed + 1);
-            let ran = seedfast(&[
-                "run", "pings", "broken", "panics", "--seeds", &of_seed, "--json", "--rerun", "0",
-            ]);
-            let found = json(&ran);
+            let flags = ["run", "pings", "broken", "panics", "--seeds", &of_seed, "--json", "--rerun", "0"];
+            let found = seedfast(&flags).json();
             if let Some(failed) = found["failed"].get(0).filter(|failed| failed["scenario"] == scenario) {
                 broke.push((failed["event"].as_u64().expect("a number"), seed));
             }
@@ -101,8 +85,7 @@ fn signatures_have_their_seed_count_and_the_quickest_failure() {
         let bundle = signature["soonest"]["bundle"].as_str().expect("it was saved");
         assert_eq!(seedfast(&["replay", bundle]).code, 1);
     }
-    let ran = seedfast(&["merge", scratch.path()]);
-    assert!(ran.out.contains("  soonest      seed "), "{}", ran.out);
+    seedfast(&["merge", scratch.path()]).prints("  soonest      seed ");
 }
 
 #[test]
@@ -113,8 +96,7 @@ fn shards_without_seeds_are_not_reported_as_missing() {
         let out = ["--out", &scratch.file(&shard[..1])];
         assert_eq!(seedfast(&[&flags(shard)[..], &out].concat()).code, if shard == "4/5" { 2 } else { 0 });
     }
-    let ran = seedfast(&["merge", scratch.path()]);
-    assert_eq!(ran.code, 0, "{ran:?}");
+    seedfast(&["merge", scratch.path()]).exits(0);
 }
 
 #[test]
@@ -123,9 +105,7 @@ fn a_failed_campaign_replaces_the_results_of_the_previous_one() {
     assert_eq!(seedfast(&["run", "pings", "--seeds", "0..40", "--out", scratch.path()]).code, 0);
     assert_eq!(seedfast(&["merge", scratch.path()]).code, 0);
     assert_eq!(seedfast(&["run", "refuses", "--seeds", "0..40", "--out", scratch.path()]).code, 2);
-    let ran = seedfast(&["merge", scratch.path()]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.out.contains("was interrupted after 0 seeds"), "{}", ran.out);
+    seedfast(&["merge", scratch.path()]).exits(2).prints("was interrupted after 0 seeds");
 }
 
 #[test]
@@ -136,25 +116,16 @@ fn missing_and_interrupted_parts_are_named_and_fail_the_merge() {
         let flags = ["run", "pings", "--seeds", "0..40", "--shard", shard, "--out", &directory];
         assert_eq!(seedfast(&flags).code, 0);
     }
-    let ran = seedfast(&["merge", scratch.path()]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.out.contains("MISSING  shard 2/4\n"), "{}", ran.out);
-    assert!(ran.err.contains("parts of the campaign are missing"), "{}", ran.err);
-    let found = json(&seedfast(&["merge", "--json", scratch.path()]));
+    let ran = seedfast(&["merge", scratch.path()]).exits(2);
+    ran.prints("MISSING  shard 2/4\n");
+    ran.notes("parts of the campaign are missing");
+    let found = seedfast(&["merge", "--json", scratch.path()]).json();
     assert_eq!((&found["exit_code"], &found["missing"][0]), (&2.into(), &"shard 2/4".into()));
     assert_eq!(seedfast(&["merge", scratch.path(), "--partial"]).code, 0);
 
-    let file = scratch.file("3-4/campaign.json");
-    let text = String::from_utf8(read(&file)).expect("it is text");
-    std::fs::write(&file, text.replace("\"is_complete\":true", "\"is_complete\":false"))
-        .expect("a writable directory");
-    let ran = seedfast(&["merge", scratch.path()]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(
-        ran.out.contains("MISSING  shard 3/4 in") && ran.out.contains("after 10 seeds of 10 seeds"),
-        "{}",
-        ran.out
-    );
+    interrupt(&scratch, "3-4/campaign.json");
+    let ran = seedfast(&["merge", scratch.path()]).exits(2);
+    ran.prints("MISSING  shard 3/4 in").prints("after 10 seeds of 10 seeds");
 }
 
 #[test]
@@ -169,11 +140,10 @@ fn incompatible_parts_are_rejected_with_one_sentence() {
     run("disjoint", &["more-pings", "--seeds", "0..40"]);
     let copy = scratch.file("foreign");
     std::fs::create_dir(&copy).expect("a writable directory");
-    let text = String::from_utf8(read(scratch.file("b/campaign.json"))).expect("it is text");
+    let text = read_text(scratch.file("b/campaign.json"));
     let with = |from: &str, to: &str| {
         assert!(text.contains(from), "{from}: {text}");
-        std::fs::write(format!("{copy}/campaign.json"), text.replace(from, to))
-            .expect("a writable directory");
+        scratch.put("foreign/campaign.json", text.replace(from, to));
         seedfast(&["merge", &scratch.file("a"), &copy])
     };
     let (a, b) = (scratch.file("a"), scratch.file("b"));
@@ -190,8 +160,7 @@ fn incompatible_parts_are_rejected_with_one_sentence() {
         (seedfast(&["merge"]), "DIR"),
     ];
     for (ran, expected) in cases {
-        assert_eq!(ran.code, 2, "{expected}: {ran:?}");
-        assert!(ran.err.contains(expected), "{expected}: {}", ran.err);
+        ran.exits(2).notes(expected);
     }
     let ran = seedfast(&["merge", &a, &scratch.file("disjoint"), "--partial"]);
     assert_eq!(ran.code, 1, "campaigns of different scenarios are added up: {ran:?}");
@@ -205,16 +174,13 @@ fn a_mismatch_in_any_part_gives_exit_code_3_and_a_stuck_seed_exit_code_1() {
         let out = scratch.file(&format!("random/{}", &shard[..1]));
         assert_eq!(seedfast(&[&flags[..], &["--out", &out]].concat()).code, 3);
     }
-    let ran = seedfast(&["merge", &scratch.file("random")]);
-    assert_eq!(ran.code, 3, "{ran:?}");
-    assert!(ran.out.contains("the first event that differs is number"), "{}", ran.out);
+    seedfast(&["merge", &scratch.file("random")]).exits(3).prints("the first event that differs is number");
     let stuck = scratch.file("stuck");
     let flags = ["run", "loops", "--seeds", "0..10", "--watchdog", "300ms", "--out", &stuck];
     assert_eq!(seedfast(&flags).code, 1);
-    let ran = seedfast(&["merge", &stuck]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.out.contains("STUCK  loops, seed 3"), "{}", ran.out);
-    assert!(ran.out.contains("MISSING  shard 1/1 in") && ran.out.contains("does not end"), "{}", ran.out);
+    let ran = seedfast(&["merge", &stuck]).exits(1);
+    ran.prints("STUCK  loops, seed 3");
+    ran.prints("MISSING  shard 1/1 in").prints("does not end");
 }
 
 #[test]
@@ -222,14 +188,12 @@ fn a_campaign_is_resumed_only_in_its_own_directory() {
     let scratch = Scratch::new("resume-own");
     let out = scratch.file("d");
     let run = |arguments: &[&str]| seedfast(&[&["run", "--out", &out, "--resume"], arguments].concat());
-    let ran = run(&["pings", "--seeds", "0..40"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
+    let ran = run(&["pings", "--seeds", "0..40"]).exits(0);
     assert!(!ran.err.contains("continuing after"), "{}", ran.err);
-    let first = read(format!("{out}/campaign.json"));
-    let ran = run(&["pings", "--seeds", "0..40"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.err.contains("continuing after 40 seeds that were run before"), "{}", ran.err);
-    assert!(ran.out.contains("HELD  40 seeds"), "{}", ran.out);
+    let before = saved_campaign(&out);
+    let ran = run(&["pings", "--seeds", "0..40"]).exits(0);
+    ran.notes("continuing after 40 seeds that were run before");
+    ran.prints("HELD  40 seeds");
     for (arguments, expected) in [
         (&["pings", "--seeds", "0..41"][..], "seeds 0..40 there, 0..41 here"),
         (&["more-pings", "--seeds", "0..40"], "scenarios pings there, more-pings here"),
@@ -237,13 +201,9 @@ fn a_campaign_is_resumed_only_in_its_own_directory() {
         (&["pings", "--seeds", "0..40", "--rerun", "0"], "--rerun 10 there, 0 here"),
         (&["pings", "--seeds", "0..40", "--keep-going"], "--keep-going no there, yes here"),
     ] {
-        let ran = run(arguments);
-        assert_eq!(ran.code, 2, "{ran:?}");
-        assert!(ran.err.contains("contains another campaign") && ran.err.contains(expected), "{}", ran.err);
+        run(arguments).exits(2).notes("contains another campaign").notes(expected);
     }
-    let kept: Value = serde_json::from_slice(&read(format!("{out}/campaign.json"))).expect("it is JSON");
-    let before: Value = serde_json::from_slice(&first).expect("it is JSON");
-    assert_eq!(kept["sums"], before["sums"], "the saved results are unchanged");
+    assert_eq!(saved_campaign(&out)["sums"], before["sums"], "the saved results are unchanged");
     let ran = seedfast(&["run", "pings", "--seeds", "0..40", "--resume"]);
     assert_eq!(ran.code, 2, "--resume requires --out: {ran:?}");
 }
@@ -257,12 +217,7 @@ fn results_from_before_an_interruption_are_kept_without_another_run() {
     };
     assert_eq!(run("pieces", "5..45").code, 1);
     assert_eq!(run("whole", "5..85").code, 1);
-    let kept = |out: &str| -> Value {
-        let mut kept: Value =
-            serde_json::from_slice(&read(scratch.file(&format!("{out}/campaign.json")))).expect("it is JSON");
-        kept.as_object_mut().expect("an object").remove("wall_nanos");
-        kept
-    };
+    let kept = |out: &str| saved_campaign(&scratch.file(out));
     // The file as it was when a campaign over twice as many seeds was killed; with a mark that no seed can produce.
     const MARK: u64 = 1 << 40;
     let mut interrupted = kept("pieces");
@@ -271,11 +226,8 @@ fn results_from_before_an_interruption_are_kept_without_another_run() {
     interrupted["wall_nanos"] = 0.into();
     let delivered = &mut interrupted["sums"]["tallies"][0]["delivered"];
     *delivered = (delivered.as_u64().expect("a number") + MARK).into();
-    std::fs::write(scratch.file("pieces/campaign.json"), interrupted.to_string())
-        .expect("a writable directory");
-    let ran = run("pieces", "5..85");
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.err.contains("continuing after 40 seeds"), "{}", ran.err);
+    scratch.put("pieces/campaign.json", interrupted.to_string());
+    run("pieces", "5..85").exits(1).notes("continuing after 40 seeds");
     let mut expected = kept("whole");
     let delivered = &mut expected["sums"]["tallies"][0]["delivered"];
     *delivered = (delivered.as_u64().expect("a number") + MARK).into();
@@ -289,14 +241,9 @@ fn without_resume_a_new_campaign_preserves_an_interrupted_one() {
     assert_eq!(run(&["pings", "--seeds", "0..40"]).code, 0);
     let ran = run(&["more-pings", "--seeds", "0..20"]);
     assert!(ran.code == 0 && ran.err.is_empty(), "a finished one is replaced: {ran:?}");
-    let file = scratch.file("campaign.json");
-    let text = String::from_utf8(read(&file)).expect("it is text");
-    let interrupted = text.replace("\"is_complete\":true", "\"is_complete\":false");
-    std::fs::write(&file, &interrupted).expect("a writable directory");
-    let ran = run(&["pings", "--seeds", "0..40"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.err.contains("interrupted after 20 seeds"), "{}", ran.err);
-    assert_eq!(read(scratch.file("campaign.interrupted.json")), interrupted.into_bytes());
+    let interrupted = interrupt(&scratch, "campaign.json");
+    run(&["pings", "--seeds", "0..40"]).exits(0).notes("interrupted after 20 seeds");
+    assert_eq!(read_text(scratch.file("campaign.interrupted.json")), interrupted);
 }
 
 #[test]
@@ -307,11 +254,7 @@ fn two_processes_do_not_save_to_one_directory() {
     let run = |more: &[&str]| {
         seedfast(&[&["run", "broken", "--seeds", "3..4", "--out", scratch.path()], more].concat())
     };
-    let ran = run(&["--resume"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("another process is running a campaign in"), "{}", ran.err);
-    let ran = run(&[]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.err.contains("this one saves only its bundles"), "{}", ran.err);
+    run(&["--resume"]).exits(2).notes("another process is running a campaign in");
+    run(&[]).exits(1).notes("this one saves only its bundles");
     assert_eq!(scratch.names(), [".campaign.lock", "broken-3-shrunk.repro", "broken-3.repro"]);
 }

@@ -30,12 +30,6 @@ fn recordings_of(seed: u64) -> Vec<Vec<u8>> {
     recordings.take()
 }
 
-fn put(scratch: &Scratch, name: &str, bytes: &[u8]) -> String {
-    let path = scratch.file(name);
-    std::fs::write(&path, bytes).expect("a writable directory");
-    path
-}
-
 fn inputs(recording: &[u8]) -> Vec<Input> {
     let mut reading = RecordingReader::open(recording).expect("it has a header");
     let mut inputs = Vec::new();
@@ -74,7 +68,7 @@ fn redaction_removes_all_client_data_and_every_turn_replays_the_same() {
         let incarnations = recordings_of(seed);
         let mut secrets: BTreeSet<Vec<u8>> = WORDS.iter().map(|word| word.to_vec()).collect();
         for (number, incarnation) in incarnations.iter().enumerate() {
-            put(&scratch, &format!("{number:03}.rec"), incarnation);
+            scratch.put(&format!("{number:03}.rec"), incarnation);
             let inputs = inputs(incarnation);
             secrets.extend(values(&inputs));
             requests += inputs.iter().filter(|input| matches!(input, Input::Request { .. })).count();
@@ -91,8 +85,7 @@ fn redaction_removes_all_client_data_and_every_turn_replays_the_same() {
                 *count += usize::from(holds(incarnation, word));
             }
         }
-        let ran = seedfast(&["replay", scratch.path(), "--redact", redacted.path()]);
-        assert_eq!(ran.code, 0, "{ran:?}");
+        let ran = seedfast(&["replay", scratch.path(), "--redact", redacted.path()]).exits(0);
         assert!(ran.err.is_empty(), "{}", ran.err);
         assert_eq!(ran.out.matches("SAME  ").count(), incarnations.len(), "{}", ran.out);
         assert_eq!(ran.out.matches("\n  redacted     the protocol is replayed").count(), incarnations.len());
@@ -119,17 +112,16 @@ fn redaction_removes_all_client_data_and_every_turn_replays_the_same() {
 fn a_redacted_recording_supports_until_and_is_not_redacted_twice() {
     let scratch = Scratch::new("redact-one");
     let incarnation = recordings_of(0).swap_remove(3);
-    let path = put(&scratch, "n1.rec", &incarnation);
+    let path = scratch.put("n1.rec", &incarnation);
     let to = scratch.file("redacted.rec");
-    let ran = seedfast(&["replay", &path, "--redact", &to]);
-    assert_eq!(ran.code, 0, "{ran:?}");
+    seedfast(&["replay", &path, "--redact", &to]).exits(0);
     for until in ["1", "200", "500ms"] {
         let (was, is) =
             (seedfast(&["replay", &path, "--until", until]), seedfast(&["replay", &to, "--until", until]));
         assert_eq!((was.code, is.code), (0, 0), "{is:?}");
         let turns = |text: &str| text.lines().find(|line| line.starts_with("  replayed")).map(str::to_owned);
         assert_eq!(turns(&was.out), turns(&is.out));
-        assert!(is.out.contains("--until stopped the replay"), "{}", is.out);
+        is.prints("--until stopped the replay");
     }
     let lines = |path: &str| {
         let ran = seedfast(&["replay", path, "--verbose"]);
@@ -142,14 +134,10 @@ fn a_redacted_recording_supports_until_and_is_not_redacted_twice() {
 
     for (what, why) in [(&to, "it is redacted already"), (&path, "would be overwritten by its redacted copy")]
     {
-        let ran = seedfast(&["replay", what, "--redact", &path]);
-        assert_eq!(ran.code, 2, "{ran:?}");
-        assert!(ran.err.contains(why), "{}", ran.err);
+        seedfast(&["replay", what, "--redact", &path]).exits(2).notes(why);
     }
     assert_eq!(read(&path), incarnation, "the original recording is unchanged");
-    let ran = seedfast(&["replay", &path, "--redact", &to, "--until", "3"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("redacted to its end"), "{}", ran.err);
+    seedfast(&["replay", &path, "--redact", &to, "--until", "3"]).exits(2).notes("redacted to its end");
 }
 
 #[test]
@@ -172,18 +160,14 @@ fn a_damaged_or_differing_recording_is_rejected_and_leaves_no_file() {
     for (bytes, why) in
         [(&recordings.take()[0], "redact it with the build that recorded it"), (&damaged, "it is damaged")]
     {
-        let path = put(&scratch, "n1.rec", bytes);
+        let path = scratch.put("n1.rec", bytes);
         let to = scratch.file("redacted.rec");
-        let ran = seedfast(&["replay", &path, "--redact", &to]);
-        assert_eq!(ran.code, 2, "{ran:?}");
-        assert!(ran.err.contains(why), "{}", ran.err);
+        seedfast(&["replay", &path, "--redact", &to]).exits(2).notes(why);
         let left = std::fs::read_dir(scratch.path()).expect("it exists").count();
         assert_eq!(left, 1, "no other file is left");
     }
-    let torn = put(&scratch, "n1.rec", &incarnation[..incarnation.len() - 9]);
-    let ran = seedfast(&["replay", &torn, "--redact", &scratch.file("redacted.rec")]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.contains("is not marked"), "{}", ran.out);
+    let torn = scratch.put("n1.rec", &incarnation[..incarnation.len() - 9]);
+    seedfast(&["replay", &torn, "--redact", &scratch.file("redacted.rec")]).exits(0).prints("is not marked");
 }
 
 /// Replays a recording, passes each turn to `each`, and returns the replica in its final state.
@@ -234,24 +218,19 @@ fn a_turn_that_panicked_panics_in_the_redacted_recording_too() {
     };
     recorder.input(now, &Input::Start(start));
     drop(recorder);
-    let path = put(&scratch, "n1.rec", &recordings.take()[0]);
+    let path = scratch.put("n1.rec", &recordings.take()[0]);
     let (plain, to) = (seedfast(&["replay", &path]), scratch.file("redacted.rec"));
-    assert!(plain.out.contains("PANICKED") && plain.out.contains("already running"), "{plain:?}");
+    plain.prints("PANICKED").prints("already running");
     assert_eq!(plain.code, 0, "{plain:?}");
     // All turns before the panic are printed.
     let verbose = |path: &str, verdict: &str| {
         let text = seedfast(&["replay", path, "--verbose"]).out;
         text.split_once(verdict).expect("it has a verdict").0.to_owned()
     };
-    let whole = verbose(&put(&scratch, "n0.rec", &incarnation), "SAME  ");
+    let whole = verbose(&scratch.put("n0.rec", &incarnation), "SAME  ");
     assert!(whole.lines().count() > 100, "{whole}");
     assert_eq!(verbose(&path, "PANICKED  "), whole);
-    let ran = seedfast(&["replay", &path, "--redact", &to]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(
-        ran.out.contains("PANICKED") && ran.out.contains("and the recording ends in this turn too"),
-        "{}",
-        ran.out
-    );
+    let ran = seedfast(&["replay", &path, "--redact", &to]).exits(0);
+    ran.prints("PANICKED").prints("and the recording ends in this turn too");
     assert!(!WORDS.iter().any(|word| holds(&read(&to), word)), "data of clients is left");
 }

@@ -2,17 +2,16 @@
 
 mod fakes;
 
-use fakes::{Scratch, read, seedfast};
+use fakes::{Scratch, read, read_text, seedfast};
 
 /// Runs the broken scenario and returns the path of the bundle.
 fn bundle(scratch: &Scratch) -> String {
-    let ran = seedfast(&["run", "broken", "--seeds", "0..10", "--out", scratch.path()]);
-    assert_eq!(ran.code, 1, "{ran:?}");
+    seedfast(&["run", "broken", "--seeds", "0..10", "--out", scratch.path()]).exits(1);
     scratch.file("broken-3.repro")
 }
 
 fn edit(path: &str, from: &str, to: &str) -> String {
-    let text = String::from_utf8(read(path)).expect("a bundle is text");
+    let text = read_text(path);
     assert!(text.contains(from), "{from}: {text}");
     let edited = format!("{path}.edited");
     std::fs::write(&edited, text.replace(from, to)).expect("a writable directory");
@@ -24,12 +23,10 @@ fn a_seed_and_its_bundle_give_the_same_trace_file_and_its_hash_is_printed() {
     let scratch = Scratch::new("same-bytes");
     let bundle = bundle(&scratch);
     let (by_seed, by_bundle) = (scratch.file("seed.trace"), scratch.file("bundle.trace"));
-    let ran = seedfast(&["replay", "broken", "3", "--trace", &by_seed]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    let again = seedfast(&["replay", &bundle, "--trace", &by_bundle]);
-    assert_eq!(again.code, 1, "{again:?}");
+    let ran = seedfast(&["replay", "broken", "3", "--trace", &by_seed]).exits(1);
+    let again = seedfast(&["replay", &bundle, "--trace", &by_bundle]).exits(1);
     assert!(again.err.is_empty(), "no warning for the same build: {}", again.err);
-    assert!(again.out.contains("recorded the same trace and the same verdict"), "{}", again.out);
+    again.prints("recorded the same trace and the same verdict");
     assert_eq!(read(&by_seed), read(&by_bundle));
     let hash = format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&read(&by_seed)));
     assert!(ran.out.contains(&hash), "{hash}: {}", ran.out);
@@ -37,20 +34,16 @@ fn a_seed_and_its_bundle_give_the_same_trace_file_and_its_hash_is_printed() {
 
 #[test]
 fn check_compares_a_cold_world_with_a_warm_one() {
-    let ran = seedfast(&["replay", "pings", "12", "--check"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.contains("gave the same bytes"), "{}", ran.out);
-    let ran = seedfast(&["replay", "own-randomness", "3", "--check"]);
-    assert_eq!(ran.code, 3, "{ran:?}");
-    assert!(ran.out.contains("the first event that differs is number"), "{}", ran.out);
+    seedfast(&["replay", "pings", "12", "--check"]).exits(0).prints("gave the same bytes");
+    let ran = seedfast(&["replay", "own-randomness", "3", "--check"]).exits(3);
+    ran.prints("the first event that differs is number");
 }
 
 #[test]
 fn exports_are_written_completely() {
     let scratch = Scratch::new("exports");
     let (history, events) = (scratch.file("h.jsonl"), scratch.file("e.jsonl"));
-    let ran = seedfast(&["replay", "pings", "1", "--history", &history, "--events", &events]);
-    assert_eq!(ran.code, 0, "{ran:?}");
+    seedfast(&["replay", "pings", "1", "--history", &history, "--events", &events]).exits(0);
     assert!(String::from_utf8_lossy(&read(history)).starts_with("{\"pings\":"));
     assert!(read(events).is_empty());
     assert_eq!(scratch.names(), ["e.jsonl", "h.jsonl"]);
@@ -63,7 +56,7 @@ fn until_ends_the_run_and_writes_a_prefix_of_the_trace() {
     assert_eq!(seedfast(&["replay", "broken", "3", "--trace", &whole]).code, 1);
     let ran = seedfast(&["replay", "broken", "3", "--until", "10ms", "--trace", &part]);
     assert_eq!(ran.code, 0, "it breaks later: {ran:?}");
-    assert!(ran.out.contains("stopped at 0.010s"), "{}", ran.out);
+    ran.prints("stopped at 0.010s");
     let (whole, part) = (read(whole), read(part));
     let common = whole.iter().zip(&part).take_while(|(a, b)| a == b).count();
     assert!(
@@ -89,23 +82,16 @@ fn verbose_prints_one_line_for_each_event_and_filters() {
 fn a_redacted_bundle_contains_no_bytes_of_the_run_and_replays_the_same() {
     let scratch = Scratch::new("redacted");
     let (whole, redacted) = (bundle(&scratch), scratch.file("redacted.repro"));
-    let ran = seedfast(&["replay", &whole, "--redact", &redacted]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    let text = |path: &str| String::from_utf8(read(path)).expect("a bundle is text");
-    assert!(
-        text(&whole).contains("\nhead = ") && !text(&redacted).contains("\nhead = "),
-        "{}",
-        text(&redacted)
-    );
-    let plan = |path: &str| {
-        text(path).split("[plan").nth(1).map(|plan| plan.split("# The events").next().map(str::to_owned))
+    seedfast(&["replay", &whole, "--redact", &redacted]).exits(1);
+    let (was, is) = (read_text(&whole), read_text(&redacted));
+    assert!(was.contains("\nhead = ") && !is.contains("\nhead = "), "{is}");
+    let plan = |text: &str| {
+        text.split("[plan").nth(1).map(|plan| plan.split("# The events").next().map(str::to_owned))
     };
-    assert_eq!(plan(&whole), plan(&redacted));
-    let again = seedfast(&["replay", &redacted, "--check"]);
-    assert_eq!(again.code, 1, "{again:?}");
-    assert!(again.out.contains("recorded the same trace and the same verdict"), "{}", again.out);
-    let cut = seedfast(&["replay", &whole, "--until", "10ms", "--redact", &redacted]);
-    assert_eq!(cut.code, 2, "{cut:?}");
+    assert_eq!(plan(&was), plan(&is));
+    let again = seedfast(&["replay", &redacted, "--check"]).exits(1);
+    again.prints("recorded the same trace and the same verdict");
+    seedfast(&["replay", &whole, "--until", "10ms", "--redact", &redacted]).exits(2);
 }
 
 #[test]
@@ -117,9 +103,7 @@ fn a_legend_precedes_the_events_and_node_accepts_the_printed_names() {
     // The pause strikes n1, and there are no clients.
     let of_client = verbose(&["--node", "c0"]);
     assert_eq!(of_client.out.lines().filter(|line| line.contains("s n") || line.contains("s -")).count(), 0);
-    let ran = verbose(&["--node", "x1"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("`x1` is neither a node nor a client"), "{}", ran.err);
+    verbose(&["--node", "x1"]).exits(2).notes("`x1` is neither a node nor a client");
     // The column `who` has the same position in every line.
     let begins = all.out.find("who").expect("in the legend");
     for line in all.out.lines().skip(2).take(50) {
@@ -131,9 +115,7 @@ fn a_legend_precedes_the_events_and_node_accepts_the_printed_names() {
 fn an_edited_bundle_is_run_with_its_edited_plan() {
     let scratch = Scratch::new("edited");
     let calm = edit(&bundle(&scratch), "flawed = 1", "flawed = 0");
-    let ran = seedfast(&["replay", &calm]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.err.contains("edited"), "{}", ran.err);
+    seedfast(&["replay", &calm]).exits(0).notes("edited");
 }
 
 #[test]
@@ -159,8 +141,8 @@ fn an_edited_scenario_or_seed_is_used_by_the_replay() {
 fn a_run_that_until_ends_has_no_final_verdict() {
     let scratch = Scratch::new("cut");
     let part = scratch.file("part");
-    let ran = seedfast(&["replay", "at-the-end", "3", "--until", "10ms", "--trace", &part, "--verbose"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
+    let ran =
+        seedfast(&["replay", "at-the-end", "3", "--until", "10ms", "--trace", &part, "--verbose"]).exits(0);
     assert!(ran.out.contains("stopped at 0.010s") && !ran.out.contains("F2"), "{}", ran.out);
     assert!(!read(&part).windows(2).any(|pair| pair == b"F2"), "the trace must not contain it either");
     let whole = seedfast(&["replay", "at-the-end", "3"]);
@@ -171,9 +153,8 @@ fn a_run_that_until_ends_has_no_final_verdict() {
 #[test]
 fn a_panic_before_the_until_time_gives_the_same_verdict() {
     let whole = seedfast(&["replay", "panics", "3"]);
-    let ran = seedfast(&["replay", "panics", "3", "--until", "150ms"]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.out.contains("the seventh ping is one too many"), "{}", ran.out);
+    let ran = seedfast(&["replay", "panics", "3", "--until", "150ms"]).exits(1);
+    ran.prints("the seventh ping is one too many");
     assert_eq!(ran.out, whole.out);
 }
 
@@ -184,7 +165,7 @@ fn faults_pass_the_filter_of_the_nodes_that_they_struck() {
         ["fault 0 ", "fault 0 ended"].map(|word| ran.out.lines().filter(|line| line.contains(word)).count())
     };
     let all = seedfast(&["replay", "pings", "1", "--verbose"]);
-    assert!(all.out.contains("pause n1"), "{}", all.out);
+    all.prints("pause n1");
     assert!(of("1")[0] > 0, "{}", all.out);
     assert_eq!(of("1"), ["fault 0 ", "fault 0 ended"].map(|word| all.out.matches(word).count()));
     assert_eq!(of("2"), [0, 0]);
@@ -195,8 +176,7 @@ fn faults_pass_the_filter_of_the_nodes_that_they_struck() {
         "kind = \"pause\", target = { node = 1 }, lasts = 20000000, sampled = false",
         "kind = \"partition\", groups = [[0], [1, 2]], lasts = 1000",
     );
-    let ran = seedfast(&["replay", &cut, "--verbose", "--node", "2"]);
-    assert!(ran.out.contains("partition [[0], [1, 2]]"), "{ran:?}");
+    seedfast(&["replay", &cut, "--verbose", "--node", "2"]).prints("partition [[0], [1, 2]]");
 }
 
 #[test]
@@ -205,17 +185,15 @@ fn a_bundle_of_another_build_lists_the_differences_and_is_no_mismatch() {
     let path = bundle(&scratch);
     let foreign =
         edit(&edit(&path, "compiler = \"", "compiler = \"not "), "trace_hash = \"", "trace_hash = \"f0");
-    let ran = seedfast(&["replay", &foreign]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.err.contains("another build") && ran.err.contains("compiler not rustc"), "{}", ran.err);
-    assert!(ran.out.contains("this build is reproducible"), "{}", ran.out);
+    let ran = seedfast(&["replay", &foreign]).exits(1);
+    ran.notes("another build").notes("compiler not rustc");
+    ran.prints("this build is reproducible");
 }
 
 #[test]
 fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
     let scratch = Scratch::new("recorded");
-    let ran = seedfast(&["run", "another-build", "--seeds", "3..4", "--out", scratch.path()]);
-    assert_eq!(ran.code, 1, "{ran:?}");
+    seedfast(&["run", "another-build", "--seeds", "3..4", "--out", scratch.path()]).exits(1);
     let path = scratch.file("another-build-3.repro");
     let (before, after) = (scratch.file("before"), scratch.file("after"));
     assert_eq!(seedfast(&["replay", &path, "--check", "--trace", &before]).code, 1);
@@ -224,7 +202,7 @@ fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
     let theirs = seedfast(&["replay", &foreign, "--trace", &after]);
     let checked = seedfast(&["replay", &foreign, "--check"]);
     let ours = seedfast(&["replay", &path]);
-    let text = String::from_utf8(read(&foreign)).expect("a bundle is text");
+    let text = read_text(&foreign);
     let cut = text.split("\n# The events of the run").next().expect("it has events");
     std::fs::write(&foreign, cut.replace("format = 2", "format = 1")).expect("a writable directory");
     let old = seedfast(&["replay", &foreign]);
@@ -235,21 +213,13 @@ fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
     let reader = seedfast_sim::trace::TraceReader::new(&before).expect("a trace");
     let number = reader.event_at(at as u64).expect("an event").index;
     for ran in [&theirs, &checked, &ours] {
-        assert!(
-            ran.out.contains(&format!("the first event that differs is number {number} ")),
-            "{}",
-            ran.out
-        );
-        assert!(ran.out.contains("    bundle  ") && ran.out.contains("    here    "), "{}", ran.out);
-        assert!(
-            ran.out.contains("8 bytes 0400000000000000") && ran.out.contains("8 bytes 0b00000000000000"),
-            "{}",
-            ran.out
-        );
+        ran.prints(&format!("the first event that differs is number {number} "));
+        ran.prints("    bundle  ").prints("    here    ");
+        ran.prints("8 bytes 0400000000000000").prints("8 bytes 0b00000000000000");
     }
-    assert!(theirs.out.contains("this build is reproducible"), "{}", theirs.out);
+    theirs.prints("this build is reproducible");
     assert_eq!((theirs.code, checked.code, ours.code), (1, 3, 3));
-    assert!(old.out.contains("is unknown: the bundle contains no events"), "{}", old.out);
+    old.prints("is unknown: the bundle contains no events");
     assert_eq!(old.code, 1, "{old:?}");
 }
 
@@ -257,15 +227,12 @@ fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
 fn another_trace_with_the_same_build_gives_exit_code_3() {
     let scratch = Scratch::new("same-build");
     let changed = edit(&bundle(&scratch), "trace_hash = \"", "trace_hash = \"f0");
-    let ran = seedfast(&["replay", &changed]);
-    assert_eq!(ran.code, 3, "{ran:?}");
+    seedfast(&["replay", &changed]).exits(3);
 }
 
 #[test]
 fn a_turn_that_never_ends_does_not_hang_the_replay() {
-    let ran = seedfast(&["replay", "loops", "3", "--watchdog", "300ms"]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.out.contains("STUCK  loops, seed 3"), "{}", ran.out);
+    seedfast(&["replay", "loops", "3", "--watchdog", "300ms"]).exits(1).prints("STUCK  loops, seed 3");
 }
 
 #[test]
@@ -273,22 +240,10 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
     let scratch = Scratch::new("refused");
     let path = bundle(&scratch);
     let strange = edit(&path, "scenario = \"broken\"", "scenario = \"brokne\"");
-    let html = scratch.file("page.html");
-    std::fs::write(&html, "<html></html>").expect("a writable directory");
-    let binary = scratch.file("binary");
-    std::fs::write(&binary, [0xff, 0, 0xfe]).expect("a writable directory");
-    let future = format!("{path}.future");
-    std::fs::write(
-        &future,
-        String::from_utf8(read(&path)).expect("text").replace("format = 2", "format = 3"),
-    )
-    .expect("a writable directory");
-    let senseless = format!("{path}.senseless");
-    std::fs::write(
-        &senseless,
-        String::from_utf8(read(&path)).expect("text").replace("nodes = 3", "nodes = 99"),
-    )
-    .expect("a writable directory");
+    let html = scratch.put("page.html", "<html></html>");
+    let binary = scratch.put("binary", [0xff, 0, 0xfe]);
+    let future = scratch.put("future.repro", read_text(&path).replace("format = 2", "format = 3"));
+    let senseless = scratch.put("senseless.repro", read_text(&path).replace("nodes = 3", "nodes = 99"));
     let under_a_file = format!("{path}/trace");
     let cases: &[(&[&str], &str)] = &[
         (&["replay", "pings"], "which seed of `pings`?"),

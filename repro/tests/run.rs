@@ -2,49 +2,34 @@
 
 mod fakes;
 
-use fakes::{Scratch, seedfast};
+use fakes::{Scratch, remove_fields, saved_campaign, seedfast};
 use seedfast::cli;
 use seedfast::text::Console;
-use seedfast_sim::Scenario;
 use serde_json::Value;
 
 fn json(arguments: &[&str]) -> (u8, Value) {
     let ran = seedfast(arguments);
-    (ran.code, serde_json::from_str(&ran.out).unwrap_or_else(|error| panic!("{error}: {ran:?}")))
+    (ran.code, ran.json())
 }
 
 #[test]
 fn a_campaign_without_failures_gives_exit_code_0() {
-    let ran = seedfast(&["run", "pings", "--seeds", "0..40", "--jobs", "2"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.contains("HELD  40 seeds, no invariant broken"), "{}", ran.out);
-    assert!(ran.out.contains("a second ping arrived"), "{}", ran.out);
-    assert!(
-        ran.out.contains(
-            "  1 probe not reached\n  a ping without a sender arrived  A received ping was never sent.\n"
-        ),
-        "{}",
-        ran.out
-    );
+    let ran = seedfast(&["run", "pings", "--seeds", "0..40", "--jobs", "2"]).exits(0);
+    ran.prints("HELD  40 seeds, no invariant broken");
+    ran.prints("a second ping arrived");
+    ran.prints("  1 probe not reached\n  a ping without a sender arrived  A received ping was never sent.\n");
 }
 
 #[test]
 fn a_failure_gives_exit_code_1_and_prints_the_replay_command_and_the_bundle() {
     let scratch = Scratch::new("breaks");
-    let ran = seedfast(&["run", "broken", "--seeds", "100..200", "--jobs", "2", "--out", scratch.path()]);
-    assert_eq!(ran.code, 1, "{ran:?}");
+    let ran =
+        seedfast(&["run", "broken", "--seeds", "100..200", "--jobs", "2", "--out", scratch.path()]).exits(1);
     let names = [".campaign.lock", "broken-103-shrunk.repro", "broken-103.repro", "campaign.json"];
     assert_eq!(scratch.names(), names, "the lowest seed that fails, and nothing half-written");
-    for expected in [
-        "F1  the tenth ping arrived",
-        "replay broken 103",
-        "broken-103.repro",
-        "broken-103-shrunk.repro",
-        "the last events",
-    ] {
-        assert!(ran.out.contains(expected), "{expected}: {}", ran.out);
-    }
-    assert!(ran.out.contains("BROKEN  1 of 4 seeds: F1 in broken"), "{}", ran.out);
+    ran.prints("F1  the tenth ping arrived").prints("replay broken 103").prints("the last events");
+    ran.prints("broken-103.repro").prints("broken-103-shrunk.repro");
+    ran.prints("BROKEN  1 of 4 seeds: F1 in broken");
 }
 
 #[test]
@@ -95,12 +80,13 @@ fn the_number_of_jobs_changes_nothing() {
         let flags =
             ["run", "pings", "more-pings", "broken", "--json", "--jobs", jobs, "--out", scratch.path()];
         let (code, mut found) = json(&[&flags, more].concat());
-        let mut kept: Value =
-            serde_json::from_slice(&fakes::read(scratch.file("campaign.json"))).expect("it is JSON");
+        let mut kept = saved_campaign(scratch.path());
         let names = scratch.names().into_iter().filter(|name| name.ends_with(".repro"));
         let bundles: Vec<_> = names.map(|name| fakes::read(scratch.0.join(name))).collect();
-        forget_time(&mut found);
-        forget_time(&mut kept);
+        // These may differ between two runs of the same campaign.
+        let differing = ["wall_seconds", "seeds_per_second", "jobs", "bundle"];
+        remove_fields(&mut found, &differing);
+        remove_fields(&mut kept, &differing);
         (code, found, kept, bundles)
     };
     for more in [
@@ -114,51 +100,30 @@ fn the_number_of_jobs_changes_nothing() {
     }
 }
 
-/// Removes what may differ between two runs of the same campaign.
-fn forget_time(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            for name in ["wall_seconds", "wall_nanos", "seeds_per_second", "jobs", "bundle"] {
-                fields.remove(name);
-            }
-            fields.values_mut().for_each(forget_time);
-        }
-        Value::Array(items) => items.iter_mut().for_each(forget_time),
-        _ => {}
-    }
-}
-
 #[test]
 fn own_randomness_gives_exit_code_3_and_the_first_event_that_differs() {
     for jobs in ["1", "4"] {
-        let ran = seedfast(&["run", "own-randomness", "--seeds", "0..60", "--jobs", jobs, "--rerun", "100"]);
-        assert_eq!(ran.code, 3, "{ran:?}");
-        for expected in [
-            "two runs of one seed differed",
-            "the first event that differs is number",
-            "first   ",
-            "second  ",
-        ] {
-            assert!(ran.out.contains(expected), "{expected}: {}", ran.out);
-        }
+        let ran = seedfast(&["run", "own-randomness", "--seeds", "0..60", "--jobs", jobs, "--rerun", "100"])
+            .exits(3);
+        ran.prints("two runs of one seed differed").prints("the first event that differs is number");
+        ran.prints("first   ").prints("second  ");
     }
 }
 
 #[test]
 fn a_panicking_process_fails_its_seed() {
     let scratch = Scratch::new("panics");
-    let ran = seedfast(&["run", "panics", "--seeds", "0..10", "--jobs", "1", "--out", scratch.path()]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.out.contains("the seventh ping is one too many"), "{}", ran.out);
-    assert!(ran.out.contains("panics, seed 3"), "{}", ran.out);
+    let ran =
+        seedfast(&["run", "panics", "--seeds", "0..10", "--jobs", "1", "--out", scratch.path()]).exits(1);
+    ran.prints("the seventh ping is one too many");
+    ran.prints("panics, seed 3");
 }
 
 #[test]
 fn a_turn_that_never_ends_is_named_by_the_watchdog() {
-    let ran = seedfast(&["run", "loops", "--seeds", "0..10", "--jobs", "2", "--watchdog", "300ms"]);
-    assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.out.contains("STUCK  loops, seed 3"), "{}", ran.out);
-    assert!(ran.out.contains("\nBROKEN  seed 3 of loops does not end"), "{}", ran.out);
+    let ran = seedfast(&["run", "loops", "--seeds", "0..10", "--jobs", "2", "--watchdog", "300ms"]).exits(1);
+    ran.prints("STUCK  loops, seed 3");
+    ran.prints("\nBROKEN  seed 3 of loops does not end");
     let ran = seedfast(&["run", "loops", "--seeds", "3..5", "--jobs", "1", "--watchdog", "300ms"]);
     assert!(ran.out.ends_with("BROKEN  seed 3 of loops does not end\n"), "{}", ran.out);
     let (code, found) = json(&["run", "loops", "--seeds", "3..4", "--json", "--watchdog", "300ms"]);
@@ -176,11 +141,10 @@ fn a_scenario_that_panics_outside_a_run_prints_one_sentence_and_gives_exit_code_
             &["replay", name, "4"],
             &["replay", name, "4", "--until", "1ms"],
         ] {
-            let ran = seedfast(arguments);
-            assert_eq!(ran.code, 2, "{ran:?}");
-            assert!(ran.err.contains(&format!("scenario `{name}` panicked")), "{}", ran.err);
-            assert!(ran.err.contains(expected) && ran.err.contains("mod.rs:"), "{}", ran.err);
-            assert!(ran.err.contains(&format!("replay {name} 4`")), "{}", ran.err);
+            let ran = seedfast(arguments).exits(2);
+            ran.notes(&format!("scenario `{name}` panicked"));
+            ran.notes(expected).notes("mod.rs:");
+            ran.notes(&format!("replay {name} 4`"));
             assert_eq!(ran.err.lines().count(), 1, "{}", ran.err);
         }
     }
@@ -205,8 +169,7 @@ fn a_panic_of_the_harness_is_reported_with_its_seed_and_propagated() {
 fn a_failure_that_does_not_repeat_is_not_reported_as_replayable() {
     let scratch = Scratch::new("both");
     let flags = ["run", "both", "--seeds", "3..4", "--jobs", "1", "--out", scratch.path()];
-    let ran = seedfast(&flags);
-    assert_eq!(ran.code, 3, "{ran:?}");
+    let ran = seedfast(&flags).exits(3);
     let (above, below) = ran.out.split_once("BROKEN  both, seed 3").expect("it broke too");
     assert!(above.contains("NOT THE SAME  both, seed 3"), "{}", ran.out);
     assert!(below.contains("it does not replay: see above"), "{}", ran.out);
@@ -215,17 +178,17 @@ fn a_failure_that_does_not_repeat_is_not_reported_as_replayable() {
     let (_, found) = json(&[&flags[..], &["--json"]].concat());
     assert_eq!(found["failed"][0]["repeats"], false, "{found}");
     let ran = seedfast(&["run", "broken", "--seeds", "3..4", "--out", scratch.path()]);
-    assert!(ran.out.contains("run again and replayed from its bundle: the same"), "{}", ran.out);
+    ran.prints("run again and replayed from its bundle: the same");
     assert!(!ran.out.contains("unreliable"), "{}", ran.out);
 }
 
 #[test]
 fn mismatches_are_reported_once_for_each_scenario() {
-    let ran = seedfast(&["run", "own-randomness", "--seeds", "0..100", "--keep-going", "--rerun", "100"]);
-    assert_eq!(ran.code, 3, "{ran:?}");
+    let ran =
+        seedfast(&["run", "own-randomness", "--seeds", "0..100", "--keep-going", "--rerun", "100"]).exits(3);
     assert_eq!(ran.out.matches("the first event that differs").count(), 1, "{}", ran.out);
-    assert!(ran.out.contains("NOT THE SAME  own-randomness, seed 3"), "{}", ran.out);
-    assert!(ran.out.contains("two runs of seeds 8, 13 and 17 more differed too"), "{}", ran.out);
+    ran.prints("NOT THE SAME  own-randomness, seed 3");
+    ran.prints("two runs of seeds 8, 13 and 17 more differed too");
 }
 
 #[test]
@@ -241,14 +204,12 @@ fn the_first_seed_of_each_scenario_is_always_run_twice() {
 
 #[test]
 fn the_hint_depends_on_the_origin_of_the_difference() {
-    let ran = seedfast(&["run", "own-judge", "--seeds", "3..4"]);
-    assert_eq!(ran.code, 3, "{ran:?}");
-    assert!(ran.out.contains("that event is the verdict, so it is the scene that differs"), "{}", ran.out);
+    let ran = seedfast(&["run", "own-judge", "--seeds", "3..4"]).exits(3);
+    ran.prints("that event is the verdict, so it is the scene that differs");
     assert!(!ran.out.contains("entropy of `Start`"), "{}", ran.out);
-    let ran = seedfast(&["run", "own-randomness", "--seeds", "3..4"]);
-    assert_eq!(ran.code, 3, "{ran:?}");
+    let ran = seedfast(&["run", "own-randomness", "--seeds", "3..4"]).exits(3);
     for expected in ["something in the process", "thread_rng", "HashMap", "Instant::now", "an address"] {
-        assert!(ran.out.contains(expected), "{expected}: {}", ran.out);
+        ran.prints(expected);
     }
 }
 
@@ -258,37 +219,34 @@ fn the_reason_of_a_halt_is_printed_once() {
     for arguments in
         [&["run", "halts", "--seeds", "3..4", "--out", scratch.path()][..], &["replay", "halts", "3"]]
     {
-        let ran = seedfast(arguments);
-        assert_eq!(ran.code, 1, "{ran:?}");
+        let ran = seedfast(arguments).exits(1);
         assert_eq!(ran.out.matches("  halted       n1: the device is gone").count(), 1, "{}", ran.out);
     }
 }
 
 #[test]
 fn two_scenarios_with_one_name_are_rejected() {
-    let two: [&dyn Scenario; 3] = [&fakes::STEADY, &fakes::OTHER, &fakes::STEADY];
+    let two = [0, 1, 0].map(|index| fakes::all()[index]);
     for arguments in
         [&["run", "more-pings", "--seeds", "0..2"][..], &["scenarios"], &["replay", "pings", "1"]]
     {
-        let ran = fakes::seedfast_over(&two, arguments);
-        assert_eq!(ran.code, 2, "{ran:?}");
-        assert!(ran.err.contains("two scenarios of this program are called `pings`"), "{}", ran.err);
+        let ran = fakes::seedfast_over(&two, arguments).exits(2);
+        ran.notes("two scenarios of this program are called `pings`");
     }
 }
 
 #[test]
 fn a_user_program_prints_its_executable_and_the_seedfast_commit() {
     // This test is such a program.
-    let ran = seedfast(&["run", "pings", "--seeds", "1"]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.contains("(the base of this executable)"), "{}", ran.out);
-    assert!(ran.out.contains("seedfast commit ") && ran.out.contains("(executable "), "{}", ran.out);
+    let ran = seedfast(&["run", "pings", "--seeds", "1"]).exits(0);
+    ran.prints("(the base of this executable)");
+    ran.prints("seedfast commit ").prints("(executable ");
 }
 
 #[test]
 fn wrong_usage_prints_one_sentence_and_gives_exit_code_2() {
     let scratch = Scratch::new("usage");
-    std::fs::write(scratch.file("a-file"), "x").expect("a writable directory");
+    scratch.put("a-file", "x");
     let under_a_file = scratch.file("a-file/deeper");
     let cases: &[(&[&str], &str)] = &[
         (&["run", "pigns"], "there is no scenario `pigns`; did you mean `pings`?"),
@@ -335,7 +293,7 @@ fn shards_add_up_to_the_whole() {
 fn scenarios_are_listed_with_their_planted_bugs() {
     let ran = seedfast(&["scenarios"]);
     assert_eq!(ran.code, 0);
-    assert!(ran.out.contains("pings") && ran.out.contains("planted bug: a flaw"), "{}", ran.out);
+    ran.prints("pings").prints("planted bug: a flaw");
     let (_, list) = json(&["scenarios", "--json"]);
     assert_eq!(list["scenarios"][0]["name"], "pings");
     assert!(list["scenarios"][0]["planted"].is_null() && list["scenarios"][2]["planted"].is_string());

@@ -5,9 +5,7 @@
 
 mod fakes;
 
-use fakes::{Scratch, read};
-use seedfast::cli;
-use seedfast::text::Console;
+use fakes::{Scratch, read, read_text, seedfast_over};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -18,14 +16,8 @@ use std::time::{Duration, Instant};
 /// Writes the page of a seed with `show` and returns its path.
 fn picture(scratch: &Scratch, scenario: &str, seed: u64) -> String {
     let path = scratch.file(&format!("{scenario}-{seed}.html"));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let mut scenarios = seedfast_scenarios::all();
-    scenarios.extend(fakes::all());
-    let mut console = Console { colour: false, live: false, out: &mut out, err: &mut err };
-    let seed = seed.to_string();
-    let arguments = ["seedfast", "show", scenario, &seed, "--out", &path];
-    let code = cli::run_with(&scenarios, arguments, &mut console);
-    assert_eq!(code, 0, "{}{}", String::from_utf8_lossy(&out), String::from_utf8_lossy(&err));
+    let scenarios = [seedfast_scenarios::all(), fakes::all()].concat();
+    seedfast_over(&scenarios, &["show", scenario, &seed.to_string(), "--out", &path]).exits(0);
     path
 }
 
@@ -71,7 +63,7 @@ fn opened(scratch: &Scratch, page: &str, look: &str) -> Option<Value> {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     listener.set_nonblocking(true).expect("a plain socket");
     let port = listener.local_addr().expect("it is bound").port();
-    let text = String::from_utf8(read(page)).expect("a page is text");
+    let text = read_text(page);
     let text = text.replacen("<head>", &format!("<head>{LISTEN}"), 1);
     let report = REPORT.replace("LOOK", look).replace("PORT", &port.to_string());
     let text = text.replacen("</body>", &format!("{report}</body>"), 1);

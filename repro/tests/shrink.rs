@@ -2,7 +2,7 @@
 
 mod fakes;
 
-use fakes::{Scratch, seedfast, seedfast_over};
+use fakes::{Scratch, read_text, seedfast, seedfast_over};
 use seedfast::bundle::Bundle;
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
@@ -29,7 +29,7 @@ fn broken_toys(count: usize) -> Vec<u64> {
 
 /// Returns a bundle without its comments.
 fn without_comments(path: &Path) -> String {
-    let text = String::from_utf8(fakes::read(path)).expect("a bundle is text");
+    let text = read_text(path);
     text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| [line, "\n"]).collect()
 }
 
@@ -40,9 +40,8 @@ fn a_shrunk_bundle_breaks_the_same_invariant_and_needs_every_line() {
         let out = scratch.file("small.repro");
         let before = TOY_DOUBLE_VOTE.plan(seed);
         let invariant = breaks(&TOY_DOUBLE_VOTE, seed, &before);
-        let ran = ours(&["shrink", "toy-double-vote", &seed.to_string(), "--out", &out]);
-        assert_eq!(ran.code, 0, "{ran:?}");
-        assert!(ran.out.contains("and nothing simpler breaks"), "{}", ran.out);
+        let ran = ours(&["shrink", "toy-double-vote", &seed.to_string(), "--out", &out]).exits(0);
+        ran.prints("and nothing simpler breaks");
         let small = Bundle::read(Path::new(&out)).expect("it was just written");
         assert!(!small.is_edited());
         assert_eq!(breaks(&TOY_DOUBLE_VOTE, small.seed, &small.plan), invariant, "seed {seed}");
@@ -56,7 +55,7 @@ fn a_shrunk_bundle_breaks_the_same_invariant_and_needs_every_line() {
             assert_ne!(without, invariant, "seed {seed} without line {line}");
         }
         // Every fault has its line, in the output and in the bundle.
-        let text = String::from_utf8(fakes::read(&out)).expect("text");
+        let text = read_text(&out);
         assert_eq!(ran.out.lines().filter(|line| line.starts_with("    t=")).count(), faults.len());
         assert_eq!(text.lines().filter(|line| line.starts_with("#     t=")).count(), faults.len());
     }
@@ -82,7 +81,7 @@ fn the_number_of_jobs_changes_nothing() {
             let out = scratch.file("small.repro");
             let seed = seed.to_string();
             let ran = ours(&["shrink", "toy-double-vote", &seed, "--jobs", jobs, "--out", &out, "--json"]);
-            let mut object: Value = serde_json::from_str(&ran.out).expect("one object");
+            let mut object = ran.json();
             object["wall_seconds"] = Value::Null;
             (object, without_comments(out.as_ref()))
         };
@@ -101,9 +100,7 @@ fn workload_numbers_and_violations_at_the_end_are_shrunk() {
         [("broken", "F1"), ("at-the-end", "F2"), ("panics", "panic"), ("halts", "F1")]
     {
         let out = scratch.file("small.repro");
-        let ran = seedfast(&["shrink", scenario, "3", "--out", &out, "--json"]);
-        assert_eq!(ran.code, 0, "{ran:?}");
-        let object: Value = serde_json::from_str(&ran.out).expect("one object");
+        let object = seedfast(&["shrink", scenario, "3", "--out", &out, "--json"]).exits(0).json();
         assert_eq!(object["invariant"], invariant);
         assert_eq!(object["faults"], serde_json::json!([]), "the pause does not contribute to the failure");
         assert_eq!(object["settings"], serde_json::json!(["workload: flawed 1"]), "{object}");
@@ -118,24 +115,16 @@ fn workload_numbers_and_violations_at_the_end_are_shrunk() {
 fn a_panic_at_another_location_is_another_failure() {
     let scratch = Scratch::new("shrink-panic");
     let out = scratch.file("small.repro");
-    let ran = seedfast(&["shrink", "panics", "3", "--out", &out]);
-    assert!(ran.out.contains("the seventh ping is one too many"), "{}", ran.out);
+    seedfast(&["shrink", "panics", "3", "--out", &out]).prints("the seventh ping is one too many");
 }
 
 #[test]
 fn passing_and_irreproducible_seeds_are_not_shrunk() {
-    let ran = seedfast(&["shrink", "pings", "3"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("seed 3 of scenario `pings` breaks nothing here"), "{}", ran.err);
-    let ran = seedfast(&["shrink", "both", "3"]);
-    assert_eq!(ran.code, 3, "{ran:?}");
-    assert!(ran.err.contains("two runs of seed 3 of scenario `both` differed"), "{}", ran.err);
-    let ran = seedfast(&["shrink", "loops", "3", "--watchdog", "200ms"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("seed 3 of scenario `loops` takes longer than 200ms"), "{}", ran.err);
-    let ran = seedfast(&["shrink", "missing.repro"]);
-    assert_eq!(ran.code, 2, "{ran:?}");
-    assert!(ran.err.contains("there is not a valid bundle missing.repro"), "{}", ran.err);
+    seedfast(&["shrink", "pings", "3"]).exits(2).notes("seed 3 of scenario `pings` breaks nothing here");
+    seedfast(&["shrink", "both", "3"]).exits(3).notes("two runs of seed 3 of scenario `both` differed");
+    let ran = seedfast(&["shrink", "loops", "3", "--watchdog", "200ms"]).exits(2);
+    ran.notes("seed 3 of scenario `loops` takes longer than 200ms");
+    seedfast(&["shrink", "missing.repro"]).exits(2).notes("there is not a valid bundle missing.repro");
 }
 
 #[test]
@@ -143,9 +132,8 @@ fn at_the_time_limit_the_best_case_so_far_is_written() {
     let scratch = Scratch::new("shrink-time");
     let out = scratch.file("small.repro");
     let seed = broken_toys(1)[0];
-    let ran = ours(&["shrink", "toy-double-vote", &seed.to_string(), "--for", "1ns", "--out", &out]);
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.contains("the time limit was reached"), "{}", ran.out);
+    let ran = ours(&["shrink", "toy-double-vote", &seed.to_string(), "--for", "1ns", "--out", &out]).exits(0);
+    ran.prints("the time limit was reached");
     let small = Bundle::read(Path::new(&out)).expect("it was just written");
     assert_eq!(small.plan, TOY_DOUBLE_VOTE.plan(seed), "no case was tried in this time");
 }
@@ -154,17 +142,15 @@ fn at_the_time_limit_the_best_case_so_far_is_written() {
 fn run_shrinks_the_first_failure_of_each_signature() {
     let scratch = Scratch::new("shrink-run");
     let flags = ["run", "broken", "panics", "--seeds", "0..50", "--keep-going", "--out", scratch.path()];
-    let ran = seedfast(&flags);
-    assert_eq!(ran.code, 1, "{ran:?}");
+    let ran = seedfast(&flags).exits(1);
     let small: Vec<String> = scratch.names().into_iter().filter(|name| name.contains("-shrunk")).collect();
     assert_eq!(small.len(), 2, "{:?}", scratch.names());
     for name in &small {
-        assert!(ran.out.contains(name), "{name}: {}", ran.out);
+        ran.prints(name);
         let path = scratch.file(name);
         assert_eq!(seedfast(&["replay", &path]).code, 1, "{name}");
     }
-    let ran = seedfast(&[&flags[..], &["--json"]].concat());
-    let object: Value = serde_json::from_str(&ran.out).expect("one object");
+    let object = seedfast(&[&flags[..], &["--json"]].concat()).json();
     assert_eq!(object["shrunk"].as_array().map(Vec::len), Some(2), "{}", object["shrunk"]);
     let other = Scratch::new("shrink-run-not");
     let ran = seedfast(&["run", "broken", "--seeds", "3..4", "--no-shrink", "--out", other.path()]);
@@ -195,7 +181,7 @@ fn without_build(test: &str) -> Vec<&str> {
 fn the_printed_test_equals_the_pasted_one_and_fails_with_the_bug() {
     let scratch = Scratch::new("shrink-pasted");
     let ran = ours(&["shrink", "toy-double-vote", "26", "--out", &scratch.file("small.repro"), "--json"]);
-    let object: Value = serde_json::from_str(&ran.out).expect("one object");
+    let object = ran.json();
     let test = object["test"].as_str().expect("a test");
     let pasted = include_str!("shrink_pasted.rs");
     let (_, pasted) = pasted.split_once("\n\n").expect("a head and the test");

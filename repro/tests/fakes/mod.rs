@@ -8,15 +8,14 @@ use seedfast_core::random::Random;
 use seedfast_core::{
     Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, Process, TimerId,
 };
-use seedfast_sim::{
-    Disk, Fault, Network, Plan, Probe, Scenario, Scene, Schedule, Seen, Target, Timed, Turns, Violation,
-};
+use seedfast_sim::{Fault, Network, Plan, Probe, Scenario, Scene, Schedule, Seen, Target, Timed, Violation};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The flaw of a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flaw {
+enum Flaw {
     None,
     /// The judge reports a violation in some seeds.
     Broken,
@@ -46,49 +45,34 @@ pub(crate) enum Flaw {
     AnotherBuild,
 }
 
-pub(crate) struct Pings {
+struct Pings {
     name: &'static str,
     flaw: Flaw,
 }
 
-pub(crate) static STEADY: Pings = Pings { name: "pings", flaw: Flaw::None };
-pub(crate) static OTHER: Pings = Pings { name: "more-pings", flaw: Flaw::None };
-pub(crate) static BROKEN: Pings = Pings { name: "broken", flaw: Flaw::Broken };
-pub(crate) static OWN_RANDOMNESS: Pings = Pings { name: "own-randomness", flaw: Flaw::OwnRandomness };
-pub(crate) static PANICS: Pings = Pings { name: "panics", flaw: Flaw::Panics };
-pub(crate) static LOOPS: Pings = Pings { name: "loops", flaw: Flaw::Loops };
-pub(crate) static PLAN_PANICS: Pings = Pings { name: "plan-panics", flaw: Flaw::PlanPanics };
-pub(crate) static REFUSES: Pings = Pings { name: "refuses", flaw: Flaw::Refuses };
-pub(crate) static SCENE_PANICS: Pings = Pings { name: "scene-panics", flaw: Flaw::ScenePanics };
-pub(crate) static BOTH: Pings = Pings { name: "both", flaw: Flaw::BrokenAndOwnRandomness };
-pub(crate) static OWN_JUDGE: Pings = Pings { name: "own-judge", flaw: Flaw::OwnJudge };
-pub(crate) static AT_THE_END: Pings = Pings { name: "at-the-end", flaw: Flaw::BrokenAtTheEnd };
-pub(crate) static DESCRIPTION_PANICS: Pings =
-    Pings { name: "description-panics", flaw: Flaw::DescriptionPanics };
-pub(crate) static HALTS: Pings = Pings { name: "halts", flaw: Flaw::Halts };
-pub(crate) static ANOTHER_BUILD: Pings = Pings { name: "another-build", flaw: Flaw::AnotherBuild };
+static ALL: [Pings; 15] = [
+    Pings { name: "pings", flaw: Flaw::None },
+    Pings { name: "more-pings", flaw: Flaw::None },
+    Pings { name: "broken", flaw: Flaw::Broken },
+    Pings { name: "own-randomness", flaw: Flaw::OwnRandomness },
+    Pings { name: "panics", flaw: Flaw::Panics },
+    Pings { name: "loops", flaw: Flaw::Loops },
+    Pings { name: "plan-panics", flaw: Flaw::PlanPanics },
+    Pings { name: "refuses", flaw: Flaw::Refuses },
+    Pings { name: "scene-panics", flaw: Flaw::ScenePanics },
+    Pings { name: "both", flaw: Flaw::BrokenAndOwnRandomness },
+    Pings { name: "own-judge", flaw: Flaw::OwnJudge },
+    Pings { name: "at-the-end", flaw: Flaw::BrokenAtTheEnd },
+    Pings { name: "description-panics", flaw: Flaw::DescriptionPanics },
+    Pings { name: "halts", flaw: Flaw::Halts },
+    Pings { name: "another-build", flaw: Flaw::AnotherBuild },
+];
 
 /// Simulates the difference between two builds.
 pub(crate) static BUILD: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) fn all() -> Vec<&'static dyn Scenario> {
-    vec![
-        &STEADY,
-        &OTHER,
-        &BROKEN,
-        &OWN_RANDOMNESS,
-        &PANICS,
-        &LOOPS,
-        &PLAN_PANICS,
-        &REFUSES,
-        &SCENE_PANICS,
-        &BOTH,
-        &OWN_JUDGE,
-        &AT_THE_END,
-        &DESCRIPTION_PANICS,
-        &HALTS,
-        &ANOTHER_BUILD,
-    ]
+    ALL.iter().map(|pings| pings as &dyn Scenario).collect()
 }
 
 const MILLIS: u64 = 1_000_000;
@@ -124,7 +108,6 @@ impl Scenario for Pings {
         plan.workload.insert("flawed".to_owned(), u64::from(seed % 5 == 3));
         plan.schedule = Schedule {
             nodes: 3,
-            clients: 0,
             end: 200 * MILLIS,
             network: Network {
                 latency_min: 1000,
@@ -132,9 +115,6 @@ impl Scenario for Pings {
                 loss: 100_000,
                 ..Network::default()
             },
-            disk: Disk::default(),
-            turns: Turns::default(),
-            clocks: Vec::new(),
             faults: vec![Timed {
                 at: random.below(100 * MILLIS),
                 fault: Fault::Pause { target: Target::Node(1), lasts: 20 * MILLIS, sampled: false },
@@ -256,6 +236,34 @@ pub(crate) struct Ran {
     pub(crate) err: String,
 }
 
+impl Ran {
+    /// Asserts the exit code.
+    #[track_caller]
+    pub(crate) fn exits(self, code: u8) -> Self {
+        assert_eq!(self.code, code, "{self:?}");
+        self
+    }
+
+    /// Asserts that the results contain `text`.
+    #[track_caller]
+    pub(crate) fn prints(&self, text: &str) -> &Self {
+        assert!(self.out.contains(text), "{text:?} is missing in:\n{}", self.out);
+        self
+    }
+
+    /// Asserts that the error stream contains `text`.
+    #[track_caller]
+    pub(crate) fn notes(&self, text: &str) -> &Self {
+        assert!(self.err.contains(text), "{text:?} is missing in:\n{}", self.err);
+        self
+    }
+
+    /// Parses the results of a command with `--json`.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
 /// Runs the command line over the scenarios of this file.
 pub(crate) fn seedfast(arguments: &[&str]) -> Ran {
     seedfast_over(&all(), arguments)
@@ -286,6 +294,13 @@ impl Scratch {
         self.0.join(name).to_str().expect("a temporary path is text").to_owned()
     }
 
+    /// Writes a file into the directory and returns its path.
+    pub(crate) fn put(&self, name: &str, bytes: impl AsRef<[u8]>) -> String {
+        let path = self.file(name);
+        std::fs::write(&path, bytes).expect("a writable directory");
+        path
+    }
+
     pub(crate) fn path(&self) -> &str {
         self.0.to_str().expect("a temporary path is text")
     }
@@ -308,4 +323,27 @@ impl Drop for Scratch {
 
 pub(crate) fn read(path: impl AsRef<Path>) -> Vec<u8> {
     std::fs::read(path).expect("it was just written")
+}
+
+pub(crate) fn read_text(path: impl AsRef<Path>) -> String {
+    String::from_utf8(read(path)).expect("it is text")
+}
+
+/// Returns the file that a campaign saved in `directory`, without its duration.
+pub(crate) fn saved_campaign(directory: &str) -> Value {
+    let mut saved = serde_json::from_slice(&read(format!("{directory}/campaign.json"))).expect("it is JSON");
+    remove_fields(&mut saved, &["wall_nanos"]);
+    saved
+}
+
+/// Removes the fields with these names at every depth.
+pub(crate) fn remove_fields(value: &mut Value, names: &[&str]) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|name, _| !names.contains(&name.as_str()));
+            fields.values_mut().for_each(|field| remove_fields(field, names));
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_fields(item, names)),
+        _ => {}
+    }
 }
