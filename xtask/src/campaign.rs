@@ -73,11 +73,7 @@ impl Flavour {
         let path =
             target.join("xtask").join(format!("seedfast-{}{}", self.name(), std::env::consts::EXE_SUFFIX));
         let from = target.join(profile).join(format!("seedfast{}", std::env::consts::EXE_SUFFIX));
-        std::fs::create_dir_all(path.parent().expect("it has one"))
-            .and_then(|()| std::fs::copy(&from, &path))
-            .map_err(|error| {
-                TaskError::Cannot(format!("{} cannot be copied: {error}", shell::name(&from)))
-            })?;
+        shell::copy(&from, &path)?;
         Ok(Binary { path })
     }
 }
@@ -109,7 +105,7 @@ pub(crate) fn build_release() -> TaskResult {
 /// The path of a `seedfast` binary.
 #[derive(Debug)]
 pub(crate) struct Binary {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
 }
 
 /// The scenario name for bugs that only the explorer of crash images detects.
@@ -127,16 +123,6 @@ pub(crate) struct FirstFailure {
 }
 
 impl Binary {
-    /// Creates a value for a binary that exists already.
-    pub(crate) fn at(path: PathBuf) -> Self {
-        Binary { path }
-    }
-
-    /// Returns the path of the binary.
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
-
     /// A command that runs it, in the repository's root.
     pub(crate) fn command(&self) -> Command {
         shell::command(&self.path)

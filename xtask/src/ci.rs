@@ -94,7 +94,7 @@ fn packages() -> TaskResult {
 
 /// Runs both at the same time, because the end of a release build uses only one processor.
 fn builds_and_specification() -> TaskResult {
-    let quick = Options::parse(["--quick".to_owned()].into_iter())?;
+    let quick = Options::parse(&["--quick"], &["quick"])?;
     thread::scope(|scope| {
         let specification = scope.spawn(|| spec::run(&quick));
         let built = build_release();

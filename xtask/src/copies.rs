@@ -59,7 +59,7 @@ impl Copies {
         let known = format!("{name}-{}-", flavour.name());
         let path = kept.join(format!("{known}{:016x}", self.state(change)));
         if path.is_file() {
-            return Ok(Binary::at(path));
+            return Ok(Binary { path });
         }
         let (tree, target) = (shell::target().join("bugs/tree"), shell::target().join("bugs/target"));
         self.sync(&tree)?;
@@ -76,10 +76,10 @@ impl Copies {
                     std::fs::remove_file(old.path())?;
                 }
             }
-            std::fs::rename(built.path(), &path)
+            std::fs::rename(&built.path, &path)
         });
         match moved {
-            Ok(()) => Ok(Binary::at(path)),
+            Ok(()) => Ok(Binary { path }),
             Err(error) => cannot(format!("{} cannot be kept: {error}", shell::name(&path))),
         }
     }

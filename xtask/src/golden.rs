@@ -66,12 +66,7 @@ fn file(name: &str) -> PathBuf {
 }
 
 fn text(top: &str, table: &HashLines) -> String {
-    let mut text = top.to_owned();
-    for line in table {
-        text.push_str(line);
-        text.push('\n');
-    }
-    text
+    table.iter().fold(top.to_owned(), |text, line| text + line + "\n")
 }
 
 /// Writes the hashes of the toy scenarios. New ones may be added, but none may change.

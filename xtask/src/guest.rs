@@ -42,7 +42,6 @@ fn conformance_suite() -> TaskResult<PathBuf> {
 
 /// Runs the server over RDMA, on a block device and on persistent memory.
 pub(crate) fn hardware(options: &Options) -> TaskResult {
-    options.only(&["binary", "release"])?;
     in_a_directory(|directory| {
         let (server, suite) = (server_binary(options, directory)?, conformance_suite()?);
         seedfast_guest::hardware(&packages(), directory, &server, &suite).map_err(task_error)
@@ -51,7 +50,6 @@ pub(crate) fn hardware(options: &Options) -> TaskResult {
 
 /// Cuts the power, or runs the controls.
 pub(crate) fn power(options: &Options) -> TaskResult {
-    options.only(&["binary", "release", "cuts", "seed", "controls"])?;
     let (cuts, seed, packages) = (options.number("cuts", 8)?, options.number("seed", 1)?, packages());
     in_a_directory(|directory| {
         let has_controls = options.has("controls");

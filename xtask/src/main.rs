@@ -18,7 +18,7 @@ mod shrink;
 mod spec;
 mod torture;
 
-use options::Options;
+use options::{NAMES, Options};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
@@ -74,10 +74,10 @@ pub(crate) fn cannot<T>(why: impl Into<String>) -> TaskResult<T> {
 }
 
 fn main() -> ExitCode {
-    let mut arguments = std::env::args().skip(1);
-    let task = arguments.next().unwrap_or_default();
-    let result = Options::parse(arguments).and_then(|options| run(&task, &options));
-    match result {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let (task, arguments) = arguments.split_first().unwrap_or((&"", &[]));
+    match run(task, arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(TaskError::Failed(why)) => {
             eprintln!("xtask {task}: {why}");
@@ -90,26 +90,25 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(task: &str, options: &Options) -> TaskResult {
+fn run(task: &str, arguments: &[&str]) -> TaskResult {
+    let options = |accepted: &[&str]| Options::parse(arguments, accepted);
     match task {
-        "ci" => options.only(&[]).and_then(|()| ci::run()),
-        "edges" => options.only(&[]).and_then(|()| edges::run()),
-        "tidy" => options.only(&[]).and_then(|()| ci::tidy()),
-        "determinism" => options.only(&["seeds"]).and_then(|()| determinism::run(options)),
-        "golden" => options.only(&["bless"]).and_then(|()| golden::run(options)),
-        "spec" => options.only(&["quick"]).and_then(|()| spec::run(options)),
+        "ci" => options(&[]).and_then(|_| ci::run()),
+        "edges" => options(&[]).and_then(|_| edges::run()),
+        "tidy" => options(&[]).and_then(|_| ci::tidy()),
+        "determinism" => determinism::run(&options(&["seeds="])?),
+        "golden" => golden::run(&options(&["bless"])?),
+        "spec" => spec::run(&options(&["quick"])?),
         "bugs" => {
-            let flags = ["json", "seeds", "ranges", "scenario", "contracts", "shrink"];
-            options.only(&flags).and_then(|()| bugs::run(options))
+            bugs::run(&options(&[NAMES, "json", "seeds=", "ranges=", "scenario=", "contracts=", "shrink"])?)
         }
         "mutants" => {
-            let flags = ["json", "seeds", "jobs", "check", "write-docs", "ranges"];
-            options.only(&flags).and_then(|()| mutants::run(options))
+            mutants::run(&options(&[NAMES, "json", "seeds=", "jobs=", "check", "write-docs", "ranges="])?)
         }
-        "torture" => torture::run(options),
-        "guest" => guest::hardware(options),
-        "power" => guest::power(options),
-        "bench" => options.only(&["only", "runs", "json"]).and_then(|()| bench::run(options)),
+        "torture" => torture::run(&options(&torture::FLAGS)?),
+        "guest" => guest::hardware(&options(&["binary=", "release"])?),
+        "power" => guest::power(&options(&["binary=", "release", "cuts=", "seed=", "controls"])?),
+        "bench" => bench::run(&options(&["only=", "runs=", "json"])?),
         "" | "help" | "--help" | "-h" => {
             print!("{USAGE}");
             Ok(())

@@ -2,31 +2,8 @@
 
 use crate::{TaskResult, cannot};
 
-/// Flags that are followed by a value.
-const WITH_VALUE: [&str; 22] = [
-    "cuts",
-    "seeds",
-    "ranges",
-    "only",
-    "runs",
-    "scenario",
-    "contracts",
-    "nodes",
-    "for",
-    "rounds",
-    "seed",
-    "clients",
-    "out",
-    "binary",
-    "replayer",
-    "failover",
-    "members",
-    "groups",
-    "other-binary",
-    "restart-after",
-    "value-bytes",
-    "jobs",
-];
+/// Stands among the accepted flags of a task that also takes names.
+pub(crate) const NAMES: &str = "NAME..";
 
 /// The arguments after the task's name.
 #[derive(Debug, Default)]
@@ -37,34 +14,35 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Parses the arguments after the task's name.
-    pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TaskResult<Self> {
+    /// Parses the arguments after the task's name, and rejects what the task does not accept. A flag that is followed
+    /// by a value ends with `=` in `accepted`.
+    pub(crate) fn parse(arguments: &[&str], accepted: &[&str]) -> TaskResult<Self> {
         let mut options = Options::default();
-        let mut arguments = arguments;
+        let mut arguments = arguments.iter().copied();
         while let Some(argument) = arguments.next() {
-            match argument.strip_prefix("--") {
-                None => options.names.push(argument),
-                Some(flag) if WITH_VALUE.contains(&flag) => match arguments.next() {
-                    Some(value) => options.flags.push((flag.into(), Some(value))),
-                    None => return cannot(format!("--{flag} needs a value")),
-                },
-                Some(flag) => options.flags.push((flag.into(), None)),
-            }
+            let Some(flag) = argument.strip_prefix("--") else {
+                if !accepted.contains(&NAMES) {
+                    return cannot(format!("`{argument}`: this task takes no names"));
+                }
+                options.names.push(argument.into());
+                continue;
+            };
+            let value =
+                match accepted.iter().find(|known| **known != NAMES && known.trim_end_matches('=') == flag) {
+                    Some(known) if known.ends_with('=') => match arguments.next() {
+                        Some(value) => Some(value.into()),
+                        None => return cannot(format!("--{flag} needs a value")),
+                    },
+                    Some(_) => None,
+                    None => {
+                        return cannot(format!(
+                            "this task has no option --{flag}; `cargo xtask help` lists the options"
+                        ));
+                    }
+                };
+            options.flags.push((flag.into(), value));
         }
         Ok(options)
-    }
-
-    /// Rejects flags and names that this command does not accept. Only `bugs` and `mutants` accept names.
-    pub(crate) fn only(&self, allowed: &[&str]) -> TaskResult {
-        if let Some((flag, _)) = self.flags.iter().find(|(flag, _)| !allowed.contains(&flag.as_str())) {
-            return cannot(format!("this task has no option --{flag}; `cargo xtask help` lists the options"));
-        }
-        match self.names.first() {
-            Some(name) if !allowed.contains(&"ranges") && !allowed.contains(&"write-docs") => {
-                cannot(format!("`{name}`: this task takes no names"))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Whether `--flag` was given.

@@ -92,6 +92,13 @@ pub(crate) fn write(path: &Path, contents: impl AsRef<[u8]>) -> TaskResult {
         .map_err(|error| TaskError::Cannot(format!("{} cannot be written: {error}", name(path))))
 }
 
+/// Copies a file, and creates the directory of the copy if necessary.
+pub(crate) fn copy(from: &Path, to: &Path) -> TaskResult {
+    let made = to.parent().map_or(Ok(()), std::fs::create_dir_all);
+    made.and_then(|()| std::fs::copy(from, to).map(drop))
+        .map_err(|error| TaskError::Cannot(format!("{} cannot be copied: {error}", name(from))))
+}
+
 /// Formats a path relative to the repository.
 pub(crate) fn name(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string()

@@ -10,28 +10,28 @@ use std::time::Duration;
 /// Maximum length of a value in bytes: a command has at most 256 KiB, including its key.
 const LONGEST_VALUE: u64 = 255 << 10;
 
-/// The flags of the task, for [`Options::only`].
-const FLAGS: [&str; 20] = [
-    "nodes",
-    "for",
-    "rounds",
-    "seed",
-    "clients",
-    "out",
-    "binary",
+/// The flags of the task, for [`Options::parse`].
+pub(crate) const FLAGS: [&str; 20] = [
+    "nodes=",
+    "for=",
+    "rounds=",
+    "seed=",
+    "clients=",
+    "out=",
+    "binary=",
     "release",
     "keep",
     "replay",
-    "replayer",
+    "replayer=",
     "self-test",
-    "failover",
+    "failover=",
     "planned",
-    "members",
-    "other-binary",
+    "members=",
+    "other-binary=",
     "leases",
-    "groups",
-    "value-bytes",
-    "restart-after",
+    "groups=",
+    "value-bytes=",
+    "restart-after=",
 ];
 
 pub(crate) fn task_error(error: TortureError) -> TaskError {
@@ -43,11 +43,10 @@ pub(crate) fn task_error(error: TortureError) -> TaskError {
 
 /// Runs the torture test, or its self-test.
 pub(crate) fn run(options: &Options) -> TaskResult {
-    options.only(&FLAGS)?;
     let mut settings = settings(options)?;
     let binary = server_binary(options, &settings.out)?;
     if options.has("replay") && settings.replayer.is_none() {
-        settings.replayer = Some(campaign::build(Flavour::USUAL)?.path().into());
+        settings.replayer = Some(campaign::build(Flavour::USUAL)?.path);
     }
     if options.has("failover") {
         return seedfast_torture::failover(&settings, &binary, options.number("failover", 1)?)
@@ -68,9 +67,8 @@ pub(crate) fn run(options: &Options) -> TaskResult {
 
 /// Runs a short torture for CI, and the self-test, which shows that violations would have been detected.
 pub(crate) fn short() -> TaskResult {
-    let chosen = |words: &str| Options::parse(words.split(' ').map(str::to_owned));
-    run(&chosen("--for 15s --replay")?)?;
-    run(&chosen("--self-test")?)
+    run(&Options::parse(&["--for", "15s", "--replay"], &FLAGS)?)?;
+    run(&Options::parse(&["--self-test"], &FLAGS)?)
 }
 
 /// Returns the path of the server's binary: the given one, or one that is built, with contracts unless it is for
@@ -96,9 +94,7 @@ pub(crate) fn server_binary(options: &Options, out: &Path) -> TaskResult<PathBuf
     let name = format!("seedfast-kv{}", std::env::consts::EXE_SUFFIX);
     // Use a copy, because another build could overwrite the binary while it runs.
     let (from, to) = (shell::target().join(profile).join(&name), out.join(&name));
-    std::fs::create_dir_all(out)
-        .and_then(|()| std::fs::copy(&from, &to))
-        .map_err(|why| TaskError::Cannot(format!("{} cannot be copied: {why}", shell::name(&from))))?;
+    shell::copy(&from, &to)?;
     eprintln!(
         "built the server with the {profile} profile, contracts {}",
         if release { "off" } else { "on" }

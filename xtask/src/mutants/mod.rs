@@ -42,8 +42,8 @@ pub(crate) fn run(options: &Options) -> TaskResult {
     }
     let mut kept = ResultCache::open(&copies);
     let search = MutantSearch { binary: &binary, seeds, jobs: options.value("jobs") };
-    eprintln!("to run a single mutant: {}=ID {} run", search::SWITCH, shell::name(binary.path()));
-    search.original(&mut kept)?;
+    eprintln!("to run a single mutant: {}=ID {} run", search::SWITCH, shell::name(&binary.path));
+    search.holds("", &mut kept)?;
     let mut results = Vec::new();
     for mutant in chosen {
         let found = search.mutant(&mutant, &mut kept)?;

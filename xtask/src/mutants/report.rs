@@ -138,19 +138,8 @@ mod tests {
 
     fn result(id: &str, source: Option<&str>, caught: bool) -> (Mutant, MutantResult) {
         let text = |text: &str| text.to_owned();
-        let mutant = Mutant {
-            id: text(id),
-            list: text("a"),
-            bug: text("A bug."),
-            file: text("a.rs"),
-            function: None,
-            old: text("a"),
-            new: text("b"),
-            source: source.map(text),
-            scenario: None,
-            equivalent: None,
-            survives: None,
-        };
+        let mutant =
+            Mutant { id: text(id), bug: text("A bug."), source: source.map(text), ..Mutant::default() };
         let by = CaughtBy { scenario: text("crashes"), seed: Some(3), invariant: text("I4") };
         (mutant, MutantResult { mix: CampaignResult { seeds: 3, by: caught.then_some(by) }, own: None })
     }

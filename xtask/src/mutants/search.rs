@@ -69,11 +69,8 @@ pub(super) struct MutantSearch<'a> {
 
 impl MutantSearch<'_> {
     /// Runs the same seeds without any mutant. These must pass, or failures could not be attributed to mutants.
-    pub(super) fn original(&self, kept: &mut ResultCache) -> TaskResult {
-        self.holds("", kept)
-    }
-
-    fn holds(&self, scenario: &str, kept: &mut ResultCache) -> TaskResult {
+    /// An empty `scenario` is the default mix.
+    pub(super) fn holds(&self, scenario: &str, kept: &mut ResultCache) -> TaskResult {
         match self.found(None, scenario, kept)?.by {
             None => Ok(()),
             Some(CaughtBy { scenario, seed, invariant }) => failed(format!(
@@ -131,7 +128,7 @@ impl MutantSearch<'_> {
         let seeds = format!("{first}..{}", first + limit);
         // The shell sets the memory limit. If its `ulimit` cannot, the campaign runs without one.
         let mut command = shell::command("sh");
-        command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(self.binary.path());
+        command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(&self.binary.path);
         match scenario {
             EXPLORER => command.args(["explore", "journal"]),
             "" => command.args(["run", "--no-shrink", "--rerun", "0"]),
@@ -221,26 +218,23 @@ fn ended(
 }
 
 /// The cache of results, valid for one state of the tree.
-pub(super) struct ResultCache {
-    path: PathBuf,
-    tree: String,
-    found: BTreeMap<String, CampaignResult>,
-}
-
 #[derive(Serialize, Deserialize)]
-struct OnDisk {
+pub(super) struct ResultCache {
     tree: String,
     found: BTreeMap<String, CampaignResult>,
 }
 
 impl ResultCache {
+    fn path() -> PathBuf {
+        shell::target().join("bugs/mutants.json")
+    }
+
     /// Reads the cache from disk, or starts an empty one if it belongs to another state of the tree.
     pub(super) fn open(copies: &Copies) -> Self {
-        let path = shell::target().join("bugs/mutants.json");
         let tree = format!("{:016x}", copies.state(&[]));
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let known = serde_json::from_str::<OnDisk>(&text).ok().filter(|known| known.tree == tree);
-        ResultCache { path, tree, found: known.map(|known| known.found).unwrap_or_default() }
+        let text = std::fs::read_to_string(Self::path()).unwrap_or_default();
+        let known = serde_json::from_str::<Self>(&text).ok().filter(|known| known.tree == tree);
+        known.unwrap_or(ResultCache { tree, found: BTreeMap::new() })
     }
 
     fn key(&self, mutant: Option<&Mutant>, scenario: &str) -> String {
@@ -253,10 +247,7 @@ impl ResultCache {
 
     fn put(&mut self, key: String, found: CampaignResult) -> TaskResult {
         self.found.insert(key, found);
-        let whole = OnDisk { tree: self.tree.clone(), found: std::mem::take(&mut self.found) };
-        let text = serde_json::to_string(&whole).expect("text and numbers");
-        self.found = whole.found;
-        shell::write(&self.path, text)
+        shell::write(&Self::path(), serde_json::to_string(self).expect("text and numbers"))
     }
 }
 
