@@ -365,7 +365,7 @@ fn replay(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     // With a seed, `what` is the name of a scenario, even if a file of that name exists.
-    let recordings = if options.seed.is_none() { recording::find(&options.what)? } else { None };
+    let recordings = if options.seed.is_none() { recording::find(Path::new(&options.what))? } else { None };
     if let Some(paths) = recordings {
         return recording::replay(&paths, options, console);
     }

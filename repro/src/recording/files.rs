@@ -1,7 +1,7 @@
 //! Recordings as files.
 
 use crate::user_error::UserError;
-use seedfast_core::recording::{MAGIC, RecordingSource};
+use seedfast_core::recording::{MAGIC, RecordingReader, RecordingSource, Unreadable};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -24,8 +24,8 @@ impl RecordingSource for FileSource {
 /// is something else.
 ///
 /// # Errors
-/// The directory cannot be read.
-pub(super) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
+/// The path cannot be accessed, or is a directory without a recording.
+pub(crate) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
     let problem = |why: io::Error| UserError::new(format!("{} cannot be read: {why}", path.display()));
     let Ok(found) = fs::metadata(path) else { return Ok(None) };
     if !found.is_dir() {
@@ -59,7 +59,7 @@ pub(super) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
 /// Opens a recording.
 ///
 /// # Errors
-/// The file cannot be opened.
-pub(super) fn open(path: &Path) -> io::Result<FileSource> {
-    File::open(path).map(FileSource)
+/// The file cannot be opened, or does not begin like a recording.
+pub(super) fn open(path: &Path) -> Result<RecordingReader<FileSource>, Unreadable<io::Error>> {
+    RecordingReader::open(FileSource(File::open(path).map_err(Unreadable::Source)?))
 }

@@ -11,6 +11,7 @@ use crate::panics::quietly;
 use crate::scenarios::printed;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
+pub(crate) use files::find;
 use lines::TurnFormatter;
 use redact::{MACHINE as REDACTED, Secret};
 use seedfast_core::machine::ChunkedMachine;
@@ -26,14 +27,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use watch::{Reporter, watched};
-
-/// Returns the recordings at the path `what`; `None` if the path is something else.
-///
-/// # Errors
-/// The path cannot be accessed, or is a directory without a recording.
-pub(crate) fn find(what: &str) -> Result<Option<Vec<PathBuf>>, UserError> {
-    files::find(Path::new(what))
-}
 
 /// Replays recordings one after the other and returns the exit code of the worst of them.
 pub(crate) fn replay(
@@ -175,8 +168,7 @@ fn one(
         reporter.note(format!("error: {name}: {why}\n"))?;
         Ok((2, String::new()))
     };
-    let opened = files::open(path).map_err(Unreadable::Source).and_then(RecordingReader::open);
-    let reading = match opened {
+    let reading = match files::open(path) {
         Ok(reading) => reading,
         Err(why) => return unusable(&why),
     };
@@ -189,39 +181,28 @@ fn one(
             recorded::BUILD
         ))?;
     }
-    if header.machine == REDACTED {
-        return match redact::replica(&header) {
-            Ok(replica) => {
-                let replay = Replay::new(replica);
-                replay_with(
-                    path,
-                    RecordingReplay { reading, replay, formatter: None, selection, reporter },
-                    paint,
-                )
-            }
-            Err(why) => unusable(&why),
-        };
-    }
-    match recorded::replica(&header) {
-        Ok(replica) => {
-            let replay = Replay::new(replica);
-            replay_with(
-                path,
-                RecordingReplay { reading, replay, formatter: None, selection, reporter },
-                paint,
-            )
-        }
-        Err(why) => unusable(&why),
-    }
+    let replayed = if header.machine == REDACTED {
+        redact::replica(&header)
+            .map(|replica| replay_with(path, reading, replica, selection, reporter, paint))
+    } else {
+        recorded::replica(&header)
+            .map(|replica| replay_with(path, reading, replica, selection, reporter, paint))
+    };
+    replayed.unwrap_or_else(|why| unusable(&why))
 }
 
 /// Replays one recording with the replica that was created from its header.
 fn replay_with<M: ChunkedMachine>(
     path: &Path,
-    mut session: RecordingReplay<'_, M>,
+    reading: RecordingReader<files::FileSource>,
+    replica: Replica<M>,
+    selection: Selection,
+    reporter: &Reporter,
     paint: Paint,
 ) -> Result<(u8, String), UserError> {
-    let header = session.reading.header().clone();
+    let header = reading.header().clone();
+    let mut session =
+        RecordingReplay { reading, replay: Replay::new(replica), formatter: None, selection, reporter };
     let ending = match quietly(|| session.run()) {
         Ok(ending) => ending?,
         Err(why) => {
@@ -255,8 +236,7 @@ fn stuck(path: &Path, number: u64, patience: std::time::Duration, paint: Paint) 
         "  turn {number} has been running for {patience}, so the watchdog assumes that it loops forever\n  \
          (--watchdog TIME sets a longer limit)\n"
     );
-    let opened = files::open(path).map_err(Unreadable::Source).and_then(RecordingReader::open);
-    let Ok(mut reading) = opened else { return text };
+    let Ok(mut reading) = files::open(path) else { return text };
     let header = reading.header().clone();
     let (mut turns, mut formatter) = (0, None);
     while turns < number {

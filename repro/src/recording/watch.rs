@@ -22,12 +22,6 @@ enum ProgressText {
     Note(String),
 }
 
-/// A message from the working thread.
-enum WorkerEvent<T> {
-    Progress(ProgressText),
-    Done(T),
-}
-
 /// State that both threads access.
 #[derive(Default)]
 struct WatchdogState {
@@ -47,7 +41,7 @@ impl WatchdogState {
 /// Sends progress from the working thread to the watching one.
 pub(super) struct Reporter {
     shared: Arc<WatchdogState>,
-    send: Box<dyn Fn(ProgressText) -> Result<(), UserError> + Send>,
+    sender: SyncSender<ProgressText>,
 }
 
 impl Reporter {
@@ -62,7 +56,7 @@ impl Reporter {
     /// The watching thread has ended.
     pub(super) fn add(&self, lines: &str) -> Result<(), UserError> {
         self.shared.lines.lock().unwrap_or_else(PoisonError::into_inner).push_str(lines);
-        self.shared.take(PIECE).map_or(Ok(()), |lines| (self.send)(ProgressText::Lines(lines)))
+        self.shared.take(PIECE).map_or(Ok(()), |lines| self.send(ProgressText::Lines(lines)))
     }
 
     /// Prints a note on the error stream.
@@ -70,7 +64,11 @@ impl Reporter {
     /// # Errors
     /// As [`add`](Self::add).
     pub(super) fn note(&self, text: String) -> Result<(), UserError> {
-        (self.send)(ProgressText::Note(text))
+        self.send(ProgressText::Note(text))
+    }
+
+    fn send(&self, text: ProgressText) -> Result<(), UserError> {
+        self.sender.send(text).map_err(|_| UserError::new("the output of the replay was closed"))
     }
 }
 
@@ -86,24 +84,18 @@ pub(super) fn watched<T: Send + 'static>(
 ) -> Result<Result<T, u64>, UserError> {
     let shared = Arc::new(WatchdogState::default());
     let (sender, words) = mpsc::sync_channel(PIECES);
-    let of_thread = shared.clone();
-    let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || {
-        let reporter = Reporter { shared: of_thread, send: Box::new(progress_sender(sender.clone())) };
-        let done = work(&reporter);
-        // If the watching thread has ended, the result is not needed.
-        let _ = sender.send(WorkerEvent::Done(done));
-    });
+    let reporter = Reporter { shared: shared.clone(), sender };
+    let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || work(&reporter));
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let (mut seen, mut turn, mut has_lines) = (Instant::now(), 0, false);
     let ended = loop {
         match words.recv_timeout(TICK.min(patience)) {
-            Ok(WorkerEvent::Progress(ProgressText::Lines(lines))) => {
+            Ok(ProgressText::Lines(lines)) => {
                 has_lines = true;
                 printed(console, &lines)?;
                 seen = Instant::now();
             }
-            Ok(WorkerEvent::Progress(ProgressText::Note(text))) => console.note(&text),
-            Ok(WorkerEvent::Done(done)) => break Some(done),
+            Ok(ProgressText::Note(text)) => console.note(&text),
             Err(RecvTimeoutError::Timeout) => {
                 let now = shared.turn.load(Ordering::Relaxed);
                 if now != std::mem::replace(&mut turn, now) {
@@ -112,10 +104,10 @@ pub(super) fn watched<T: Send + 'static>(
                     break None;
                 }
             }
-            Err(RecvTimeoutError::Disconnected) => match thread.join() {
-                Err(panic) => std::panic::resume_unwind(panic),
-                Ok(()) => unreachable!("a thread that did not panic has sent its result"),
-            },
+            // The reporter is dropped when the work ends.
+            Err(RecvTimeoutError::Disconnected) => {
+                break Some(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            }
         }
     };
     let rest = shared.take(0);
@@ -123,15 +115,6 @@ pub(super) fn watched<T: Send + 'static>(
         printed(console, &format!("{}\n", rest.unwrap_or_default()))?;
     }
     Ok(ended.ok_or(turn))
-}
-
-/// Returns a function that sends text to the watching thread, whatever the type of the work's result.
-fn progress_sender<T>(sender: SyncSender<WorkerEvent<T>>) -> impl Fn(ProgressText) -> Result<(), UserError> {
-    move |progress| {
-        sender
-            .send(WorkerEvent::Progress(progress))
-            .map_err(|_| UserError::new("the output of the replay was closed"))
-    }
 }
 
 #[cfg(test)]

@@ -26,8 +26,7 @@ use played::{CallResults, ResultRecorder};
 use seedfast_core::journal::{Identity, Layout};
 use seedfast_core::paxos::Replica;
 use seedfast_core::recording::{
-    MAGIC, Recorder, RecordingEnd, RecordingEntry, RecordingHeader, RecordingReader, Replay, Sink,
-    Unreadable, seal,
+    MAGIC, Recorder, RecordingEnd, RecordingEntry, RecordingHeader, Replay, Sink, Unreadable, seal,
 };
 use seedfast_core::runtime::drive::Tap;
 use seedfast_core::{Completion, Input, Now, OperationId, Outbox, Output, Process, Range, Step};
@@ -118,8 +117,7 @@ fn walk<P: Process>(
 ) -> Result<Option<RecordingEnd>, UserError> {
     let problem = |why: String| UserError::new(format!("{} cannot be redacted: {why}", path.display()));
     let failed = |why: Unreadable<io::Error>| problem(why.to_string());
-    let mut reading =
-        files::open(path).map_err(Unreadable::Source).and_then(RecordingReader::open).map_err(failed)?;
+    let mut reading = files::open(path).map_err(failed)?;
     if reading.header().machine == MACHINE {
         return Err(problem("it is redacted already".into()));
     }
@@ -328,12 +326,7 @@ fn record(
     let output_file =
         Rc::new(RefCell::new(OutputFile { file: BufWriter::new(file), number: 0, failed: None }));
     output_file.borrow_mut().put(&MAGIC);
-    let mut header = files::open(from)
-        .map_err(Unreadable::Source)
-        .and_then(RecordingReader::open)
-        .map_err(|why| problem(&why.to_string()))?
-        .header()
-        .clone();
+    let mut header = files::open(from).map_err(|why| problem(&why.to_string()))?.header().clone();
     (header.machine, header.limits) = (MACHINE.into(), settings);
     let replica = replica(&header).map_err(|why| problem(&why))?;
     let mut twin = Twin {
