@@ -134,9 +134,7 @@ impl Bundle {
 
     /// Returns the file's name, which consists of the scenario and the seed.
     pub fn file_name(&self) -> String {
-        let scenario: String =
-            self.scenario.chars().map(|c| if c.is_alphanumeric() || c == '-' { c } else { '_' }).collect();
-        format!("{scenario}-{}.repro", self.seed)
+        format!("{}.repro", file_stem(&self.scenario, self.seed))
     }
 
     /// Returns the file's text.
@@ -210,6 +208,11 @@ impl Bundle {
     pub fn is_edited(&self) -> bool {
         plan_hash(&self.scenario, self.seed, &self.plan).map_or(true, |hash| hash != self.plan_hash)
     }
+}
+
+/// Returns how the names of the files of one run begin.
+pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
+    format!("{}-{seed}", scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"))
 }
 
 /// Returns a hash of everything that determines what a replay runs.

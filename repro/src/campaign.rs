@@ -326,6 +326,11 @@ impl Campaign {
     }
 }
 
+/// Returns the default number of workers: one for each processor.
+pub(crate) fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
 /// Interval at which progress is reported and the watchdog checks the workers.
 const TICK: Duration = Duration::from_millis(100);
 /// If two ticks are this far apart, the whole process was suspended, by Ctrl-Z or by a scheduler of jobs for example.

@@ -9,7 +9,7 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 /// Maximum number of mismatches that are kept for one scenario.
-const MISMATCHES: u64 = 10;
+pub(crate) const MISMATCHES: u64 = 10;
 /// A span with at least this number of seeds counts as unbounded.
 const UNBOUNDED: u64 = 1 << 48;
 /// Number of seeds that are merged before the board is notified.

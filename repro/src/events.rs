@@ -7,7 +7,6 @@ use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
 use seedfast_sim::{Plan, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
-use std::ops::ControlFlow;
 use std::str::FromStr;
 
 /// Describes the frames of a protocol.
@@ -126,25 +125,26 @@ impl<'a> EventFormatter<'a> {
     }
 }
 
-/// Passes all lines that `filter` selects to `each`, one after the other, until it breaks.
-pub(crate) fn lines(
-    trace: &[u8],
-    words: &Descriptions,
-    filter: Filter<'_>,
-    mut each: impl FnMut(String) -> ControlFlow<()>,
-) {
+/// Returns the events of a trace, as far as they can be decoded.
+pub(crate) fn read(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
+    TraceReader::new(trace).into_iter().flatten().map_while(Result::ok)
+}
+
+/// Returns all lines that `filter` selects.
+pub(crate) fn lines<'a>(
+    trace: &'a [u8],
+    words: &'a Descriptions,
+    filter: Filter<'a>,
+) -> impl Iterator<Item = String> {
     let mut formatter = EventFormatter::new(words);
     let mut struck = HashMap::new();
-    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+    read(trace).filter_map(move |event| {
         formatter.add_event(&event);
         if let EventKind::Fault { number, target: Some(node), .. } = event.what {
             struck.insert(number, node);
         }
-        let line = formatter.format_event(&event);
-        if filter.lets_through(&event, &struck, &line) && each(line).is_break() {
-            return;
-        }
-    }
+        Some(formatter.format_event(&event)).filter(|line| filter.lets_through(&event, &struck, line))
+    })
 }
 
 /// Maximum width of a line of an excerpt.
@@ -157,7 +157,7 @@ const EARLIER_FAULTS: usize = 8;
 pub(crate) fn last_before(trace: &[u8], end: u64, count: usize, words: &Descriptions) -> Vec<String> {
     let mut formatter = EventFormatter::new(words);
     let (mut faults, mut last) = (Vec::new(), VecDeque::<Event<'_>>::new());
-    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+    for event in read(trace) {
         if event.index > end {
             break;
         }
@@ -186,7 +186,7 @@ const HALTS: usize = 8;
 /// Returns why processes halted: each node's reasons once, in the order in which they first occurred.
 pub(crate) fn halts(trace: &[u8]) -> Vec<String> {
     let mut found: Vec<(String, u64)> = Vec::new();
-    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+    for event in read(trace) {
         let EventKind::Halt { why } = event.what else { continue };
         let line = shortened(&format!("{}: {}", event.who, String::from_utf8_lossy(why)));
         match found.iter_mut().find(|(earlier, _)| *earlier == line) {
@@ -228,7 +228,7 @@ impl Origin {
     }
 }
 
-/// An event, found by its offset in the trace.
+/// An event, found by its number or by its offset in the trace.
 pub(crate) struct LocatedEvent {
     /// The event's number, from 1.
     pub(crate) number: u64,
@@ -242,76 +242,57 @@ pub(crate) struct LocatedEvent {
 
 /// Returns the event that the byte at `offset` belongs to.
 pub(crate) fn at_offset(trace: &[u8], offset: u64, words: &Descriptions) -> LocatedEvent {
-    let none =
-        |number, before, text: &str| LocatedEvent { number, before, text: text.to_owned(), origin: None };
-    let head = || none(0, None, "(the head of the trace)");
-    let Ok(reader) = TraceReader::new(trace) else { return head() };
-    let mut formatter = EventFormatter::new(words);
-    let mut events = reader.map_while(Result::ok).peekable();
-    let (mut before, mut number) = (None, 0);
-    while let Some(event) = events.next() {
-        formatter.add_event(&event);
-        let begins_later = |next: &Event<'_>| next.offset > offset;
-        let is_last_read = events.peek().is_none();
-        if events.peek().is_some_and(begins_later) || (is_last_read && (offset as usize) < trace.len()) {
-            if event.offset > offset {
-                // Only the head lies before the first event.
-                return head();
-            }
-            let before = before.map(|event| shortened(&formatter.format_event(&event)));
-            let (text, origin) = (formatter.format_event(&event), Some(Origin::of(&event)));
-            return LocatedEvent { number: event.index, before, text, origin };
-        }
-        number = event.index;
-        before = Some(event);
+    let head =
+        LocatedEvent { number: 0, before: None, text: "(the head of the trace)".to_owned(), origin: None };
+    let Ok(reader) = TraceReader::new(trace) else { return head };
+    let mut offsets = reader.map_while(Result::ok).map(|event| event.offset).peekable();
+    // Only the head lies before the first event.
+    if offsets.peek().is_some_and(|first| *first > offset) {
+        return head;
     }
-    none(number + 1, before.map(|event| shortened(&formatter.format_event(&event))), "(the trace ends here)")
+    let begun = offsets.take_while(|begin| *begin <= offset).count() as u64;
+    numbered(trace, if offset < trace.len() as u64 { begun.max(1) } else { begun + 1 }, words)
 }
 
-/// Returns the event with this number, counted from 1: the event before it, its line, and its origin.
-pub(crate) fn numbered(
-    trace: &[u8],
-    number: u64,
-    words: &Descriptions,
-) -> (Option<String>, String, Option<Origin>) {
+/// Returns the event with this number, counted from 1.
+pub(crate) fn numbered(trace: &[u8], number: u64, words: &Descriptions) -> LocatedEvent {
     let mut formatter = EventFormatter::new(words);
-    let mut before = None;
-    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+    let (mut before, mut found) = (None, None);
+    for event in read(trace) {
         formatter.add_event(&event);
         if event.index == number {
-            let before = before.map(|event| shortened(&formatter.format_event(&event)));
-            return (before, formatter.format_event(&event), Some(Origin::of(&event)));
+            found = Some(event);
+            break;
         }
         before = Some(event);
     }
-    (before.map(|event| shortened(&formatter.format_event(&event))), "(the trace ends here)".to_owned(), None)
+    LocatedEvent {
+        number,
+        before: before.map(|event| shortened(&formatter.format_event(&event))),
+        text: found
+            .as_ref()
+            .map_or("(the trace ends here)".to_owned(), |event| formatter.format_event(event)),
+        origin: found.as_ref().map(Origin::of),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use seedfast_sim::World;
-    use seedfast_sim::trace::Memory;
 
     /// The trace of a seed of the toy.
     fn trace() -> (Vec<u8>, Descriptions) {
         let toy = &seedfast_scenarios::toy::TOY;
         let plan = toy.plan(4);
-        let mut memory = Memory::default();
-        let mut scene = toy.scene(&plan, 4).expect("a valid plan");
-        World::new().run(4, &plan.schedule, &mut *scene, &mut memory);
-        (memory.0, Descriptions::of(toy, 4, &plan))
+        let subject = crate::rerun::Subject { scenario: toy, seed: 4, plan: &plan };
+        (subject.record(&mut World::new()).expect("a valid plan").1, Descriptions::of(toy, 4, &plan))
     }
 
     #[test]
     fn every_byte_of_a_trace_belongs_to_an_event() {
         let (trace, words) = trace();
-        let first = TraceReader::new(&trace)
-            .expect("a trace")
-            .next()
-            .expect("an event")
-            .expect("a valid event")
-            .offset;
+        let first = read(&trace).next().expect("a valid event").offset;
         let head = at_offset(&trace, first - 1, &words);
         assert_eq!((head.number, head.text.as_str()), (0, "(the head of the trace)"));
         let count = TraceReader::new(&trace).expect("a trace").count() as u64;
@@ -330,15 +311,9 @@ mod tests {
     #[test]
     fn frames_are_described_by_the_protocol() {
         let (trace, words) = trace();
-        let formatted = |words: &Descriptions| {
-            let mut all = Vec::new();
-            lines(&trace, words, Filter { lanes: &[], words: &[] }, |line| {
-                all.push(line);
-                ControlFlow::Continue(())
-            });
-            all
-        };
-        let (with, without) = (formatted(&words), formatted(&Descriptions::none()));
+        let formatted = |words| lines(&trace, words, Filter { lanes: &[], words: &[] }).collect::<Vec<_>>();
+        let none = Descriptions::none();
+        let (with, without) = (formatted(&words), formatted(&none));
         assert_eq!(with.len(), without.len());
         assert!(with.iter().any(|line| line.contains("receive") && line.contains("vote")), "{with:#?}");
         let last = last_before(&trace, 30, 4, &words);

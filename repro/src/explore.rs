@@ -4,14 +4,16 @@
 //! order, and after a violation no later one is started, so that the lowest violation is found whatever the number of
 //! workers. The checks are in `seedfast_scenarios::explore`; this module contains only the campaign around them.
 
+use crate::campaign::processors;
 use crate::cli::Explore;
 use crate::duration::human;
 use crate::explore_report as report;
 use crate::files;
-use crate::identity::BuildIdentity;
 use crate::panics;
+use crate::progress::LINE_INTERVAL;
+use crate::run::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
 use crate::scenarios::printed;
-use crate::seeds::{self, Seeds};
+use crate::seeds;
 use crate::text::Console;
 use crate::user_error::UserError;
 use clap::ValueEnum;
@@ -24,13 +26,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
-
-/// Default duration of an exploration if neither a number of seeds nor a duration was given.
-const DEFAULT_DURATION: Duration = Duration::from_secs(20);
-/// Default directory for cases, without `--out`.
-const DEFAULT_DIRECTORY: &str = "seedfast-failures";
-/// Interval between two lines of progress.
-const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What can be explored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -75,6 +70,7 @@ pub(crate) struct ExploreSettings {
 }
 
 /// The results of an exploration.
+#[derive(Default)]
 pub(crate) struct Exploration {
     pub(crate) total: ExplorerTally,
     pub(crate) wall: Duration,
@@ -118,13 +114,11 @@ pub(crate) fn explore(options: &Explore, console: &mut Console<'_>) -> Result<u8
         (found.shrunk, found.saved) = (Some(shrunk), Some(path));
     }
     let text = if options.json {
+        console.note(&report::violation(&found, crate::text::Paint(false)));
         report::json(&setting, &found)
     } else {
         report::summary(&setting, &found, console.paint())
     };
-    if options.json {
-        console.note(&report::violation(&found, crate::text::Paint(false)));
-    }
     printed(console, &text)?;
     Ok(u8::from(found.case.is_some()))
 }
@@ -146,17 +140,11 @@ fn setting(options: &Explore) -> Result<ExploreSettings, UserError> {
         MediaChoice::Disk => vec![CrashModel::Sectors],
         MediaChoice::Both => vec![nvm, CrashModel::Sectors],
     };
-    let base = seeds::base(BuildIdentity::current().origin().0);
-    let (first, end, named) = match options.seeds {
-        Some(Seeds::Range(first, end)) => (first, end, false),
-        Some(Seeds::Count(count)) => (base, base.saturating_add(count), true),
-        None => (base, u64::MAX, true),
-    };
+    let (first, end, named) = seeds::bounds(options.seeds);
     if options.images == Some(0) {
         return Err(UserError::new("0 images test nothing; explore at least one"));
     }
     let endless = options.seeds.is_none() && options.images.is_none();
-    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
     let usual = Limits::default();
     let images = options.images.map_or(usual.images, |images| images.min(usual.images));
     Ok(ExploreSettings {
@@ -211,14 +199,7 @@ fn run(setting: &ExploreSettings, console: &mut Console<'_>) -> Result<Explorati
     let queue =
         Mutex::new(SequenceQueue { sequences: setting.sequences(), next: 0, images: 0, stop: u64::MAX });
     let (results, arriving) = mpsc::channel::<Explored>();
-    let mut found = Exploration {
-        total: ExplorerTally::default(),
-        wall: Duration::ZERO,
-        busy: Duration::ZERO,
-        case: None,
-        shrunk: None,
-        saved: None,
-    };
+    let mut found = Exploration::default();
     let mut lowest = u64::MAX;
     let mut failed = None;
     std::thread::scope(|scope| {

@@ -32,7 +32,7 @@ pub(crate) fn findings(
         "shrunk": shrink::json(small),
         "build": BuildIdentity::current(),
     });
-    line(object(findings, saved), fields)
+    format!("{}\n", joined(object(findings, saved), fields))
 }
 
 /// Returns the object of merged parts on one line.
@@ -55,7 +55,7 @@ pub(crate) fn merged(merged: &Merged, saved: &Saved, exit_code: u8) -> String {
         }).collect::<Vec<_>>(),
         "build": merged.parts.first().map(|part| &part.kept.build),
     });
-    line(object(&merged.findings, saved), fields)
+    format!("{}\n", joined(object(&merged.findings, saved), fields))
 }
 
 /// Returns the end of the seeds, unless they have no end.
@@ -63,19 +63,18 @@ fn end(span: SeedRange) -> Option<u64> {
     (span.end != u64::MAX).then_some(span.end)
 }
 
-fn line(mut object: Map<String, Value>, fields: Value) -> String {
-    if let Value::Object(fields) = fields {
+/// Returns an object with the fields of both.
+fn joined(mut object: Value, fields: Value) -> Value {
+    if let (Value::Object(object), Value::Object(fields)) = (&mut object, fields) {
         object.extend(fields);
     }
-    format!("{}\n", Value::Object(object))
+    object
 }
 
 /// Returns the fields with the findings.
-fn object(findings: &Findings, saved: &Saved) -> Map<String, Value> {
-    let mut object = tally(&findings.total, findings.wall);
-    let stuck = u64::from(findings.stuck.is_some());
-    object.insert("failures".to_owned(), json!(findings.total.failures + stuck));
+fn object(findings: &Findings, saved: &Saved) -> Value {
     let fields = json!({
+        "failures": findings.total.failures + u64::from(findings.stuck.is_some()),
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
         "probes_not_reached": findings.unreached.iter().map(|probe| probe.name).collect::<Vec<_>>(),
@@ -96,20 +95,15 @@ fn object(findings: &Findings, saved: &Saved) -> Map<String, Value> {
             "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(),
             "replay": ReplayHint::Seed.command(scenario.name(), seed),
         })),
-        "scenarios": findings.scenarios.iter().map(|(name, sums)| {
-            let mut object = tally(sums, findings.wall);
-            object.insert("scenario".to_owned(), json!(name));
-            Value::Object(object)
-        }).collect::<Vec<_>>(),
+        "scenarios": findings.scenarios.iter()
+            .map(|(name, sums)| joined(tally(sums, findings.wall), json!({ "scenario": name })))
+            .collect::<Vec<_>>(),
     });
-    if let Value::Object(fields) = fields {
-        object.extend(fields);
-    }
-    object
+    joined(tally(&findings.total, findings.wall), fields)
 }
 
 /// Returns the fields with the sums of one scenario or of all.
-fn tally(tally: &Tally, wall: Duration) -> Map<String, Value> {
+fn tally(tally: &Tally, wall: Duration) -> Value {
     let times = |map: &BTreeMap<String, Frequency>| -> Map<String, Value> {
         map.iter().map(|(name, frequency)| (name.clone(), json!(frequency.times))).collect()
     };
@@ -119,7 +113,7 @@ fn tally(tally: &Tally, wall: Duration) -> Map<String, Value> {
         .iter()
         .map(|(name, frequency)| (name.clone(), json!(frequency.seeds as f64 / tally.seeds.max(1) as f64)))
         .collect();
-    let object = json!({
+    json!({
         "seeds": tally.seeds,
         "failures": tally.failures,
         "events": tally.events,
@@ -133,11 +127,7 @@ fn tally(tally: &Tally, wall: Duration) -> Map<String, Value> {
         "faults": times(&tally.effects),
         "probes": times(&tally.probes),
         "efficacy": efficacy,
-    });
-    match object {
-        Value::Object(object) => object,
-        _ => Map::new(),
-    }
+    })
 }
 
 fn failure(failure: &FailedSeed, saved: &Saved) -> Value {

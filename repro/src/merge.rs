@@ -5,6 +5,7 @@
 
 use crate::campaign::{Findings, Sums};
 use crate::cli::{self, Merge};
+use crate::collect::MISMATCHES;
 use crate::json;
 use crate::report::{self, Saved};
 use crate::scenarios::printed;
@@ -20,8 +21,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Maximum number of mismatches that are kept for one scenario.
-const MISMATCHES: usize = 10;
 /// Maximum number of missing parts that are listed.
 const MAX_LISTED: usize = 8;
 
@@ -165,7 +164,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
         work += kept.wall();
         longest = longest.max(kept.wall());
     }
-    let mut of_each = BTreeMap::<_, usize>::new();
+    let mut of_each = BTreeMap::<_, u64>::new();
     sums.mismatches.sort_by_key(|mismatch| mismatch.seed);
     sums.mismatches.retain(|mismatch| {
         let kept = of_each.entry(mismatch.scenario).or_default();
@@ -264,21 +263,21 @@ fn missing(parts: &[CampaignPart]) -> Vec<String> {
             })
             .map(|shard| shard.to_string())
             .collect();
-        let more = match absent.len().saturating_sub(MAX_LISTED) {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        if let Some(first) = absent.first() {
-            let noun = if absent.len() == 1 { "shard" } else { "shards" };
-            let named = if absent.len() == 1 {
-                first.clone()
-            } else {
-                absent[..absent.len().min(MAX_LISTED)].join(", ")
-            };
-            missing.push(format!("{noun} {named}{more}"));
+        match absent.len() {
+            0 => {}
+            1 => missing.push(format!("shard {}", absent[0])),
+            _ => missing.push(format!("shards {}", listed(&absent))),
         }
     }
     missing
+}
+
+/// Lists the first shards, and how many more there are.
+fn listed(shards: &[String]) -> String {
+    match shards.len().saturating_sub(MAX_LISTED) {
+        0 => shards.join(", "),
+        more => format!("{} and {more} more", shards[..MAX_LISTED].join(", ")),
+    }
 }
 
 /// Formats the number of seeds that a part was to run, if it is known.
@@ -293,12 +292,10 @@ fn seeds_of(kept: &SavedCampaign) -> String {
 /// Describes what is merged.
 fn opening(merged: &Merged) -> String {
     let shards: Vec<String> = merged.parts.iter().map(|part| part.kept.span().shard.to_string()).collect();
-    let more = shards.len().saturating_sub(MAX_LISTED);
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     format!(
-        "merging {}: shard {}{more} of {}",
+        "merging {}: shard {} of {}",
         count(merged.parts.len() as u64, "part"),
-        shards[..shards.len().min(MAX_LISTED)].join(", "),
+        listed(&shards),
         count(merged.findings.scenarios.len() as u64, "scenario")
     )
 }

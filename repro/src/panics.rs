@@ -46,12 +46,7 @@ pub(crate) fn prepare() {
 }
 
 fn message_of(info: &PanicHookInfo<'_>) -> String {
-    let payload = info.payload();
-    let text = match (payload.downcast_ref::<&str>(), payload.downcast_ref::<String>()) {
-        (Some(text), _) => text,
-        (_, Some(text)) => text.as_str(),
-        _ => "a panic without a message",
-    };
+    let text = info.payload_as_str().unwrap_or("a panic without a message");
     match info.location() {
         Some(place) => format!("{text} ({}:{})", place.file(), place.line()),
         None => text.to_owned(),

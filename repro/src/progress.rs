@@ -1,4 +1,4 @@
-//! Shows the progress of a campaign: as a bar on a terminal, otherwise as a line from time to time.
+//! Shows the progress of a campaign or a search: in place on a terminal, otherwise as a line from time to time.
 
 use crate::campaign::CampaignProgress;
 use crate::duration::human;
@@ -15,31 +15,48 @@ pub(crate) struct Meter {
 /// Number of steps of the bar, whatever it measures.
 const STEPS: u64 = 1000;
 /// Time until the first line, and between two lines.
-const LINE_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Meter {
-    pub(crate) fn new(live: bool) -> Self {
+    /// Creates the meter of a campaign, which is a bar on a terminal.
+    pub(crate) fn bar(live: bool) -> Self {
+        Meter::new(live, Some(STEPS), "  {bar:30.green/dim}  {msg}")
+    }
+
+    /// Creates the meter of a search, whose end is unknown.
+    pub(crate) fn spinner(live: bool) -> Self {
+        Meter::new(live, None, "  {spinner:.green}  {msg}")
+    }
+
+    fn new(live: bool, steps: Option<u64>, template: &str) -> Self {
         let bar = live.then(|| {
-            let bar = ProgressBar::with_draw_target(Some(STEPS), ProgressDrawTarget::stderr_with_hz(10));
-            let style = ProgressStyle::with_template("  {bar:30.green/dim}  {msg}");
-            bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("━━─"));
-            bar
+            let style = ProgressStyle::with_template(template).expect("a valid template");
+            ProgressBar::with_draw_target(steps, ProgressDrawTarget::stderr_with_hz(10))
+                .with_style(style.progress_chars("━━─"))
         });
         Meter { bar, next_line: LINE_INTERVAL }
     }
 
-    /// Shows `progress`. Returns a line to print if it is time for one.
+    /// Shows the progress of a campaign. Returns a line to print if it is time for one.
     pub(crate) fn show(&mut self, progress: &CampaignProgress) -> Option<String> {
         if let Some(bar) = &self.bar {
             bar.set_position((share(progress) * STEPS as f64) as u64);
-            bar.set_message(describe(progress));
+        }
+        self.show_text(progress.elapsed, describe(progress))
+    }
+
+    /// Shows any description of progress. Returns a line to print if it is time for one.
+    pub(crate) fn show_text(&mut self, elapsed: Duration, text: String) -> Option<String> {
+        if let Some(bar) = &self.bar {
+            bar.set_message(text);
+            bar.tick();
             return None;
         }
-        if progress.elapsed < self.next_line {
+        if elapsed < self.next_line {
             return None;
         }
-        self.next_line = progress.elapsed + LINE_INTERVAL;
-        Some(format!("  {:>9}  {}\n", human(progress.elapsed.as_nanos()), describe(progress)))
+        self.next_line = elapsed + LINE_INTERVAL;
+        Some(format!("  {:>9}  {text}\n", human(elapsed.as_nanos())))
     }
 
     /// Removes the bar from the terminal.
@@ -80,7 +97,7 @@ mod tests {
 
     #[test]
     fn progress_lines_are_complete_and_rate_limited() {
-        let mut meter = Meter::new(false);
+        let mut meter = Meter::bar(false);
         let at = |seconds| CampaignProgress {
             seeds: 1_000 * seconds,
             of: Some(40_000),

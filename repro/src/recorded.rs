@@ -6,7 +6,7 @@
 //! of compressed events and [`MARKS`] marks, about 110 KB of text, whatever the run.
 
 use crate::base64;
-use crate::events::{self, Descriptions};
+use crate::events::{self, Descriptions, LocatedEvent};
 use crate::rerun::{self, Difference};
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
@@ -27,7 +27,7 @@ const LONGEST: usize = 1 << 20;
 const LINE: usize = 110;
 
 /// The events of a run, as a bundle keeps them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedEvents {
     /// Number of events in the trace.
@@ -77,13 +77,7 @@ impl RecordedEvents {
     /// Returns only the marks, without any byte that was sent, stored or answered.
     pub fn redacted(trace: &[u8]) -> Option<Self> {
         let ends = ends(trace)?;
-        let mut recorded = RecordedEvents {
-            events: ends.len() as u64,
-            whole: 0,
-            step: 0,
-            head: String::new(),
-            marks: String::new(),
-        };
+        let mut recorded = RecordedEvents { events: ends.len() as u64, ..RecordedEvents::default() };
         recorded.mark(trace, &ends);
         Some(recorded)
     }
@@ -150,7 +144,7 @@ impl RecordedEvents {
     }
 
     fn among(&self, first: u64, last: u64, trace: &[u8], words: &Descriptions) -> Difference {
-        let (before, text, origin) = events::numbered(trace, first, words);
+        let LocatedEvent { before, text, origin, .. } = events::numbered(trace, first, words);
         let kept = if first > self.events {
             "(the trace ends here)".to_owned()
         } else {
@@ -225,18 +219,15 @@ fn lines(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::trace::Memory;
+    use crate::rerun::Subject;
+    use seedfast_scenarios::toy::TOY;
     use seedfast_sim::{Scenario, World};
 
     /// Returns the trace of a seed of the toy whose messages take `slower` nanoseconds longer from the beginning.
     fn trace(seed: u64, slower: u64) -> Vec<u8> {
-        let toy = &seedfast_scenarios::toy::TOY;
-        let mut plan = toy.plan(4);
+        let mut plan = TOY.plan(4);
         plan.schedule.network.latency_max += slower;
-        let mut memory = Memory::default();
-        let mut scene = toy.scene(&plan, seed).expect("a valid plan");
-        World::new().run(seed, &plan.schedule, &mut *scene, &mut memory);
-        memory.0
+        Subject { scenario: &TOY, seed, plan: &plan }.record(&mut World::new()).expect("a valid plan").1
     }
 
     /// Returns a trace with the same events as `trace` up to a number, and with another byte in that event.
@@ -309,13 +300,9 @@ mod tests {
 
     #[test]
     fn a_long_run_uses_bounded_space_and_late_differences_are_located() {
-        let standard = seedfast_scenarios::all().into_iter().find(|scenario| scenario.name() == "standard");
-        let standard = standard.expect("there is one");
-        let plan = standard.plan(5);
-        let mut memory = Memory::default();
-        let mut scene = standard.scene(&plan, 5).expect("a valid plan");
-        World::new().run(5, &plan.schedule, &mut *scene, &mut memory);
-        let long = memory.0;
+        let scenario = crate::scenarios::find(&seedfast_scenarios::all(), "standard").expect("there is one");
+        let subject = Subject { scenario, seed: 5, plan: &scenario.plan(5) };
+        let (_, long) = subject.record(&mut World::new()).expect("a valid plan");
         let ends = ends(&long).expect("it decodes");
         assert!(ends.len() > MARKS, "too short for this test: {} events", ends.len());
         let recorded = RecordedEvents::of(&long).expect("it decodes");

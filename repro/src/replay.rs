@@ -11,13 +11,12 @@ use crate::report::{self, ReplayHint};
 use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
 use crate::scenarios::{self, printed};
 use crate::seeds;
-use crate::text::{Console, Paint};
+use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 use seedfast_core::Instant;
 use seedfast_sim::trace::{Memory, NoTrace};
 use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
 use std::fmt::Write as _;
-use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -85,16 +84,14 @@ pub(crate) fn replay(
     if options.verbose {
         let filter = Filter { lanes: &options.node, words: &options.kind };
         let words = Descriptions::of(scenario, seed, &case.plan);
-        let (mut text, mut result) = (LEGEND.to_owned(), Ok(()));
-        events::lines(&replayed.trace, &words, filter, |line| {
+        let mut text = LEGEND.to_owned();
+        for line in events::lines(&replayed.trace, &words, filter) {
             text.push_str(&line);
             text.push('\n');
             if text.len() >= PIECE {
-                result = printed(console, &std::mem::take(&mut text));
+                printed(console, &std::mem::take(&mut text))?;
             }
-            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        });
-        result?;
+        }
         text.push('\n');
         printed(console, &text)?;
     }
@@ -279,8 +276,8 @@ fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint
     }
     let simulated = seedfast_core::Duration::from_nanos(outcome.sim_nanos);
     let _ = writeln!(text, "  simulated    {simulated}, {} messages delivered", outcome.delivered);
-    let trace = report::trace_line(outcome.trace_hash, outcome.events, outcome.trace_bytes);
-    let _ = writeln!(text, "  {}", trace.replacen("trace ", "trace        ", 1));
+    let (events, bytes) = (count(outcome.events, "event"), count(outcome.trace_bytes, "byte"));
+    let _ = writeln!(text, "  trace        {} ({events}, {bytes})", bundle::hash(outcome.trace_hash));
     let effects: Vec<String> = outcome
         .effects
         .iter()

@@ -1,7 +1,6 @@
 //! Formats the results of a campaign as text: a summary, one report for each kind of failure, and one line with the
 //! verdict.
 
-use crate::bundle;
 use crate::campaign::{Campaign, Findings, Signature, Stuck};
 use crate::duration::human;
 use crate::identity::{self, BuildIdentity};
@@ -45,15 +44,14 @@ pub(crate) fn merged(merged: &Merged, paint: Paint) -> String {
         human(wall.as_nanos()),
         human(work.as_nanos())
     );
-    let _ = writeln!(
-        text,
-        "  {}, {} delivered, {} simulated",
-        count(total.events, "event"),
-        count(total.delivered, "message"),
-        human(total.sim_nanos)
-    );
-    let _ = writeln!(text, "  {}\n", again(total, false));
+    let _ = writeln!(text, "  {}\n  {}\n", simulated(total), again(total, false));
     text
+}
+
+/// Describes how much was simulated.
+fn simulated(total: &Tally) -> String {
+    let (events, messages) = (count(total.events, "event"), count(total.delivered, "message"));
+    format!("{events}, {messages} delivered, {} simulated", human(total.sim_nanos))
 }
 
 /// Describes how many seeds were run twice.
@@ -82,14 +80,8 @@ pub(crate) fn summary(setting: &RunSettings, findings: &Findings, paint: Paint) 
         count(jobs as u64, "job"),
         rate(total.seeds as f64 / seconds)
     );
-    let _ = writeln!(
-        text,
-        "  {}, {} delivered, {} simulated ({} times real time)",
-        count(total.events, "event"),
-        count(total.delivered, "message"),
-        human(total.sim_nanos),
-        grouped(total.sim_nanos / wall.as_nanos().max(1))
-    );
+    let speed = grouped(total.sim_nanos / wall.as_nanos().max(1));
+    let _ = writeln!(text, "  {} ({speed} times real time)", simulated(total));
     let _ = writeln!(text, "  {}\n", again(total, rerun_percent == 0));
     text
 }
@@ -422,9 +414,4 @@ pub(crate) fn verdict(findings: &Findings, paint: Paint) -> String {
             stuck.map_or_else(String::new, |stuck| format!("; {stuck}"))
         ),
     }
-}
-
-/// Formats the hash and the size of a run's trace in one line.
-pub(crate) fn trace_line(hash: u128, events: u64, bytes: u64) -> String {
-    format!("trace {} ({}, {})", bundle::hash(hash), count(events, "event"), count(bytes, "byte"))
 }

@@ -2,7 +2,9 @@
 //! findings.
 
 use crate::bundle::Bundle;
-use crate::campaign::{Campaign, CampaignCheckpoint, CampaignError, CampaignProgress, Signatures};
+use crate::campaign::{
+    Campaign, CampaignCheckpoint, CampaignError, CampaignProgress, Signatures, processors,
+};
 use crate::cli::{self, RunArgs};
 use crate::duration::human;
 use crate::files;
@@ -11,7 +13,7 @@ use crate::json;
 use crate::progress::Meter;
 use crate::report::{self, Saved};
 use crate::scenarios::{self, printed};
-use crate::seeds::{self, SeedRange, Seeds, Shard};
+use crate::seeds::{self, SeedRange, Shard};
 use crate::shrink;
 use crate::state::{Opened, StateFile};
 use crate::text::{Console, Paint, count};
@@ -20,9 +22,9 @@ use seedfast_sim::Scenario;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Default duration of a campaign if neither a number of seeds nor a duration was given.
-const DEFAULT_DURATION: Duration = Duration::from_secs(20);
-/// Default directory for bundles, without `--out`.
+/// Default duration of a campaign or an exploration if neither a number of seeds nor a duration was given.
+pub(crate) const DEFAULT_DURATION: Duration = Duration::from_secs(20);
+/// Default directory for bundles and cases, without `--out`.
 pub(crate) const DEFAULT_DIRECTORY: &str = "seedfast-failures";
 
 /// The settings of a campaign, which its report repeats.
@@ -56,7 +58,7 @@ pub(crate) fn run(
         console.note(&note);
     }
     let mut state_file = opened.state_file;
-    let mut meter = Meter::new(console.live);
+    let mut meter = Meter::bar(console.live);
     let mut tick = |progress: &CampaignProgress| {
         if let Some(line) = meter.show(progress) {
             console.note(&line);
@@ -124,12 +126,7 @@ fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<Run
             "every scenario has a planted bug, so none is run by default; name the scenarios to run",
         ));
     }
-    let base = seeds::base(BuildIdentity::current().origin().0);
-    let (first, end, from_base) = match options.seeds {
-        Some(Seeds::Range(first, end)) => (first, end, false),
-        Some(Seeds::Count(count)) => (base, base.saturating_add(count), true),
-        None => (base, u64::MAX, true),
-    };
+    let (first, end, from_base) = seeds::bounds(options.seeds);
     let shard = options.shard.unwrap_or(Shard::WHOLE);
     let span = SeedRange { first, end, shard };
     if span.is_empty() {
@@ -139,7 +136,6 @@ fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<Run
         )));
     }
     let limit = options.limit.or(options.seeds.is_none().then_some(DEFAULT_DURATION));
-    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
     let campaign = Campaign {
         scenarios: chosen,
         span,

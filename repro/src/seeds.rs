@@ -1,5 +1,6 @@
 //! The seeds that a campaign runs: a count or a range, split into shards, from a base that is derived from the build.
 
+use crate::identity::BuildIdentity;
 use crate::user_error::UserError;
 use seedfast_core::random::mix;
 use std::fmt;
@@ -223,6 +224,16 @@ impl SeedRange {
 pub fn base(build: &str) -> u64 {
     let prefix = build.get(..16).and_then(|hex| u64::from_str_radix(hex, 16).ok());
     prefix.map_or(0, |prefix| mix(prefix) % 1_000_000 * 1_000_000)
+}
+
+/// Returns the first seed and the excluded end that `--seeds` selects, and whether they begin at this build's base.
+pub(crate) fn bounds(seeds: Option<Seeds>) -> (u64, u64, bool) {
+    let base = base(BuildIdentity::current().origin().0);
+    match seeds {
+        Some(Seeds::Range(first, end)) => (first, end, false),
+        Some(Seeds::Count(count)) => (base, base.saturating_add(count), true),
+        None => (base, u64::MAX, true),
+    }
 }
 
 /// Returns the index of the scenario, among `count`, that a seed of a mixed campaign runs. Every aligned block of

@@ -21,7 +21,7 @@
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
 
 use crate::bundle::Bundle;
-use crate::campaign::{Campaign, CampaignError, Findings};
+use crate::campaign::{Campaign, CampaignError, Findings, processors};
 use crate::cli;
 use crate::duration::human;
 use crate::files;
@@ -158,7 +158,6 @@ impl Check {
             return Err(UserError::new("0 seeds test nothing; run at least one"));
         }
         panics::prepare();
-        let processors = || std::thread::available_parallelism().map_or(1, usize::from);
         let campaign = Campaign {
             scenarios: vec![self.scenario],
             span: SeedRange { first, end: first.saturating_add(seeds), shard: Shard::WHOLE },

@@ -21,7 +21,7 @@ use crate::events::Descriptions;
 use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
-use crate::replay::{self, ReplayTarget};
+use crate::replay;
 use crate::scenarios::printed;
 use crate::text::Console;
 use crate::user_error::UserError;
@@ -29,7 +29,6 @@ use picture::{MOST_RECORDS, Picture, RunResults};
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use serde_json::{Value, json};
-use std::path::PathBuf;
 
 /// Writes the picture and returns the exit code: 0, whatever the verdict on the run.
 pub(crate) fn show(
@@ -52,7 +51,10 @@ pub(crate) fn show(
         )));
     };
     let RenderedPage { page, outcome, records, left_out } = drawn?;
-    let path = options.out.clone().unwrap_or_else(|| PathBuf::from(file_name(&case)));
+    let path = options
+        .out
+        .clone()
+        .unwrap_or_else(|| format!("{}.html", bundle::file_stem(scenario.name(), seed)).into());
     files::write(&path, page.as_bytes())?;
 
     let paint = console.paint();
@@ -81,13 +83,6 @@ pub(crate) fn show(
     }
     printed(console, &text)?;
     Ok(0)
-}
-
-/// Returns the default file name of a picture.
-fn file_name(case: &ReplayTarget) -> String {
-    let name = case.scenario.name();
-    let name: String = name.chars().map(|c| if c.is_alphanumeric() || c == '-' { c } else { '_' }).collect();
-    format!("{name}-{}.html", case.seed)
 }
 
 /// A page, with the outcome and the size of the run that it shows.

@@ -24,6 +24,7 @@ pub(crate) struct RunResults<'a> {
 }
 
 /// A picture's contents.
+#[derive(Default)]
 pub(crate) struct Picture {
     pub(crate) nodes: u8,
     pub(crate) clients: u8,
@@ -82,11 +83,11 @@ pub(crate) const MOST_RECORDS: usize = 300_000;
 impl Picture {
     /// Creates the picture of a run from its last `most` records.
     pub(crate) fn of(ran: &RunResults<'_>, most: usize) -> Self {
-        let Ok(reader) = TraceReader::new(ran.trace) else { return Picture::empty() };
+        let Ok(reader) = TraceReader::new(ran.trace) else { return Picture::default() };
         let (nodes, clients) = (reader.nodes(), reader.clients());
         let total = reader.clone().map_while(Result::ok).count();
         let left_out = total.saturating_sub(most);
-        let mut picture = Picture { nodes, clients, left_out: left_out as u64, ..Picture::empty() };
+        let mut picture = Picture { nodes, clients, left_out: left_out as u64, ..Picture::default() };
         // Messages and operations that were sent or submitted in omitted records are unknown here. Records that refer
         // to them are shown without the other half.
         let broke = ran.broken.and_then(|broken| broken.event.checked_sub(left_out as u64 + 1));
@@ -114,23 +115,6 @@ impl Picture {
             picture.records[*record as usize].text = format!("  observe     {}", step.text);
         }
         picture
-    }
-
-    fn empty() -> Self {
-        Picture {
-            nodes: 0,
-            clients: 0,
-            end: 0,
-            records: Vec::new(),
-            left_out: 0,
-            clocks: Vec::new(),
-            messages: Vec::new(),
-            edges: Vec::new(),
-            steps: BTreeMap::new(),
-            spans: Vec::new(),
-            images: Vec::new(),
-            broke: None,
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use super::record::WORLD;
 use super::{columns, draw};
 use crate::events::Descriptions;
 use crate::execute;
-use seedfast_sim::trace::{Actor, Event, EventKind, Memory, TraceReader, TurnCause};
+use seedfast_sim::trace::{Actor, Event, EventKind, Memory, NoTrace, TraceReader, TurnCause};
 use seedfast_sim::{Plan, RunRequest, Scenario, World};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -264,14 +264,9 @@ fn a_page_is_reproducible_and_small() {
 fn a_verdict_at_the_end_belongs_to_no_record() {
     let scenario = scenario("toy-double-vote");
     let seed = (0..200).find(|seed| {
-        let mut scene = scenario.scene(&scenario.plan(*seed), *seed).expect("a valid plan");
-        let outcome = World::new().run(
-            *seed,
-            &scenario.plan(*seed).schedule,
-            &mut *scene,
-            &mut seedfast_sim::trace::NoTrace,
-        );
-        outcome.broken.is_some()
+        let outcome =
+            execute::execute(&mut World::new(), scenario, *seed, &scenario.plan(*seed), &mut NoTrace);
+        outcome.expect("a valid plan").broken.is_some()
     });
     let seed = seed.expect("the planted bug shows within 200 seeds");
     let (plan, mut trace) = (scenario.plan(seed), Memory::default());

@@ -65,7 +65,7 @@ pub(crate) struct TrialResult {
 
 /// How complex a case is to understand; the fields are ordered by importance. A case replaces another one only if it
 /// costs less, so that shrinking terminates.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cost {
     faults: usize,
     /// The sum of the complexities of all faults.
@@ -99,6 +99,13 @@ pub(crate) const WRITE: Nanos = 100_000;
 /// Duration of a sync in a calm run.
 pub(crate) const SYNC: Nanos = 1_000_000;
 
+/// Returns a changed copy of a plan or of one of its parts.
+pub(crate) fn changed<T: Clone>(original: &T, change: impl FnOnce(&mut T)) -> T {
+    let mut copy = original.clone();
+    change(&mut copy);
+    copy
+}
+
 /// Returns the number of digits without trailing zeros.
 pub(crate) fn digits(number: u64) -> u32 {
     let mut rest = number;
@@ -129,15 +136,10 @@ pub(crate) fn cost(case: &Trial, calm: &BTreeMap<String, u64>) -> Cost {
     let endpoints = u64::from(*nodes) + u64::from(*clients);
     let mut cost = Cost {
         faults: faults.len(),
-        kinds: 0,
         nodes: *nodes,
         clients: *clients,
-        unlike: 0,
-        reach: 0,
-        work: 0,
         span: end.div_ceil(100_000_000),
-        digits: 0,
-        size: 0,
+        ..Cost::default()
     };
     cost.unlike += u64::from(rdma.failure > 0) + u64::from(rdma.unflushed > 0);
     for (name, value) in workload {

@@ -1,7 +1,7 @@
 //! Generates replacements for a fault: the same one with less effect, or another one that is easier to understand.
 
-use super::case::CALM_NETWORK;
-use seedfast_sim::{Atlas, Caches, Cut, Fault, Loss, Nanos, Network, Place, Schedule, Target};
+use super::case::{CALM_NETWORK, changed};
+use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target};
 
 /// A crash is tried after every number of outputs of a turn below this one.
 const OUTPUTS: u16 = 8;
@@ -19,10 +19,6 @@ pub(crate) fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
         }
     }
     let (nodes, endpoints) = (schedule.nodes, schedule.nodes + schedule.clients);
-    let at = |target: Target| match target {
-        Target::Node(node) => Some(node),
-        Target::Focus => None,
-    };
     match fault {
         Fault::Crash { .. } => of_crash(&mut found, fault),
         Fault::LoseDevices { target, restart_after } => {
@@ -34,7 +30,7 @@ pub(crate) fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
             found.push(Fault::Pause { target: *target, lasts: *lasts, sampled: false });
         }
         Fault::Isolate { target, clients_too, lasts } => {
-            if let Some(node) = at(*target) {
+            if let Target::Node(node) = *target {
                 for other in (0..nodes).filter(|other| *other != node) {
                     found.push(Fault::Sever { from: node, to: other, lasts: *lasts });
                     found.push(Fault::Sever { from: other, to: node, lasts: *lasts });
@@ -59,12 +55,8 @@ pub(crate) fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
             }));
         }
         Fault::DiskDegrade { target, disk, lasts } => {
-            let change = |change: &dyn Fn(&mut seedfast_sim::Disk)| {
-                let mut disk = *disk;
-                change(&mut disk);
-                Fault::DiskDegrade { target: *target, disk, lasts: *lasts }
-            };
-            found.extend(disks(disk).into_iter().map(|disk| change(&|place| *place = disk)));
+            let (target, lasts) = (*target, *lasts);
+            found.extend(disks(disk).into_iter().map(|disk| Fault::DiskDegrade { target, disk, lasts }));
         }
         Fault::Unreadable { target, device, place, lasts: Some(_) } => {
             let (target, device, place) = (*target, *device, *place);
@@ -182,11 +174,7 @@ fn of_degrade(
 /// Returns calmer networks than `network`, the calmest first.
 pub(crate) fn networks(network: &Network) -> Vec<Network> {
     let constant = |latency| Network { latency_min: latency, latency_max: latency, ..*network };
-    let no = |change: fn(&mut Network)| {
-        let mut network = *network;
-        change(&mut network);
-        network
-    };
+    let no = |change: fn(&mut Network)| changed(network, change);
     let mut found = vec![
         CALM_NETWORK,
         Network { latency_min: network.latency_min, latency_max: network.latency_min, ..CALM_NETWORK },
@@ -209,15 +197,10 @@ pub(crate) fn networks(network: &Network) -> Vec<Network> {
 
 /// Returns calmer devices than `disk`, the calmest first. Caches and the atlas stay those of the run or become the
 /// usual ones.
-pub(crate) fn disks(disk: &seedfast_sim::Disk) -> Vec<seedfast_sim::Disk> {
-    use seedfast_sim::Disk;
+pub(crate) fn disks(disk: &Disk) -> Vec<Disk> {
     let calm = super::case::calm_disk();
     let (caches, atlas) = (disk.caches, disk.atlas);
-    let no = |change: fn(&mut Disk)| {
-        let mut disk = *disk;
-        change(&mut disk);
-        disk
-    };
+    let no = |change: fn(&mut Disk)| changed(disk, change);
     let timed = |write: u64, sync: u64| Disk {
         write_min: write,
         write_max: write,

@@ -3,7 +3,7 @@
 
 use super::case::{CALM_NETWORK, Trial, calm_disk, time};
 use seedfast_core::Media;
-use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TraceReader, TurnCause};
+use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TurnCause};
 use seedfast_sim::{Clock, Disk, Fault, Network, Schedule};
 use std::collections::BTreeMap;
 
@@ -62,7 +62,7 @@ struct NodeProgress {
 fn struck(trace: &[u8]) -> BTreeMap<u32, Struck> {
     let mut found: BTreeMap<u32, Struck> = BTreeMap::new();
     let mut nodes: BTreeMap<u8, NodeProgress> = BTreeMap::new();
-    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+    for event in crate::events::read(trace) {
         if let EventKind::Fault { number, target, text } = event.what {
             found.insert(number, Struck { node: target, ..Struck::default() });
             let crashes = ["crash ", "power loss "].iter().any(|head| text.starts_with(head));
@@ -205,14 +205,18 @@ pub(crate) fn settings(case: &Trial, calm: &BTreeMap<String, u64>) -> Vec<String
     lines
 }
 
+/// Describes a range of times, unless it is always the calm time.
+fn range(name: &str, (least, most): (u64, u64), calm: u64) -> Option<String> {
+    if least != most {
+        return Some(format!("{name} {} to {}", time(least), time(most)));
+    }
+    (least != calm).then(|| format!("{name} always {}", time(least)))
+}
+
 fn of_network(network: &Network) -> Vec<String> {
     let (n, calm) = (network, CALM_NETWORK);
     let mut lines = Vec::new();
-    if n.latency_min != n.latency_max {
-        lines.push(format!("latency {} to {}", time(n.latency_min), time(n.latency_max)));
-    } else if n.latency_min != calm.latency_min {
-        lines.push(format!("latency always {}", time(n.latency_min)));
-    }
+    lines.extend(range("latency", (n.latency_min, n.latency_max), calm.latency_min));
     if n.tail > 0 {
         lines.push(format!("{} ppm up to {} later", n.tail, time(n.tail_max)));
     }
@@ -232,11 +236,6 @@ fn of_network(network: &Network) -> Vec<String> {
 fn of_disk(disk: &Disk) -> Vec<String> {
     let (d, calm) = (disk, calm_disk());
     let mut lines = Vec::new();
-    let range = |name: &str, (least, most): (u64, u64), calm: u64| match (least == most, least == calm) {
-        (true, true) => None,
-        (true, false) => Some(format!("{name} always {}", time(least))),
-        (false, _) => Some(format!("{name} {} to {}", time(least), time(most))),
-    };
     lines.extend(range("write", (d.write_min, d.write_max), calm.write_min));
     lines.extend(range("sync", (d.sync_min, d.sync_max), calm.sync_min));
     if d.stall > 0 {

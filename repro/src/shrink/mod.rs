@@ -19,9 +19,11 @@ pub(crate) use after::{ShrunkFailure, campaign, json, report};
 pub use regression::{judge_bundle, replay_bundle};
 
 use crate::bundle::Bundle;
+use crate::campaign::processors;
 use crate::cli::Shrink;
 use crate::duration::human;
 use crate::files;
+use crate::progress::Meter;
 use crate::replay;
 use crate::rerun::Subject;
 use crate::scenarios::printed;
@@ -29,7 +31,6 @@ use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 use case::{FailureKind, Trial, TrialResult, time};
 use lab::TrialRunner;
-use pace::ShrinkMeter;
 use search::{Search, SearchProgress};
 use seedfast_sim::{Fault, Outcome, Scenario, Schedule, World};
 use serde_json::{Value, json};
@@ -97,9 +98,8 @@ pub(crate) fn shrink_case(
 ) -> Result<Shrunk, ShrinkError> {
     let began = Instant::now();
     let (seed, before) = (case.seed, case.plan.schedule.clone());
-    let plan = case.plan.clone();
-    let ran = replay::guarded(means.watchdog, move || record(scenario, &Trial { seed, plan }))?;
-    let Some(ran) = ran else {
+    let first = case.clone();
+    let Some(ran) = replay::guarded(means.watchdog, move || record(scenario, &first))? else {
         let name = scenario.name();
         return Err(ShrinkError::UserError(UserError::new(format!(
             "seed {seed} of scenario `{name}` takes longer than {:?}; find the loop with replay --until, or \
@@ -164,20 +164,20 @@ pub(crate) fn shrink(
     if let Some(bundle) = &case.bundle {
         replay::warn(bundle, console);
     }
-    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
     let means = ShrinkResources {
         jobs: options.jobs.map_or_else(processors, usize::from),
         limit: options.limit,
         watchdog: options.watchdog,
     };
     let (scenario, seed) = (case.scenario, case.seed);
-    let mut pace = ShrinkMeter::new(console.live, options.limit);
+    let (mut meter, began) = (Meter::spinner(console.live), Instant::now());
     let result = shrink_case(scenario, Trial { seed, plan: case.plan }, means, &mut |standing| {
-        if let Some(line) = pace.show(standing) {
+        let elapsed = began.elapsed();
+        if let Some(line) = meter.show_text(elapsed, pace::describe(standing, elapsed, options.limit)) {
             console.note(&line);
         }
     });
-    pace.clear();
+    meter.clear();
     let name = scenario.name();
     let shrunk = match result {
         Ok(shrunk) => shrunk,
@@ -219,8 +219,7 @@ pub(crate) fn shrink(
 impl Shrunk {
     /// Returns the default file name of the small bundle, which contains the original seed.
     pub(crate) fn file_name(&self) -> String {
-        let first = Bundle { seed: self.seed, ..self.bundle.clone() }.file_name();
-        format!("{}-shrunk.repro", first.trim_end_matches(".repro"))
+        format!("{}-shrunk.repro", crate::bundle::file_stem(self.scenario, self.seed))
     }
 
     /// Returns the small bundle as text. It begins with a description of the faults, so that readers need not convert

@@ -1,6 +1,6 @@
 //! Finds every number of a plan that can be made simpler, and the simpler numbers to try.
 
-use super::case::{CALM_NETWORK, calm_disk, digits};
+use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits};
 use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place, Plan, Schedule};
 use std::collections::BTreeMap;
 
@@ -21,9 +21,7 @@ impl Knob {
 
     /// Returns the plan with another value for this number.
     pub(crate) fn with(&self, plan: &Plan, value: u64) -> Plan {
-        let mut plan = plan.clone();
-        (self.set)(&mut plan, value);
-        plan
+        changed(plan, |plan| (self.set)(plan, value))
     }
 }
 
@@ -118,6 +116,27 @@ fn ppm<T: 'static>(
     }));
 }
 
+/// Adds the bounds of a range of times: as one number if they are equal, and otherwise each to approach the other.
+fn range<T: 'static>(
+    knobs: &mut Vec<Knob>,
+    of: impl Fn(&mut Plan) -> Option<&mut T> + Copy + 'static,
+    (least, most): (u64, u64),
+    calm: u64,
+    [lower, upper]: [Reach<T>; 2],
+) {
+    if least == most {
+        knobs.push(Knob::new(least, calm, move |plan, value| {
+            if let Some(part) = of(plan) {
+                *lower(part) = value;
+                *upper(part) = value;
+            }
+        }));
+    } else {
+        field(knobs, of, (most, least), upper);
+        field(knobs, of, (least, most), lower);
+    }
+}
+
 fn of_network(
     knobs: &mut Vec<Knob>,
     network: &Network,
@@ -131,20 +150,12 @@ fn of_network(
     ppm(knobs, of, n.tail, |n| &mut n.tail);
     field(knobs, of, (n.tail_max, 0), |n| &mut n.tail_max);
     field(knobs, of, (n.throttle, 0), |n| &mut n.throttle);
-    if n.latency_min == n.latency_max {
-        knobs.push(Knob::new(n.latency_min, CALM_NETWORK.latency_min, move |plan, value| {
-            if let Some(network) = of(plan) {
-                (network.latency_min, network.latency_max) = (value, value);
-            }
-        }));
-    } else {
-        field(knobs, of, (n.latency_max, n.latency_min), |n| &mut n.latency_max);
-        field(knobs, of, (n.latency_min, n.latency_max), |n| &mut n.latency_min);
-    }
+    let calm = CALM_NETWORK.latency_min;
+    range(knobs, of, (n.latency_min, n.latency_max), calm, [|n| &mut n.latency_min, |n| &mut n.latency_max]);
 }
 
 fn of_disk(knobs: &mut Vec<Knob>, disk: &Disk, of: impl Fn(&mut Plan) -> Option<&mut Disk> + Copy + 'static) {
-    let (d, calm) = (disk, calm_disk());
+    let d = disk;
     ppm(knobs, of, d.stall, |d| &mut d.stall);
     ppm(knobs, of, d.sync_failure, |d| &mut d.sync_failure);
     ppm(knobs, of, d.write_error, |d| &mut d.write_error);
@@ -153,26 +164,8 @@ fn of_disk(knobs: &mut Vec<Knob>, disk: &Disk, of: impl Fn(&mut Plan) -> Option<
     ppm(knobs, of, d.lost_write, |d| &mut d.lost_write);
     ppm(knobs, of, d.misdirected, |d| &mut d.misdirected);
     field(knobs, of, (d.stall_max, 0), |d| &mut d.stall_max);
-    if d.write_min == d.write_max {
-        knobs.push(Knob::new(d.write_min, calm.write_min, move |plan, value| {
-            if let Some(disk) = of(plan) {
-                (disk.write_min, disk.write_max) = (value, value);
-            }
-        }));
-    } else {
-        field(knobs, of, (d.write_max, d.write_min), |d| &mut d.write_max);
-        field(knobs, of, (d.write_min, d.write_max), |d| &mut d.write_min);
-    }
-    if d.sync_min == d.sync_max {
-        knobs.push(Knob::new(d.sync_min, calm.sync_min, move |plan, value| {
-            if let Some(disk) = of(plan) {
-                (disk.sync_min, disk.sync_max) = (value, value);
-            }
-        }));
-    } else {
-        field(knobs, of, (d.sync_max, d.sync_min), |d| &mut d.sync_max);
-        field(knobs, of, (d.sync_min, d.sync_max), |d| &mut d.sync_min);
-    }
+    range(knobs, of, (d.write_min, d.write_max), WRITE, [|d| &mut d.write_min, |d| &mut d.write_max]);
+    range(knobs, of, (d.sync_min, d.sync_max), SYNC, [|d| &mut d.sync_min, |d| &mut d.sync_max]);
 }
 
 /// Returns a number with the sign of another one.

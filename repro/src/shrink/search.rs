@@ -9,7 +9,7 @@
 //! and draws for events at other times are different. So when no simpler plan breaks under the case's own seed, the
 //! same plans are tried under a few [`NEIGHBOURS`]: the workload and the faults stay as planned, only the draws differ.
 
-use super::case::{Cost, Trial, TrialResult, cost};
+use super::case::{Cost, Trial, TrialResult, changed, cost};
 use super::lab::TrialRunner;
 use super::{cast, faults, numbers};
 use crate::user_error::UserError;
@@ -61,8 +61,6 @@ enum Then {
     Again,
 }
 
-type Candidates<'c> = Box<dyn Fn(&Trial) -> Vec<Plan> + 'c>;
-
 impl<'a> Search<'a> {
     /// Creates a search that begins with a case of which a run showed `seen`.
     pub(crate) fn new(
@@ -97,37 +95,36 @@ impl<'a> Search<'a> {
     fn round(&mut self) -> Result<(), UserError> {
         self.settle()?;
         self.fewer_faults()?;
-        self.pass(Then::Again, true, Box::new(|case| cast::without_nodes(&case.plan)))?;
-        self.pass(Then::Again, true, Box::new(|case| cast::without_clients(&case.plan)))?;
-        self.pass(Then::Again, true, Box::new(|case| calmer(&case.plan)))?;
+        self.pass(Then::Again, true, cast::without_nodes)?;
+        self.pass(Then::Again, true, cast::without_clients)?;
+        self.pass(Then::Again, true, calmer)?;
         let calm = self.calm.clone();
-        self.pass(Then::Stay, true, Box::new(move |case| calmer_work(&case.plan, &calm)))?;
-        self.pass(Then::Stay, true, Box::new(|case| simpler_faults(&case.plan)))?;
-        self.pass(Then::Stay, false, Box::new(|case| earlier(&case.plan)))?;
-        let calm = self.calm.clone();
-        self.pass(Then::Stay, false, Box::new(move |case| rounder(&case.plan, &calm)))
+        self.pass(Then::Stay, true, |plan| calmer_work(plan, &calm))?;
+        self.pass(Then::Stay, true, simpler_faults)?;
+        self.pass(Then::Stay, false, earlier)?;
+        self.pass(Then::Stay, false, |plan| rounder(plan, &calm))
     }
 
     /// Removes faults: all, halves, quarters and so on, each one, and each pair. Then merges faults.
     fn fewer_faults(&mut self) -> Result<(), UserError> {
         let mut size = self.case.plan.schedule.faults.len();
         while size > 1 {
-            self.pass(Then::Stay, true, Box::new(move |case| without_chunks(&case.plan, size)))?;
+            self.pass(Then::Stay, true, |plan| without_chunks(plan, size))?;
             size = size.min(self.case.plan.schedule.faults.len()) / 2;
         }
-        self.pass(Then::Again, true, Box::new(|case| without_chunks(&case.plan, 1)))?;
-        self.pass(Then::Again, true, Box::new(|case| without_pairs(&case.plan)))?;
-        self.pass(Then::Again, true, Box::new(|case| with_merged(&case.plan)))?;
-        self.pass(Then::Again, true, Box::new(|case| with_gathered(&case.plan)))
+        self.pass(Then::Again, true, |plan| without_chunks(plan, 1))?;
+        self.pass(Then::Again, true, without_pairs)?;
+        self.pass(Then::Again, true, with_merged)?;
+        self.pass(Then::Again, true, with_gathered)
     }
 
     /// Tries the plans that `make` returns for the case and takes the first that breaks, and repeats this until none
     /// breaks. A `large` change may break at another time, and is also tried under neighbouring seeds in the deep
     /// rounds.
-    fn pass(&mut self, then: Then, large: bool, make: Candidates<'_>) -> Result<(), UserError> {
+    fn pass(&mut self, then: Then, large: bool, make: impl Fn(&Plan) -> Vec<Plan>) -> Result<(), UserError> {
         let mut from = 0;
         loop {
-            let Some(index) = self.step(&make(&self.case), from, large)? else { return Ok(()) };
+            let Some(index) = self.step(&make(&self.case.plan), from, large)? else { return Ok(()) };
             self.settle()?;
             from = if then == Then::Stay { index } else { 0 };
         }
@@ -200,11 +197,8 @@ fn standing(case: &Trial, seen: &TrialResult) -> SearchProgress {
 /// Returns the plans without each group of `size` consecutive faults.
 fn without_chunks(plan: &Plan, size: usize) -> Vec<Plan> {
     let count = plan.schedule.faults.len();
-    let without = |from: usize| {
-        let mut plan = plan.clone();
-        plan.schedule.faults.drain(from..(from + size).min(count));
-        plan
-    };
+    let without =
+        |from: usize| changed(plan, |plan| drop(plan.schedule.faults.drain(from..(from + size).min(count))));
     (0..count).step_by(size).map(without).collect()
 }
 
@@ -269,11 +263,7 @@ fn with_merged(plan: &Plan) -> Vec<Plan> {
 
 /// Returns the plans with a calmer environment: network, devices, bursts, clocks.
 fn calmer(plan: &Plan) -> Vec<Plan> {
-    let with = |change: &dyn Fn(&mut Plan)| {
-        let mut plan = plan.clone();
-        change(&mut plan);
-        plan
-    };
+    let with = |change: &dyn Fn(&mut Plan)| changed(plan, change);
     let schedule = &plan.schedule;
     let mut found = vec![with(&|plan| {
         let schedule = &mut plan.schedule;
@@ -306,12 +296,12 @@ fn calmer_work(plan: &Plan, calm: &BTreeMap<String, u64>) -> Vec<Plan> {
     let calm = |name: &String| calm.get(name).copied().unwrap_or_default();
     let mut all = plan.clone();
     all.workload.iter_mut().for_each(|(name, value)| *value = calm(name));
-    let one = |name: &String| {
-        let mut plan = plan.clone();
-        plan.workload.insert(name.clone(), calm(name));
-        plan
-    };
+    let one = |name: &String| with_number(plan, name, calm(name));
     std::iter::once(all).chain(plan.workload.keys().map(one)).collect()
+}
+
+fn with_number(plan: &Plan, name: &str, value: u64) -> Plan {
+    changed(plan, |plan| _ = plan.workload.insert(name.to_owned(), value))
 }
 
 /// Returns the plans with one simpler fault.
@@ -319,9 +309,7 @@ fn simpler_faults(plan: &Plan) -> Vec<Plan> {
     let mut found = Vec::new();
     for (index, timed) in plan.schedule.faults.iter().enumerate() {
         for fault in faults::variants(&timed.fault, &plan.schedule) {
-            let mut plan = plan.clone();
-            plan.schedule.faults[index].fault = fault;
-            found.push(plan);
+            found.push(changed(plan, |plan| plan.schedule.faults[index].fault = fault));
         }
     }
     found
@@ -355,12 +343,7 @@ fn rounder(plan: &Plan, calm: &BTreeMap<String, u64>) -> Vec<Plan> {
     // A number of the workload may be a bit set.
     let bits = |name: &String, value: u64| {
         let bits = (0..u64::BITS).map(|bit| 1 << bit).filter(move |bit| value & bit != 0 && *bit != value);
-        let with = |bit: u64| {
-            let mut plan = plan.clone();
-            plan.workload.insert(name.clone(), bit);
-            plan
-        };
-        bits.map(with).collect::<Vec<_>>()
+        bits.map(|bit| with_number(plan, name, bit)).collect::<Vec<_>>()
     };
     let bits = plan.workload.iter().flat_map(|(name, value)| bits(name, *value));
     let with = |knob: &numbers::Knob| -> Vec<Plan> {
