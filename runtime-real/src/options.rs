@@ -1,7 +1,17 @@
 //! Options of a runtime.
 
 use seedfast_core::time::Duration;
-use seedfast_core::transport::Limits;
+
+/// Time without a response from the other end's kernel after which an accepted stream counts as broken. While a send
+/// waits for the other end to read, it is twenty times as long.
+pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(30);
+/// The same time for a stream that this process opened. It also limits how long the other end may leave its receive
+/// buffer full. It is short because the owner of such a stream opens a new one at once, while TCP waits ever longer
+/// between retransmissions, so that the old stream would remain silent for many seconds after a network failure has
+/// ended.
+pub(crate) const OUTGOING_DEAD_AFTER: Duration = Duration::from_secs(3);
+/// How long a dropped stream may continue to send the bytes that were written to it.
+pub(crate) const LINGER: Duration = Duration::from_secs(5);
 
 /// How a single write is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,10 +34,6 @@ pub struct Options {
     pub(crate) busy: bool,
     pub(crate) durably: Option<Durably>,
     pub(crate) direct: bool,
-    pub(crate) dead_after: Duration,
-    pub(crate) outgoing_dead_after: Duration,
-    pub(crate) linger: Duration,
-    pub(crate) limits: Limits,
 }
 
 impl Default for Options {
@@ -43,10 +49,6 @@ impl Default for Options {
             busy: false,
             durably: None,
             direct: true,
-            dead_after: Duration::from_secs(30),
-            outgoing_dead_after: Duration::from_secs(3),
-            linger: Duration::from_secs(5),
-            limits: Limits::default(),
         }
     }
 }
@@ -141,38 +143,6 @@ impl Options {
     #[must_use]
     pub fn direct(mut self, direct: bool) -> Self {
         self.direct = direct;
-        self
-    }
-
-    /// Sets the time without a response from the other end's kernel after which an accepted stream counts as broken.
-    /// While a send waits for the other end to read, it is twenty times as long.
-    #[must_use]
-    pub fn dead_after(mut self, after: Duration) -> Self {
-        self.dead_after = after;
-        self
-    }
-
-    /// Sets the same time for a stream that this process opened, at least one second. It also limits how long the other
-    /// end may leave its receive buffer full. It is short because the owner of such a stream opens a new one at once,
-    /// while TCP waits ever longer between retransmissions, so that the old stream would remain silent for many seconds
-    /// after a network failure has ended.
-    #[must_use]
-    pub fn outgoing_dead_after(mut self, after: Duration) -> Self {
-        self.outgoing_dead_after = after;
-        self
-    }
-
-    /// Sets how long a dropped stream may continue to send the bytes that were written to it.
-    #[must_use]
-    pub fn linger(mut self, linger: Duration) -> Self {
-        self.linger = linger;
-        self
-    }
-
-    /// Sets the limits of the network of replicas.
-    #[must_use]
-    pub fn limits(mut self, limits: Limits) -> Self {
-        self.limits = limits;
         self
     }
 }

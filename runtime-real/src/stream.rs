@@ -8,6 +8,7 @@
 
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
+use crate::options::{DEAD_AFTER, LINGER};
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
 use seedfast_core::runtime::{Ends, Error, Stream, remember};
@@ -145,7 +146,7 @@ impl Socket {
         sending.in_flight = bytes.len() - from;
         let at_once = at_once && sending.in_flight <= SMALL;
         sending.at_once = at_once;
-        self.extend_limit(machine, sending, !at_once);
+        self.extend_limit(sending, !at_once);
         if at_once && (sending.closing || self.dropped.get()) {
             machine.ring.borrow_mut().hurry();
         }
@@ -155,10 +156,10 @@ impl Socket {
 
     /// Extends the time for which the other end may acknowledge nothing, or restores it. It is extended only while a
     /// send waits, because it also determines when an idle stream counts as broken.
-    fn extend_limit(&self, machine: &Machine, sending: &mut Sending, extended: bool) {
+    fn extend_limit(&self, sending: &mut Sending, extended: bool) {
         let Some(unread_after) = self.unread_after else { return };
         if std::mem::replace(&mut sending.extended, extended) != extended {
-            let after = if extended { unread_after } else { machine.options.dead_after };
+            let after = if extended { unread_after } else { DEAD_AFTER };
             // An error means that the stream is already gone, which reading reports.
             let _ = sys_socket::set_user_timeout(&self.tcp, after);
         }
@@ -249,7 +250,7 @@ impl Socket {
         bytes.shrink_to(LARGEST_KEPT);
         sending.spare = bytes;
         if sending.next.is_empty() {
-            self.extend_limit(machine, sending, false);
+            self.extend_limit(sending, false);
         }
         if !sending.next.is_empty() {
             let next = std::mem::replace(&mut sending.next, std::mem::take(&mut sending.spare));
@@ -400,7 +401,7 @@ impl Drop for SocketStream {
         self.machine.ring.borrow_mut().hurry();
         // The remaining bytes are sent in the background; if the other end does not accept them in time, the stream
         // is cut off.
-        let until = self.machine.monotonic() + self.machine.options.linger;
+        let until = self.machine.monotonic() + LINGER;
         let mut alarm = crate::runtime::RealAlarm::new(self.machine.clone());
         let (machine, socket) = (self.machine.clone(), self.socket.clone());
         machine.lingering.update(|count| count + 1);

@@ -26,13 +26,6 @@ macro_rules! either {
     };
 }
 
-impl RealStream {
-    /// The address of the other end, if it is still there.
-    pub fn peer_address(&self) -> Option<String> {
-        self.ends().map(|ends| ends.peer)
-    }
-}
-
 impl Stream for RealStream {
     fn poll_read(
         &mut self,
