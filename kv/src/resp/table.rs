@@ -155,40 +155,42 @@ const fn spec(verb: CommandName, name: &'static str, arity: i64, summary: &'stat
     Spec { verb, name, arity, flags, keys, group: "connection", since: "1.0.0", summary, arguments: &[] }
 }
 
-/// A command that changes keys.
-const fn write(spec: Spec, keys: (i64, i64, i64), arguments: &'static [Argument]) -> Spec {
-    Spec { flags: &["write", "denyoom", "fast"], keys, group: "string", arguments, ..spec }
-}
+impl Spec {
+    /// A command that changes keys.
+    const fn write(self, keys: (i64, i64, i64), arguments: &'static [Argument]) -> Self {
+        Spec { flags: &["write", "denyoom", "fast"], keys, group: "string", arguments, ..self }
+    }
 
-/// A command that only reads.
-const fn read(spec: Spec, keys: (i64, i64, i64), arguments: &'static [Argument]) -> Spec {
-    Spec { flags: &["readonly", "fast"], keys, group: "string", arguments, ..spec }
-}
+    /// A command that only reads.
+    const fn read(self, keys: (i64, i64, i64), arguments: &'static [Argument]) -> Self {
+        Spec { flags: &["readonly", "fast"], keys, group: "string", arguments, ..self }
+    }
 
-const fn group(spec: Spec, group: &'static str) -> Spec {
-    Spec { group, ..spec }
-}
+    const fn group(self, group: &'static str) -> Self {
+        Spec { group, ..self }
+    }
 
-const fn since(spec: Spec, since: &'static str) -> Spec {
-    Spec { since, ..spec }
-}
+    const fn since(self, since: &'static str) -> Self {
+        Spec { since, ..self }
+    }
 
-const fn taking(spec: Spec, arguments: &'static [Argument]) -> Spec {
-    Spec { arguments, ..spec }
-}
+    const fn taking(self, arguments: &'static [Argument]) -> Self {
+        Spec { arguments, ..self }
+    }
 
-/// Marks a command for operators and client libraries.
-const fn about(spec: Spec, group: &'static str, arguments: &'static [Argument]) -> Spec {
-    Spec { flags: &["admin", "loading", "stale"], group, arguments, ..spec }
-}
+    /// Marks a command for operators and client libraries.
+    const fn about(self, group: &'static str, arguments: &'static [Argument]) -> Self {
+        Spec { flags: &["admin", "loading", "stale"], group, arguments, ..self }
+    }
 
-const fn transaction(spec: Spec, since: &'static str) -> Spec {
-    Spec { flags: &["noscript", "loading", "stale", "fast"], group: "transactions", since, ..spec }
-}
+    const fn transaction(self, keys: (i64, i64, i64)) -> Self {
+        Spec { flags: &["noscript", "loading", "stale", "fast"], keys, group: "transactions", ..self }
+    }
 
-/// A command that changes when a key expires.
-const fn expire(spec: Spec, since: &'static str, arguments: &'static [Argument]) -> Spec {
-    Spec { flags: &["write", "fast"], keys: ONE, group: "generic", since, arguments, ..spec }
+    /// A command that changes when a key expires.
+    const fn expire(self, arguments: &'static [Argument]) -> Self {
+        Spec { flags: &["write", "fast"], keys: ONE, group: "generic", arguments, ..self }
+    }
 }
 
 const NONE: (i64, i64, i64) = (0, 0, 0);
@@ -197,9 +199,8 @@ const ALL: (i64, i64, i64) = (1, -1, 1);
 
 /// Every command, the most frequent ones first.
 pub const COMMANDS: [Spec; 52] = [
-    read(spec(Get, "get", 2, "Returns the string at a key."), ONE, &[KEY]),
-    write(
-        spec(Set, "set", -3, "Sets a key to a string, optionally under a condition."),
+    spec(Get, "get", 2, "Returns the string at a key.").read(ONE, &[KEY]),
+    spec(Set, "set", -3, "Sets a key to a string, optionally under a condition.").write(
         ONE,
         &[
             KEY,
@@ -209,185 +210,110 @@ pub const COMMANDS: [Spec; 52] = [
             optional(Argument { inner: &EXPIRATION, ..argument("expiration", "oneof") }),
         ],
     ),
-    write(spec(Incr, "incr", 2, "Adds one to the integer at a key."), ONE, &[KEY]),
-    read(spec(Mget, "mget", -2, "Returns the strings at several keys."), ALL, &[several(KEY)]),
-    write(
-        since(spec(Mset, "mset", -3, "Sets several keys to strings atomically."), "1.0.1"),
-        (1, -1, 2),
-        &[several(Argument { inner: &PAIR, ..argument("data", "block") })],
-    ),
-    group(write(spec(Del, "del", -2, "Removes keys."), ALL, &[several(KEY)]), "generic"),
-    group(read(spec(Exists, "exists", -2, "Counts the keys that exist."), ALL, &[several(KEY)]), "generic"),
-    write(spec(Decr, "decr", 2, "Subtracts one from the integer at a key."), ONE, &[KEY]),
-    write(
-        spec(IncrBy, "incrby", 3, "Adds to the integer at a key."),
-        ONE,
-        &[KEY, argument("increment", "integer")],
-    ),
-    write(
-        spec(DecrBy, "decrby", 3, "Subtracts from the integer at a key."),
-        ONE,
-        &[KEY, argument("decrement", "integer")],
-    ),
-    write(since(spec(Append, "append", 3, "Appends to the string at a key."), "2.0.0"), ONE, &PAIR),
-    read(since(spec(StrLen, "strlen", 2, "Returns the length of a string."), "2.2.0"), ONE, &[KEY]),
-    group(
-        write(
-            spec(RPush, "rpush", -3, "Appends elements to a list."),
-            ONE,
-            &[KEY, several(argument("element", "string"))],
-        ),
-        "list",
-    ),
-    group(
-        read(
-            spec(LRange, "lrange", 4, "Returns a range of a list's elements."),
-            ONE,
-            &[KEY, argument("start", "integer"), argument("stop", "integer")],
-        ),
-        "list",
-    ),
-    group(read(spec(LLen, "llen", 2, "Returns the length of a list."), ONE, &[KEY]), "list"),
-    group(read(spec(DbSize, "dbsize", 1, "Returns the number of keys."), NONE, &[]), "server"),
-    taking(
-        spec(Ping, "ping", -1, "Returns PONG or the message, without contacting the other replicas."),
-        &[optional(argument("message", "string"))],
-    ),
-    taking(spec(Echo, "echo", 2, "Returns its argument."), &[argument("message", "string")]),
-    taking(
-        since(
-            spec(Hello, "hello", -1, "Selects the protocol version and returns the server's properties."),
-            "6.0.0",
-        ),
-        &HELLO,
-    ),
-    taking(
-        spec(Auth, "auth", -2, "Authenticates the connection. The only user is `default`."),
-        &[optional(argument("username", "string")), argument("password", "string")],
-    ),
-    about(
-        since(spec(Client, "client", -2, "Lists connections, and sets this connection's name."), "2.4.0"),
-        "connection",
-        &SUBCOMMAND,
-    ),
-    about(
-        since(spec(Command, "command", -1, "Returns information about commands."), "2.8.13"),
-        "server",
-        &[optional(SUBCOMMAND[0]), SUBCOMMAND[1]],
-    ),
-    about(
-        since(spec(Config, "config", -2, "Returns settings; none can be changed at run time."), "2.0.0"),
-        "server",
-        &SUBCOMMAND,
-    ),
-    about(
-        spec(Info, "info", -1, "Returns this node's status and statistics."),
-        "server",
-        &[optional(several(argument("section", "string")))],
-    ),
-    about(
-        since(spec(Cluster, "cluster", -2, "Returns the cluster's nodes, slots and leader."), "3.0.0"),
-        "cluster",
-        &SUBCOMMAND,
-    ),
-    taking(spec(Select, "select", 2, "Selects database 0, the only one."), &[argument("index", "integer")]),
-    group(
-        taking(
-            since(
-                spec(Wait, "wait", 3, "Returns the number of other replicas that have the preceding writes."),
-                "3.0.0",
-            ),
-            &[argument("numreplicas", "integer"), argument("timeout", "integer")],
-        ),
-        "generic",
-    ),
+    spec(Incr, "incr", 2, "Adds one to the integer at a key.").write(ONE, &[KEY]),
+    spec(Mget, "mget", -2, "Returns the strings at several keys.").read(ALL, &[several(KEY)]),
+    spec(Mset, "mset", -3, "Sets several keys to strings atomically.")
+        .write((1, -1, 2), &[several(Argument { inner: &PAIR, ..argument("data", "block") })])
+        .since("1.0.1"),
+    spec(Del, "del", -2, "Removes keys.").write(ALL, &[several(KEY)]).group("generic"),
+    spec(Exists, "exists", -2, "Counts the keys that exist.").read(ALL, &[several(KEY)]).group("generic"),
+    spec(Decr, "decr", 2, "Subtracts one from the integer at a key.").write(ONE, &[KEY]),
+    spec(IncrBy, "incrby", 3, "Adds to the integer at a key.")
+        .write(ONE, &[KEY, argument("increment", "integer")]),
+    spec(DecrBy, "decrby", 3, "Subtracts from the integer at a key.")
+        .write(ONE, &[KEY, argument("decrement", "integer")]),
+    spec(Append, "append", 3, "Appends to the string at a key.").write(ONE, &PAIR).since("2.0.0"),
+    spec(StrLen, "strlen", 2, "Returns the length of a string.").read(ONE, &[KEY]).since("2.2.0"),
+    spec(RPush, "rpush", -3, "Appends elements to a list.")
+        .write(ONE, &[KEY, several(argument("element", "string"))])
+        .group("list"),
+    spec(LRange, "lrange", 4, "Returns a range of a list's elements.")
+        .read(ONE, &[KEY, argument("start", "integer"), argument("stop", "integer")])
+        .group("list"),
+    spec(LLen, "llen", 2, "Returns the length of a list.").read(ONE, &[KEY]).group("list"),
+    spec(DbSize, "dbsize", 1, "Returns the number of keys.").read(NONE, &[]).group("server"),
+    spec(Ping, "ping", -1, "Returns PONG or the message, without contacting the other replicas.")
+        .taking(&[optional(argument("message", "string"))]),
+    spec(Echo, "echo", 2, "Returns its argument.").taking(&[argument("message", "string")]),
+    spec(Hello, "hello", -1, "Selects the protocol version and returns the server's properties.")
+        .taking(&HELLO)
+        .since("6.0.0"),
+    spec(Auth, "auth", -2, "Authenticates the connection. The only user is `default`.")
+        .taking(&[optional(argument("username", "string")), argument("password", "string")]),
+    spec(Client, "client", -2, "Lists connections, and sets this connection's name.")
+        .about("connection", &SUBCOMMAND)
+        .since("2.4.0"),
+    spec(Command, "command", -1, "Returns information about commands.")
+        .about("server", &[optional(SUBCOMMAND[0]), SUBCOMMAND[1]])
+        .since("2.8.13"),
+    spec(Config, "config", -2, "Returns settings; none can be changed at run time.")
+        .about("server", &SUBCOMMAND)
+        .since("2.0.0"),
+    spec(Info, "info", -1, "Returns this node's status and statistics.")
+        .about("server", &[optional(several(argument("section", "string")))]),
+    spec(Cluster, "cluster", -2, "Returns the cluster's nodes, slots and leader.")
+        .about("cluster", &SUBCOMMAND)
+        .since("3.0.0"),
+    spec(Select, "select", 2, "Selects database 0, the only one.").taking(&[argument("index", "integer")]),
+    spec(Wait, "wait", 3, "Returns the number of other replicas that have the preceding writes.")
+        .taking(&[argument("numreplicas", "integer"), argument("timeout", "integer")])
+        .group("generic")
+        .since("3.0.0"),
     spec(Quit, "quit", -1, "Closes the connection after all pending replies."),
-    since(spec(Reset, "reset", 1, "Resets the connection to its initial state."), "6.2.0"),
-    group(
-        since(
-            spec(
-                ReadOnly,
-                "readonly",
-                1,
-                "Lets a follower serve the reads of this connection, if the cluster uses leases.",
-            ),
-            "3.0.0",
-        ),
-        "cluster",
-    ),
-    group(since(spec(ReadWrite, "readwrite", 1, "Ends the effect of READONLY."), "3.0.0"), "cluster"),
-    group(since(spec(Asking, "asking", 1, "Does nothing: slots never migrate."), "3.0.0"), "cluster"),
-    about(spec(Seedfast, "seedfast", -2, "Provides operator commands for this node."), "server", &SUBCOMMAND),
-    write(spec(SetNx, "setnx", 3, "Sets a key to a string if the key does not exist."), ONE, &PAIR),
-    write(spec(GetSet, "getset", 3, "Sets a key to a string and returns the previous one."), ONE, &PAIR),
-    write(
-        since(spec(GetDel, "getdel", 2, "Returns the string at a key and deletes the key."), "6.2.0"),
-        ONE,
-        &[KEY],
-    ),
-    group(
-        write(since(spec(Unlink, "unlink", -2, "Removes keys."), "4.0.0"), ALL, &[several(KEY)]),
-        "generic",
-    ),
-    group(read(spec(Type, "type", 2, "Returns the type of the value at a key."), ONE, &[KEY]), "generic"),
-    write(
-        since(spec(SetEx, "setex", 4, "Sets a key to a string that expires, in seconds."), "2.0.0"),
-        ONE,
-        &[KEY, SECONDS, VALUE],
-    ),
-    write(
-        since(spec(PSetEx, "psetex", 4, "Sets a key to a string that expires, in milliseconds."), "2.6.0"),
-        ONE,
-        &[KEY, MILLISECONDS, VALUE],
-    ),
-    expire(
-        spec(Expire, "expire", -3, "Lets a key expire after a number of seconds."),
-        "1.0.0",
-        &[KEY, SECONDS, EXPIRE_IF],
-    ),
-    expire(
-        spec(PExpire, "pexpire", -3, "Lets a key expire after a number of milliseconds."),
-        "2.6.0",
-        &[KEY, MILLISECONDS, EXPIRE_IF],
-    ),
-    expire(
-        spec(ExpireAt, "expireat", -3, "Lets a key expire at a time in seconds."),
-        "1.2.0",
-        &[KEY, UNIX_SECONDS, EXPIRE_IF],
-    ),
-    expire(
-        spec(PExpireAt, "pexpireat", -3, "Lets a key expire at a time in milliseconds."),
-        "2.6.0",
-        &[KEY, UNIX_MILLISECONDS, EXPIRE_IF],
-    ),
-    expire(spec(Persist, "persist", 2, "Keeps a key from expiring."), "2.2.0", &[KEY]),
-    group(
-        read(since(spec(Ttl, "ttl", 2, "Returns the seconds until a key expires."), "1.0.0"), ONE, &[KEY]),
-        "generic",
-    ),
-    group(
-        read(
-            since(spec(PTtl, "pttl", 2, "Returns the milliseconds until a key expires."), "2.6.0"),
-            ONE,
-            &[KEY],
-        ),
-        "generic",
-    ),
-    transaction(
-        spec(Multi, "multi", 1, "Starts a transaction: the commands that follow are queued."),
-        "1.2.0",
-    ),
-    transaction(spec(Exec, "exec", 1, "Executes the queued commands atomically."), "1.2.0"),
-    transaction(spec(Discard, "discard", 1, "Discards the queued commands and the watched keys."), "2.0.0"),
-    Spec {
-        keys: ALL,
-        arguments: &[several(KEY)],
-        ..transaction(
-            spec(Watch, "watch", -2, "Makes the next transaction conditional on keys being unchanged."),
-            "2.2.0",
-        )
-    },
-    transaction(spec(Unwatch, "unwatch", 1, "Discards the watched keys."), "2.2.0"),
+    spec(Reset, "reset", 1, "Resets the connection to its initial state.").since("6.2.0"),
+    spec(
+        ReadOnly,
+        "readonly",
+        1,
+        "Lets a follower serve the reads of this connection, if the cluster uses leases.",
+    )
+    .group("cluster")
+    .since("3.0.0"),
+    spec(ReadWrite, "readwrite", 1, "Ends the effect of READONLY.").group("cluster").since("3.0.0"),
+    spec(Asking, "asking", 1, "Does nothing: slots never migrate.").group("cluster").since("3.0.0"),
+    spec(Seedfast, "seedfast", -2, "Provides operator commands for this node.").about("server", &SUBCOMMAND),
+    spec(SetNx, "setnx", 3, "Sets a key to a string if the key does not exist.").write(ONE, &PAIR),
+    spec(GetSet, "getset", 3, "Sets a key to a string and returns the previous one.").write(ONE, &PAIR),
+    spec(GetDel, "getdel", 2, "Returns the string at a key and deletes the key.")
+        .write(ONE, &[KEY])
+        .since("6.2.0"),
+    spec(Unlink, "unlink", -2, "Removes keys.").write(ALL, &[several(KEY)]).group("generic").since("4.0.0"),
+    spec(Type, "type", 2, "Returns the type of the value at a key.").read(ONE, &[KEY]).group("generic"),
+    spec(SetEx, "setex", 4, "Sets a key to a string that expires, in seconds.")
+        .write(ONE, &[KEY, SECONDS, VALUE])
+        .since("2.0.0"),
+    spec(PSetEx, "psetex", 4, "Sets a key to a string that expires, in milliseconds.")
+        .write(ONE, &[KEY, MILLISECONDS, VALUE])
+        .since("2.6.0"),
+    spec(Expire, "expire", -3, "Lets a key expire after a number of seconds.")
+        .expire(&[KEY, SECONDS, EXPIRE_IF]),
+    spec(PExpire, "pexpire", -3, "Lets a key expire after a number of milliseconds.")
+        .expire(&[KEY, MILLISECONDS, EXPIRE_IF])
+        .since("2.6.0"),
+    spec(ExpireAt, "expireat", -3, "Lets a key expire at a time in seconds.")
+        .expire(&[KEY, UNIX_SECONDS, EXPIRE_IF])
+        .since("1.2.0"),
+    spec(PExpireAt, "pexpireat", -3, "Lets a key expire at a time in milliseconds.")
+        .expire(&[KEY, UNIX_MILLISECONDS, EXPIRE_IF])
+        .since("2.6.0"),
+    spec(Persist, "persist", 2, "Keeps a key from expiring.").expire(&[KEY]).since("2.2.0"),
+    spec(Ttl, "ttl", 2, "Returns the seconds until a key expires.").read(ONE, &[KEY]).group("generic"),
+    spec(PTtl, "pttl", 2, "Returns the milliseconds until a key expires.")
+        .read(ONE, &[KEY])
+        .group("generic")
+        .since("2.6.0"),
+    spec(Multi, "multi", 1, "Starts a transaction: the commands that follow are queued.")
+        .transaction(NONE)
+        .since("1.2.0"),
+    spec(Exec, "exec", 1, "Executes the queued commands atomically.").transaction(NONE).since("1.2.0"),
+    spec(Discard, "discard", 1, "Discards the queued commands and the watched keys.")
+        .transaction(NONE)
+        .since("2.0.0"),
+    spec(Watch, "watch", -2, "Makes the next transaction conditional on keys being unchanged.")
+        .transaction(ALL)
+        .taking(&[several(KEY)])
+        .since("2.2.0"),
+    spec(Unwatch, "unwatch", 1, "Discards the watched keys.").transaction(NONE).since("2.2.0"),
 ];
 
 /// Returns the command with this name, ignoring case.
