@@ -1,5 +1,6 @@
 //! Encodes a command as a client's request: the inverse of [`translate`](super::translate).
 
+use super::write::{ReplyWriter, RespVersion};
 use crate::command::{Command, Condition};
 use crate::expiry::{ExpireIf, Expiry};
 use crate::integer::Decimal;
@@ -7,8 +8,10 @@ use alloc::vec::Vec;
 
 /// Appends an array of byte strings.
 pub fn words(words: &[&[u8]], out: &mut Vec<u8>) {
-    head(words.len(), out);
-    words.iter().for_each(|word| bulk(word, out));
+    // A request has the same form as a reply that is an array of byte strings.
+    let mut out = ReplyWriter::new(out, RespVersion::Resp2);
+    out.array(words.len());
+    words.iter().for_each(|word| out.bulk(word));
 }
 
 /// Appends the request that a node translates into `command`. An incomplete pair of a multi-set is left out. A
@@ -55,22 +58,19 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
         }
         Command::TimeToLive { key, in_seconds: true } => words(&[b"TTL", key], out),
         Command::TimeToLive { key, in_seconds: false } => words(&[b"PTTL", key], out),
-        Command::Delete { keys } => several(b"DEL", &[], keys.iter(), keys.len(), out),
-        Command::Exists { keys } => several(b"EXISTS", &[], keys.iter(), keys.len(), out),
+        Command::Delete { keys } => several(&[b"DEL"], keys.iter(), out),
+        Command::Exists { keys } => several(&[b"EXISTS"], keys.iter(), out),
         Command::IncrementBy { key, by } => words(&[b"INCRBY", key, number(by).as_bytes()], out),
         Command::Append { key, suffix } => words(&[b"APPEND", key, suffix], out),
         Command::StringLength { key } => words(&[b"STRLEN", key], out),
-        Command::PushRight { key, elements } => {
-            several(b"RPUSH", &[key], elements.iter(), elements.len(), out);
-        }
+        Command::PushRight { key, elements } => several(&[b"RPUSH", key], elements.iter(), out),
         Command::ListRange { key, start, stop } => {
             words(&[b"LRANGE", key, number(start).as_bytes(), number(stop).as_bytes()], out);
         }
         Command::ListLength { key } => words(&[b"LLEN", key], out),
-        Command::MultiGet { keys } => several(b"MGET", &[], keys.iter(), keys.len(), out),
+        Command::MultiGet { keys } => several(&[b"MGET"], keys.iter(), out),
         Command::MultiSet { pairs } => {
-            let flat = pairs.pairs().flat_map(|(key, value)| [key, value]);
-            several(b"MSET", &[], flat, pairs.len() / 2 * 2, out);
+            several(&[b"MSET"], pairs.pairs().flat_map(|(key, value)| [key, value]), out);
         }
         Command::Count => words(&[b"DBSIZE"], out),
         Command::Take { key } => words(&[b"GETDEL", key], out),
@@ -88,33 +88,8 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
     }
 }
 
-fn several<'a>(
-    name: &[u8],
-    first: &[&[u8]],
-    rest: impl Iterator<Item = &'a [u8]>,
-    count: usize,
-    out: &mut Vec<u8>,
-) {
-    head(1 + first.len() + count, out);
-    bulk(name, out);
-    first.iter().for_each(|word| bulk(word, out));
-    rest.for_each(|word| bulk(word, out));
-}
-
-fn head(count: usize, out: &mut Vec<u8>) {
-    line(b'*', count, out);
-}
-
-fn bulk(word: &[u8], out: &mut Vec<u8>) {
-    line(b'$', word.len(), out);
-    out.extend_from_slice(word);
-    out.extend_from_slice(b"\r\n");
-}
-
-fn line(kind: u8, count: usize, out: &mut Vec<u8>) {
-    out.push(kind);
-    out.extend_from_slice(Decimal::new(count as i64).as_bytes());
-    out.extend_from_slice(b"\r\n");
+fn several<'a>(first: &[&'a [u8]], rest: impl Iterator<Item = &'a [u8]>, out: &mut Vec<u8>) {
+    words(&first.iter().copied().chain(rest).collect::<Vec<_>>(), out);
 }
 
 #[cfg(test)]

@@ -30,11 +30,6 @@ impl<'a> ReplyWriter<'a> {
         ReplyWriter { out, version }
     }
 
-    /// Returns the protocol version.
-    pub fn version(&self) -> RespVersion {
-        self.version
-    }
-
     /// Writes `+OK`.
     #[inline]
     pub fn ok(&mut self) {

@@ -33,7 +33,7 @@ pub async fn serve<S: Stream>(service: RespService, mut stream: S) {
     let reply = match end {
         Some(end) => answer(&request[..end], &service),
         None => {
-            HttpResponse::refused("431 Request Header Fields Too Large", "the request is longer than 8 KiB")
+            HttpResponse::plain("431 Request Header Fields Too Large", "the request is longer than 8 KiB")
         }
     };
     let mut bytes = String::new();
@@ -71,14 +71,10 @@ impl HttpResponse {
     fn plain(status: &'static str, text: &str) -> Self {
         HttpResponse { status, kind: PLAIN, body: [text, "\n"].concat(), head_only: false }
     }
-
-    fn refused(status: &'static str, why: &str) -> Self {
-        HttpResponse::plain(status, why)
-    }
 }
 
 fn answer(head: &[u8], service: &RespService) -> HttpResponse {
-    let malformed = || HttpResponse::refused("400 Bad Request", "that is no HTTP/1.1 request");
+    let malformed = || HttpResponse::plain("400 Bad Request", "that is no HTTP/1.1 request");
     let Ok(head) = core::str::from_utf8(head) else { return malformed() };
     let mut lines = head.split("\r\n");
     let mut line = lines.next().unwrap_or_default().split(' ');
@@ -100,10 +96,10 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
         "HTTP/1.1" if hosts == 1 => {}
         "HTTP/1.0" if hosts <= 1 => {}
         "HTTP/1.0" | "HTTP/1.1" => return malformed(),
-        _ => return HttpResponse::refused("505 HTTP Version Not Supported", "only HTTP/1.1 is spoken here"),
+        _ => return HttpResponse::plain("505 HTTP Version Not Supported", "only HTTP/1.1 is spoken here"),
     }
     if !["GET", "HEAD"].contains(&method) {
-        return HttpResponse::refused("405 Method Not Allowed", "only GET and HEAD are answered here");
+        return HttpResponse::plain("405 Method Not Allowed", "only GET and HEAD are answered here");
     }
     let path = target.split('?').next().unwrap_or_default();
     let reply = match path {
@@ -118,7 +114,7 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
             body: info::metrics(service),
             head_only: false,
         },
-        _ => HttpResponse::refused("404 Not Found", "there are /live, /ready and /metrics"),
+        _ => HttpResponse::plain("404 Not Found", "there are /live, /ready and /metrics"),
     };
     HttpResponse { head_only: method == "HEAD", ..reply }
 }
