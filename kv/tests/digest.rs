@@ -2,22 +2,10 @@
 
 mod common;
 
-use common::{Op, When, apply, ops, snapshot};
+use common::{Op, apply, ops, snapshot, store};
 use proptest::prelude::*;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::Store;
-
-fn store(ops: &[Op]) -> Store {
-    let mut store = Store::new();
-    ops.iter().for_each(|op| {
-        apply(&mut store, &op.encoded());
-    });
-    store
-}
-
-fn set(key: &str, value: &str) -> Op {
-    Op::Set(key.into(), value.into(), When::Always, false)
-}
 
 fn push(key: &str, elements: &[&str]) -> Op {
     Op::PushRight(key.into(), elements.iter().map(|element| element.as_bytes().to_vec()).collect())
@@ -40,26 +28,17 @@ proptest! {
         let (left, right) = (store(&left), store(&right));
         prop_assert_eq!(snapshot(&left) == snapshot(&right), left.digest() == right.digest());
     }
-
-    #[test]
-    fn the_digest_does_not_depend_on_the_history(ops in ops(40)) {
-        let history = store(&ops);
-        let mut fresh = Store::new();
-        fresh.restore(&snapshot(&history)).expect("a valid snapshot");
-        prop_assert_eq!(fresh.digest(), history.digest());
-        prop_assert_eq!(fresh.bytes(), history.bytes());
-    }
 }
 
 #[test]
 fn similar_states_have_different_digests() {
     let states = [
         vec![],
-        vec![set("a", "")],
-        vec![set("", "a")],
-        vec![set("a", "b")],
-        vec![set("b", "a")],
-        vec![set("ab", "")],
+        vec![Op::set("a", "")],
+        vec![Op::set("", "a")],
+        vec![Op::set("a", "b")],
+        vec![Op::set("b", "a")],
+        vec![Op::set("ab", "")],
         vec![push("a", &["b"])],
         vec![push("a", &[""])],
         vec![push("a", &["b", "c"])],
@@ -68,14 +47,14 @@ fn similar_states_have_different_digests() {
         vec![push("a", &["bc", ""])],
         vec![push("a", &["", "bc"])],
         vec![push("b", &["b"])],
-        vec![set("a", "1"), set("b", "2")],
-        vec![set("a", "2"), set("b", "1")],
-        vec![set("a", "1"), set("b", "1")],
-        vec![set("a", "2"), set("b", "2")],
+        vec![Op::set("a", "1"), Op::set("b", "2")],
+        vec![Op::set("a", "2"), Op::set("b", "1")],
+        vec![Op::set("a", "1"), Op::set("b", "1")],
+        vec![Op::set("a", "2"), Op::set("b", "2")],
         vec![push("a", &["1"]), push("b", &["2"])],
         vec![push("a", &["2"]), push("b", &["1"])],
-        vec![push("a", &["1"]), set("b", "1")],
-        vec![set("a", "1"), push("b", &["1"])],
+        vec![push("a", &["1"]), Op::set("b", "1")],
+        vec![Op::set("a", "1"), push("b", &["1"])],
     ];
     let digests: Vec<u64> = states.iter().map(|ops| store(ops).digest()).collect();
     for (index, digest) in digests.iter().enumerate() {
@@ -88,9 +67,9 @@ fn similar_states_have_different_digests() {
 fn digests_are_pinned() {
     let states = [
         vec![],
-        vec![set("key", "value")],
-        vec![push("key", &["one", "two"]), set("key2", &"block".repeat(1000))],
-        vec![set("key", "value"), Op::Delete(vec![b"key".to_vec()])],
+        vec![Op::set("key", "value")],
+        vec![push("key", &["one", "two"]), Op::set("key2", "block".repeat(1000))],
+        vec![Op::set("key", "value"), Op::Delete(vec![b"key".to_vec()])],
     ];
     let digests = states.map(|ops| format!("{:#018x}", store(&ops).digest()));
     assert_eq!(

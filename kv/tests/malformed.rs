@@ -3,19 +3,11 @@
 
 mod common;
 
-use common::{Op, apply, op, ops, snapshot};
+use common::{Op, apply, op, ops, snapshot, store};
 use proptest::prelude::*;
 use seedfast_core::codec::{Malformed, Write};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::{Command, Error, Limits, Reply, Store};
-
-fn store(ops: &[Op]) -> Store {
-    let mut store = Store::new();
-    ops.iter().for_each(|op| {
-        apply(&mut store, &op.encoded());
-    });
-    store
-}
 
 /// Applies `bytes` and checks that they are refused and that the state is unchanged.
 fn refused(store: &mut Store, bytes: &[u8]) {
@@ -99,7 +91,7 @@ proptest! {
         let bytes = snapshot(&original);
         let mut copy = store(&previous);
         prop_assert_eq!(copy.restore(&bytes), Ok(()));
-        prop_assert_eq!(copy.digest(), original.digest());
+        prop_assert_eq!((copy.digest(), copy.bytes()), (original.digest(), original.bytes()));
         prop_assert_eq!(snapshot(&copy), bytes);
         prop_assert!(copy.audit());
     }
@@ -185,12 +177,7 @@ fn a_snapshot_that_is_not_sorted_or_beyond_the_limits_is_refused() {
             bytes.block(b"value");
         }
         // The digest of b, set first, and a.
-        let mut copy = Store::new();
-        for key in [b"b", b"a"] {
-            let set = Op::Set(key.to_vec(), b"value".to_vec(), common::When::Always, false);
-            apply(&mut copy, &set.encoded());
-        }
-        bytes.u64(copy.digest());
+        bytes.u64(store(&[Op::set("b", "value"), Op::set("a", "value")]).digest());
         bytes
     };
     // The order of hashes puts b before a.

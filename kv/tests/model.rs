@@ -214,8 +214,7 @@ proptest! {
     fn a_query_outside_the_log_has_the_same_reply_and_a_command_is_refused(
         ops in ops(20), last in op()
     ) {
-        let mut store = Store::new();
-        ops.iter().for_each(|op| { apply(&mut store, &op.encoded()); });
+        let mut store = common::store(&ops);
         let (digest, mut asked) = (store.digest(), Vec::new());
         store.query(&last.encoded(), &mut asked);
         prop_assert_eq!(store.digest(), digest);
@@ -339,29 +338,28 @@ fn a_transaction_depends_on_watched_keys_and_on_nothing_else() {
     let mut store = Store::new();
     let mut run = |op: Op| answer(&apply(&mut store, &op.encoded()));
     let b = |text: &str| text.as_bytes().to_vec();
-    let set = |key, value| Op::Set(b(key), b(value), When::Always, false);
     let watch = |revision, key| Op::Transaction(vec![(revision, b(key))], vec![Op::Get(b(key))]);
 
-    run(set("a", "1"));
+    run(Op::set("a", "1"));
     let Answer::Integer(revision) = run(Op::Revision) else { panic!("a number") };
     let revision = revision as u64;
-    run(set("b", "1"));
+    run(Op::set("b", "1"));
     assert_eq!(run(watch(revision, "a")), Answer::Several(vec![Answer::Bytes(b("1"))]));
     // The key was changed and changed back: a client that read it in between must be aborted.
-    run(set("a", "2"));
-    run(set("a", "1"));
+    run(Op::set("a", "2"));
+    run(Op::set("a", "1"));
     assert_eq!(run(watch(revision, "a")), Answer::Aborted);
     // The same holds for a key that was created and removed again.
     let revision = revision + 3;
     assert_eq!(run(watch(revision, "c")), Answer::Several(vec![Answer::Nil]));
-    run(set("c", "1"));
+    run(Op::set("c", "1"));
     assert_eq!(run(watch(revision, "c")), Answer::Aborted);
     run(Op::Delete(vec![b("c")]));
     assert_eq!(run(watch(revision, "c")), Answer::Aborted);
     // A refused command does not prevent the execution of the others.
     let wrong = Op::IncrementBy(b("b"), i64::MAX);
     assert_eq!(
-        run(Op::Transaction(vec![], vec![set("a", "3"), wrong, Op::Get(b("a"))])),
+        run(Op::Transaction(vec![], vec![Op::set("a", "3"), wrong, Op::Get(b("a"))])),
         Answer::Several(vec![Answer::Ok, Answer::Error(Error::Overflow), Answer::Bytes(b("3"))])
     );
     assert_eq!(run(Op::Transaction(vec![], vec![])), Answer::Several(vec![]));

@@ -3,7 +3,7 @@
 
 mod common;
 
-use common::{Op, When};
+use common::Op;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::machine::ChunkedMachine;
@@ -111,7 +111,7 @@ fn replicas_accept_the_largest_transaction_of_a_connection() {
     let leader = cluster.elect();
     let of = |length: usize| {
         let value = vec![b'v'; length];
-        Op::Transaction(vec![], vec![Op::Set(b"a".to_vec(), value, When::Always, false)]).encoded()
+        Op::Transaction(vec![], vec![Op::set(b"a".to_vec(), value)]).encoded()
     };
     let beside = of(0).len();
     let largest = of(server::Limits::DEFAULT.transaction - beside);

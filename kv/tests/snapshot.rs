@@ -18,8 +18,7 @@ enum Doing {
 /// Commands and chunks of any size, mixed. Some commands change many keys, so that changes occur before and after the
 /// position of the snapshot.
 fn doings() -> impl Strategy<Value = Vec<Doing>> {
-    let wide = (any::<u8>(), value())
-        .prop_map(|(key, value)| Op::Set(vec![key % 32], value, common::When::Always, false));
+    let wide = (any::<u8>(), value()).prop_map(|(key, value)| Op::set(vec![key % 32], value));
     let gone = any::<u8>().prop_map(|key| Op::Delete(vec![vec![key % 32]]));
     let one = prop_oneof![
         4 => common::op().prop_map(Doing::Apply),
@@ -35,10 +34,7 @@ fn many_keys() -> impl Strategy<Value = Vec<(Bytes, Bytes)>> {
 }
 
 fn store(first: &[Op], pairs: &[(Bytes, Bytes)]) -> Store {
-    let mut store = Store::new();
-    for op in first {
-        apply(&mut store, &op.encoded());
-    }
+    let mut store = common::store(first);
     for (key, value) in pairs {
         apply(&mut store, &Op::Append(key.clone(), value.clone()).encoded());
     }
@@ -169,7 +165,7 @@ proptest! {
             let value = vec![b'v'; value];
             let op = match list {
                 true => Op::PushRight(key, vec![value.clone(), value]),
-                false => Op::Set(key, value, common::When::Always, false),
+                false => Op::set(key, value),
             };
             if Reply::decode(&apply(&mut store, &op.encoded())) == Ok(Reply::Error(Error::Full)) {
                 break;
@@ -186,7 +182,7 @@ fn a_chunk_skips_a_bounded_number_of_new_keys() {
     let mut store = Store::new();
     store.freeze();
     for number in 0..10_000u32 {
-        let op = Op::Set(number.to_le_bytes().to_vec(), Vec::new(), common::When::Always, false);
+        let op = Op::set(number.to_le_bytes().to_vec(), Vec::new());
         apply(&mut store, &op.encoded());
     }
     let (mut bytes, mut chunks) = (Vec::new(), 1);

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 use seedfast_core::WallTime;
 use seedfast_core::machine::ChunkedMachine;
-use seedfast_kv::{Blocks, Command, Condition, Store};
+use seedfast_kv::{Blocks, Command, Condition, Expiry, Store};
 
 pub(crate) type Bytes = Vec<u8>;
 
@@ -40,12 +40,16 @@ pub(crate) enum When {
 }
 
 impl Op {
+    /// Returns a set without a condition.
+    pub(crate) fn set(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Op {
+        Op::Set(key.into(), value.into(), When::Always, false)
+    }
+
     /// Calls `with` with the borrowed command.
     pub(crate) fn with<R>(&self, with: impl FnOnce(&Command<'_>) -> R) -> R {
-        let row = |all: &'_ [Bytes]| -> Vec<Bytes> { all.to_vec() };
         let several: Vec<Bytes> = match self {
-            Op::Delete(keys) | Op::Exists(keys) | Op::MultiGet(keys) => row(keys),
-            Op::PushRight(_, elements) => row(elements),
+            Op::Delete(keys) | Op::Exists(keys) | Op::MultiGet(keys) => keys.clone(),
+            Op::PushRight(_, elements) => elements.clone(),
             Op::MultiSet(pairs) => {
                 pairs.iter().flat_map(|(key, value)| [key.clone(), value.clone()]).collect()
             }
@@ -68,13 +72,7 @@ impl Op {
                     When::IfPresent => Condition::IfPresent,
                     When::IfEqual(old) => Condition::IfEqual(old),
                 };
-                Command::Set {
-                    key,
-                    value,
-                    condition,
-                    return_old: *return_old,
-                    expiry: seedfast_kv::Expiry::Never,
-                }
+                Command::Set { key, value, condition, return_old: *return_old, expiry: Expiry::Never }
             }
             Op::Delete(_) => Command::Delete { keys: blocks },
             Op::Exists(_) => Command::Exists { keys: blocks },
@@ -115,6 +113,15 @@ pub(crate) fn apply(store: &mut Store, command: &[u8]) -> Bytes {
     let mut reply = Vec::new();
     store.apply(WallTime(0), command, &mut reply);
     reply
+}
+
+/// Returns a new store after these commands.
+pub(crate) fn store(ops: &[Op]) -> Store {
+    let mut store = Store::new();
+    for op in ops {
+        apply(&mut store, &op.encoded());
+    }
+    store
 }
 
 pub(crate) fn snapshot(store: &Store) -> Bytes {

@@ -323,11 +323,21 @@ impl Bench {
         std::mem::take(&mut self.wire.0.borrow_mut().sent).escape_ascii().to_string()
     }
 
-    /// Sends words as an array and returns the reply.
-    pub(crate) fn ask(&mut self, words: &str) -> String {
-        self.wire.push(&array(words.split(' ')));
+    /// Sends the words of each line as an array, without running the server.
+    pub(crate) fn send(&self, lines: &[&str]) {
+        lines.iter().for_each(|line| self.wire.push(&array(line.split(' '))));
+    }
+
+    /// Sends lines at once and returns the replies.
+    pub(crate) fn pipeline(&mut self, lines: &[&str]) -> String {
+        self.send(lines);
         self.settle();
         self.received()
+    }
+
+    /// Sends one line and returns the reply.
+    pub(crate) fn ask(&mut self, line: &str) -> String {
+        self.pipeline(&[line])
     }
 }
 

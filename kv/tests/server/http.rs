@@ -6,10 +6,6 @@ use seedfast_kv::server::{Limits, RespService, http};
 use std::pin::pin;
 use std::task::{Context, Waker};
 
-fn service_of_a_leader() -> RespService {
-    service(Limits::DEFAULT)
-}
-
 /// Returns the response, and whether the server has closed the connection.
 fn ask(service: &RespService, request: &str, chunk: usize) -> (String, bool) {
     let wire = Memory::new();
@@ -42,7 +38,7 @@ fn check(service: &RespService, request: &str, status: &str, body: &str) {
 
 #[test]
 fn live_and_ready_report_the_state() {
-    let service = service_of_a_leader();
+    let service = service(Limits::DEFAULT);
     check(&service, "GET /live HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
     check(&service, "GET /ready?x=1 HTTP/1.0\r\n\r\n", "200 OK", "ready\n");
     check(&service, "HEAD /ready HTTP/1.1\r\nhost: a\r\nAccept: */*\r\n\r\n", "200 OK", "");
@@ -59,7 +55,7 @@ fn live_and_ready_report_the_state() {
 
 #[test]
 fn other_requests_are_refused() {
-    let service = service_of_a_leader();
+    let service = service(Limits::DEFAULT);
     let other = "there are /live, /ready and /metrics\n";
     check(&service, "GET / HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
     check(&service, "GET /live/ HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
@@ -92,7 +88,7 @@ fn other_requests_are_refused() {
 
 #[test]
 fn metrics_are_in_the_text_format() {
-    let service = service_of_a_leader();
+    let service = service(Limits::DEFAULT);
     service.add_metrics(|text| text.push_str("# TYPE seedfast_extra gauge\nseedfast_extra 7\n"));
     let (reply, _) = ask(&service, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n", usize::MAX);
     let (head, body) = reply.split_once("\r\n\r\n").expect("a head and a body");

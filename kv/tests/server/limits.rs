@@ -16,9 +16,7 @@ fn tight() -> Limits {
 #[test]
 fn the_number_of_requests_in_flight_is_limited_and_reading_stops() {
     let mut bench = Bench::new(Limits::DEFAULT, 3);
-    for _ in 0..100 {
-        bench.wire.push(&array(["INCR", "n"].into_iter()));
-    }
+    bench.send(&["INCR n"; 100]);
     bench.turn();
     assert_eq!(bench.asked.len(), 3);
     bench.turn();
@@ -42,10 +40,8 @@ fn the_server_stops_reading_from_a_client_that_does_not_read() {
     let mut bench = Bench::new(tight(), 4);
     bench.wire.0.borrow_mut().window = 0;
     let value = "v".repeat(100);
-    bench.wire.push(&array(["SET", "a", &value].into_iter()));
-    for _ in 0..1000 {
-        bench.wire.push(&array(["GET", "a"].into_iter()));
-    }
+    bench.send(&[&format!("SET a {value}")]);
+    bench.send(&["GET a"; 1000]);
     bench.settle();
     let asked = bench.seen.get();
     assert!((5..30).contains(&asked), "{asked} requests were made for a client that does not read");
@@ -66,9 +62,7 @@ fn large_values_are_not_read_ahead_for_a_client_that_does_not_read() {
     let value = "v".repeat(200_000);
     bench.ask(&format!("SET big {value}"));
     bench.wire.0.borrow_mut().window = 0;
-    for _ in 0..300 {
-        bench.wire.push(&array(["GET", "big"].into_iter()));
-    }
+    bench.send(&["GET big"; 300]);
     bench.settle();
     assert_eq!(
         bench.seen.get(),
@@ -89,10 +83,8 @@ fn large_values_are_not_read_ahead_for_a_client_that_does_not_read() {
 fn a_read_waits_for_a_preceding_write_because_its_reply_size_is_unknown() {
     let mut bench = Bench::new(Limits::DEFAULT, 1024);
     bench.wire.0.borrow_mut().window = 0;
-    bench.wire.push(&array(["SET", "big", &"v".repeat(200_000)].into_iter()));
-    for _ in 0..300 {
-        bench.wire.push(&array(["GET", "big"].into_iter()));
-    }
+    bench.send(&[&format!("SET big {}", "v".repeat(200_000))]);
+    bench.send(&["GET big"; 300]);
     bench.settle();
     assert_eq!(bench.seen.get(), 2);
     assert!(bench.clients.held() < 600_000, "{} bytes are held", bench.clients.held());
@@ -105,13 +97,7 @@ fn a_read_waits_for_a_preceding_write_because_its_reply_size_is_unknown() {
 fn a_reply_above_the_limit_is_sent_although_replies_behind_it_are_complete() {
     let mut bench = Bench::new(Limits::DEFAULT, 1024);
     bench.ask(&format!("SET big {}", "v".repeat(200_000)));
-    let requests: Vec<u8> = [&["MGET", "big", "big"][..], &["PING"]]
-        .iter()
-        .flat_map(|words| array(words.iter().copied()))
-        .collect();
-    bench.wire.push(&requests);
-    bench.settle();
-    let received = bench.received();
+    let received = bench.pipeline(&["MGET big big", "PING"]);
     assert!(received.len() > 400_000 && received.ends_with(r"+PONG\r\n"), "{} bytes", received.len());
 }
 
@@ -121,11 +107,9 @@ fn a_client_that_exceeds_the_shared_memory_limit_is_disconnected() {
     for (reads, fits) in [(3, true), (5, false)] {
         let mut bench = Bench::within(service(tight()), std::rc::Rc::default(), limits);
         bench.wire.0.borrow_mut().window = 0;
-        bench.wire.push(&array(["SET", "a", &"v".repeat(900)].into_iter()));
+        bench.send(&[&format!("SET a {}", "v".repeat(900))]);
         bench.settle();
-        for _ in 0..reads {
-            bench.wire.push(&array(["GET", "a"].into_iter()));
-        }
+        bench.send(&vec!["GET a"; reads]);
         bench.settle();
         assert_eq!(bench.over, !fits, "{reads} values of 900 bytes for a client that does not read");
         assert_eq!(bench.wire.0.borrow().aborted, !fits, "unsent replies are discarded");
@@ -238,9 +222,7 @@ fn local_replies_are_bounded_too() {
 #[test]
 fn a_client_that_closes_its_half_still_gets_its_replies() {
     let mut bench = Bench::new(Limits::DEFAULT, 2);
-    for _ in 0..10 {
-        bench.wire.push(&array(["INCR", "n"].into_iter()));
-    }
+    bench.send(&["INCR n"; 10]);
     bench.wire.push(b"*2\r\n$4\r\nINCR\r\n$1");
     bench.wire.finish();
     bench.settle();
@@ -251,7 +233,7 @@ fn a_client_that_closes_its_half_still_gets_its_replies() {
 #[test]
 fn a_broken_stream_ends_the_task_and_notifies_the_process() {
     let mut bench = Bench::new(Limits::DEFAULT, 4);
-    bench.wire.push(&array(["INCR", "n"].into_iter()));
+    bench.send(&["INCR n"]);
     bench.turn();
     bench.wire.cut();
     bench.turn();
@@ -262,9 +244,9 @@ fn a_broken_stream_ends_the_task_and_notifies_the_process() {
 fn no_command_after_quit_or_a_protocol_error_takes_effect() {
     for end in ["QUIT\r\n", "*1\r\n$x\r\n"] {
         let mut bench = Bench::new(Limits::DEFAULT, 4);
-        bench.wire.push(&array(["INCR", "n"].into_iter()));
+        bench.send(&["INCR n"]);
         bench.wire.push(end.as_bytes());
-        bench.wire.push(&array(["INCR", "n"].into_iter()));
+        bench.send(&["INCR n"]);
         bench.settle();
         assert_eq!(bench.seen.get(), 1, "{end:?}");
         let received = bench.received();
@@ -294,13 +276,11 @@ fn a_closed_connection_is_removed_from_the_list() {
 #[test]
 fn a_node_that_stops_sends_all_pending_replies_first() {
     let mut bench = Bench::new(Limits::DEFAULT, 2);
-    for _ in 0..5 {
-        bench.wire.push(&array(["INCR", "n"].into_iter()));
-    }
+    bench.send(&["INCR n"; 5]);
     bench.turn();
     bench.service.stop();
     assert!(bench.service.ready().is_err());
-    bench.wire.push(&array(["INCR", "n"].into_iter()));
+    bench.send(&["INCR n"]);
     bench.settle();
     assert_eq!(
         bench.received(),
@@ -466,9 +446,7 @@ fn an_independent_decoder_reads_every_reply_in_both_versions() {
             "EXEC",
             "RESET",
         ];
-        for command in commands {
-            bench.wire.push(&array(command.split(' ')));
-        }
+        bench.send(&commands);
         bench.settle();
         let sent = bench.wire.0.borrow().sent.clone();
         assert_eq!(decode(&sent).expect("replies"), commands.len());

@@ -160,9 +160,7 @@ proptest! {
 }
 
 fn send(bench: &mut Bench, commands: &[&str]) -> Vec<Verb> {
-    for command in commands {
-        bench.wire.push(&array(command.split(' ')));
-    }
+    bench.send(commands);
     bench.turn();
     bench.asked.iter().map(|asked| asked.verb).collect()
 }

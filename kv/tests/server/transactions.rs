@@ -1,7 +1,7 @@
 //! Transactions: each is one command for the replicas, executed atomically, and not at all if the client received an
 //! error.
 
-use crate::harness::{Bench, array, service};
+use crate::harness::{Bench, service};
 use allocation_counter::measure;
 use proptest::prelude::*;
 use seedfast_core::NodeId;
@@ -15,22 +15,11 @@ fn bench() -> Bench {
     Bench::new(Limits::DEFAULT, 64)
 }
 
-/// Sends lines at once and returns the replies.
-fn pipeline(bench: &mut Bench, lines: &[&str]) -> String {
-    for line in lines {
-        bench.wire.push(&array(line.split(' ')));
-    }
-    bench.settle();
-    bench.received()
-}
-
 #[test]
 fn a_transaction_is_one_request_and_its_replies_are_one_array() {
     let mut bench = bench();
-    let received = pipeline(
-        &mut bench,
-        &["MULTI", "SET a 1", "INCR a", "PING", "RPUSH a x", "SETNX a 3", "GET a", "EXEC"],
-    );
+    let received =
+        bench.pipeline(&["MULTI", "SET a 1", "INCR a", "PING", "RPUSH a x", "SETNX a 3", "GET a", "EXEC"]);
     let queued = r"+QUEUED\r\n".repeat(6);
     let wrong = r"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
     let replies = [r"*6\r\n+OK\r\n:2\r\n+PONG\r\n", wrong, r":0\r\n$1\r\n2\r\n"].concat();
@@ -42,9 +31,7 @@ fn a_transaction_is_one_request_and_its_replies_are_one_array() {
 #[test]
 fn a_read_only_transaction_does_not_use_the_log() {
     let mut bench = bench();
-    for line in ["MULTI", "GET a", "LLEN b", "EXEC"] {
-        bench.wire.push(&array(line.split(' ')));
-    }
+    bench.send(&["MULTI", "GET a", "LLEN b", "EXEC"]);
     bench.turn();
     assert_eq!(bench.asked.iter().map(|asked| asked.verb).collect::<Vec<_>>(), [Verb::Query]);
     bench.settle();
@@ -56,7 +43,7 @@ fn a_refused_command_aborts_the_transaction() {
     let abort = r"-EXECABORT Transaction discarded because of previous errors.\r\n";
     for wrong in ["NONSENSE", "INCR", "INCRBY a b", "SET a b EX", "CONFIG GET *", "SELECT 0"] {
         let mut bench = bench();
-        let received = pipeline(&mut bench, &["MULTI", "INCR n", wrong, "INCR n", "EXEC", "GET n"]);
+        let received = bench.pipeline(&["MULTI", "INCR n", wrong, "INCR n", "EXEC", "GET n"]);
         assert!(received.ends_with(&[r"+QUEUED\r\n", abort, r"$-1\r\n"].concat()), "{wrong}: {received}");
         assert_eq!(received.matches("-ERR").count(), 1, "{wrong}: {received}");
     }
@@ -71,9 +58,9 @@ fn misuse_returns_the_errors_of_redis() {
     assert_eq!(bench.ask("MULTI"), r"-ERR MULTI calls can not be nested\r\n");
     assert_eq!(bench.ask("WATCH a"), r"-ERR WATCH inside MULTI is not allowed\r\n");
     assert_eq!(bench.ask("EXEC"), r"*0\r\n");
-    assert_eq!(pipeline(&mut bench, &["MULTI", "INCR n", "DISCARD", "GET n"]).matches("QUEUED").count(), 1);
+    assert_eq!(bench.pipeline(&["MULTI", "INCR n", "DISCARD", "GET n"]).matches("QUEUED").count(), 1);
     assert_eq!(bench.ask("GET n"), r"$-1\r\n");
-    assert_eq!(pipeline(&mut bench, &["MULTI", "UNWATCH", "EXEC"]), r"+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+    assert_eq!(bench.pipeline(&["MULTI", "UNWATCH", "EXEC"]), r"+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
 #[test]
@@ -87,30 +74,27 @@ fn a_change_of_a_watched_key_on_any_connection_aborts_the_transaction() {
     for change in changes {
         assert_eq!(mine.ask("WATCH a b c"), r"+OK\r\n");
         other.ask(change);
-        assert!(
-            pipeline(&mut mine, &["MULTI", "INCR n", "EXEC"]).ends_with(r"QUEUED\r\n*-1\r\n"),
-            "{change}"
-        );
+        assert!(mine.pipeline(&["MULTI", "INCR n", "EXEC"]).ends_with(r"QUEUED\r\n*-1\r\n"), "{change}");
         // `EXEC` ends the watch.
-        assert!(pipeline(&mut mine, &["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"));
+        assert!(mine.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"));
     }
     for harmless in ["SET d 1", "GET a", "DEL nothing", "SETNX c 1", "SET c x IFEQ y"] {
         mine.ask("WATCH a b c");
         other.ask(harmless);
-        assert!(pipeline(&mut mine, &["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"), "{harmless}");
+        assert!(mine.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"), "{harmless}");
     }
     for forget in ["UNWATCH", "RESET"] {
         mine.ask("WATCH a");
         mine.ask(forget);
         other.ask("SET a 2");
-        assert!(pipeline(&mut mine, &["MULTI", "PING", "EXEC"]).ends_with(r"+PONG\r\n"), "{forget}");
+        assert!(mine.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"+PONG\r\n"), "{forget}");
     }
     assert_eq!(mine.ask("GET n"), r"$-1\r\n");
     // In RESP3 the null reply has its own type.
     mine.ask("HELLO 3");
     mine.ask("WATCH a");
     other.ask("SET a 3");
-    assert!(pipeline(&mut mine, &["MULTI", "PING", "EXEC"]).ends_with(r"QUEUED\r\n_\r\n"));
+    assert!(mine.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"QUEUED\r\n_\r\n"));
 }
 
 #[test]
@@ -118,21 +102,19 @@ fn a_key_that_is_watched_again_keeps_its_first_revision_and_takes_no_space() {
     let limits = Limits { transaction: 100, ..Limits::DEFAULT };
     let mut bench = Bench::new(limits, 64);
     for _ in 0..100 {
-        assert_eq!(pipeline(&mut bench, &["WATCH lock lock", "GET lock"]), r"+OK\r\n$-1\r\n");
+        assert_eq!(bench.pipeline(&["WATCH lock lock", "GET lock"]), r"+OK\r\n$-1\r\n");
     }
-    assert!(pipeline(&mut bench, &["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"));
+    assert!(bench.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"*1\r\n+PONG\r\n"));
     for line in ["WATCH lock", "SET lock 1", "WATCH lock"] {
         assert_eq!(bench.ask(line), r"+OK\r\n");
     }
-    assert!(pipeline(&mut bench, &["MULTI", "PING", "EXEC"]).ends_with(r"QUEUED\r\n*-1\r\n"));
+    assert!(bench.pipeline(&["MULTI", "PING", "EXEC"]).ends_with(r"QUEUED\r\n*-1\r\n"));
 }
 
 #[test]
 fn commands_after_a_watch_wait_for_its_response() {
     let mut bench = bench();
-    for line in ["WATCH a", "GET a", "MULTI", "SET a 1", "EXEC"] {
-        bench.wire.push(&array(line.split(' ')));
-    }
+    bench.send(&["WATCH a", "GET a", "MULTI", "SET a 1", "EXEC"]);
     bench.turn();
     assert_eq!(bench.asked.len(), 1, "a read could be answered from an earlier state than the watch");
     bench.settle();
@@ -145,11 +127,11 @@ fn a_watch_that_was_refused_discards_the_next_transaction() {
     bench.fate = (Status::NotLeader, Some(NodeId(2)));
     assert!(bench.ask("WATCH a").starts_with("-MOVED"));
     bench.fate = (Status::Done, Some(NodeId(1)));
-    let received = pipeline(&mut bench, &["MULTI", "INCR n", "EXEC", "GET n"]);
+    let received = bench.pipeline(&["MULTI", "INCR n", "EXEC", "GET n"]);
     assert!(received.contains("-EXECABORT") && received.ends_with(r"$-1\r\n"), "{received}");
-    assert!(pipeline(&mut bench, &["MULTI", "INCR n", "EXEC"]).ends_with(r"*1\r\n:1\r\n"), "once");
+    assert!(bench.pipeline(&["MULTI", "INCR n", "EXEC"]).ends_with(r"*1\r\n:1\r\n"), "once");
     bench.ask("WATCH");
-    assert!(pipeline(&mut bench, &["MULTI", "INCR n", "EXEC"]).contains("-EXECABORT"));
+    assert!(bench.pipeline(&["MULTI", "INCR n", "EXEC"]).contains("-EXECABORT"));
 }
 
 #[test]
@@ -159,7 +141,7 @@ fn a_transaction_is_refused_as_soon_as_it_is_too_large() {
     for (length, fits) in [(200 - 24, true), (200 - 24 + 1, false)] {
         let mut bench = Bench::new(limits, 64);
         let set = format!("SET a {}", "v".repeat(length));
-        let received = pipeline(&mut bench, &["MULTI", &set, "EXEC", "EXISTS a"]);
+        let received = bench.pipeline(&["MULTI", &set, "EXEC", "EXISTS a"]);
         assert_eq!(received.ends_with(r"*1\r\n+OK\r\n:1\r\n"), fits, "{length}: {received}");
         assert_eq!(received.contains("-ERR the transaction is larger"), !fits, "{length}: {received}");
         assert_eq!(received.contains("-EXECABORT"), !fits, "{length}: {received}");
@@ -187,7 +169,7 @@ fn a_refused_command_that_affects_later_ones_ends_the_connection() {
     let refused = ["MULTI 1", "SELECT 1", "SUBSCRIBE news", "PSUBSCRIBE n*", "MONITOR", "CLIENT REPLY OFF"];
     for refused in refused.into_iter().chain(["CLIENT REPLY SKIP", "SWAPDB 0 1", "SYNC"]) {
         let mut bench = bench();
-        let received = pipeline(&mut bench, &["SET a 1", refused, "INCR n", "EXEC"]);
+        let received = bench.pipeline(&["SET a 1", refused, "INCR n", "EXEC"]);
         assert!(received.starts_with(r"+OK\r\n-ERR"), "{refused}: {received}");
         assert_eq!(received.matches(r"\r\n").count(), 2, "{refused}: {received}");
         assert_eq!(bench.seen.get(), 1, "{refused}");
@@ -208,19 +190,19 @@ proptest! {
             let (bench, read) = &mut clients[client];
             match read.take() {
                 None => {
-                    let received = pipeline(bench, &["WATCH n", "GET n"]);
+                    let received = bench.pipeline(&["WATCH n", "GET n"]);
                     let value = received.trim_end_matches(r"\r\n").rsplit(r"\n").next().unwrap_or_default();
                     *read = Some(value.parse().unwrap_or(0));
                 }
                 Some(value) => {
                     let set = format!("SET n {}", value + 1);
-                    let received = pipeline(bench, &["MULTI", &set, "EXEC"]);
+                    let received = bench.pipeline(&["MULTI", &set, "EXEC"]);
                     added += i64::from(received.ends_with(r"*1\r\n+OK\r\n"));
                 }
             }
             if disturb {
                 // The key changes, and changes back to the same value.
-                pipeline(&mut other, &["MULTI", "INCR n", "DECR n", "EXEC"]);
+                other.pipeline(&["MULTI", "INCR n", "DECR n", "EXEC"]);
             }
         }
         prop_assert_eq!(clients[0].0.ask("INCRBY n 0"), format!(r":{added}\r\n"));

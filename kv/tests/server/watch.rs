@@ -1,6 +1,6 @@
 //! The task that tracks the leader, and operator's commands.
 
-use crate::harness::{Bench, GROUP, ME, array, service};
+use crate::harness::{Bench, GROUP, ME, service};
 use seedfast_core::client::{Response, Status};
 use seedfast_core::runtime::Alarm;
 use seedfast_core::runtime::clients::Clients;
@@ -73,14 +73,12 @@ fn commands_after_an_operation_wait_for_its_reply() {
             }
         })
     });
-    for command in ["INCR n", "SEEDFAST SNAPSHOT", "seedfast snapshot now", "INCR n", "SEEDFAST HELP"] {
-        bench.wire.push(&array(command.split(' ')));
-    }
+    bench.send(&["INCR n", "SEEDFAST SNAPSHOT", "seedfast snapshot now", "INCR n", "SEEDFAST HELP"]);
     bench.settle();
     assert_eq!(bench.received(), r":1\r\n", "the commands after it wait");
     done.set(true);
     // Wake the task, as the operation's own waker would.
-    bench.wire.push(&array(["PING"].into_iter()));
+    bench.send(&["PING"]);
     bench.settle();
     let received = bench.received();
     assert!(received.starts_with(r"$4\r\ndone\r\n-ERR 1 words too many\r\n:2\r\n*7\r\n"), "{received}");
