@@ -36,17 +36,10 @@ pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<
     machine.only_for_store("--groups", *groups > 1)?;
     let cli::MemberArgs { id, cluster } = who;
     let identity = DirectoryIdentity {
-        cluster: cluster.id(name.as_deref(), *size, *groups, machine.name),
-        name: name.clone(),
-        node: *id,
-        members: cluster.clone(),
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },
-        size: *size,
-        groups: *groups,
         version: compatible.unwrap_or(NEWEST_VERSION),
-        joined: false,
-        machine: machine.name.map(str::to_owned),
         standing: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
+        ..DirectoryIdentity::founder(*id, cluster, name.as_deref(), *size, *groups, machine.name)
     };
     make(&identity, data)?;
     print_line!("{}: replica {} of cluster {:032x}", data.display(), id.0, identity.cluster.0);
@@ -221,24 +214,8 @@ mod tests {
     #[test]
     fn of_two_processes_that_format_a_directory_the_second_fails() {
         let directory = std::env::temp_dir().join(format!("seedfast-format-{}", std::process::id()));
-        let identity = |node| {
-            let members: crate::cluster::Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
-            let (cluster, standing) = (members.id(None, SMALLEST, 1, None), DeviceOrigin::Founding);
-            let (media, size) = (StorageKind::Disk, SMALLEST);
-            DirectoryIdentity {
-                cluster,
-                name: None,
-                node: NodeId(node),
-                members,
-                media,
-                size,
-                groups: 1,
-                version: NEWEST_VERSION,
-                standing,
-                joined: false,
-                machine: None,
-            }
-        };
+        let members = "1=a:1,2=b:1".parse().expect("it is well written");
+        let identity = |node| DirectoryIdentity::founder(NodeId(node), &members, None, SMALLEST, 1, None);
         let second = |directory: &Path, why: &str| {
             let before = fs::read(journal(directory)).expect("the first one made it");
             let refused = fill(&identity(2), directory, |_| Ok(())).expect_err("it is taken");

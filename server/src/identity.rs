@@ -82,7 +82,44 @@ pub(crate) fn journal(directory: &Path) -> PathBuf {
     directory.join(JOURNAL)
 }
 
+/// Returns the word for a standing in this file, in reports and in the log.
+pub(crate) fn standing_name(standing: DeviceOrigin) -> &'static str {
+    match standing {
+        DeviceOrigin::Founding => "founding",
+        DeviceOrigin::Replacement => "replacement",
+    }
+}
+
 impl DirectoryIdentity {
+    /// Returns the identity of a founder of a new cluster of the newest version, with its journal on a disk.
+    pub(crate) fn founder(
+        node: NodeId,
+        members: &Cluster,
+        name: Option<&str>,
+        size: u64,
+        groups: u8,
+        machine: Option<&str>,
+    ) -> Self {
+        DirectoryIdentity {
+            cluster: members.id(name, size, groups, machine),
+            name: name.map(str::to_owned),
+            node,
+            members: members.clone(),
+            media: StorageKind::Disk,
+            size,
+            groups,
+            version: NEWEST_VERSION,
+            standing: DeviceOrigin::Founding,
+            joined: false,
+            machine: machine.map(str::to_owned),
+        }
+    }
+
+    /// Whether the ID of this directory's cluster follows from these first members.
+    pub(crate) fn is_founded_by(&self, members: &Cluster) -> bool {
+        self.cluster == members.id(self.name.as_deref(), self.size, self.groups, self.machine.as_deref())
+    }
+
     /// Returns the name of the program that serves this directory.
     pub(crate) fn program(&self) -> &str {
         self.machine.as_deref().unwrap_or(STORE_PROGRAM)
@@ -124,10 +161,7 @@ impl DirectoryIdentity {
             StorageKind::Disk => "disk",
             StorageKind::Nvm => "nvm",
         };
-        let standing = match self.standing {
-            DeviceOrigin::Founding => "founding",
-            DeviceOrigin::Replacement => "replacement",
-        };
+        let standing = standing_name(self.standing);
         let DirectoryIdentity { node, members, size, .. } = self;
         let _ = write!(
             text,

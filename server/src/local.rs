@@ -4,13 +4,11 @@ use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::exit_error::ExitError;
 use crate::format;
-use crate::identity::{DirectoryIdentity, FILE, StorageKind};
-use crate::log::LogLevel;
+use crate::identity::{DirectoryIdentity, FILE};
+use crate::log::{LogLevel, word};
 use crate::machine::ServedMachine;
 use crate::peers;
 use crate::size;
-use seedfast_core::journal::DeviceOrigin;
-use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Error, Runtime};
 use seedfast_core::{Duration, NodeId};
@@ -109,20 +107,8 @@ fn identity(
     machine: &ServedMachine,
     node: NodeId,
 ) -> DirectoryIdentity {
-    DirectoryIdentity {
-        cluster: cluster.id(Some(NAME), options.size, options.groups, machine.name),
-        // With a fixed name, the cluster stays the same if the next run has another --port.
-        name: Some(NAME.into()),
-        node,
-        members: cluster.clone(),
-        joined: false,
-        machine: machine.name.map(str::to_owned),
-        media: StorageKind::Disk,
-        size: options.size,
-        groups: options.groups,
-        version: NEWEST_VERSION,
-        standing: DeviceOrigin::Founding,
-    }
+    // With a fixed name, the cluster stays the same if the next run has another --port.
+    DirectoryIdentity::founder(node, cluster, Some(NAME), options.size, options.groups, machine.name)
 }
 
 /// Returns whether the data directories of all replicas exist; false if none does.
@@ -240,8 +226,8 @@ fn spawn(
     // Ctrl-C signals only this process, and a replica terminates at the end of its standard input. So no replica
     // outlives this process, however it terminates.
     Command::new(program)
-        .args(["serve", "--with-parent", "--log", options.log.level.unwrap_or(LogLevel::Warn).word()])
-        .args(["--log-format", options.log.format.word(), "--id", &id, "--cluster", &list, "--data"])
+        .args(["serve", "--with-parent", "--log", &word(options.log.level.unwrap_or(LogLevel::Warn))])
+        .args(["--log-format", &word(options.log.format), "--id", &id, "--cluster", &list, "--data"])
         .arg(data)
         .args(machine.name.iter().flat_map(|_| ["--native".into(), native(replica)]))
         .stdin(Stdio::piped())

@@ -50,27 +50,9 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-impl LogLevel {
-    /// Returns the level's name on the command line.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            LogLevel::Off => "off",
-            LogLevel::Error => "error",
-            LogLevel::Warn => "warn",
-            LogLevel::Info => "info",
-            LogLevel::Debug => "debug",
-        }
-    }
-}
-
-impl LogFormat {
-    /// Returns the format's name on the command line.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            LogFormat::Text => "text",
-            LogFormat::Json => "json",
-        }
-    }
+/// Returns the name of a level or a format on the command line.
+pub(crate) fn word(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("no value is skipped").get_name().to_owned()
 }
 
 impl LogOptions {

@@ -4,14 +4,13 @@ mod changes;
 mod document;
 mod metrics;
 
-use crate::identity::DirectoryIdentity;
+use crate::identity::{DirectoryIdentity, standing_name};
 use crate::peers;
 use crate::roster::Roster;
 use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use changes::LoggedState;
-use seedfast_core::journal;
 use seedfast_core::paxos::{Members, NEWEST_VERSION, ReplicaStatus};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
@@ -324,10 +323,7 @@ impl Monitor {
     /// the system allows.
     pub(crate) fn introduce(&self, clients: &str, peers: &str) {
         let MonitorState { runtime, means, identity, .. } = &*self.0;
-        let standing = match identity.standing {
-            journal::DeviceOrigin::Founding => "founding",
-            journal::DeviceOrigin::Replacement => "replacement",
-        };
+        let standing = standing_name(identity.standing);
         info!(
             cluster = format_args!("{:032x}", identity.cluster.0),
             version = env!("CARGO_PKG_VERSION"),

@@ -156,24 +156,11 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::journal::DeviceOrigin;
 
     #[test]
     fn a_peer_of_another_cluster_may_have_another_size() {
         let members: Cluster = "1=a:1,2=b:1".parse().expect("it is well written");
-        let identity = |size| DirectoryIdentity {
-            cluster: members.id(None, size, 1, None),
-            groups: 1,
-            version: 2,
-            name: None,
-            node: NodeId(1),
-            members: members.clone(),
-            media: StorageKind::Disk,
-            size,
-            joined: false,
-            machine: None,
-            standing: DeviceOrigin::Founding,
-        };
+        let identity = |size| DirectoryIdentity::founder(NodeId(1), &members, None, size, 1, None);
         let message = refused(Refused::Cluster(identity(1 << 30).cluster), &identity(1 << 25));
         assert!(message.contains("--size"), "{message}");
     }

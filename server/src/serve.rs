@@ -75,18 +75,8 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
     who.replica()?;
     let cli::MemberArgs { id, cluster } = who;
     // The cluster's ID follows from its first members, which a replica that joined later does not list.
-    let is_same = match identity.joined {
-        true => same_members(cluster, identity),
-        false => {
-            identity.cluster
-                == cluster.id(
-                    identity.name.as_deref(),
-                    identity.size,
-                    identity.groups,
-                    identity.machine.as_deref(),
-                )
-        }
-    };
+    let is_same =
+        if identity.joined { same_members(cluster, identity) } else { identity.is_founded_by(cluster) };
     if !is_same {
         let why = match same_members(cluster, identity) {
             true => "which follows from other addresses",

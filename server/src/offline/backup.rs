@@ -25,7 +25,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     let identity = DirectoryIdentity::read(data)?;
     machine.check(&identity, data)?;
     let journal = identity::journal(data);
-    let source = LockedFile::open(&journal).map_err(|why| ExitError::usage(why.to_string()))?;
+    let source = LockedFile::open(&journal)?;
     let subject = InspectedJournal::new(&journal, Box::new(source), Some(identity.clone()));
     let groups: Vec<SavedGroup> = (0..subject.groups())
         .map(|index| examine(&subject, index, data, machine))

@@ -4,6 +4,7 @@ use super::dry::{self, DryRunOutcome, SyncDriver, range};
 use super::figures::{LogStatistics, listed};
 use super::medium::{JournalSource, Shielded, read_around};
 use super::report::{self, ByteRange, RecordReport, Report};
+use crate::identity::standing_name;
 use seedfast_core::journal::layout::{COPY_MAX, COPY_MIN};
 use seedfast_core::journal::mark::{MARK, Mark, MarkCopy};
 use seedfast_core::journal::metadata::MetadataCopy;
@@ -41,18 +42,8 @@ pub(crate) fn examine(
     let front = source.length().min(2 * COPY_MAX);
     let (front, bad) = read_around(source, range(0, front), 64);
     let found = survey::metadata(&front, &bad, &geometry);
-    let mut report = Report {
-        report: 1,
-        path: path.to_owned(),
-        length: source.length(),
-        sound: false,
-        recognised: false,
-        recovery: report::RecoveryReport::default(),
-        problems: Vec::new(),
-        notes: Vec::new(),
-        journal: None,
-        start: None,
-    };
+    let mut report =
+        Report { report: 1, path: path.to_owned(), length: source.length(), ..Report::default() };
     let mut hands = SyncDriver::new(Shielded::new(source));
     let any_owner =
         ExpectedOwner { cluster: Default::default(), group: Default::default(), node: Default::default() };
@@ -159,10 +150,7 @@ fn look(
         group: metadata.identity.group.0,
         node: metadata.identity.node.0,
         serial: format!("{:016x}", metadata.identity.serial),
-        standing: match metadata.identity.standing {
-            DeviceOrigin::Founding => "founding",
-            DeviceOrigin::Replacement => "replacement",
-        },
+        standing: standing_name(metadata.identity.standing),
         format: frame::VERSION,
         layout: report::LayoutReport {
             capacity: metadata.capacity,

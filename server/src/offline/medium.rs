@@ -1,11 +1,12 @@
 //! Sources of journals (a device of a stopped replica, a backup, or memory), and media to which new ones are written.
 
+use crate::exit_error::ExitError;
 use seedfast_core::Buffer;
 use seedfast_core::storage::{Failure, Range};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -46,42 +47,24 @@ pub(crate) struct LockedFile {
     length: u64,
 }
 
-/// The reason why a file cannot be opened.
-#[derive(Debug)]
-pub(crate) enum Closed {
-    /// A replica serves from the file.
-    InUse(PathBuf),
-    /// The system returned an error.
-    Refused(PathBuf, io::Error),
-}
-
-impl std::fmt::Display for Closed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Closed::InUse(path) => write!(
-                f,
-                "{}: a process serves from it: stop that one first, or look at a copy made while it was stopped",
-                path.display()
-            ),
-            Closed::Refused(path, why) => write!(f, "{} cannot be read: {why}", path.display()),
-        }
-    }
-}
-
 impl LockedFile {
     /// Opens a file for reading. Other processes may read it too, but a replica that starts meanwhile finds it in use.
     ///
     /// # Errors
     /// The file does not exist, cannot be read, or is used by a replica.
-    pub(crate) fn open(path: &Path) -> Result<Self, Closed> {
-        let refused = |why| Closed::Refused(path.to_owned(), why);
+    pub(crate) fn open(path: &Path) -> Result<Self, ExitError> {
+        let at = path.display();
+        let refused = |why: io::Error| ExitError::usage(format!("{at} cannot be read: {why}"));
         let file = File::open(path).map_err(refused)?;
         let until = Instant::now() + PATIENCE;
         loop {
             match file.try_lock_shared() {
                 Ok(()) => break,
                 Err(TryLockError::WouldBlock) if Instant::now() < until => thread::sleep(PATIENCE / 50),
-                Err(TryLockError::WouldBlock) => return Err(Closed::InUse(path.to_owned())),
+                Err(TryLockError::WouldBlock) => {
+                    let advice = "stop that one first, or look at a copy made while it was stopped";
+                    return Err(ExitError::usage(format!("{at}: a process serves from it: {advice}")));
+                }
                 Err(TryLockError::Error(why)) => return Err(refused(why)),
             }
         }

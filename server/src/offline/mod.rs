@@ -55,7 +55,6 @@ struct InspectedJournal {
 
 /// Opens a data directory, a journal or a backup for reading.
 fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
-    let usage = |why: medium::Closed| ExitError::usage(why.to_string());
     if archive::is_one(path) {
         let archive = Archive::open(path).map_err(|why| match why.is_usage() {
             true => ExitError::usage(why.to_string()),
@@ -66,7 +65,7 @@ fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
     }
     // A path that does not exist gets the message of `serve`: a loss of power may have undone a `format`.
     if !path.is_dir() && !matches!(path.try_exists(), Ok(false)) {
-        let source = LockedFile::open(path).map_err(usage)?;
+        let source = LockedFile::open(path)?;
         return Ok(InspectedJournal::new(path, Box::new(source), None));
     }
     let journal = identity::journal(path);
@@ -77,7 +76,7 @@ fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
         Err(why) if !journal.exists() || path.join(identity::UNFINISHED).exists() => return Err(why),
         Err(why) => (None, Some(why)),
     };
-    let source = LockedFile::open(&journal).map_err(usage)?;
+    let source = LockedFile::open(&journal)?;
     Ok(InspectedJournal { refusal, ..InspectedJournal::new(&journal, Box::new(source), identity) })
 }
 

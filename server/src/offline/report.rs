@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 /// The report on one journal.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Report {
     /// The version of this report's format.
     pub(crate) report: u32,
@@ -186,7 +186,7 @@ pub(crate) struct Aside {
 }
 
 /// The result of starting a replica on a copy in memory.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct StartReport {
     /// Whether the replica has its complete state and would serve or learn.
     pub(crate) ready: bool,

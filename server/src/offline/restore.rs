@@ -43,9 +43,8 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             why => ExitError::wrong(why.to_string()),
         })?);
     }
-    let Some(source) = archives.first().map(|archive| archive.identity.clone()) else {
-        return Err(ExitError::usage("name at least one backup"));
-    };
+    // The command line requires at least one.
+    let source = archives[0].identity.clone();
     machine.check(&source, &options.backups[0])?;
     if let Some(other) = archives.iter().find(|archive| archive.identity.cluster != source.cluster) {
         return Err(ExitError::usage(format!(
@@ -98,56 +97,31 @@ fn identity(
     who.replica()?;
     let MemberArgs { id, cluster } = who;
     let media = if *nvm { StorageKind::Nvm } else { StorageKind::Disk };
-    let machine = source.machine.as_deref();
-    let made = |cluster_id, name, size, standing| DirectoryIdentity {
-        cluster: cluster_id,
-        name,
-        node: *id,
-        members: cluster.clone(),
-        media,
-        size,
-        groups: source.groups,
-        version: if *replace { source.version } else { NEWEST_VERSION },
-        standing,
-        joined: false,
-        machine: source.machine.clone(),
-    };
-    match (found, replace) {
-        (Some(name), false) => {
-            if name.len() > NAME {
-                return Err(ExitError::usage(format!("--found: a name has at most {NAME} letters here")));
-            }
-            let name = founded(name, archives);
-            let size = size.unwrap_or(source.size);
-            Ok(made(
-                cluster.id(Some(&name), size, source.groups, machine),
-                Some(name),
-                size,
-                DeviceOrigin::Founding,
-            ))
+    // The command line allows exactly one of the two flags.
+    if let (Some(name), false) = (found, replace) {
+        if name.len() > NAME {
+            return Err(ExitError::usage(format!("--found: a name has at most {NAME} letters here")));
         }
-        (None, true) => {
-            if size.is_some_and(|size| size != source.size) {
-                return Err(ExitError::usage(format!(
-                    "--size: the journals of that cluster have {}, and all must have the same",
-                    size::print(source.size)
-                )));
-            }
-            if cluster.id(source.name.as_deref(), source.size, source.groups, machine) != source.cluster {
-                return Err(ExitError::usage(format!(
-                    "--cluster names another cluster than the one of the backup, which is {}: correct it, or found a \
-                     new one with --found",
-                    source.members
-                )));
-            }
-            Ok(made(source.cluster, source.name.clone(), source.size, DeviceOrigin::Replacement))
-        }
-        _ => Err(ExitError::usage(
-            "--found or --replace is missing: --found NAME creates a new cluster, of which every replica is restored \
-             from the same files; --replace creates a replacement for a lost replica, which never votes. No replica can \
-             be restored as it was, because it would have lost its later promises",
-        )),
+        let (name, size, machine) =
+            (founded(name, archives), size.unwrap_or(source.size), source.machine.as_deref());
+        let founder = DirectoryIdentity::founder(*id, cluster, Some(&name), size, source.groups, machine);
+        return Ok(DirectoryIdentity { media, ..founder });
     }
+    if size.is_some_and(|size| size != source.size) {
+        return Err(ExitError::usage(format!(
+            "--size: the journals of that cluster have {}, and all must have the same",
+            size::print(source.size)
+        )));
+    }
+    if !source.is_founded_by(cluster) {
+        return Err(ExitError::usage(format!(
+            "--cluster names another cluster than the one of the backup, which is {}: correct it, or found a \
+             new one with --found",
+            source.members
+        )));
+    }
+    let (members, standing) = (cluster.clone(), DeviceOrigin::Replacement);
+    Ok(DirectoryIdentity { node: *id, members, media, standing, joined: false, ..source.clone() })
 }
 
 /// Returns the name of the new cluster. It contains a digest of the backups, so that replicas restored from other files
@@ -284,7 +258,7 @@ fn check(
     machine: &ServedMachine,
 ) -> Result<usize, ExitError> {
     let at = path.display();
-    let source = LockedFile::open(path).map_err(|why| ExitError::usage(why.to_string()))?;
+    let source = LockedFile::open(path)?;
     let source = GroupJournal(&source, range);
     let examined = super::examine::examine(&at.to_string(), &source, None, None, &mut |_| ());
     let Some(metadata) = examined.metadata.filter(|_| examined.report.sound) else {

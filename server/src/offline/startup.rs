@@ -34,17 +34,8 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
             digest: format!("{:016x}", status.digest),
         })
     });
-    began.unwrap_or_else(|why| StartReport {
-        ready: false,
-        halted: Some(why),
-        promised: Ballot::ZERO.to_string(),
-        decided: 0,
-        applied: 0,
-        snapshot: 0,
-        amnesiac: false,
-        keys: 0,
-        digest: String::new(),
-    })
+    let promised = Ballot::ZERO.to_string();
+    began.unwrap_or_else(|why| StartReport { halted: Some(why), promised, ..StartReport::default() })
 }
 
 /// Runs `act`, which runs a replica. A panic of the state machine or of a contract is returned as an error.
