@@ -1,7 +1,6 @@
 //! Termination on request: a replica sends its pending replies and exits with code 0, and no acknowledged write is
 //! lost.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
 use common::{Cluster, Resp, ended, signal};

@@ -1,20 +1,18 @@
 //! Data directories that were lost and formatted again as founding members: such a replica would vote without the
 //! promises and votes it had made durable, and acknowledged writes could be lost.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
-use common::{Cluster, Temporary, ask, contents, ended, run, until};
+use common::{Cluster, Outcome, Temporary, ask, contents, run, until};
 use std::fs;
 use std::path::Path;
-use std::process::Output;
 
 /// Number of writes that are acknowledged while one replica is down.
 const WRITES: usize = 50;
 
 /// Runs the command that `text` contains in backticks.
 #[track_caller]
-fn follow(text: &str) -> Output {
+fn follow(text: &str) -> Outcome {
     let command = text.split('`').find(|part| part.starts_with("seedfast-kv ")).expect("a command is named");
     let words: Vec<&str> = command.split(' ').skip(1).collect();
     run(&words)
@@ -26,33 +24,24 @@ fn lose_the_first_directory() -> Cluster {
     let mut cluster = Cluster::start(3);
     cluster.leader();
     // All replicas must have connected to each other: without a recorded serial any journal is accepted.
-    until("all connections", || {
-        let peers = |index: usize| ask(cluster.nodes[index].clients, &["INFO", "peers"]).ok();
-        (0..3).all(|index| peers(index).is_some_and(|text| text.contains("peers_connected:2"))).then_some(())
-    });
+    cluster.wait_for_peers();
     cluster.kill(1);
     for number in 0..WRITES {
         assert_eq!(cluster.ask(&["SET", &format!("x{number}"), "kept"]), "OK");
     }
     cluster.kill(0);
     cluster.kill(2);
-    fs::remove_dir_all(&cluster.nodes[0].data).expect("it is there");
+    cluster.erase(0);
     cluster
-}
-
-fn format(cluster: &Cluster, more: &[&str]) {
-    let data = &cluster.nodes[0].data;
-    let args = ["format", "--id", "1", "--cluster", &cluster.list, "--data", data, "--size", "16MiB"];
-    assert!(run(&[&args[..], more].concat()).status.success());
 }
 
 #[test]
 fn a_replica_that_was_formatted_again_is_refused_and_no_acknowledged_write_is_lost() {
     let mut cluster = lose_the_first_directory();
-    format(&cluster, &[]);
+    cluster.format(0, "16MiB", &[]);
     cluster.serve(0);
     cluster.serve(1);
-    let code = ended(cluster.nodes[0].child.as_mut().expect("it was started"));
+    let code = cluster.exit_code(0);
     assert_eq!(code, Some(2), "{}", cluster.log(0));
     cluster.nodes[0].child = None;
     let message = cluster.log(0);
@@ -60,17 +49,14 @@ fn a_replica_that_was_formatted_again_is_refused_and_no_acknowledged_write_is_lo
         message.contains("promises and votes are lost") && message.contains("--replacement"),
         "{message}"
     );
-    until("the log message of the replica that refused it", || {
-        cluster.log(1).contains("--replacement").then_some(())
-    });
+    cluster.wait_for_log(1, "--replacement");
     // The others have a majority and all acknowledged writes.
     cluster.serve(2);
     let last = format!("x{}", WRITES - 1);
     assert_eq!(cluster.ask(&["GET", &last]), "kept");
     // The command that it printed works.
-    fs::remove_dir_all(&cluster.nodes[0].data).expect("it is there");
-    let made = follow(message.lines().last().expect("it printed an error"));
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    cluster.erase(0);
+    follow(message.lines().last().expect("it printed an error")).ended(0);
     cluster.serve(0);
     until("the replacement", || {
         let status = ask(cluster.nodes[0].clients, &["SEEDFAST", "STATUS"]).ok()?;
@@ -85,23 +71,23 @@ fn a_replica_may_be_replaced_again_and_again() {
     cluster.serve(1);
     cluster.serve(2);
     for _ in 0..2 {
-        format(&cluster, &["--replacement"]);
+        cluster.format(0, "16MiB", &["--replacement"]);
         cluster.serve(0);
         until("the replacement", || {
             let status = ask(cluster.nodes[0].clients, &["SEEDFAST", "STATUS"]).ok()?;
             status.contains("peers connected: 2").then_some(())
         });
         cluster.kill(0);
-        fs::remove_dir_all(&cluster.nodes[0].data).expect("it is there");
+        cluster.erase(0);
     }
     // A founding journal is refused after a replacement, too.
-    format(&cluster, &[]);
+    cluster.format(0, "16MiB", &[]);
     cluster.serve(0);
-    assert_eq!(ended(cluster.nodes[0].child.as_mut().expect("it was started")), Some(2));
+    assert_eq!(cluster.exit_code(0), Some(2));
     assert_eq!(cluster.ask(&["GET", "x0"]), "kept");
 }
 
-fn local(port: u16, data: &Path, more: &[&str]) -> Output {
+fn local(port: u16, data: &Path, more: &[&str]) -> Outcome {
     let (port, data) = (port.to_string(), data.display().to_string());
     run(&[&["local", "--size", "16MiB", "--port", &port, "--data", &data], more].concat())
 }
@@ -115,23 +101,20 @@ fn local_refuses_to_format_a_directory_that_is_missing_beside_others() {
     for id in ["1", "2", "3"] {
         let place = data.join(format!("replica-{id}")).display().to_string();
         let args = ["format", "--name", "local", "--size", "16MiB", "--cluster", list, "--id", id, "--data"];
-        assert!(run(&[&args[..], &[&place]].concat()).status.success());
+        run(&[&args[..], &[&place]].concat()).ended(0);
     }
     let refused = |lost: &[&str], more: &[&str], sentence: &str| {
         for id in lost {
             fs::remove_dir_all(data.join(format!("replica-{id}"))).expect("it is there");
         }
         let before = contents(&data);
-        let output = local(9100, &data, more);
-        let message = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(2), "{message}");
+        let message = local(9100, &data, more).ended(2).error;
         assert!(message.contains(sentence) && message.trim_end().lines().count() == 1, "{message}");
         assert!(contents(&data) == before, "no file is changed");
         message
     };
     refused(&[], &["--nodes", "5"], "--nodes");
     let message = refused(&["1"], &[], "replica-1");
-    let made = follow(&message);
-    assert!(made.status.success(), "{message}{}", String::from_utf8_lossy(&made.stderr));
+    follow(&message).ended(0);
     refused(&["1", "2"], &[], "backup");
 }

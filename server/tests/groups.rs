@@ -1,9 +1,8 @@
 //! Clusters of several groups, and the upgrade of a cluster, on real processes.
 
-#[allow(dead_code, reason = "each test program uses a part of it")]
 mod common;
 
-use common::{Cluster, Resp, ask, get, run, until};
+use common::{Cluster, Resp, ask, command, get, run, until};
 use seedfast_core::NodeId;
 use seedfast_core::client::Verb;
 use seedfast_kv::Command;
@@ -17,19 +16,8 @@ const KEYS: [&str; 3] = ["b", "c", "a"];
 fn start(count: u8, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::formatted_with(count, flags);
     cluster.more = vec!["--record".into(), cluster.directory.path("recordings")];
-    (0..count.into()).for_each(|index| cluster.serve(index));
+    cluster.serve_all();
     cluster
-}
-
-/// Sends a command to all replicas until one executes it.
-fn anywhere(cluster: &Cluster, words: &[&str]) -> String {
-    until(&words.join(" "), || {
-        cluster
-            .nodes
-            .iter()
-            .filter_map(|node| ask(node.clients, words).ok())
-            .find(|reply| !reply.starts_with('-'))
-    })
 }
 
 /// Waits until every replica lists these replicas as the masters of the three ranges, and they serve them.
@@ -50,13 +38,13 @@ fn wait_for_masters(cluster: &Cluster, masters: [usize; 3]) {
 fn each_replica_leads_a_group_and_the_slots_follow_failures_moves_and_replacements() {
     let mut cluster = start(3, &["--groups", "3"]);
     wait_for_masters(&cluster, [0, 1, 2]);
-    KEYS.iter().for_each(|key| assert_eq!(anywhere(&cluster, &["SET", key, key]), "OK"));
+    KEYS.iter().for_each(|key| assert_eq!(cluster.anywhere(&["SET", key, key]), "+OK"));
     let moved = format!("-MOVED 15495 127.0.0.1:{}", cluster.nodes[2].clients);
     let at_first = |words: &[&str], expected: &str| {
         ask(cluster.nodes[0].clients, words).ok().filter(|reply| reply == expected)
     };
     until("the first replica's share", || at_first(&["GET", "a"], &moved).and(at_first(&["DBSIZE"], "1")));
-    assert_eq!(cluster.tool(&["leader", "move"]).0, Some(2));
+    cluster.tool(&["leader", "move"]).ended(2);
     cluster.succeed(&["leader", "move", "--group", "2", "--to", "3"]);
     wait_for_masters(&cluster, [0, 2, 2]);
 
@@ -69,13 +57,13 @@ fn each_replica_leads_a_group_and_the_slots_follow_failures_moves_and_replacemen
     wait_for_masters(&cluster, [1, 2, 0]);
     cluster.succeed(&["member", "remove", "2"]);
     cluster.kill(1);
-    assert_eq!(KEYS.map(|key| anywhere(&cluster, &["GET", key])), KEYS);
+    assert_eq!(KEYS.map(|key| cluster.anywhere(&["GET", key])), KEYS);
 }
 
 #[test]
 fn no_command_spans_groups_and_one_backup_restores_all_of_them() {
     let mut cluster = start(1, &["--groups", "3"]);
-    KEYS.iter().for_each(|key| assert_eq!(anywhere(&cluster, &["SET", key, key]), "OK"));
+    KEYS.iter().for_each(|key| assert_eq!(cluster.anywhere(&["SET", key, key]), "+OK"));
     let (node, backup) = (&cluster.nodes[0], cluster.directory.path("backup"));
     let mut client = Resp::connect(node.clients).unwrap();
     let script = "MSET a 1 b 2 > -CROSSSLOT; MSET {a}1 b {a}2 c > OK; DEL {a}1 c > -CROSSSLOT; DBSIZE > 5; \
@@ -100,30 +88,17 @@ fn no_command_spans_groups_and_one_backup_restores_all_of_them() {
 
     let data = node.data.clone();
     assert_eq!(cluster.terminate(0), Some(0));
-    let succeed = |words: &[&str]| assert!(run(words).status.success(), "{:?}", run(words));
-    succeed(&["backup", &data, "--to", &backup]);
-    succeed(&["verify", &backup]);
+    run(&["backup", &data, "--to", &backup]).ended(0);
+    run(&["verify", &backup]).ended(0);
     let mut journal = fs::read(format!("{data}/journal")).unwrap();
     journal[32 << 20..].fill(0);
     fs::write(format!("{data}/journal"), journal).unwrap();
-    assert!(!run(&["verify", &data]).status.success(), "the last group is destroyed");
+    assert_ne!(run(&["verify", &data]).code, 0, "the last group is destroyed");
     fs::remove_dir_all(&data).unwrap();
-    succeed(&[
-        "restore",
-        &backup,
-        "--size",
-        "20MiB",
-        "--found",
-        "x",
-        "--id",
-        "1",
-        "--cluster",
-        &cluster.list,
-        "--data",
-        &data,
-    ]);
+    let restore = "restore {} --size 20MiB --found x --id 1 --cluster {} --data {}";
+    command(restore, &[&backup, &cluster.list, &data]).ended(0);
     cluster.serve(0);
-    assert_eq!(KEYS.map(|key| anywhere(&cluster, &["GET", key])), ["b", "c!", "a"]);
+    assert_eq!(KEYS.map(|key| cluster.anywhere(&["GET", key])), ["b", "c!", "a"]);
 }
 
 #[test]
@@ -134,11 +109,11 @@ fn new_features_wait_for_the_upgrade_which_waits_for_every_replica() {
         cluster.ask(&["EXPIRE", "color", "600"]).contains("finish the upgrade").then_some(())
     });
     until("the refusal", || {
-        cluster.tool(&["member", "remove", "1"]).1.contains("finish the upgrade").then_some(())
+        cluster.tool(&["member", "remove", "1"]).all().contains("finish the upgrade").then_some(())
     });
     cluster.kill(2);
     until("the refusal", || {
-        cluster.tool(&["upgrade"]).1.contains("replica 3 does not respond").then_some(())
+        cluster.tool(&["upgrade"]).all().contains("replica 3 does not respond").then_some(())
     });
     let identity = format!("{}/identity", cluster.nodes[2].data);
     assert!(fs::read_to_string(&identity).unwrap().contains("format: 1"));

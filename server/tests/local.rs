@@ -1,6 +1,5 @@
 //! `local`: a cluster of child processes that can be killed one by one, and which removes its data at the end.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
 use common::{Temporary, ask, ended, signal, until};

@@ -1,9 +1,8 @@
 //! The runbook of `docs/server.md` on real processes, and reads at followers.
 
-#[allow(dead_code, reason = "each test program uses a part of it")]
 mod common;
 
-use common::{Cluster, Node, Resp, ask, ended, free_ports, run, until};
+use common::{Cluster, Node, Resp, ask, command, free_ports, run, until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
@@ -46,15 +45,13 @@ fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
     let (entry, data) = (list.split(',').next().unwrap(), cluster.nodes[0].data.clone());
     cluster.kill(0);
     fs::remove_dir_all(&data).unwrap();
-    let (code, text) = cluster.tool(&["member", "replace", "1", entry, "--data", &data]);
-    assert!(code == Some(2) && text.contains("never used again") && fs::metadata(&data).is_err(), "{text}");
-    cluster.succeed(&["member", "replace", "1", &entry.replacen('1', "4", 1), "--data", &data]);
+    cluster.tool(&["member", "replace", "1", entry, "--data", &data]).ended(2).with("never used again");
+    assert!(fs::metadata(&data).is_err());
+    let successor = entry.replacen('1', "4", 1);
+    cluster.succeed(&["member", "replace", "1", &successor, "--data", &data]);
     assert!(cluster.succeed(&["member", "list"]).contains("learner, will replace 1, not connected"));
-    let (code, text) = cluster.tool(&["member", "remove", "2"]);
-    assert!(code == Some(1) && text.contains("replica 4 is still being added"), "{text}");
-    let (code, text) =
-        cluster.tool(&["member", "replace", "2", &entry.replacen('1', "4", 1), "--data", &data]);
-    assert!(code == Some(2) && text.contains("another request"), "{text}");
+    cluster.tool(&["member", "remove", "2"]).ended(1).with("replica 4 is still being added");
+    cluster.tool(&["member", "replace", "2", &successor, "--data", &data]).ended(2).with("another request");
     assert_eq!(cluster.ask(&["WAIT", "2", "0"]), "1", "a learner has no copy of the last write");
     cluster.serve(0);
     wait_for_voters(&cluster, &[2, 3, 4]);
@@ -85,35 +82,18 @@ fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
     cluster.succeed(&["member", "remove", "2"]);
     cluster.serve(0);
     for index in [0, 1] {
-        until("the notice of the removal", || {
-            cluster.log(index).contains("this replica was removed").then_some(())
-        });
+        cluster.wait_for_log(index, "this replica was removed");
         cluster.kill(index);
     }
     assert_eq!(cluster.ask(&["APPEND", "color", "ish"]), "7");
     cluster.ask(&["SEEDFAST", "SNAPSHOT"]);
     assert_eq!(cluster.terminate(2), Some(0));
 
-    let (backup, mut restored) = (cluster.directory.path("backup"), Cluster::formatted(1));
-    let output = run(&["backup", &cluster.nodes[2].data, "--to", &backup]);
-    assert!(output.status.success(), "{output:?}");
-    let data = &restored.nodes[0].data;
-    fs::remove_dir_all(data).unwrap();
-    let output = run(&[
-        "restore",
-        &backup,
-        "--size",
-        "32MiB",
-        "--found",
-        "again",
-        "--id",
-        "1",
-        "--cluster",
-        &restored.list,
-        "--data",
-        data,
-    ]);
-    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of 1 replicas"), "{output:?}");
+    let (backup, mut restored) = (cluster.directory.path("backup"), Cluster::unformatted(1));
+    run(&["backup", &cluster.nodes[2].data, "--to", &backup]).ended(0);
+    let restore = "restore {} --size 32MiB --found again --id 1 --cluster {} --data {}";
+    let outcome = command(restore, &[&backup, &restored.list, &restored.nodes[0].data]).ended(0);
+    assert!(outcome.out.contains("1 of 1 replicas"), "{}", outcome.out);
     restored.list.clear();
     restored.serve(0);
     add(&mut restored, 2);
@@ -126,7 +106,7 @@ fn a_cluster_outlives_all_its_first_members_and_its_backup_founds_another() {
 fn a_follower_serves_reads_after_readonly_and_states_their_staleness() {
     let mut cluster = Cluster::formatted(3);
     cluster.more = vec!["--clock-drift".into(), "10000".into()];
-    (0..3).for_each(|index| cluster.serve(index));
+    cluster.serve_all();
     let follower = (cluster.leader() + 1) % 3;
     let mut client = until("a connection", || Resp::connect(cluster.nodes[follower].clients).ok());
     let mut ask = |command: &str| client.ask(&command.split(' ').collect::<Vec<_>>()).unwrap();
@@ -177,13 +157,10 @@ fn a_sole_founder_that_was_formatted_again_does_not_stay_beside_its_cluster() {
     cluster.serve(1);
     wait_for_voters(&cluster, &[1, 2]);
     cluster.kill(0);
-    let data = &cluster.nodes[0].data;
-    fs::remove_dir_all(data).unwrap();
-    assert!(
-        run(&["format", "--id", "1", "--cluster", &list, "--size", "16MiB", "--data", data]).status.success()
-    );
+    cluster.erase(0);
+    command("format --id 1 --cluster {} --size 16MiB --data {}", &[&list, &cluster.nodes[0].data]).ended(0);
     cluster.serve(0);
-    assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+    assert_eq!(cluster.exit_code(0), Some(2));
     assert!(cluster.log(0).contains("member replace 1"));
 }
 
@@ -199,7 +176,7 @@ fn a_replica_that_missed_a_replacement_forms_a_majority_with_the_new_member_once
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
     (0..2).for_each(|index| cluster.kill(index));
     cluster.serve(2);
-    until("the advice", || cluster.log(2).contains("--peer 4=").then_some(()));
+    cluster.wait_for_log(2, "--peer 4=");
     cluster.kill(2);
     cluster.more = vec!["--peer".into(), entry];
     cluster.serve(2);

@@ -1,6 +1,5 @@
 //! Native clients: a command is executed once, however often it was sent.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
 use common::Cluster;

@@ -1,6 +1,5 @@
 //! Recordings of replicas are replayed by the same code: after a clean end, after SIGKILL, and up to the size limit.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
 use common::{Cluster, Resp, ask, ended, run, signal, until};
@@ -43,7 +42,7 @@ fn recordings_are_replayed_after_a_clean_end_and_after_sigkill() {
     let mut cluster = Cluster::formatted(3);
     let directory = cluster.directory.path("recordings");
     cluster.more = vec!["--record".into(), directory.clone()];
-    (0..3).for_each(|index| cluster.serve(index));
+    cluster.serve_all();
     let value = "v".repeat(256);
     for number in 0..100 {
         assert_eq!(cluster.ask(&["SET", &format!("key {number}"), &value]), "OK");
@@ -61,7 +60,7 @@ fn recordings_are_replayed_after_a_clean_end_and_after_sigkill() {
     cluster.serve(leader);
     assert_eq!(cluster.ask(&["GET", "counter"]), "50");
     // Before that the process does not handle the signal.
-    until("its restart", || cluster.log(leader).contains("the journal was read").then_some(()));
+    cluster.wait_for_log(leader, "the journal was read");
     for index in 0..3 {
         assert_eq!(cluster.terminate(index), Some(0));
     }
@@ -83,12 +82,9 @@ fn recordings_stay_below_their_limit_and_the_replica_continues() {
         let paths = recordings(&directory);
         paths.iter().map(|path| fs::metadata(path).map_or(0, |found| found.len())).sum::<u64>()
     };
-    let value = "v".repeat(64 << 10);
     for run in 1..=2 {
         cluster.serve(0);
-        for number in 0..40 {
-            assert_eq!(cluster.ask(&["SET", &format!("key {}", number % 4), &value]), "OK");
-        }
+        fill(&cluster);
         assert!(cluster.log(0).contains("the recording ends here"), "{}", cluster.log(0));
         assert_eq!(cluster.terminate(0), Some(0));
         let paths = recordings(&directory);
@@ -179,9 +175,9 @@ fn only_a_replica_that_restarted_itself_runs_without_its_recording() {
     let (node, file) = (&mut cluster.nodes[0], cluster.directory.path("file"));
     fs::write(&file, "no directory").expect("there is room");
     let args = ["serve", "--id", "1", "--cluster", &cluster.list, "--data", &node.data, "--record", &file];
-    let refused = run(&args);
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("recordings cannot be kept"), "{refused:?}");
+    let refused = run(&args).ended(2).error;
+    assert!(refused.contains("recordings cannot be kept"), "{refused}");
+
     let child = common::program()
         .args(args)
         .env("SEEDFAST_KV_AGAIN", "1")

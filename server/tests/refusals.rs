@@ -1,10 +1,9 @@
 //! Invalid requests: the program prints one sentence that names the cause and the next step, exits with code 2, and
 //! changes nothing.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
-use common::{Cluster, Temporary, contents, run};
+use common::{Cluster, Outcome, Temporary, contents, run};
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
@@ -13,13 +12,12 @@ use std::path::Path;
 #[track_caller]
 fn refused(directory: &Path, args: &[&str], parts: &[&str]) {
     let before = contents(directory);
-    let output = run(args);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{args:?}: {stderr}");
+    let Outcome { code, out, error: stderr } = run(args);
+    assert_eq!(code, 2, "{args:?}: {stderr}");
     for part in parts {
         assert!(stderr.contains(part), "{part:?} is not in the error of {args:?}: {stderr}");
     }
-    assert!(output.stdout.is_empty(), "{args:?}");
+    assert!(out.is_empty(), "{args:?}");
     let sentence = stderr.lines().filter(|line| line.starts_with("seedfast-kv: ")).count();
     assert!(sentence == 1 || stderr.starts_with("error: "), "{args:?}: {stderr}");
     assert!(contents(directory) == before, "{args:?} changed a file");
@@ -69,7 +67,7 @@ fn a_directory_that_is_not_empty_is_not_formatted() {
     fs::write(directory.path("data/mine"), "precious").expect("a file");
     refused(&directory.0, &args, &[&data, "not empty"]);
     fs::remove_file(directory.path("data/mine")).expect("it is there");
-    assert!(run(&args).status.success(), "an empty directory is accepted");
+    assert_eq!(run(&args).code, 0, "an empty directory is accepted");
     refused(&directory.0, &args, &[&data, "already a data directory"]);
     fs::write(directory.path("file"), "precious").expect("a file");
     let file = directory.path("file");
@@ -132,8 +130,8 @@ fn serve_and_verify_refuse_an_interrupted_format_and_format_repeats_it() {
     for command in [&[&["serve"][..], &replica].concat()[..], &["verify", data], &["inspect", data]] {
         refused(directory, command, &["interrupted", "run that command again"]);
     }
-    assert!(run(&[&["format", "--size", "16MiB"][..], &replica].concat()).status.success());
-    assert!(run(&["verify", data]).status.success());
+    run(&[&["format", "--size", "16MiB"][..], &replica].concat()).ended(0);
+    run(&["verify", data]).ended(0);
 }
 
 #[test]
@@ -174,9 +172,7 @@ fn a_second_process_on_a_data_directory_is_refused_and_the_first_continues() {
     let cluster = Cluster::start(1);
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     let data = &cluster.nodes[0].data;
-    let output = run(&["serve", "--id", "1", "--cluster", &cluster.list, "--data", data]);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    let stderr = run(&["serve", "--id", "1", "--cluster", &cluster.list, "--data", data]).ended(2).error;
     assert!(stderr.contains(data.as_str()) && stderr.contains("in use by another process"), "{stderr}");
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
 }

@@ -1,9 +1,8 @@
 //! Certificates and passwords on real processes.
 
-#[allow(dead_code, reason = "each test program uses a part of it")]
 mod common;
 
-use common::{Cluster, ask, ended, run, until};
+use common::{Cluster, ask, run, until};
 use seedfast_core::transport::Hello;
 use seedfast_core::{ClusterId, NodeId};
 use seedfast_kv::Command;
@@ -19,11 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Writes a certificate for loopback that is its own authority, and returns its path and that of its key.
 fn certificate(cluster: &Cluster, name: &str) -> [String; 2] {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    [("pem", made.cert.pem()), ("key", made.signing_key.serialize_pem())].map(|(ending, text)| {
-        let path = cluster.directory.path(&format!("{name}.{ending}"));
-        fs::write(&path, text).unwrap();
-        path
-    })
+    [("pem", made.cert.pem()), ("key", made.signing_key.serialize_pem())]
+        .map(|(ending, text)| cluster.directory.file(&format!("{name}.{ending}"), text.as_bytes()))
 }
 
 fn serve(cluster: &mut Cluster, index: usize, flags: &[&str]) {
@@ -49,7 +45,7 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     let mut cluster = Cluster::formatted(3);
     let (good, bad) = (certificate(&cluster, "good"), certificate(&cluster, "bad"));
     serve(&mut cluster, 2, &["--peer-ca", &good[0], "--peer-cert", &bad[0], "--peer-key", &bad[1]]);
-    assert_eq!(ended(cluster.nodes[2].child.as_mut().unwrap()), Some(2));
+    assert_eq!(cluster.exit_code(2), Some(2));
     let both = cluster.directory.path("both.pem");
     fs::write(&both, [&good[0], &bad[0]].map(|path| fs::read(path).unwrap()).concat()).unwrap();
     for (index, [own, key]) in [&good, &good, &bad].into_iter().enumerate() {
@@ -61,7 +57,7 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     }
     let value = "x".repeat(200_000);
     assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
-    until("the refusal", || cluster.log(0).contains("invalid peer certificate").then_some(()));
+    cluster.wait_for_log(0, "invalid peer certificate");
     until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
     // Without authentication, a replica replies to any hello with its own.
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
@@ -70,7 +66,7 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
         assert!(!exchange(&stranger, peers, &hello).contains("SEEDFAST"));
     }
     fs::copy(&good[0], &bad[0]).unwrap();
-    until("the wrong key", || cluster.log(2).contains("stay in use").then_some(()));
+    cluster.wait_for_log(2, "stay in use");
     fs::copy(&good[1], &bad[1]).unwrap();
     cluster.succeed(&["leader", "move", "--to", "3"]);
     assert!(cluster.ask(&["GET", "large"]) == value);
@@ -82,13 +78,13 @@ fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
     let [right, wrong] = ["right", "wrong"].map(|name| cluster.directory.path(name));
     fs::write(&right, "a secret of enough bytes").and(fs::write(&wrong, "short")).unwrap();
     serve(&mut cluster, 2, &["--peer-secret-file", &wrong]);
-    assert_eq!(ended(cluster.nodes[2].child.as_mut().unwrap()), Some(2));
+    assert_eq!(cluster.exit_code(2), Some(2));
     fs::write(&wrong, "another secret of enough bytes").unwrap();
     for (index, file) in [&right, &right, &wrong].into_iter().enumerate() {
         serve(&mut cluster, index, &["--peer-secret-file", file]);
     }
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
-    until("the refusal", || cluster.log(0).contains("did not prove the secret").then_some(()));
+    cluster.wait_for_log(0, "did not prove the secret");
     until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
     Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
@@ -105,7 +101,7 @@ fn one_sided_accepts_are_refused_where_they_cannot_work() {
     let [own, key] = certificate(&cluster, "peer");
     let mut refuses = |flags: &[&str], why: &str| {
         serve(&mut cluster, 0, flags);
-        assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+        assert_eq!(cluster.exit_code(0), Some(2));
         assert!(cluster.log(0).contains(why), "{}", cluster.log(0));
     };
     refuses(&["--one-sided"], "needs RDMA");
@@ -158,9 +154,9 @@ fn clients_of_both_protocols_and_the_tools_need_tls_and_a_password() {
     assert_eq!(talk(&format!("*2;$4;AUTH;$100000;{}", "x".repeat(100_000))), "");
     assert!(!exchange(&Access::default(), &resp, b"AUTH secret\r\nQUIT\r\n").contains("OK"));
     let status = |passwords: &str| {
-        run(&["status", "--server", &resp, "--tls-ca", &own, "--password-file", passwords]).status.code()
+        run(&["status", "--server", &resp, "--tls-ca", &own, "--password-file", passwords]).code
     };
-    assert_eq!([status(&right), status(&wrong)], [Some(0), Some(2)]);
+    assert_eq!([status(&right), status(&wrong)], [0, 2]);
 
     certificate(&cluster, "server");
     fs::write(&right, "newer").unwrap();
@@ -172,7 +168,7 @@ fn without_authentication_a_replica_listens_beyond_loopback_only_on_request() {
     let mut cluster = Cluster::formatted(1);
     for (flag, advice) in [("--listen", "--password-file"), ("--listen-peers", "--peer-ca")] {
         serve(&mut cluster, 0, &[flag, "0.0.0.0:0"]);
-        assert_eq!(ended(cluster.nodes[0].child.as_mut().unwrap()), Some(2));
+        assert_eq!(cluster.exit_code(0), Some(2));
         assert!(cluster.log(0).contains(advice));
     }
     serve(&mut cluster, 0, &["--listen-peers", "0.0.0.0:0", "--insecure"]);

@@ -1,6 +1,5 @@
 //! A cluster of processes: it serves clients, redirects them to the leader, tolerates SIGKILL, and reports its status.
 
-#[allow(dead_code, reason = "each user takes what it needs")]
 mod common;
 
 use common::{Cluster, Resp, ask, get, until};
@@ -31,7 +30,7 @@ fn clients_are_redirected_to_the_leader_and_killed_replicas_lose_no_write() {
             cluster.kill(index);
         }
     }
-    (0..3).for_each(|index| cluster.serve(index));
+    cluster.serve_all();
     assert_eq!(
         cluster.ask(&["GET", "color"]),
         "blueish",
@@ -80,7 +79,7 @@ fn a_replica_reports_its_status() {
     {
         assert!(metrics.contains(wanted), "{wanted} is missing in\n{metrics}");
     }
-    let log = until("the journal was read", || Some(cluster.log(leader)).filter(|log| log.contains("leads")));
+    let log = cluster.wait_for_log(leader, "leads");
     assert!(log.contains("the journal is written by"), "{log}");
 }
 
@@ -107,7 +106,7 @@ fn a_replica_that_finds_no_leader_after_its_start_logs_what_to_check() {
     let mut cluster = Cluster::formatted(3);
     cluster.serve(0);
     let warning = "no leader was elected";
-    let log = until(warning, || Some(cluster.log(0)).filter(|log| log.contains(warning)));
+    let log = cluster.wait_for_log(0, warning);
     assert!(log.contains("firewall") && log.contains("connected=[]"), "{log}");
 }
 
@@ -122,9 +121,7 @@ fn a_snapshot_is_taken_on_request() {
     assert!(reply.starts_with("a snapshot of everything below slot "), "{reply}");
     cluster.kill(leader);
     cluster.serve(leader);
-    let log = until("a journal with a snapshot", || {
-        Some(cluster.log(leader)).filter(|log| log.contains("the journal was read"))
-    });
+    let log = cluster.wait_for_log(leader, "the journal was read");
     assert!(!log.contains("snapshot=0"), "{log}");
     assert_eq!(cluster.ask(&["GET", "key:49"]), "value");
 }
@@ -246,17 +243,16 @@ fn an_operator_moves_the_leadership() {
     let next = (first + 1) % 3;
     let move_to = |index: usize| {
         let server = format!("127.0.0.1:{}", port(next));
-        let output = common::run(&["leader", "move", "--server", &server, "--to", &(index + 1).to_string()]);
-        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        common::run(&["leader", "move", "--server", &server, "--to", &(index + 1).to_string()])
     };
     // A machine that is busy with other tests can make a transfer miss its deadline.
     until("a transfer", || {
-        (move_to(next) == (Some(0), format!("replica {} leads\n", next + 1))).then_some(())
+        let moved = move_to(next);
+        (moved.code == 0 && moved.all() == format!("replica {} leads\n", next + 1)).then_some(())
     });
     assert!(ask(port(first), &["SEEDFAST", "DRAIN"]).expect("a reply").contains("is drained"));
     for (index, why) in [(first, "did not take over"), (8, "no such replica")] {
-        let (code, text) = move_to(index);
-        assert!(code == Some(1) && text.contains(why), "{text}");
+        move_to(index).ended(1).with(why);
     }
     assert!(ask(port(first), &["SEEDFAST", "PRIORITY", "256"]).expect("a reply").contains("0 to 255"));
     // A restart ends the drain.

@@ -1,5 +1,7 @@
 //! Processes of the binary on loopback, and a minimal client for them.
 
+#![allow(dead_code, reason = "each test program uses a part of it")]
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -18,8 +20,46 @@ pub(crate) fn program() -> Command {
 }
 
 /// Runs the program to its end.
-pub(crate) fn run(args: &[&str]) -> Output {
-    program().args(args).stdin(Stdio::null()).output().expect("the program starts")
+pub(crate) fn run(args: &[&str]) -> Outcome {
+    let output = program().args(args).stdin(Stdio::null()).output();
+    let Output { status, stdout, stderr } = output.expect("the program starts");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    Outcome { code: status.code().expect("it ends by itself"), out: text(stdout), error: text(stderr) }
+}
+
+/// Runs the program with these words, in which each `{}` is replaced by the next one of `paths`.
+pub(crate) fn command(words: &str, paths: &[&str]) -> Outcome {
+    let mut paths = paths.iter().copied();
+    let filled = |word| if word == "{}" { paths.next().expect("a path for each place") } else { word };
+    run(&words.split_whitespace().map(filled).collect::<Vec<_>>())
+}
+
+/// The exit code and the output of the program.
+pub(crate) struct Outcome {
+    pub(crate) code: i32,
+    pub(crate) out: String,
+    pub(crate) error: String,
+}
+
+impl Outcome {
+    /// Returns standard output and standard error together.
+    pub(crate) fn all(&self) -> String {
+        format!("{}{}", self.out, self.error)
+    }
+
+    /// Asserts that the program ended with this exit code.
+    #[track_caller]
+    pub(crate) fn ended(self, code: i32) -> Self {
+        assert_eq!(self.code, code, "{}", self.all());
+        self
+    }
+
+    /// Asserts that the output contains `sentence`.
+    #[track_caller]
+    pub(crate) fn with(self, sentence: &str) -> Self {
+        assert!(self.all().contains(sentence), "no {sentence:?} in: {}", self.all());
+        self
+    }
 }
 
 /// A directory that is removed when the test ends.
@@ -36,6 +76,12 @@ impl Temporary {
 
     pub(crate) fn path(&self, name: &str) -> String {
         self.0.join(name).display().to_string()
+    }
+
+    /// Writes a file and returns its path.
+    pub(crate) fn file(&self, name: &str, bytes: &[u8]) -> String {
+        fs::write(self.0.join(name), bytes).expect("it can be written");
+        self.path(name)
     }
 }
 
@@ -186,7 +232,7 @@ impl Cluster {
     /// Formats `count` replicas and starts them.
     pub(crate) fn start(count: u8) -> Cluster {
         let mut cluster = Cluster::formatted(count);
-        (0..count.into()).for_each(|index| cluster.serve(index));
+        cluster.serve_all();
         cluster
     }
 
@@ -197,6 +243,13 @@ impl Cluster {
 
     /// Formats `count` replicas with more flags.
     pub(crate) fn formatted_with(count: u8, more: &[&str]) -> Cluster {
+        let cluster = Cluster::unformatted(count);
+        (0..count.into()).for_each(|index| cluster.format(index, "16MiB", more));
+        cluster
+    }
+
+    /// Chooses the addresses and the data directories of `count` replicas.
+    pub(crate) fn unformatted(count: u8) -> Cluster {
         let directory = Temporary::new();
         let ports = free_ports(usize::from(count) * 4);
         let ports: Vec<&[u16]> = ports.chunks(4).collect();
@@ -211,14 +264,24 @@ impl Cluster {
             data: directory.path(&format!("{}", index + 1)),
             child: None,
         };
-        let nodes: Vec<Node> = (0..count.into()).map(node).collect();
-        for node in &nodes {
-            let id = node.id.to_string();
-            let args = ["format", "--id", &id, "--cluster", &list, "--data", &node.data, "--size", "16MiB"];
-            let made = run(&[&args[..], more].concat());
-            assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        }
+        let nodes = (0..count.into()).map(node).collect();
         Cluster { list, nodes, directory, more: Vec::new() }
+    }
+
+    /// Formats a replica with a journal of `size`.
+    pub(crate) fn format(&self, index: usize, size: &str, more: &[&str]) {
+        let (id, data) = (self.nodes[index].id.to_string(), &self.nodes[index].data);
+        let args = ["format", "--id", &id, "--cluster", &self.list, "--data", data, "--size", size];
+        run(&[&args[..], more].concat()).ended(0);
+    }
+
+    /// Removes the data directory of a replica.
+    pub(crate) fn erase(&self, index: usize) {
+        fs::remove_dir_all(&self.nodes[index].data).expect("it is there");
+    }
+
+    pub(crate) fn serve_all(&mut self) {
+        (0..self.nodes.len()).for_each(|index| self.serve(index));
     }
 
     /// Starts a replica.
@@ -241,6 +304,18 @@ impl Cluster {
     pub(crate) fn log(&self, index: usize) -> String {
         let name = format!("{}.log", self.nodes[index].id);
         fs::read_to_string(self.directory.0.join(name)).unwrap_or_default()
+    }
+
+    /// Waits until the log of a replica contains `what`, and returns the log.
+    #[track_caller]
+    pub(crate) fn wait_for_log(&self, index: usize, what: &str) -> String {
+        until(what, || Some(self.log(index)).filter(|log| log.contains(what)))
+    }
+
+    /// Waits until a replica has ended, and returns its exit code.
+    #[track_caller]
+    pub(crate) fn exit_code(&mut self, index: usize) -> Option<i32> {
+        ended(self.nodes[index].child.as_mut().expect("it was started"))
     }
 
     /// Kills a replica with SIGKILL, as a crash would.
@@ -267,16 +342,15 @@ impl Cluster {
         until("a leader", || self.nodes.iter().position(serves))
     }
 
-    /// Runs a command against the leader, and returns its exit code and everything that it printed.
-    pub(crate) fn tool(&self, words: &[&str]) -> (Option<i32>, String) {
+    /// Runs a command against the leader, and returns its outcome.
+    pub(crate) fn tool(&self, words: &[&str]) -> Outcome {
         let server = format!("127.0.0.1:{}", self.nodes[self.leader()].clients);
-        let output = run(&[words, &["--server", &server]].concat());
-        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
+        run(&[words, &["--server", &server]].concat())
     }
 
     /// Repeats a command until it succeeds, as an operator would after a change of the leader.
     pub(crate) fn succeed(&self, words: &[&str]) -> String {
-        until(&words.join(" "), || Some(self.tool(words)).filter(|(code, _)| *code == Some(0))).1
+        until(&words.join(" "), || Some(self.tool(words)).filter(|outcome| outcome.code == 0)).all()
     }
 
     /// Returns the reply of a replica to `INFO`, or nothing if it cannot be reached.
@@ -290,6 +364,25 @@ impl Cluster {
         until("all peers", || {
             (0..self.nodes.len()).all(|index| self.info(index).contains(&connected)).then_some(())
         });
+    }
+
+    /// Sends a command to all replicas until one executes it. A line or an integer keeps the sign of its type.
+    #[track_caller]
+    pub(crate) fn anywhere(&self, words: &[&str]) -> String {
+        self.first_reply(words, |reply| !reply.starts_with('-'))
+    }
+
+    /// Like [`Cluster::anywhere`], until there is a reply that `counts`.
+    #[track_caller]
+    pub(crate) fn first_reply(&self, words: &[&str], counts: impl Fn(&str) -> bool) -> String {
+        let ask = |node: &Node| {
+            let mut resp = Resp::connect(node.clients).ok()?;
+            resp.send(words).ok()?;
+            let sign = *resp.stream.fill_buf().ok()?.first()?;
+            let reply = resp.reply().ok()?;
+            Some(if b"+:".contains(&sign) { format!("{}{reply}", char::from(sign)) } else { reply })
+        };
+        until(&words.join(" "), || self.nodes.iter().filter_map(ask).find(|reply| counts(reply)))
     }
 
     /// Sends a command to the leader, repeatedly if the leader changes, and returns the reply.

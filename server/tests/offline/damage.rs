@@ -1,7 +1,7 @@
 //! Damaged journals: the report on each kind of damage, its exit code, and that the journal is not changed.
 
+use crate::common::{Outcome, Temporary, command, program};
 use crate::image::{IDENTITY, Image};
-use crate::run::{Outcome, TestDirectory, program, run};
 use seedfast_core::NodeId;
 use seedfast_core::journal::{DeviceOrigin, Identity};
 use serde_json::Value;
@@ -10,9 +10,9 @@ use std::process::Command;
 /// Runs `inspect` on these bytes and checks that they are not changed.
 #[track_caller]
 fn inspect(bytes: &[u8]) -> Outcome {
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let path = place.file("journal", bytes);
-    let outcome = run("inspect {}", &[&path]);
+    let outcome = command("inspect {}", &[&path]);
     assert!(std::fs::read(&path).expect("it is there") == bytes, "the journal was changed");
     outcome
 }
@@ -20,9 +20,9 @@ fn inspect(bytes: &[u8]) -> Outcome {
 /// Runs a command on these bytes and returns its exit code and its JSON output.
 #[track_caller]
 fn json(words: &str, bytes: &[u8]) -> (i32, Value) {
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let path = place.file("journal", bytes);
-    let outcome = run(words, &[&path]);
+    let outcome = command(words, &[&path]);
     (
         outcome.code,
         serde_json::from_str(&outcome.out).unwrap_or_else(|why| panic!("{why}: {}", outcome.all())),
@@ -59,9 +59,9 @@ fn records_are_listed_and_those_of_one_slot_alone() {
     assert_eq!((&list[3]["at"], &list[3]["value"]), (&image.record(4).into(), &"0000000000000067".into()));
     let (_, report) = json("inspect --json --records --slot 2 {}", &image.host.bytes);
     assert_eq!(report["records"].as_array().map(Vec::len), Some(1));
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let path = place.file("journal", &image.host.bytes);
-    run("inspect --slot 2 {}", &[&path]).ended(2).with("--records");
+    command("inspect --slot 2 {}", &[&path]).ended(2).with("--records");
 }
 
 #[test]
@@ -86,9 +86,9 @@ fn other_files_are_distinguished_from_damaged_journals() {
     let mut newer = image.host.bytes.clone();
     (newer[12], newer[512 + 12]) = (2, 2);
     inspect(&newer).ended(2).with("NewerFormat").with("start a newer program");
-    let place = TestDirectory::new();
-    run("inspect {}", &[&place.path("nothing")]).ended(2).with("does not exist");
-    run("inspect {}", &[&place.0]).ended(2).with("is empty");
+    let place = Temporary::new();
+    command("inspect {}", &[&place.path("nothing")]).ended(2).with("does not exist");
+    command("inspect {}", &[&place.0.display().to_string()]).ended(2).with("is empty");
 }
 
 #[test]
@@ -213,46 +213,51 @@ fn verify_starts_a_replica_and_reports_if_it_halts() {
 
 #[test]
 fn a_directory_is_checked_against_its_identity() {
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let list = "1=127.0.0.1:7101,2=127.0.0.1:7102";
     let data = place.path("data");
-    run(&format!("format --id 1 --cluster {list} --size 16MiB --data {{}}"), &[&data]).ended(0);
-    run("verify {}", &[&data]).ended(0).with("the journal of replica 1");
+    command(&format!("format --id 1 --cluster {list} --size 16MiB --data {{}}"), &[&data]).ended(0);
+    command("verify {}", &[&data]).ended(0).with("the journal of replica 1");
     // The journal of another replica in this replica's directory.
     let other = place.path("other");
-    run(&format!("format --id 2 --cluster {list} --size 16MiB --data {{}}"), &[&other]).ended(0);
-    std::fs::copy(other.join("journal"), data.join("journal")).expect("it can be copied");
-    run("verify {}", &[&data]).ended(1).with("ForeignDevice").with("n2").with("give this node its own");
-    std::fs::write(other.join("identity"), "nonsense").expect("it can be written");
-    run("inspect {}", &[&other]).ended(1).with("is not an identity file").with("the journal of replica 2");
-    std::fs::remove_file(other.join("identity")).expect("it is there");
-    run("inspect {}", &[&other]).ended(1).with("no file `identity`");
+    command(&format!("format --id 2 --cluster {list} --size 16MiB --data {{}}"), &[&other]).ended(0);
+    std::fs::copy(format!("{other}/journal"), format!("{data}/journal")).expect("it can be copied");
+    command("verify {}", &[&data]).ended(1).with("ForeignDevice").with("n2").with("give this node its own");
+    std::fs::write(format!("{other}/identity"), "nonsense").expect("it can be written");
+    command("inspect {}", &[&other])
+        .ended(1)
+        .with("is not an identity file")
+        .with("the journal of replica 2");
+    std::fs::remove_file(format!("{other}/identity")).expect("it is there");
+    command("inspect {}", &[&other]).ended(1).with("no file `identity`");
     assert_eq!(IDENTITY.node, NodeId(2));
 }
 
 #[test]
 fn a_directory_in_use_is_refused() {
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let data = place.path("data");
-    run("format --id 1 --cluster 1=127.0.0.1:7101 --size 16MiB --data {}", &[&data]).ended(0);
-    let held =
-        std::fs::OpenOptions::new().write(true).read(true).open(data.join("journal")).expect("it is there");
+    command("format --id 1 --cluster 1=127.0.0.1:7101 --size 16MiB --data {}", &[&data]).ended(0);
+    let held = std::fs::OpenOptions::new()
+        .write(true)
+        .read(true)
+        .open(format!("{data}/journal"))
+        .expect("it is there");
     held.try_lock().expect("the journal is not locked");
     for words in ["inspect {}", "verify {}"] {
-        run(words, &[&data]).ended(2).with("a process serves from it: stop that one first");
+        command(words, &[&data]).ended(2).with("a process serves from it: stop that one first");
     }
-    run("backup {} --to {}", &[&data, &place.path("file")]).ended(2).with("a process serves from it");
+    command("backup {} --to {}", &[&data, &place.path("file")]).ended(2).with("a process serves from it");
     drop(held);
-    run("inspect {}", &[&data]).ended(0);
+    command("inspect {}", &[&data]).ended(0);
 }
 
 #[test]
 fn closing_the_output_early_is_not_an_error() {
     let image = Image::with_votes(6);
-    let place = TestDirectory::new();
+    let place = Temporary::new();
     let path = place.file("journal", &image.host.bytes);
-    let line =
-        format!("{} inspect --records {} | head -1", program().get_program().display(), path.display());
+    let line = format!("{} inspect --records {path} | head -1", program().get_program().display());
     let outcome = Command::new("sh").args(["-c", &line]).output().expect("a shell");
     assert!(outcome.stderr.is_empty(), "{}", String::from_utf8_lossy(&outcome.stderr));
 }

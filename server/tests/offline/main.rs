@@ -1,7 +1,7 @@
 //! `inspect`, `verify`, `backup` and `restore`, as an operator runs them.
 
 mod backup;
-mod cluster;
+#[path = "../common/mod.rs"]
+mod common;
 mod damage;
 mod image;
-mod run;
