@@ -4,7 +4,7 @@ use crate::client::{ClientContext, OperationOutcome, THINK_MICROS};
 use crate::cluster::{ReplicaPorts, TIMEOUT};
 use crate::machine::{COMMAND, QUERY};
 use crate::native::Native;
-use crate::resp::RespConnection;
+use crate::resp::trigger;
 use seedfast_core::client::Verb;
 use seedfast_core::random::Random;
 use seedfast_scenarios::history::OperationEnd;
@@ -60,10 +60,8 @@ impl MachineClient {
             self.execute(verb, shared);
             if self.random.below(SNAPSHOTS) == 0 {
                 let replica = &shared.replicas[self.random.below(shared.replicas.len() as u64) as usize];
-                let soon = Instant::now() + Duration::from_millis(100);
                 // The replica may be down or stopped.
-                let asked = RespConnection::open(replica.resp, soon);
-                let _ = asked.and_then(|mut to| to.words(&[b"SEEDFAST", b"SNAPSHOT"], soon));
+                trigger(replica, b"SNAPSHOT", Duration::from_millis(100));
             }
             thread::sleep(Duration::from_micros(self.random.below(THINK_MICROS)));
         }

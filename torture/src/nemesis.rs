@@ -5,7 +5,7 @@ use super::cluster::{TIMEOUT, TortureCluster};
 use super::crowd;
 use super::link::ProxyRule;
 use super::plan::{FaultTarget, Round, TortureFault};
-use super::resp::RespConnection;
+use super::resp::trigger;
 use super::watch::{self, StatusPoller};
 use super::writer::WriteMeter;
 use crate::{TortureError, TortureResult, failed};
@@ -155,7 +155,6 @@ impl Nemesis<'_> {
 
     fn inject(&mut self, fault: TortureFault, target: usize) -> TortureResult {
         let count = self.cluster.len();
-        let pairs = move || (0..count).flat_map(move |from| (0..count).map(move |to| (from, to)));
         match fault {
             TortureFault::Kill(_) => self.cluster.kill(target)?,
             TortureFault::KillTwice(_) => {
@@ -170,18 +169,13 @@ impl Nemesis<'_> {
             }
             TortureFault::KillAll => (0..count).try_for_each(|index| self.cluster.kill(index))?,
             TortureFault::KillInSnapshot(_) => {
-                let port = self.shared.replicas[target].resp;
-                let soon = Instant::now() + Duration::from_millis(30);
-                let asked = RespConnection::open(port, soon);
                 // The replica is killed while it takes the snapshot, so the response does not matter.
-                let _ = asked.and_then(|mut to| to.words(&[b"SEEDFAST", b"SNAPSHOT"], soon));
+                trigger(&self.shared.replicas[target], b"SNAPSHOT", Duration::from_millis(30));
                 self.cluster.kill(target)?;
             }
+            // The next fault is to strike during the transfer, so the response does not matter.
             TortureFault::MoveLeader => {
-                // The next fault is to strike during the transfer, so the response does not matter.
-                let soon = Instant::now() + Duration::from_millis(2);
-                let asked = RespConnection::open(self.shared.replicas[target].resp, soon);
-                let _ = asked.and_then(|mut to| to.words(&[b"SEEDFAST", b"TRANSFER"], soon));
+                trigger(&self.shared.replicas[target], b"TRANSFER", Duration::from_millis(2))
             }
             TortureFault::KillAndRestartOthers => {
                 self.cluster.kill(target)?;
@@ -208,28 +202,16 @@ impl Nemesis<'_> {
                 }
             }
             TortureFault::Stop(_) | TortureFault::StopAndKill(_) => self.cluster.stop(target)?,
-            TortureFault::Isolate(_) => {
-                let its = pairs().filter(|(from, to)| *from == target || *to == target);
-                its.for_each(|(from, to)| self.cluster.rule(from, to, ProxyRule::Cut));
-            }
-            TortureFault::CutOutgoing(_) => {
-                (0..count).for_each(|to| self.cluster.rule(target, to, ProxyRule::Cut))
-            }
-            TortureFault::CutIncoming(_) => {
-                (0..count).for_each(|from| self.cluster.rule(from, target, ProxyRule::Cut))
-            }
+            TortureFault::Isolate(_) => self.rule(ProxyRule::Cut, |from, to| from == target || to == target),
+            TortureFault::CutOutgoing(_) => self.rule(ProxyRule::Cut, |from, _| from == target),
+            TortureFault::CutIncoming(_) => self.rule(ProxyRule::Cut, |_, to| to == target),
             TortureFault::Halves(side) => {
-                let across = pairs().filter(|(from, to)| side >> from & 1 != side >> to & 1);
-                across.for_each(|(from, to)| self.cluster.rule(from, to, ProxyRule::Cut));
+                self.rule(ProxyRule::Cut, |from, to| side >> from & 1 != side >> to & 1)
             }
             TortureFault::Sever(from, to) => self.cluster.rule(from, to, ProxyRule::Cut),
-            TortureFault::Stall(_) => {
-                let its = pairs().filter(|(from, to)| *from == target || *to == target);
-                its.for_each(|(from, to)| self.cluster.rule(from, to, ProxyRule::Stall));
-            }
+            TortureFault::Stall(_) => self.rule(ProxyRule::Stall, |from, to| from == target || to == target),
             TortureFault::Slow(millis) => {
-                let rule = ProxyRule::Slow(Duration::from_millis(millis));
-                pairs().for_each(|(from, to)| self.cluster.rule(from, to, rule));
+                self.rule(ProxyRule::Slow(Duration::from_millis(millis)), |_, _| true)
             }
             TortureFault::Break => self.cluster.sever_all(),
             TortureFault::Fill => self.cluster.fill()?,
@@ -237,6 +219,14 @@ impl Nemesis<'_> {
             TortureFault::RestoreJournals => self.restore_journals()?,
         }
         Ok(())
+    }
+
+    /// Sets the rule of every link whose two ends `applies` accepts.
+    fn rule(&mut self, rule: ProxyRule, applies: impl Fn(usize, usize) -> bool) {
+        let count = self.cluster.len();
+        for from in 0..count {
+            (0..count).filter(|to| applies(from, *to)).for_each(|to| self.cluster.rule(from, to, rule));
+        }
     }
 
     /// Keeps connections open until the round heals. Opening them may fail, because the server may reject them or may
@@ -256,10 +246,7 @@ impl Nemesis<'_> {
         self.meter.load(64 << 10);
         thread::sleep(DOWNTIME);
         self.meter.load(CATCH_UP_LOAD);
-        for other in (0..count).filter(|other| *other != target) {
-            self.cluster.rule(target, other, ProxyRule::Far(LINK_LATENCY));
-            self.cluster.rule(other, target, ProxyRule::Far(LINK_LATENCY));
-        }
+        self.rule(ProxyRule::Far(LINK_LATENCY), |from, to| from == target || to == target);
         let applied = |index: usize| {
             let replica = &self.shared.replicas[index];
             watch::ask(replica, Duration::from_secs(1)).map_or(0, |status| status.applied)

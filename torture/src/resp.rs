@@ -68,6 +68,13 @@ impl RespConnection {
     }
 }
 
+/// Sends a subcommand of `SEEDFAST`, and waits for at most `within`, whatever the outcome.
+pub(crate) fn trigger(replica: &ReplicaPorts, subcommand: &[u8], within: Duration) {
+    let soon = Instant::now() + within;
+    let _ = RespConnection::open(replica.resp, soon)
+        .and_then(|mut to| to.words(&[b"SEEDFAST", subcommand], soon));
+}
+
 /// A client of the Redis protocol.
 pub(crate) struct Resp {
     ports: Vec<u16>,
@@ -98,12 +105,8 @@ impl Resp {
             let (least, most) = ATTEMPT_MILLIS;
             let most = Duration::from_millis(least + self.random.below(most - least));
             let deadline = until.min(Instant::now() + most);
-            if self.connect(deadline).is_ok() {
-                let answer = match &mut self.connection {
-                    Some(connection) => connection.ask(&request, deadline),
-                    None => Err(io::ErrorKind::NotConnected.into()),
-                };
-                match answer {
+            if let Ok(connection) = self.connect(deadline) {
+                match connection.ask(&request, deadline) {
                     Ok(RespValue::Error(text)) => match self.refused(&text) {
                         Some(outcome) if changes || !matches!(outcome, OperationOutcome::Doubt) => {
                             return outcome;
@@ -138,7 +141,7 @@ impl Resp {
     }
 
     /// Connects, in half of all cases with version 3 of the protocol.
-    fn connect(&mut self, deadline: Instant) -> io::Result<()> {
+    fn connect(&mut self, deadline: Instant) -> io::Result<&mut RespConnection> {
         if self.connection.is_none() {
             let mut connection = RespConnection::open(self.ports[self.at], deadline)?;
             if self.random.below(2) == 0 {
@@ -146,7 +149,7 @@ impl Resp {
             }
             self.connection = Some(connection);
         }
-        Ok(())
+        Ok(self.connection.as_mut().expect("it is open now"))
     }
 
     /// Returns the outcome that an error means; `None` if the request may be sent again.
