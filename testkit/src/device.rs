@@ -3,8 +3,9 @@
 use seedfast_core::journal::{Identity, Options, format};
 use seedfast_core::storage::{Chain, Durability, Failure, Range, Step};
 use seedfast_core::{Buffer, Completion, Geometry};
+use std::collections::BTreeMap;
 
-/// A larger device keeps only [`WINDOW`] bytes: its writes wrap around, and must not be read back.
+/// A larger device, unless sparse, keeps only [`WINDOW`] bytes: its writes wrap around, and must not be read back.
 const LARGEST: u64 = 512 << 20;
 const WINDOW: usize = 8 << 20;
 /// Maximum length of a write to such a device, in bytes.
@@ -24,22 +25,42 @@ pub struct MemoryDevice {
     pub writes: u64,
     /// Number of syncs so far.
     pub syncs: u64,
+    /// The units that were written, by offset, if the device is [sparse](Self::sparse). They replace `bytes`.
+    pub units: Option<BTreeMap<u64, Vec<u8>>>,
 }
 
 impl MemoryDevice {
     /// Creates a device that holds only zeros.
     pub fn blank(geometry: Geometry) -> Self {
         let bytes = vec![0; if geometry.capacity > LARGEST { WINDOW } else { geometry.capacity as usize }];
-        MemoryDevice { geometry, bytes, durable: None, bad: Vec::new(), writes: 0, syncs: 0 }
+        MemoryDevice { geometry, bytes, durable: None, bad: Vec::new(), writes: 0, syncs: 0, units: None }
     }
 
     /// Creates a device with an empty journal.
     pub fn formatted(identity: &Identity, geometry: Geometry, options: &Options) -> Self {
-        let mut device = Self::blank(geometry);
-        for (at, bytes) in format(identity, &geometry, options).expect("the journal fits the device") {
-            device.bytes[at as usize..][..bytes.len()].copy_from_slice(&bytes);
+        Self::blank(geometry).with_journal(identity, options)
+    }
+
+    /// Creates a device with an empty journal that stores only the units that are written, so it can have any capacity.
+    pub fn sparse(identity: &Identity, geometry: Geometry, options: &Options) -> Self {
+        MemoryDevice { bytes: Vec::new(), units: Some(BTreeMap::new()), ..Self::blank(geometry) }
+            .with_journal(identity, options)
+    }
+
+    fn with_journal(mut self, identity: &Identity, options: &Options) -> Self {
+        for (at, bytes) in format(identity, &self.geometry, options).expect("the journal fits the device") {
+            self.store(at, &bytes);
         }
-        device
+        self
+    }
+
+    fn store(&mut self, at: u64, bytes: &[u8]) {
+        if let Some(units) = &mut self.units {
+            let unit = self.geometry.alignment as usize;
+            units.extend((at..).step_by(unit).zip(bytes.chunks(unit).map(<[u8]>::to_vec)));
+        } else {
+            self.bytes[at as usize..][..bytes.len()].copy_from_slice(bytes);
+        }
     }
 
     /// Executes one step of a chain.
@@ -47,9 +68,8 @@ impl MemoryDevice {
         match step {
             Step::Write { at, buffer } => {
                 self.writes += 1;
-                let wraps = self.geometry.capacity > LARGEST;
-                let offset = if wraps { *at as usize % (WINDOW - LONGEST_WRITE) } else { *at as usize };
-                self.bytes[offset..][..buffer.len()].copy_from_slice(buffer);
+                let wraps = self.geometry.capacity > LARGEST && self.units.is_none();
+                self.store(if wraps { at % (WINDOW - LONGEST_WRITE) as u64 } else { *at }, buffer);
                 self.bad.retain(|bad| bad.at < *at || bad.at + bad.length > at + buffer.len() as u64);
             }
             Step::Barrier | Step::Persist(_) => {
@@ -76,7 +96,11 @@ impl MemoryDevice {
             return Completion::Failed(Failure::Media);
         }
         let stored = self.bytes.get(range.at as usize..end as usize);
-        Completion::Data(Buffer::from(stored.map_or_else(|| vec![0; range.length as usize], <[u8]>::to_vec)))
+        let mut bytes = stored.map_or_else(|| vec![0; range.length as usize], <[u8]>::to_vec);
+        for (at, unit) in self.units.iter().flat_map(|units| units.range(range.at..end)) {
+            bytes[(at - range.at) as usize..][..unit.len()].copy_from_slice(unit);
+        }
+        Completion::Data(Buffer::from(bytes))
     }
 }
 

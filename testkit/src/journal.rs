@@ -74,6 +74,10 @@ pub struct Recovered {
     pub seen: Vec<OwnedRecord>,
     /// The cases of recovery that applied.
     pub rows: Rows,
+    /// The ranges that were read, in order.
+    pub reads: Vec<Range>,
+    /// [`Recovery::inactive_bytes`] after each step.
+    pub inactive_bytes: Vec<u64>,
 }
 
 impl JournalHost {
@@ -155,7 +159,7 @@ impl JournalHost {
         };
         let before = self.writes;
         let mut recovery = Recovery::begin(setting, &mut self.out);
-        let mut seen = Vec::new();
+        let (mut seen, mut reads, mut inactive_bytes) = (Vec::new(), Vec::new(), Vec::new());
         self.collect();
         // Before the first read, no earlier write may be in flight, and all visible bytes must be durable.
         let all = Range { at: 0, length: self.geometry.capacity };
@@ -170,7 +174,10 @@ impl JournalHost {
                     self.carry_out(&chain, durability);
                     (op, Completion::Done)
                 }
-                (None, Some((op, range))) => (op, self.read(range)),
+                (None, Some((op, range))) => {
+                    reads.push(range);
+                    (op, self.read(range))
+                }
                 other => panic!("recovery submits one operation at a time, not {other:?}"),
             };
             let mut each = |record: seedfast_core::journal::Record<'_>| {
@@ -185,11 +192,12 @@ impl JournalHost {
             };
             let step = recovery.step(op, &result, &mut each, &mut self.out);
             let rows = recovery.rows();
+            inactive_bytes.push(recovery.inactive_bytes());
             match step {
                 RecoveryStatus::More => {}
                 RecoveryStatus::Recovered => {
                     let (journal, restored) = recovery.finish();
-                    return (rows, Ok(Recovered { journal, restored, seen, rows }));
+                    return (rows, Ok(Recovered { journal, restored, seen, rows, reads, inactive_bytes }));
                 }
                 RecoveryStatus::Refused(refusal) => {
                     self.collect();

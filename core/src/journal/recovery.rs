@@ -29,9 +29,6 @@ use alloc::vec::Vec;
 use image::DeviceImage;
 use repair::{erase, rewrite_marks};
 
-#[cfg(test)]
-mod tests;
-
 /// Maximum number of bytes in one read, which is all of a small journal. Both metadata copies lie within the first
 /// read.
 const CHUNK: u64 = 512 << 10;
@@ -125,6 +122,12 @@ impl Recovery {
     /// The rows of the decision table that applied so far.
     pub fn rows(&self) -> Rows {
         self.rows
+    }
+
+    /// Number of bytes of the inactive snapshot area that were requested so far. Each time it grows, the pieces of an
+    /// interrupted transfer are verified again from the first one.
+    pub fn inactive_bytes(&self) -> u64 {
+        self.inactive
     }
 
     /// Processes a completion. `each` receives every record, in order, in the step that makes the decision. The replica

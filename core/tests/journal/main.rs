@@ -1,6 +1,7 @@
 //! Tests of the journal over an in-memory device.
 
 mod image;
+mod large_areas;
 mod log_rows;
 mod properties;
 mod reads;
