@@ -91,14 +91,9 @@ fn a_cut_link_loses_bytes_and_closes_no_connection() {
 
 #[test]
 fn a_crash_closes_connections_and_a_node_that_is_down_refuses_new_ones() {
-    let crash = Fault::Crash {
-        target: Target::Node(0),
-        loss: Loss::Process,
-        cut: Cut::Now,
-        restart_after: Some(100 * MS),
-    };
+    let fault = crash(0, Loss::Process, Cut::Now, Some(100 * MS));
     let mut stage = scene(requester);
-    let outcome = run(1, &with(one_client(), 95 * MS, crash), &mut stage);
+    let outcome = run(1, &with(one_client(), 95 * MS, fault), &mut stage);
     let responses = responses(&stage);
     assert_eq!(responses[10], (96 * MS, 255), "the crash, one latency later");
     assert_eq!(responses[11], (102 * MS, 255), "the request at 100 ms is refused at 101");
@@ -134,9 +129,7 @@ fn a_test_can_send_requests_and_inject_faults() {
     world.request(ClientId(0), NodeId(0), SessionId(1), 1, bytes);
     world.run_until(at(10), &mut stage, &mut NoTrace);
     assert_eq!(responses(&stage), [(7 * MS, 42)]);
-    let crash =
-        Fault::Crash { target: Target::Node(0), loss: Loss::Power, cut: Cut::Now, restart_after: Some(MS) };
-    world.inject(crash, &mut stage, &mut NoTrace);
+    world.inject(restart(Loss::Power), &mut stage, &mut NoTrace);
     assert!(!world.is_up(NodeId(0)));
     world.run_until(at(20), &mut stage, &mut NoTrace);
     assert!(world.is_up(NodeId(0)) && world.process(NodeId(0)).is_some());

@@ -16,8 +16,7 @@ fn reader(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
 
 /// True time, monotonic reading, and the wall clock's distance from true time, of every turn.
 fn readings(schedule: &Schedule) -> (Vec<(u64, u64, i64)>, Outcome) {
-    let mut stage = Stage::new(reader);
-    let outcome = run(1, schedule, &mut stage);
+    let (stage, outcome) = play(schedule, reader);
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
     let read = |(at, bytes): (u64, Vec<u8>)| {
         (at, number(&bytes[..8]), number(&bytes[8..]) as i64 - WALL_EPOCH - at as i64)
@@ -82,18 +81,14 @@ fn a_frozen_clock_stops_and_its_timers_wait() {
     assert!(frozen.iter().all(|&(at, _, _)| !(505 * MS..610 * MS).contains(&at)));
     assert_eq!(frozen.last().map(|last| last.2), Some(-100_000_000), "both clocks lost that time");
     // A message reaches it meanwhile, so a turn reads the frozen clock.
-    let outcome = run(
-        1,
-        &with(calm(2), 505 * MS, Fault::Freeze { target: Target::Node(1), lasts: 100 * MS }),
-        &mut Stage::new(beacon),
-    );
+    let freeze = Fault::Freeze { target: Target::Node(1), lasts: 100 * MS };
+    let (_, outcome) = play(&with(calm(2), 505 * MS, freeze), beacon);
     assert_eq!(count(&outcome, Effect::Freeze), 1);
 }
 
 #[test]
 fn a_restart_does_not_affect_the_clock() {
-    let crash = Fault::Crash { target: NODE, loss: Loss::Power, cut: Cut::Now, restart_after: Some(MS) };
-    let mut schedule = with(calm(1), 505 * MS, crash);
+    let mut schedule = with(calm(1), 505 * MS, restart(Loss::Power));
     schedule.clocks = vec![Clock { drift: 300_000_000, ..Clock::default() }];
     let (readings, _) = readings(&schedule);
     assert!(readings.iter().any(|reading| reading.0 == 506 * MS));
@@ -108,8 +103,7 @@ fn a_timer_that_is_reset_repeatedly_fires_once() {
             input => beacon(toy, now, input, out),
         }
     }
-    let crash = Fault::Crash { target: NODE, loss: Loss::Process, cut: Cut::Now, restart_after: None };
-    let mut stage = Stage::new(restless);
-    run(1, &with(calm(2), 505 * MS, crash), &mut stage);
+
+    let (stage, _) = play(&with(calm(2), 505 * MS, crash(0, Loss::Process, Cut::Now, None)), restless);
     assert_eq!(stage.reports_of(1).iter().map(|report| report.0).collect::<Vec<_>>(), [551 * MS]);
 }

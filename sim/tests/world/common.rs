@@ -1,20 +1,22 @@
 //! Test processes whose behaviour is a closure, and a scene that records their reports.
 
 use seedfast_core::{
-    Durability, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, OperationId,
-    Outbox, PeerSet, Process, Step, TimerId,
+    Buffer, DeviceId, Durability, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now,
+    ObservationKind, OperationId, Outbox, PeerSet, Process, Range, Start, Step, TimerId,
 };
-use seedfast_core::{Geometry, Start};
 use seedfast_sim::*;
+use std::rc::Rc;
 
 /// A process's behaviour: its node, the time, the input, the outbox.
-pub(crate) type Behaviour = fn(&mut Toy, Now, Input, &mut Outbox);
+pub(crate) trait Behaviour: Fn(&mut Toy, Now, Input, &mut Outbox) + 'static {}
+
+impl<F: Fn(&mut Toy, Now, Input, &mut Outbox) + 'static> Behaviour for F {}
 
 pub(crate) struct Toy {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) count: u64,
-    behaviour: Behaviour,
+    behaviour: Rc<dyn Behaviour>,
 }
 
 impl Process for Toy {
@@ -22,7 +24,7 @@ impl Process for Toy {
         if let Input::Start(Start { incarnation, .. }) = &input {
             self.incarnation = *incarnation;
         }
-        (self.behaviour)(self, now, input, out);
+        self.behaviour.clone()(self, now, input, out);
     }
 }
 
@@ -53,11 +55,17 @@ impl Toy {
         byte: u8,
         how: Durability,
     ) {
-        let mut buffer = out.buffer();
-        buffer.resize(sectors * 512, byte);
-        let mut chain = out.chain();
-        chain.push(Step::Write { at: sector * 512, buffer: buffer.freeze() });
-        out.submit(self.op(number), seedfast_core::DeviceId(0), chain, how);
+        self.submit(out, number, &[filled(sector * 512, sectors * 512, byte)], how);
+    }
+
+    /// Submits one chain to the first device.
+    pub(crate) fn submit(&self, out: &mut Outbox, number: u32, steps: &[Step], how: Durability) {
+        out.submit(self.op(number), DeviceId(0), steps.to_vec(), how);
+    }
+
+    /// Reads `length` bytes of the first device.
+    pub(crate) fn read(&self, out: &mut Outbox, number: u32, at: u64, length: u64) {
+        out.read(self.op(number), DeviceId(0), Range { at, length });
     }
 
     /// Reports bytes to the scene, as an observation.
@@ -66,12 +74,27 @@ impl Toy {
     }
 }
 
+/// A write of one byte, repeated `length` times.
+pub(crate) fn filled(at: u64, length: usize, byte: u8) -> Step {
+    Step::Write { at, buffer: Buffer::copy_from(&vec![byte; length]) }
+}
+
+/// The byte that each atomic unit of `bytes` consists of; a unit must never be torn.
+pub(crate) fn unit_bytes(bytes: &[u8], unit: usize) -> Vec<u8> {
+    assert!(bytes.chunks(unit).all(|unit| unit.iter().all(|byte| *byte == unit[0])), "a torn unit");
+    bytes.iter().step_by(unit).copied().collect()
+}
+
 /// A report that the scene received: its time, the node, the incarnation, and the bytes.
 pub(crate) type Report = (u64, u8, u32, Vec<u8>);
 
 pub(crate) struct Stage {
-    pub(crate) behaviour: Behaviour,
-    pub(crate) disk: u64,
+    pub(crate) behaviour: Rc<dyn Behaviour>,
+    /// The devices of each node.
+    pub(crate) devices: Formatted,
+    /// The contents of a device that replaces a lost one.
+    pub(crate) replacement: Vec<(u64, Vec<u8>)>,
+    pub(crate) may_damage: fn(&Damage<'_>) -> bool,
     pub(crate) reports: Vec<Report>,
     pub(crate) focus: Option<NodeId>,
     pub(crate) client: fn(u64, ClientInput, &mut dyn ClientOutbox),
@@ -82,10 +105,12 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new(behaviour: Behaviour) -> Self {
+    pub(crate) fn new(behaviour: impl Behaviour) -> Self {
         Stage {
-            behaviour,
-            disk: 0,
+            behaviour: Rc::new(behaviour),
+            devices: vec![],
+            replacement: vec![],
+            may_damage: |_| true,
             reports: vec![],
             focus: None,
             client: |_, _, _| (),
@@ -96,8 +121,12 @@ impl Stage {
         }
     }
 
-    pub(crate) fn with_disk(behaviour: Behaviour) -> Self {
-        Stage { disk: 1 << 20, ..Stage::new(behaviour) }
+    pub(crate) fn with_device(geometry: Geometry, behaviour: impl Behaviour) -> Self {
+        Stage { devices: vec![(geometry, vec![])], ..Stage::new(behaviour) }
+    }
+
+    pub(crate) fn with_disk(behaviour: impl Behaviour) -> Self {
+        Stage::with_device(Geometry::disk(1 << 20), behaviour)
     }
 
     /// The reports of `node`, each with its time.
@@ -105,15 +134,28 @@ impl Stage {
         let reports = self.reports.iter().filter(|report| report.1 == node);
         reports.map(|report| (report.0, report.3.clone())).collect()
     }
+
+    /// The reports of `node`, without their times.
+    pub(crate) fn bytes_of(&self, node: u8) -> Vec<Vec<u8>> {
+        self.reports_of(node).into_iter().map(|report| report.1).collect()
+    }
 }
 
 impl Scene for Stage {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        Box::new(Toy { node, incarnation: Incarnation(0), count: 0, behaviour: self.behaviour })
+        Box::new(Toy { node, incarnation: Incarnation(0), count: 0, behaviour: self.behaviour.clone() })
     }
 
     fn devices(&mut self, _node: NodeId) -> Formatted {
-        if self.disk == 0 { vec![] } else { vec![(Geometry::disk(self.disk), vec![])] }
+        self.devices.clone()
+    }
+
+    fn replacement_devices(&mut self, _node: NodeId, lost: &[Geometry]) -> Formatted {
+        lost.iter().map(|geometry| (*geometry, self.replacement.clone())).collect()
+    }
+
+    fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        (self.may_damage)(damage)
     }
 
     fn client(&mut self, _client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
@@ -163,9 +205,26 @@ pub(crate) fn with(mut schedule: Schedule, at: u64, fault: Fault) -> Schedule {
     schedule
 }
 
+/// A crash of `node`.
+pub(crate) fn crash(node: u8, loss: Loss, cut: Cut, restart_after: Option<u64>) -> Fault {
+    Fault::Crash { target: Target::Node(node), loss, cut, restart_after }
+}
+
+/// A crash of node 0 between two turns, and its restart a millisecond later.
+pub(crate) fn restart(loss: Loss) -> Fault {
+    crash(0, loss, Cut::Now, Some(MS))
+}
+
 /// Runs a seed in a new world.
 pub(crate) fn run(seed: u64, schedule: &Schedule, stage: &mut Stage) -> Outcome {
     World::new().run(seed, schedule, stage, &mut NoTrace)
+}
+
+/// Runs seed 1 with nodes that have no device.
+pub(crate) fn play(schedule: &Schedule, behaviour: impl Behaviour) -> (Stage, Outcome) {
+    let mut stage = Stage::new(behaviour);
+    let outcome = run(1, schedule, &mut stage);
+    (stage, outcome)
 }
 
 /// How often an effect was counted.

@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use expect_test::expect;
-use seedfast_core::{Durability, Input, NodeId, Now, Outbox};
+use seedfast_core::{Durability, Input, Instant, NodeId, Now, Outbox, SessionId};
 use seedfast_sim::trace::{Compare, EventKind, Memory, TraceReader};
 use seedfast_sim::*;
 
@@ -46,10 +46,7 @@ fn storm() -> Schedule {
     schedule.turns = Turns { burst: 300_000, burst_max: MS };
     schedule.clocks = vec![Clock { monotonic_offset: 5, wall_offset: -5, drift: 200_000 }];
     let node = Target::Node(1);
-    let power = |at, loss| Timed {
-        at,
-        fault: Fault::Crash { target: node, loss, cut: Cut::Drawn, restart_after: Some(20 * MS) },
-    };
+    let power = |at, loss| Timed { at, fault: crash(1, loss, Cut::Drawn, Some(20 * MS)) };
     schedule.faults = vec![
         power(100 * MS, Loss::Process),
         power(200 * MS, Loss::Power),
@@ -70,13 +67,9 @@ fn stage() -> Stage {
     let mut stage = Stage::with_disk(chatter);
     stage.client = |now, input, out| {
         if matches!(input, ClientInput::Start { .. } | ClientInput::Timer { .. }) {
-            out.push(ClientOutput::Timer {
-                id: 1,
-                at: Some(seedfast_core::Instant::from_nanos(now + 9 * MS)),
-            });
+            out.timer(1, Some(Instant::from_nanos(now + 9 * MS)));
             let bytes = out.buffer().freeze();
-            let session = seedfast_core::SessionId(1);
-            out.push(ClientOutput::Request { to: NodeId(1), session, sequence: now, bytes });
+            out.request(NodeId(1), SessionId(1), now, bytes);
         }
     };
     stage
@@ -160,7 +153,7 @@ fn a_run_in_steps_gives_the_same_trace_as_a_whole_run() {
     let whole = World::new().run(3, &storm(), &mut stage(), &mut NoTrace);
     let (mut world, mut scene) = (World::new(), stage());
     world.reset(3, &storm(), &mut scene);
-    world.run_until(seedfast_core::Instant::from_nanos(500 * MS), &mut scene, &mut NoTrace);
+    world.run_until(Instant::from_nanos(500 * MS), &mut scene, &mut NoTrace);
     while world.step(&mut scene, &mut NoTrace) {}
     assert_eq!(world.finish(&mut scene, &mut NoTrace), whole);
 }

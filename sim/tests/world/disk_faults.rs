@@ -8,38 +8,23 @@ use std::collections::BTreeSet;
 const READ: u32 = 1000;
 
 fn read(toy: &Toy, out: &mut Outbox, sectors: u64) {
-    out.read(toy.op(READ), DeviceId(0), Range { at: 0, length: sectors * 512 });
+    toy.read(out, READ, 0, sectors * 512);
 }
 
 /// Reports the first byte of each sector that was read; a sector must never be torn.
 fn report_read(toy: &Toy, input: &Input, out: &mut Outbox) {
     if let Input::Completed { op: OperationId { number: READ, .. }, result: Completion::Data(bytes) } = input
     {
-        let firsts: Vec<u8> = bytes
-            .chunks(512)
-            .map(|sector| {
-                assert!(sector.iter().all(|byte| *byte == sector[0]), "a torn sector");
-                sector[0]
-            })
-            .collect();
-        toy.report(out, &firsts);
+        toy.report(out, &unit_bytes(bytes, 512));
     }
 }
 
-fn crash(loss: Loss, restart_after: u64) -> Fault {
-    Fault::Crash { target: Target::Node(0), loss, cut: Cut::Now, restart_after: Some(restart_after) }
-}
-
 /// What the second incarnation reads, over many seeds, and how often each effect was counted.
-fn images(
-    behaviour: fn(&mut Toy, Now, Input, &mut Outbox),
-    fault: Fault,
-    at: u64,
-) -> (BTreeSet<Vec<u8>>, [u64; 4]) {
+fn images(behaviour: impl Behaviour + Clone, fault: Fault, at: u64) -> (BTreeSet<Vec<u8>>, [u64; 4]) {
     let mut seen = BTreeSet::new();
     let mut counts = [0; 4];
     for seed in 0..200 {
-        let mut stage = Stage::with_disk(behaviour);
+        let mut stage = Stage::with_disk(behaviour.clone());
         let outcome = run(seed, &with(calm(1), at, fault.clone()), &mut stage);
         assert_eq!(outcome.broken, None);
         seen.extend(stage.reports.iter().filter(|report| report.2 == 2).map(|report| report.3.clone()));
@@ -64,7 +49,7 @@ fn writer(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
 
 #[test]
 fn a_power_loss_keeps_all_synced_sectors_and_any_of_the_others() {
-    let (seen, [lost, torn, ..]) = images(writer, crash(Loss::Power, MS), 100 * MS);
+    let (seen, [lost, torn, ..]) = images(writer, restart(Loss::Power), 100 * MS);
     let any: BTreeSet<Vec<u8>> = [[1, 1, 1], [1, 2, 1], [2, 1, 1], [2, 2, 1]].map(Vec::from).into();
     assert_eq!(seen, any);
     assert!(lost > 50 && torn > 10, "{lost} {torn}");
@@ -83,13 +68,7 @@ fn a_crash_after_a_write_falls_while_the_write_is_in_flight() {
             _ => {}
         }
     }
-    let fault = Fault::Crash {
-        target: Target::Node(0),
-        loss: Loss::Power,
-        cut: Cut::AfterWrite,
-        restart_after: Some(MS),
-    };
-    let (seen, [_, torn, ..]) = images(late_writer, fault, MS);
+    let (seen, [_, torn, ..]) = images(late_writer, crash(0, Loss::Power, Cut::AfterWrite, Some(MS)), MS);
     let any: BTreeSet<Vec<u8>> = [[0, 0], [0, 1], [1, 0], [1, 1]].map(Vec::from).into();
     assert_eq!(seen, any);
     assert!(torn > 10, "{torn}");
@@ -111,9 +90,7 @@ fn a_torn_write_keeps_its_first_sector_and_loses_the_next_one() {
             _ => {}
         }
     }
-    let fault =
-        Fault::Crash { target: Target::Node(0), loss: Loss::Power, cut: Cut::Tear, restart_after: Some(MS) };
-    let (seen, [_, torn, ..]) = images(late_writer, fault, MS);
+    let (seen, [_, torn, ..]) = images(late_writer, crash(0, Loss::Power, Cut::Tear, Some(MS)), MS);
     let any: BTreeSet<Vec<u8>> =
         [[1, 0, 0, 0], [1, 0, 0, 1], [1, 0, 1, 0], [1, 0, 1, 1]].map(Vec::from).into();
     assert_eq!(seen, any);
@@ -122,7 +99,7 @@ fn a_torn_write_keeps_its_first_sector_and_loses_the_next_one() {
 
 #[test]
 fn a_process_crash_keeps_written_data_readable() {
-    let (seen, counts) = images(writer, crash(Loss::Process, MS), 100 * MS);
+    let (seen, counts) = images(writer, restart(Loss::Process), 100 * MS);
     assert_eq!(seen, BTreeSet::from([vec![2, 2, 1]]));
     assert_eq!(counts, [0; 4]);
 }
@@ -134,56 +111,51 @@ fn data_that_survive_a_process_crash_are_volatile_until_persisted() {
         match input {
             Input::Start(_) if toy.incarnation.0 == 1 => toy.write(out, 1, 0, 1, 7, Durability::Visible),
             Input::Start(_) if toy.incarnation.0 == 2 && persists => {
-                let mut chain = out.chain();
-                chain.push(Step::Persist(Range { at: 0, length: 512 }));
-                out.submit(toy.op(5), DeviceId(0), chain, Durability::Visible);
+                toy.submit(out, 5, &[Step::Persist(Range { at: 0, length: 512 })], Durability::Visible);
             }
             Input::Start(_) => read(toy, out, 1),
             _ => {}
         }
     }
-    let third = |behaviour| {
-        let schedule =
-            with(with(calm(1), 100 * MS, crash(Loss::Process, MS)), 200 * MS, crash(Loss::Power, MS));
+    let third = |persists| {
+        let schedule = with(with(calm(1), 100 * MS, restart(Loss::Process)), 200 * MS, restart(Loss::Power));
         let mut seen = BTreeSet::new();
         for seed in 0..100 {
-            let mut stage = Stage::with_disk(behaviour);
+            let mut stage = Stage::with_disk(move |toy, _, input, out| reader(persists, toy, input, out));
             run(seed, &schedule, &mut stage);
             seen.extend(stage.reports.iter().filter(|report| report.2 == 3).map(|report| report.3[0]));
         }
         seen
     };
-    assert_eq!(third(|toy, _, input, out| reader(false, toy, input, out)), BTreeSet::from([0, 7]));
-    assert_eq!(third(|toy, _, input, out| reader(true, toy, input, out)), BTreeSet::from([7]));
+    assert_eq!(third(false), BTreeSet::from([0, 7]));
+    assert_eq!(third(true), BTreeSet::from([7]));
+}
+
+/// The first incarnation submits `steps`, which need not become durable; the second one reads two sectors.
+fn one_chain(steps: Vec<Step>) -> impl Behaviour + Clone {
+    move |toy: &mut Toy, _: Now, input: Input, out: &mut Outbox| {
+        report_read(toy, &input, out);
+        match input {
+            Input::Start(_) if toy.incarnation.0 == 1 => toy.submit(out, 1, &steps, Durability::Visible),
+            Input::Start(_) => read(toy, out, 2),
+            _ => {}
+        }
+    }
 }
 
 /// Power is lost while two writes are in flight or have just landed.
 #[test]
 fn writes_between_barriers_reach_the_disk_in_any_order() {
-    fn two(barrier: bool, toy: &mut Toy, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => {
-                let mut chain = out.chain();
-                for (at, byte) in [(0, 1), (512, 2)] {
-                    let buffer = seedfast_core::Buffer::copy_from(&[byte; 512]);
-                    chain.push(Step::Write { at, buffer });
-                    if barrier {
-                        chain.push(Step::Barrier);
-                    }
-                }
-                out.submit(toy.op(1), DeviceId(0), chain, Durability::Visible);
-            }
-            Input::Start(_) => read(toy, out, 2),
-            _ => {}
-        }
-    }
+    let seen = |barrier: bool, at| {
+        let steps = [filled(0, 512, 1), Step::Barrier, filled(512, 512, 2), Step::Barrier];
+        let steps = steps.into_iter().filter(|step| barrier || *step != Step::Barrier).collect();
+        images(one_chain(steps), restart(Loss::Power), at).0
+    };
     let mut free = BTreeSet::new();
     let mut ordered = BTreeSet::new();
     for at in 1..12 {
-        let at = at * MS / 2;
-        free.extend(images(|toy, _, i, out| two(false, toy, i, out), crash(Loss::Power, MS), at).0);
-        ordered.extend(images(|toy, _, i, out| two(true, toy, i, out), crash(Loss::Power, MS), at).0);
+        free.extend(seen(false, at * MS / 2));
+        ordered.extend(seen(true, at * MS / 2));
     }
     assert_eq!(free, [[0, 0], [0, 2], [1, 0], [1, 2]].map(Vec::from).into());
     assert_eq!(ordered, [[0, 0], [1, 0], [1, 2]].map(Vec::from).into(), "the second never without the first");
@@ -193,29 +165,12 @@ fn writes_between_barriers_reach_the_disk_in_any_order() {
 /// flight or waiting for a barrier.
 #[test]
 fn writes_lost_in_a_power_loss_are_counted() {
-    fn chain(separate: Option<Step>, toy: &mut Toy, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => {
-                let mut chain = out.chain();
-                chain.push(Step::Write { at: 0, buffer: seedfast_core::Buffer::copy_from(&[1; 512]) });
-                chain.extend(separate);
-                chain.push(Step::Write { at: 512, buffer: seedfast_core::Buffer::copy_from(&[2; 512]) });
-                out.submit(toy.op(1), DeviceId(0), chain, Durability::Visible);
-            }
-            Input::Start(_) => read(toy, out, 2),
-            _ => {}
-        }
-    }
-    let behaviours: [Behaviour; 2] = [
-        |toy, _, input, out| chain(None, toy, input, out),
-        |toy, _, input, out| chain(Some(Step::Barrier), toy, input, out),
-    ];
-    for behaviour in behaviours {
+    let (first, second) = (filled(0, 512, 1), filled(512, 512, 2));
+    for steps in [vec![first.clone(), second.clone()], vec![first, Step::Barrier, second]] {
         let mut all = [0; 3];
         for (seed, at) in (0..40).flat_map(|seed| (1..16).map(move |at| (seed, at * MS / 2))) {
-            let mut stage = Stage::with_disk(behaviour);
-            let outcome = run(seed, &with(calm(1), at, crash(Loss::Power, MS)), &mut stage);
+            let mut stage = Stage::with_disk(one_chain(steps.clone()));
+            let outcome = run(seed, &with(calm(1), at, restart(Loss::Power)), &mut stage);
             let image = stage.reports[0].3.clone();
             let effects = [Effect::InFlightLost, Effect::UnsyncedLost, Effect::Torn];
             let [in_flight, unsynced, torn] = effects.map(|effect| count(&outcome, effect));
@@ -236,11 +191,7 @@ fn a_write_of_a_former_incarnation_lands_late_or_vanishes_unless_it_is_drained()
         report_read(toy, &input, out);
         match input {
             Input::Start(_) if toy.incarnation.0 == 1 => toy.write(out, 1, 0, 1, 7, Durability::Visible),
-            Input::Start(_) if drains => {
-                let mut chain = out.chain();
-                chain.push(Step::Drain);
-                out.submit(toy.op(2), DeviceId(0), chain, Durability::Visible);
-            }
+            Input::Start(_) if drains => toy.submit(out, 2, &[Step::Drain], Durability::Visible),
             Input::Start(_) => toy.write(out, 3, 0, 1, 8, Durability::Visible),
             Input::Completed { op, .. } if op == toy.op(2) => toy.write(out, 3, 0, 1, 8, Durability::Visible),
             Input::Completed { op, .. } if op.incarnation.0 == 1 => toy.report(out, b"late completion"),
@@ -249,14 +200,14 @@ fn a_write_of_a_former_incarnation_lands_late_or_vanishes_unless_it_is_drained()
         }
     }
     // A write takes at least one millisecond; the crash falls after half a millisecond and the restart at once.
-    let mut slow = calm(1);
+    let mut slow = with(calm(1), MS / 2, crash(0, Loss::Process, Cut::Now, Some(1)));
     slow.disk.write_max = 20 * MS;
-    let run_all = |behaviour| {
+    let run_all = |drains| {
         let mut seen = BTreeSet::new();
         let (mut landed, mut vanished, mut completed) = (0, 0, 0);
         for seed in 0..300 {
-            let mut stage = Stage::with_disk(behaviour);
-            let outcome = run(seed, &with(slow.clone(), MS / 2, crash(Loss::Process, 1)), &mut stage);
+            let mut stage = Stage::with_disk(move |toy, _, input, out| late(drains, toy, input, out));
+            let outcome = run(seed, &slow, &mut stage);
             landed += count(&outcome, Effect::LateLanding);
             vanished += count(&outcome, Effect::Vanished);
             for report in stage.reports {
@@ -271,75 +222,64 @@ fn a_write_of_a_former_incarnation_lands_late_or_vanishes_unless_it_is_drained()
         assert_eq!(completed, landed, "a write that landed completes after the restart");
         seen
     };
-    let careless = run_all(|toy, _, input, out| late(false, toy, input, out));
+    let careless = run_all(false);
     assert_eq!(careless, BTreeSet::from([vec![7], vec![8]]), "the old write may overwrite the new one");
-    assert_eq!(run_all(|toy, _, input, out| late(true, toy, input, out)), BTreeSet::from([vec![8]]));
+    assert_eq!(run_all(true), BTreeSet::from([vec![8]]));
 }
 
 /// The violation, if any, that the world reports for a process with this behaviour.
-fn misuse(behaviour: fn(&mut Toy, Now, Input, &mut Outbox)) -> Option<String> {
+fn misuse(behaviour: impl Behaviour) -> Option<String> {
     let broken = run(1, &calm(1), &mut Stage::with_disk(behaviour)).broken?;
     assert_eq!(broken.violation.invariant, "storage");
     Some(broken.violation.what)
 }
 
+/// The same for a process that does nothing but `act` when it starts.
+fn misuse_at_start(act: impl Fn(&Toy, &mut Outbox) + 'static) -> Option<String> {
+    misuse(move |toy, _, input, out| {
+        if let Input::Start(_) = input {
+            act(toy, out);
+        }
+    })
+}
+
 #[test]
 fn misuse_of_a_device_is_a_violation() {
-    let expect_violation = |words: &str, behaviour| {
-        let what = misuse(behaviour).unwrap_or_else(|| panic!("no violation: {words}"));
+    let expect_violation = |words: &str, act: fn(&Toy, &mut Outbox)| {
+        let what = misuse_at_start(act).unwrap_or_else(|| panic!("no violation: {words}"));
         assert!(what.starts_with("n0 device ") && what.contains(words), "{what}");
     };
-    expect_violation("the write at 512..1024 of operation 2 overlaps", |toy, _, input, out| {
-        if let Input::Start(_) = input {
-            toy.write(out, 1, 0, 2, 1, Durability::Visible);
-            toy.write(out, 2, 1, 1, 1, Durability::Visible);
-        }
+    expect_violation("the write at 512..1024 of operation 2 overlaps", |toy, out| {
+        toy.write(out, 1, 0, 2, 1, Durability::Visible);
+        toy.write(out, 2, 1, 1, 1, Durability::Visible);
     });
-    expect_violation("beyond the capacity", |toy, _, input, out| {
-        if let Input::Start(_) = input {
-            toy.write(out, 1, 1 << 11, 1, 1, Durability::Visible);
-        }
-    });
-    expect_violation("there is no such device", |toy, _, input, out| {
-        if let Input::Start(_) = input {
-            out.read(toy.op(1), DeviceId(3), Range { at: 0, length: 1 });
-        }
+    expect_violation("beyond the capacity", |toy, out| toy.write(out, 1, 1 << 11, 1, 1, Durability::Visible));
+    expect_violation("there is no such device", |toy, out| {
+        out.read(toy.op(1), DeviceId(3), Range { at: 0, length: 1 })
     });
 }
 
 #[test]
 fn reads_are_aligned_and_within_the_capacity() {
-    fn reads(range: Range, toy: &Toy, input: &Input, out: &mut Outbox) {
-        if let Input::Start(_) = input {
-            out.read(toy.op(7), DeviceId(0), range);
-        }
-    }
-    const fn range(at: u64, length: u64) -> Range {
-        Range { at, length }
-    }
+    let reads = |at, length| misuse_at_start(move |toy, out| toy.read(out, 7, at, length));
     assert_eq!(
-        misuse(|toy, _, input, out| reads(range(3, 512), toy, &input, out)).as_deref(),
+        reads(3, 512).as_deref(),
         Some(
             "n0 device 0: operation 7 reads 512 bytes at 3, which is not aligned: round the range outwards to \
              multiples of 512 and take the part that is wanted"
         )
     );
-    assert!(misuse(|toy, _, input, out| reads(range(512, 100), toy, &input, out)).is_some());
-    assert!(
-        misuse(|toy, _, input, out| reads(range((1 << 20) - 512, 1024), toy, &input, out))
-            .is_some_and(|what| what.contains("beyond the capacity of 1048576"))
-    );
-    assert_eq!(misuse(|toy, _, input, out| reads(range((1 << 20) - 512, 512), toy, &input, out)), None);
+    assert!(reads(512, 100).is_some());
+    assert!(reads((1 << 20) - 512, 1024).is_some_and(|what| what.contains("beyond the capacity of 1048576")));
+    assert_eq!(reads((1 << 20) - 512, 512), None);
 }
 
 #[test]
 fn an_operation_number_cannot_be_reused_before_its_completion_is_delivered() {
-    let twice = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            toy.write(out, 1, 0, 1, 1, Durability::Visible);
-            read(toy, out, 1);
-            out.read(toy.op(1), DeviceId(0), Range { at: 512, length: 512 });
-        }
+    let twice = misuse_at_start(|toy, out| {
+        toy.write(out, 1, 0, 1, 1, Durability::Visible);
+        read(toy, out, 1);
+        toy.read(out, 1, 512, 512);
     });
     assert!(
         twice.as_ref().is_some_and(|what| what.contains("operation 1 is in flight already")),
@@ -379,12 +319,8 @@ fn an_operation_of_another_incarnation_is_refused() {
     fn foreign(toy: &Toy) -> OperationId {
         OperationId { incarnation: seedfast_core::Incarnation(toy.incarnation.0 + 1), number: 1 }
     }
-    let submitted = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            let chain = out.chain();
-            out.submit(foreign(toy), DeviceId(0), chain, Durability::Durable);
-        }
-    });
+    let submitted =
+        misuse_at_start(|toy, out| out.submit(foreign(toy), DeviceId(0), vec![], Durability::Durable));
     assert_eq!(
         submitted.as_deref(),
         Some(
@@ -393,21 +329,10 @@ fn an_operation_of_another_incarnation_is_refused() {
         )
     );
     assert!(
-        misuse(|toy, _, input, out| {
-            if let Input::Start(_) = input {
-                out.read(foreign(toy), DeviceId(0), Range { at: 0, length: 512 });
-            }
-        })
-        .is_some()
+        misuse_at_start(|toy, out| out.read(foreign(toy), DeviceId(0), Range { at: 0, length: 512 }))
+            .is_some()
     );
-    assert!(
-        misuse(|toy, _, input, out| {
-            if let Input::Start(_) = input {
-                out.push(Output::Revoke { op: foreign(toy), region: 0 });
-            }
-        })
-        .is_some()
-    );
+    assert!(misuse_at_start(|toy, out| out.push(Output::Revoke { op: foreign(toy), region: 0 })).is_some());
 }
 
 /// Reads and submissions count together; their number may reach the queue depth given in `Start`, but not exceed it.
@@ -419,7 +344,7 @@ fn operations_in_flight_are_limited_to_the_queue_depth() {
                 if n % 2 == 0 {
                     toy.write(out, n, u64::from(n), 1, 1, Durability::Visible);
                 } else {
-                    out.read(toy.op(n), DeviceId(0), Range { at: 0, length: 512 });
+                    toy.read(out, n, 0, 512);
                 }
             }
         }

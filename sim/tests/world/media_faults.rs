@@ -1,9 +1,7 @@
 //! Failing devices and silent damage, as a process observes them.
 
 use crate::common::*;
-use seedfast_core::{
-    Completion, DeviceId, Durability, Failure, Geometry, Input, NodeId, Now, Outbox, Process, Range, Step,
-};
+use seedfast_core::{Completion, DeviceId, Durability, Failure, Input, Now, Outbox, Range, Step};
 use seedfast_sim::*;
 use std::collections::BTreeSet;
 
@@ -27,8 +25,11 @@ enum Act {
 }
 use Act::*;
 
+/// The actions of each incarnation.
+type Scripts = &'static [&'static [Act]];
+
 /// Executes `scripts[incarnation - 1]`, one action per tick, and reports how each operation failed.
-fn perform(scripts: &[&[Act]], toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
+fn perform(scripts: Scripts, toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
     let script = scripts.get(toy.incarnation.0 as usize - 1).copied().unwrap_or_default();
     let act = |number: u32| script[number as usize];
     match input {
@@ -42,35 +43,20 @@ fn perform(scripts: &[&[Act]], toy: &mut Toy, now: Now, input: Input, out: &mut 
                 Write(at, sectors, byte) => toy.write(out, number, at, sectors, byte, Durability::Durable),
                 Visible(at, sectors, byte) => toy.write(out, number, at, sectors, byte, Durability::Visible),
                 Three(byte) => {
-                    let mut chain = out.chain();
-                    for sector in 0..3 {
-                        let buffer = seedfast_core::Buffer::copy_from(&[byte; 512]);
-                        chain.push(Step::Write { at: sector * 512, buffer });
-                    }
-                    out.submit(toy.op(number), DeviceId(0), chain, Durability::Visible);
+                    let steps = [0, 512, 1024].map(|at| filled(at, 512, byte));
+                    toy.submit(out, number, &steps, Durability::Visible);
                 }
                 Ordered(byte) => {
-                    let mut chain = out.chain();
-                    for step in [0, 512] {
-                        let buffer = seedfast_core::Buffer::copy_from(&[byte; 512]);
-                        chain.push(Step::Write { at: step, buffer });
-                        chain.push(Step::Barrier);
-                    }
-                    out.submit(toy.op(number), DeviceId(0), chain, Durability::Visible);
+                    let steps = [filled(0, 512, byte), Step::Barrier, filled(512, 512, byte), Step::Barrier];
+                    toy.submit(out, number, &steps, Durability::Visible);
                 }
-                Sync => {
-                    let chain = out.chain();
-                    out.submit(toy.op(number), DeviceId(0), chain, Durability::Durable);
-                }
+                Sync => toy.submit(out, number, &[], Durability::Durable),
                 Persist(sectors) => {
-                    let mut chain = out.chain();
-                    chain.push(Step::Persist(Range { at: 0, length: sectors * 512 }));
-                    out.submit(toy.op(number), DeviceId(0), chain, Durability::Visible);
+                    let range = Range { at: 0, length: sectors * 512 };
+                    toy.submit(out, number, &[Step::Persist(range)], Durability::Visible);
                 }
-                Read(sectors) => {
-                    out.read(toy.op(number), DeviceId(0), Range { at: 0, length: sectors * 512 });
-                }
-                Bits(at, _) => out.read(toy.op(number), DeviceId(0), Range { at: at * 512, length: 512 }),
+                Read(sectors) => toy.read(out, number, 0, sectors * 512),
+                Bits(at, _) => toy.read(out, number, at * 512, 512),
             }
         }
         Input::Completed { op, result: Completion::Data(bytes) } if op.incarnation == toy.incarnation => {
@@ -79,16 +65,7 @@ fn perform(scripts: &[&[Act]], toy: &mut Toy, now: Now, input: Input, out: &mut 
                     let bits: u32 = bytes.iter().map(|other| (other ^ byte).count_ones()).sum();
                     toy.report(out, &[bits as u8]);
                 }
-                _ => {
-                    let firsts: Vec<u8> = bytes
-                        .chunks(512)
-                        .map(|sector| {
-                            assert!(sector.iter().all(|byte| *byte == sector[0]), "a torn sector");
-                            sector[0]
-                        })
-                        .collect();
-                    toy.report(out, &firsts);
-                }
+                _ => toy.report(out, &unit_bytes(&bytes, 512)),
             }
         }
         Input::Completed { result: Completion::Failed(why), .. } => toy.report(
@@ -103,45 +80,20 @@ fn perform(scripts: &[&[Act]], toy: &mut Toy, now: Now, input: Input, out: &mut 
     }
 }
 
+fn scripted(scripts: Scripts) -> Stage {
+    Stage::with_disk(move |toy, now, input, out| perform(scripts, toy, now, input, out))
+}
+
 /// A stage that decides which damage may strike.
-struct Guarded {
-    stage: Stage,
-    may: fn(&Damage<'_>) -> bool,
-    replacement: Vec<(u64, Vec<u8>)>,
+fn guarded(scripts: Scripts, may_damage: fn(&Damage<'_>) -> bool) -> Stage {
+    Stage { may_damage, ..scripted(scripts) }
 }
 
-impl Guarded {
-    fn new(behaviour: Behaviour) -> Self {
-        Guarded { stage: Stage::with_disk(behaviour), may: |_| true, replacement: vec![] }
-    }
-
-    fn run(&mut self, seed: u64, schedule: &Schedule) -> Outcome {
-        let outcome = World::new().run(seed, schedule, self, &mut NoTrace);
-        assert_eq!(outcome.broken, None);
-        outcome
-    }
-
-    fn reports(&self) -> Vec<Vec<u8>> {
-        self.stage.reports_of(0).into_iter().map(|report| report.1).collect()
-    }
-}
-
-impl Scene for Guarded {
-    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        self.stage.process(node)
-    }
-    fn devices(&mut self, node: NodeId) -> Formatted {
-        self.stage.devices(node)
-    }
-    fn replacement_devices(&mut self, _: NodeId, lost: &[Geometry]) -> Formatted {
-        lost.iter().map(|geometry| (*geometry, self.replacement.clone())).collect()
-    }
-    fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        (self.may)(damage)
-    }
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.stage.observe(seen)
-    }
+/// Runs a seed, which must cause no violation, and returns the reports of node 0.
+fn reported(seed: u64, schedule: &Schedule, mut stage: Stage) -> (Vec<Vec<u8>>, Outcome) {
+    let outcome = run(seed, schedule, &mut stage);
+    assert_eq!(outcome.broken, None);
+    (stage.bytes_of(0), outcome)
 }
 
 const NODE: Target = Target::Node(0);
@@ -154,39 +106,28 @@ fn struck(faults: &[(u64, Fault)]) -> Schedule {
         .fold(calm(3), |schedule, (tick, fault)| with(schedule, (tick * 10 + 5) * MS, fault))
 }
 
-fn power() -> Fault {
-    Fault::Crash { target: NODE, loss: Loss::Power, cut: Cut::Now, restart_after: Some(MS) }
-}
-
-fn process() -> Fault {
-    Fault::Crash { target: NODE, loss: Loss::Process, cut: Cut::Now, restart_after: Some(MS) }
-}
-
 /// The reports of node 0 over many seeds, and how often an effect was counted.
-fn all(schedule: &Schedule, behaviour: Behaviour, effect: Effect) -> (BTreeSet<Vec<Vec<u8>>>, u64) {
+fn all(schedule: &Schedule, scripts: Scripts, effect: Effect) -> (BTreeSet<Vec<Vec<u8>>>, u64) {
     let (mut reports, mut sum) = (BTreeSet::new(), 0);
     for seed in 0..300 {
-        let mut scene = Guarded::new(behaviour);
-        sum += count(&scene.run(seed, schedule), effect);
-        reports.insert(scene.reports());
+        let (seen, outcome) = reported(seed, schedule, scripted(scripts));
+        sum += count(&outcome, effect);
+        reports.insert(seen);
     }
     (reports, sum)
 }
 
-fn once(schedule: &Schedule, behaviour: Behaviour) -> (Vec<Vec<u8>>, Outcome) {
-    let mut scene = Guarded::new(behaviour);
-    let outcome = scene.run(1, schedule);
-    (scene.reports(), outcome)
+fn once(schedule: &Schedule, scripts: Scripts) -> (Vec<Vec<u8>>, Outcome) {
+    reported(1, schedule, scripted(scripts))
 }
 
 /// A sync fails, a later one succeeds, and then power is lost. Each sector is durable, lost at once, or readable until
 /// the power loss.
 #[test]
 fn data_lost_by_a_failed_sync_are_not_made_durable_by_a_later_one() {
-    let schedule = struck(&[(0, Fault::FailSync { target: NODE, device: 0 }), (5, power())]);
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 2, 1), Sync, Read(2)], &[Read(2)]], toy, now, i, out);
-    let (reports, failed) = all(&schedule, behaviour, Effect::FailedSync);
+    let schedule = struck(&[(0, Fault::FailSync { target: NODE, device: 0 }), (5, restart(Loss::Power))]);
+    let scripts: Scripts = &[&[Write(0, 2, 1), Sync, Read(2)], &[Read(2)]];
+    let (reports, failed) = all(&schedule, scripts, Effect::FailedSync);
     assert_eq!(failed, 300);
     let mut fates = BTreeSet::new();
     for reports in &reports {
@@ -200,14 +141,15 @@ fn data_lost_by_a_failed_sync_are_not_made_durable_by_a_later_one() {
 /// Data that stay readable after a failed sync are lost in a power loss unless they are persisted.
 #[test]
 fn data_that_stay_readable_after_a_failed_sync_can_be_persisted() {
-    let faults = [(0, Fault::FailSync { target: NODE, device: 0 }), (2, process()), (6, power())];
-    let persisted: Behaviour = |toy, now, i, out| {
-        perform(&[&[Write(0, 1, 1)], &[Persist(1), Read(1)], &[Read(1)]], toy, now, i, out)
-    };
+    let faults = [
+        (0, Fault::FailSync { target: NODE, device: 0 }),
+        (2, restart(Loss::Process)),
+        (6, restart(Loss::Power)),
+    ];
+    let persisted: Scripts = &[&[Write(0, 1, 1)], &[Persist(1), Read(1)], &[Read(1)]];
     let (reports, _) = all(&struck(&faults), persisted, Effect::FailedSync);
     assert!(reports.iter().all(|reports| reports[1] == reports[2]), "{reports:?}");
-    let synced: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 1, 1)], &[Sync, Read(1)], &[Read(1)]], toy, now, i, out);
+    let synced: Scripts = &[&[Write(0, 1, 1)], &[Sync, Read(1)], &[Read(1)]];
     let (reports, _) = all(&struck(&faults), synced, Effect::FailedSync);
     assert!(reports.iter().any(|reports| reports[1] == [1] && reports[2] == [0]), "{reports:?}");
 }
@@ -215,9 +157,8 @@ fn data_that_stay_readable_after_a_failed_sync_can_be_persisted() {
 #[test]
 fn any_part_of_a_failed_write_may_land() {
     let schedule = struck(&[(0, Fault::FailWrite { target: NODE, device: 0 })]);
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 2, 1), Read(2), Write(0, 2, 2), Read(2)]], toy, now, i, out);
-    let (reports, failed) = all(&schedule, behaviour, Effect::WriteError);
+    let scripts: Scripts = &[&[Write(0, 2, 1), Read(2), Write(0, 2, 2), Read(2)]];
+    let (reports, failed) = all(&schedule, scripts, Effect::WriteError);
     assert_eq!(failed, 300);
     let parts = [[0, 0], [0, 1], [1, 0], [1, 1]];
     let expected = parts.map(|part| vec![b"media".to_vec(), part.to_vec(), vec![2, 2]]);
@@ -228,9 +169,8 @@ fn any_part_of_a_failed_write_may_land() {
 #[test]
 fn a_full_disk_accepts_at_most_the_beginning_of_a_chain() {
     let full = Fault::DiskFull { target: NODE, device: 0, lasts: 15 * MS };
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Three(1), Read(3), Three(2), Read(3)]], toy, now, i, out);
-    let (reports, counted) = all(&struck(&[(0, full)]), behaviour, Effect::DiskFull);
+    let scripts: Scripts = &[&[Three(1), Read(3), Three(2), Read(3)]];
+    let (reports, counted) = all(&struck(&[(0, full)]), scripts, Effect::DiskFull);
     assert!(counted >= 300);
     let mut parts = BTreeSet::new();
     for reports in reports {
@@ -241,7 +181,7 @@ fn a_full_disk_accepts_at_most_the_beginning_of_a_chain() {
     assert!(parts.iter().all(|part| part.is_sorted_by(|a, b| a >= b)), "{parts:?}");
     // Of a single write, any prefix may land.
     let full = Fault::DiskFull { target: NODE, device: 0, lasts: 15 * MS };
-    let one: Behaviour = |toy, now, i, out| perform(&[&[Write(0, 3, 1), Read(3)]], toy, now, i, out);
+    let one: Scripts = &[&[Write(0, 3, 1), Read(3)]];
     let (reports, _) = all(&struck(&[(0, full)]), one, Effect::DiskFull);
     let parts: BTreeSet<Vec<u8>> = reports.into_iter().map(|reports| reports[1].clone()).collect();
     assert_eq!(parts, [[0, 0, 0], [1, 0, 0], [1, 1, 0], [1, 1, 1]].map(Vec::from).into());
@@ -250,12 +190,12 @@ fn a_full_disk_accepts_at_most_the_beginning_of_a_chain() {
 /// No step begins after one that failed.
 #[test]
 fn a_failure_ends_its_chain() {
-    let behaviour: Behaviour = |toy, now, i, out| perform(&[&[Ordered(1), Read(2)]], toy, now, i, out);
+    let scripts: Scripts = &[&[Ordered(1), Read(2)]];
     for (fault, failure) in [
         (Fault::FailWrite { target: NODE, device: 0 }, &b"media"[..]),
         (Fault::FailSync { target: NODE, device: 0 }, b"device"),
     ] {
-        let (reports, _) = all(&struck(&[(0, fault)]), behaviour, Effect::FailedSync);
+        let (reports, _) = all(&struck(&[(0, fault)]), scripts, Effect::FailedSync);
         assert!(reports.iter().all(|reports| reports[0] == failure && reports[1][1] == 0), "{reports:?}");
         assert!(reports.iter().any(|reports| reports[1][0] == 1), "{reports:?}");
     }
@@ -264,43 +204,36 @@ fn a_failure_ends_its_chain() {
 #[test]
 fn reads_of_unreadable_sectors_fail_until_a_rewrite_or_the_end_of_the_fault() {
     let place = Place::Range { at: 512, length: 1 };
-    let behaviour: Behaviour = |toy, now, i, out| {
-        let script = [Write(0, 3, 1), Read(1), Read(3), Read(2), Write(1, 1, 2), Read(3)];
-        perform(&[&script], toy, now, i, out);
-    };
+    let scripts: Scripts = &[&[Write(0, 3, 1), Read(1), Read(3), Read(2), Write(1, 1, 2), Read(3)]];
     let lasting = Fault::Unreadable { target: NODE, device: 0, place, lasts: None };
-    let (reports, outcome) = once(&struck(&[(1, lasting)]), behaviour);
+    let (reports, outcome) = once(&struck(&[(1, lasting)]), scripts);
     assert_eq!(reports, [vec![1], b"media".to_vec(), b"media".to_vec(), vec![1, 2, 1]]);
     assert_eq!((count(&outcome, Effect::ReadError), count(&outcome, Effect::Damaged)), (2, 1));
     let passing = Fault::Unreadable { target: NODE, device: 0, place, lasts: Some(20 * MS) };
-    let (reports, outcome) = once(&struck(&[(1, passing)]), behaviour);
+    let (reports, outcome) = once(&struck(&[(1, passing)]), scripts);
     assert_eq!(reports, [vec![1], b"media".to_vec(), vec![1, 1], vec![1, 2, 1]]);
     assert_eq!((count(&outcome, Effect::ReadError), count(&outcome, Effect::Damaged)), (1, 0));
 }
 
 #[test]
 fn rot_flips_bits_of_data_at_rest_and_survives_a_power_loss() {
-    let behaviour: Behaviour = |toy, now, i, out| {
-        let script = [Write(0, 3, 1), Bits(0, 1), Bits(1, 1), Bits(2, 1)];
-        perform(&[&script, &[Bits(1, 1), Write(1, 1, 1), Bits(1, 1)]], toy, now, i, out);
-    };
+    let scripts: Scripts =
+        &[&[Write(0, 3, 1), Bits(0, 1), Bits(1, 1), Bits(2, 1)], &[Bits(1, 1), Write(1, 1, 1), Bits(1, 1)]];
     let rot = |place| Fault::Rot { target: NODE, device: 0, place, bits: 5 };
     let one = rot(Place::Range { at: 600, length: 8 });
-    let (reports, outcome) = once(&struck(&[(1, one.clone()), (6, power())]), behaviour);
+    let (reports, outcome) = once(&struck(&[(1, one.clone()), (6, restart(Loss::Power))]), scripts);
     assert_eq!(reports, [[0], [5], [0], [5], [0]], "a rewrite repairs it");
     assert_eq!((count(&outcome, Effect::RotRead), count(&outcome, Effect::Damaged)), (2, 1));
     // A drawn block is one of the three, and each of them is drawn for some seed.
     let mut places = BTreeSet::new();
     for seed in 0..60 {
-        let mut scene = Guarded::new(behaviour);
-        scene.run(seed, &struck(&[(1, rot(Place::Drawn(1)))]));
-        let bits: Vec<u8> = scene.reports().concat();
+        let bits = reported(seed, &struck(&[(1, rot(Place::Drawn(1)))]), scripted(scripts)).0.concat();
         assert_eq!(bits.iter().map(|bits| u32::from(*bits)).sum::<u32>(), 5);
         places.insert(bits);
     }
     assert_eq!(places.len(), 3);
     // Data that are not durable yet are not at rest.
-    let visible: Behaviour = |toy, now, i, out| perform(&[&[Visible(0, 3, 1), Bits(1, 1)]], toy, now, i, out);
+    let visible: Scripts = &[&[Visible(0, 3, 1), Bits(1, 1)]];
     let (reports, outcome) = once(&struck(&[(1, one)]), visible);
     assert_eq!((reports, count(&outcome, Effect::Damaged)), (vec![vec![0]], 0));
 }
@@ -310,70 +243,53 @@ const SUSPECT: [Act; 6] = [Write(0, 1, 1), Write(0, 1, 2), Read(3), Write(2, 1, 
 /// The second write is lost: its range holds the old contents again, also after a power loss.
 #[test]
 fn a_lost_write_leaves_the_old_contents() {
-    let behaviour: Behaviour = |toy, now, i, out| perform(&[&SUSPECT, &[Read(3)]], toy, now, i, out);
+    let scripts: Scripts = &[&SUSPECT, &[Read(3)]];
     let lost = (1, Fault::LoseWrite { target: NODE, device: 0 });
-    let (reports, outcome) = once(&struck(&[lost.clone(), (5, power())]), behaviour);
+    let schedule = struck(&[lost.clone(), (5, restart(Loss::Power))]);
+    let (reports, outcome) = once(&schedule, scripts);
     assert_eq!(reports, [vec![1, 0, 0], vec![1, 0, 7], vec![1, 0, 7]]);
     assert_eq!((count(&outcome, Effect::StaleRead), count(&outcome, Effect::Damaged)), (3, 1));
     // If the scene requires later data elsewhere, the damage strikes only when the third write is durable.
-    let mut scene = Guarded::new(behaviour);
-    scene.may = |damage| damage.kind == DamageKind::Lost && damage.later;
-    scene.run(1, &struck(&[lost.clone(), (5, power())]));
-    assert_eq!(scene.reports(), [vec![2, 0, 0], vec![1, 0, 7], vec![1, 0, 7]]);
+    let stage = guarded(scripts, |damage| damage.kind == DamageKind::Lost && damage.later);
+    assert_eq!(reported(1, &schedule, stage).0, [vec![2, 0, 0], vec![1, 0, 7], vec![1, 0, 7]]);
     // If the scene refuses the damage, nothing happens, and the refusal is counted once.
-    let mut scene = Guarded::new(behaviour);
-    scene.may = |_| false;
-    let outcome = scene.run(1, &struck(&[lost.clone(), (5, power())]));
-    assert_eq!(scene.reports(), [vec![2, 0, 0], vec![2, 0, 7], vec![2, 0, 7]]);
+    let (reports, outcome) = reported(1, &schedule, guarded(scripts, |_| false));
+    assert_eq!(reports, [vec![2, 0, 0], vec![2, 0, 7], vec![2, 0, 7]]);
     assert_eq!((count(&outcome, Effect::DamageSpared), count(&outcome, Effect::Damaged)), (1, 0));
     // A rewrite before the damage strikes prevents it.
-    let rewritten: Behaviour = |toy, now, i, out| {
-        perform(&[&[Write(0, 1, 1), Visible(0, 1, 2), Write(0, 1, 3), Read(1)]], toy, now, i, out);
-    };
+    let rewritten: Scripts = &[&[Write(0, 1, 1), Visible(0, 1, 2), Write(0, 1, 3), Read(1)]];
     assert_eq!(once(&struck(&[lost]), rewritten).0, [[3]]);
 }
 
 /// The second write goes to another sector, and its own sector keeps the old contents.
 #[test]
 fn a_misdirected_write_lands_in_another_sector() {
-    let behaviour: Behaviour = |toy, now, i, out| {
-        perform(&[&[Write(0, 4, 1), Write(1, 1, 2), Read(4)]], toy, now, i, out);
-    };
-    let (reports, read) = all(
-        &struck(&[(1, Fault::Misdirect { target: NODE, device: 0 })]),
-        behaviour,
-        Effect::MisdirectedRead,
-    );
+    let scripts: Scripts = &[&[Write(0, 4, 1), Write(1, 1, 2), Read(4)]];
+    let schedule = struck(&[(1, Fault::Misdirect { target: NODE, device: 0 })]);
+    let (reports, read) = all(&schedule, scripts, Effect::MisdirectedRead);
     let expected = [vec![2, 1, 1, 1], vec![1, 1, 2, 1], vec![1, 1, 1, 2]].map(|image| vec![image]);
     assert_eq!((reports, read), (BTreeSet::from(expected), 300));
     // `may_damage` is called for both ranges.
-    let mut scene = Guarded::new(behaviour);
-    scene.may = |damage| damage.range.at != 512 || damage.bytes[0] != 2;
-    scene.run(1, &struck(&[(1, Fault::Misdirect { target: NODE, device: 0 })]));
-    assert_eq!(scene.reports(), [[1, 2, 1, 1]]);
-    let mut scene = Guarded::new(behaviour);
-    scene.may = |damage| damage.range.at == 512;
-    scene.run(1, &struck(&[(1, Fault::Misdirect { target: NODE, device: 0 })]));
-    assert_eq!(scene.reports(), [[1, 2, 1, 1]]);
+    let stage = guarded(scripts, |damage| damage.range.at != 512 || damage.bytes[0] != 2);
+    assert_eq!(reported(1, &schedule, stage).0, [[1, 2, 1, 1]]);
+    let stage = guarded(scripts, |damage| damage.range.at == 512);
+    assert_eq!(reported(1, &schedule, stage).0, [[1, 2, 1, 1]]);
 }
 
 #[test]
 fn lost_devices_are_replaced_by_those_that_the_scene_provides() {
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 2, 1), Read(2)], &[Read(2)]], toy, now, i, out);
+    let scripts: Scripts = &[&[Write(0, 2, 1), Read(2)], &[Read(2)]];
     let lose = Fault::LoseDevices { target: NODE, restart_after: Some(MS) };
-    let (reports, outcome) = once(&struck(&[(3, lose.clone())]), behaviour);
+    let (reports, outcome) = once(&struck(&[(3, lose.clone())]), scripts);
     assert_eq!(reports, [[1, 1], [0, 0]]);
     assert_eq!((count(&outcome, Effect::DeviceLost), count(&outcome, Effect::PowerLoss)), (1, 1));
-    let mut scene = Guarded::new(behaviour);
-    scene.replacement = vec![(512, vec![9; 512])];
-    scene.run(1, &struck(&[(3, lose)]));
-    assert_eq!(scene.reports(), [[1, 1], [0, 9]]);
+    let stage = Stage { replacement: vec![(512, vec![9; 512])], ..scripted(scripts) };
+    assert_eq!(reported(1, &struck(&[(3, lose)]), stage).0, [[1, 1], [0, 9]]);
 }
 
 #[test]
 fn damage_is_limited_to_a_minority_and_to_what_the_scene_allows() {
-    let behaviour: Behaviour = |toy, now, i, out| perform(&[&[Write(0, 3, 1)]], toy, now, i, out);
+    let scripts: Scripts = &[&[Write(0, 3, 1)]];
     let rot = |node: u8| {
         let place = Place::Range { at: 512, length: 512 };
         (u64::from(node) + 3, Fault::Rot { target: Target::Node(node), device: 0, place, bits: 1 })
@@ -382,9 +298,7 @@ fn damage_is_limited_to_a_minority_and_to_what_the_scene_allows() {
         let faults: Vec<_> = (0..nodes).chain(0..nodes).map(rot).collect();
         let mut schedule = Schedule { nodes, ..struck(&faults) };
         schedule.disk.atlas = atlas;
-        let mut scene = Guarded::new(behaviour);
-        scene.may = may;
-        let outcome = scene.run(1, &schedule);
+        let (_, outcome) = reported(1, &schedule, guarded(scripts, may));
         (count(&outcome, Effect::Damaged), count(&outcome, Effect::DamageSpared))
     };
     let anything: fn(&Damage<'_>) -> bool = |_| true;
@@ -414,12 +328,10 @@ fn later_is_true_if_other_data_became_durable_after_the_damaged_range() {
         let place = Place::Range { at, length: 1 };
         (5, Fault::Rot { target: NODE, device: 0, place, bits: 1 })
     };
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 1, 1), Write(1, 1, 2)]], toy, now, i, out);
+    let scripts: Scripts = &[&[Write(0, 1, 1), Write(1, 1, 2)]];
     let damaged = |at| {
-        let mut scene = Guarded::new(behaviour);
-        scene.may = |damage| damage.later;
-        count(&scene.run(1, &struck(&[rot(at)])), Effect::Damaged)
+        let stage = guarded(scripts, |damage| damage.later);
+        count(&reported(1, &struck(&[rot(at)]), stage).1, Effect::Damaged)
     };
     assert_eq!((damaged(0), damaged(512)), (1, 0));
 }
@@ -429,9 +341,7 @@ type Change = fn(&mut Disk);
 /// Each probability has an effect at one million, and none at zero or after `heal`.
 #[test]
 fn devices_fail_with_the_probabilities_of_the_schedule() {
-    let behaviour: Behaviour = |toy, now, i, out| {
-        perform(&[&[Write(0, 2, 1), Read(1), Write(2, 1, 2), Write(3, 1, 2), Read(4)]], toy, now, i, out);
-    };
+    let scripts: Scripts = &[&[Write(0, 2, 1), Read(1), Write(2, 1, 2), Write(3, 1, 2), Read(4)]];
     let cases: [(Effect, Change); 6] = [
         (Effect::FailedSync, |disk| disk.sync_failure = 1_000_000),
         (Effect::WriteError, |disk| disk.write_error = 1_000_000),
@@ -444,18 +354,17 @@ fn devices_fail_with_the_probabilities_of_the_schedule() {
         let mut schedule = calm(1);
         schedule.disk.atlas = Atlas::Off;
         change(&mut schedule.disk);
-        assert!(count(&once(&schedule, behaviour).1, effect) > 0, "{effect:?}");
-        let healed = once(&with(schedule, 0, Fault::Heal), behaviour).1;
+        assert!(count(&once(&schedule, scripts).1, effect) > 0, "{effect:?}");
+        let healed = once(&with(schedule, 0, Fault::Heal), scripts).1;
         assert_eq!(count(&healed, effect), 0, "{effect:?}");
-        assert_eq!(count(&once(&calm(1), behaviour).1, effect), 0, "{effect:?}");
+        assert_eq!(count(&once(&calm(1), scripts).1, effect), 0, "{effect:?}");
     }
 }
 
 #[test]
 fn heal_ends_temporary_faults_and_leaves_damage() {
     let place = Place::Range { at: 0, length: 1 };
-    let behaviour: Behaviour =
-        |toy, now, i, out| perform(&[&[Write(0, 1, 1), Write(1, 1, 1), Read(2)]], toy, now, i, out);
+    let scripts: Scripts = &[&[Write(0, 1, 1), Write(1, 1, 1), Read(2)]];
     let long = 900 * MS;
     let passing = [
         Fault::DiskFull { target: NODE, device: 0, lasts: long },
@@ -464,9 +373,9 @@ fn heal_ends_temporary_faults_and_leaves_damage() {
         Fault::Unreadable { target: NODE, device: 0, place, lasts: Some(long) },
     ];
     for fault in passing {
-        let (reports, _) = once(&struck(&[(1, fault.clone()), (1, Fault::Heal)]), behaviour);
+        let (reports, _) = once(&struck(&[(1, fault.clone()), (1, Fault::Heal)]), scripts);
         assert_eq!(reports, [[1, 1]], "{fault}");
     }
     let lasting = Fault::Unreadable { target: NODE, device: 0, place, lasts: None };
-    assert_eq!(once(&struck(&[(1, lasting), (1, Fault::Heal)]), behaviour).0, [b"media"]);
+    assert_eq!(once(&struck(&[(1, lasting), (1, Fault::Heal)]), scripts).0, [b"media"]);
 }

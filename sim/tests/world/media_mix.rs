@@ -3,9 +3,7 @@
 
 use crate::common::*;
 use seedfast_core::random::mix;
-use seedfast_core::{
-    Buffer, Completion, DeviceId, Durability, Geometry, Input, NodeId, Now, Outbox, Process, Range, Step,
-};
+use seedfast_core::{Completion, DeviceId, Durability, Geometry, Input, Now, Outbox, Range, Step};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::*;
 
@@ -36,10 +34,10 @@ fn busy(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
                 return out.read(toy.op(number), device, Range { at, length });
             }
             let mut chain = out.chain();
-            chain.push(Step::Write { at, buffer: Buffer::copy_from(&vec![number as u8; length as usize]) });
+            chain.push(filled(at, length as usize, number as u8));
             if draws.chance(3, 300_000) {
                 chain.push(Step::Barrier);
-                chain.push(Step::Write { at, buffer: Buffer::copy_from(&vec![1; unit as usize]) });
+                chain.push(filled(at, unit as usize, 1));
             }
             let durable = draws.chance(4, 500_000);
             let how = if durable { Durability::Durable } else { Durability::Visible };
@@ -50,21 +48,10 @@ fn busy(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
     }
 }
 
-struct Both(Stage);
-
-impl Scene for Both {
-    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        self.0.process(node)
-    }
-    fn devices(&mut self, _: NodeId) -> Formatted {
-        vec![(Geometry::disk(CAPACITY), vec![(512, vec![3; 512])]), (Geometry::nvm(CAPACITY), vec![])]
-    }
-    fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        damage.later
-    }
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.0.observe(seen)
-    }
+fn stage() -> Stage {
+    let devices =
+        vec![(Geometry::disk(CAPACITY), vec![(512, vec![3; 512])]), (Geometry::nvm(CAPACITY), vec![])];
+    Stage { devices, may_damage: |damage| damage.later, ..Stage::new(busy) }
 }
 
 fn schedule(seed: u64) -> Schedule {
@@ -118,7 +105,7 @@ fn all_device_faults_together_are_deterministic_and_cause_no_violation() {
     for seed in 0..150 {
         let schedule = schedule(seed);
         assert_eq!(schedule.check(), Ok(()));
-        let run = |world: &mut World| world.run(seed, &schedule, &mut Both(Stage::new(busy)), &mut NoTrace);
+        let run = |world: &mut World| world.run(seed, &schedule, &mut stage(), &mut NoTrace);
         let outcome = run(&mut warm);
         assert_eq!(outcome.broken, None, "seed {seed}");
         assert_eq!(run(&mut World::new()).trace_hash, outcome.trace_hash, "seed {seed}");

@@ -2,48 +2,28 @@
 
 use crate::common::*;
 use seedfast_core::{
-    Buffer, Completion, DeviceId, Durability, Failure, Geometry, Input, Now, OperationId, Outbox, Process,
-    Range, Step,
+    Completion, Durability, Failure, Geometry, Input, Now, OperationId, Outbox, Range, Step,
 };
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
 use seedfast_sim::*;
 use std::collections::BTreeSet;
 
 /// A stage whose nodes have NVM.
-struct Nvm(Stage);
-
-impl Scene for Nvm {
-    fn process(&mut self, node: seedfast_core::NodeId) -> Box<dyn Process> {
-        self.0.process(node)
-    }
-    fn devices(&mut self, _: seedfast_core::NodeId) -> Formatted {
-        vec![(Geometry::nvm(1 << 16), vec![])]
-    }
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.0.observe(seen)
-    }
+fn nvm(behaviour: impl Behaviour) -> Stage {
+    Stage::with_device(Geometry::nvm(1 << 16), behaviour)
 }
 
 const READ: u32 = 1000;
 
 fn read(toy: &Toy, out: &mut Outbox, words: u64) {
-    out.read(toy.op(READ), DeviceId(0), Range { at: 0, length: words * 8 });
+    toy.read(out, READ, 0, words * 8);
 }
 
 /// Reports the byte that each word consists of; a word must never be torn.
 fn report_read(toy: &Toy, input: &Input, out: &mut Outbox) {
     if let Input::Completed { op: OperationId { number: READ, .. }, result } = input {
         match result {
-            Completion::Data(bytes) => {
-                let firsts: Vec<u8> = bytes
-                    .chunks(8)
-                    .map(|word| {
-                        assert!(word.iter().all(|byte| *byte == word[0]), "a torn word");
-                        word[0]
-                    })
-                    .collect();
-                toy.report(out, &firsts);
-            }
+            Completion::Data(bytes) => toy.report(out, &unit_bytes(bytes, 8)),
             Completion::Failed(Failure::Media) => toy.report(out, b"unreadable"),
             other => panic!("{other:?}"),
         }
@@ -52,24 +32,14 @@ fn report_read(toy: &Toy, input: &Input, out: &mut Outbox) {
 
 /// `words` words of one byte.
 fn words(at: u64, words: usize, byte: u8) -> Step {
-    Step::Write { at: at * 8, buffer: Buffer::copy_from(&vec![byte; words * 8]) }
-}
-
-fn submit(toy: &Toy, out: &mut Outbox, number: u32, steps: &[Step], how: Durability) {
-    let mut chain = out.chain();
-    chain.extend_from_slice(steps);
-    out.submit(toy.op(number), DeviceId(0), chain, how);
-}
-
-fn crash(loss: Loss) -> Fault {
-    Fault::Crash { target: Target::Node(0), loss, cut: Cut::Now, restart_after: Some(MS) }
+    filled(at * 8, words * 8, byte)
 }
 
 /// What one incarnation read, over many seeds, and the sums of some effects.
 fn seen(
     schedule: &Schedule,
     incarnation: u32,
-    behaviour: Behaviour,
+    behaviour: impl Behaviour + Clone,
     seeds: u64,
 ) -> (BTreeSet<Vec<u8>>, Vec<u64>) {
     let effects =
@@ -77,10 +47,10 @@ fn seen(
     let mut sums = vec![0; effects.len()];
     let mut images = BTreeSet::new();
     for seed in 0..seeds {
-        let mut stage = Nvm(Stage::new(behaviour));
-        let outcome = World::new().run(seed, schedule, &mut stage, &mut NoTrace);
+        let mut stage = nvm(behaviour.clone());
+        let outcome = run(seed, schedule, &mut stage);
         assert_eq!(outcome.broken, None);
-        let reports = stage.0.reports.into_iter().filter(|report| report.2 == incarnation);
+        let reports = stage.reports.into_iter().filter(|report| report.2 == incarnation);
         images.extend(reports.map(|report| report.3));
         for (sum, effect) in sums.iter_mut().zip(effects) {
             *sum += count(&outcome, effect);
@@ -104,14 +74,14 @@ fn writer(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
     report_read(toy, &input, out);
     match input {
         Input::Start(_) if toy.incarnation.0 == 1 => {
-            submit(toy, out, 1, &[words(0, 3, 1)], Durability::Durable);
+            toy.submit(out, 1, &[words(0, 3, 1)], Durability::Durable)
         }
         Input::Start(_) => read(toy, out, 3),
         Input::Completed { op, .. } if op == toy.op(1) => {
-            submit(toy, out, 2, &[words(0, 2, 2)], Durability::Visible);
+            toy.submit(out, 2, &[words(0, 2, 2)], Durability::Visible)
         }
         Input::Completed { op, .. } if op == toy.op(2) => {
-            submit(toy, out, 3, &[words(0, 1, 3)], Durability::Visible);
+            toy.submit(out, 3, &[words(0, 1, 3)], Durability::Visible)
         }
         _ => {}
     }
@@ -119,7 +89,7 @@ fn writer(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
 
 #[test]
 fn a_relaxed_word_holds_its_fenced_value_or_any_value_stored_since() {
-    let (images, sums) = seen(&with(calm(1), 100 * MS, crash(Loss::Power)), 2, writer, 300);
+    let (images, sums) = seen(&with(calm(1), 100 * MS, restart(Loss::Power)), 2, writer, 300);
     let any = set(&[&[1, 1, 1], &[1, 2, 1], &[2, 1, 1], &[2, 2, 1], &[3, 1, 1], &[3, 2, 1]]);
     assert_eq!(images, any, "each word independently, with any value stored");
     assert!(sums[0] > 50 && sums[2] > 10, "{sums:?}");
@@ -128,14 +98,14 @@ fn a_relaxed_word_holds_its_fenced_value_or_any_value_stored_since() {
 /// Of the stores to one line (2 2, then 3) only a prefix survives.
 #[test]
 fn px86_keeps_a_prefix_of_each_line() {
-    let schedule = caches(with(calm(1), 100 * MS, crash(Loss::Power)), Caches::Px86);
+    let schedule = caches(with(calm(1), 100 * MS, restart(Loss::Power)), Caches::Px86);
     let (images, _) = seen(&schedule, 2, writer, 300);
     assert_eq!(images, set(&[&[1, 1, 1], &[2, 1, 1], &[2, 2, 1], &[3, 2, 1]]));
 }
 
 #[test]
 fn with_eadr_everything_visible_is_durable() {
-    let schedule = caches(with(calm(1), 100 * MS, crash(Loss::Power)), Caches::Eadr);
+    let schedule = caches(with(calm(1), 100 * MS, restart(Loss::Power)), Caches::Eadr);
     let (images, sums) = seen(&schedule, 2, writer, 50);
     assert_eq!(images, set(&[&[3, 2, 1]]));
     assert_eq!(sums[..3], [0, 0, 0]);
@@ -143,34 +113,33 @@ fn with_eadr_everything_visible_is_durable() {
 
 #[test]
 fn a_process_crash_keeps_stored_data_readable() {
-    let (images, sums) = seen(&with(calm(1), 100 * MS, crash(Loss::Process)), 2, writer, 50);
+    let (images, sums) = seen(&with(calm(1), 100 * MS, restart(Loss::Process)), 2, writer, 50);
     assert_eq!(images, set(&[&[3, 2, 1]]));
     assert_eq!(sums, [0; 5]);
+}
+
+/// The first incarnation stores `first` and crashes. The second one submits a durable chain of `second` and loses
+/// power. Returns what the third one finds in the first word.
+fn after_both_crashes(first: Vec<Step>, second: Step, seeds: u64) -> BTreeSet<Vec<u8>> {
+    let behaviour = move |toy: &mut Toy, _: Now, input: Input, out: &mut Outbox| {
+        report_read(toy, &input, out);
+        match (input, toy.incarnation.0) {
+            (Input::Start(_), 1) => toy.submit(out, 1, &first, Durability::Visible),
+            (Input::Start(_), 2) => toy.submit(out, 2, std::slice::from_ref(&second), Durability::Durable),
+            (Input::Start(_), _) => read(toy, out, 1),
+            _ => {}
+        }
+    };
+    let schedule = with(with(calm(1), 100 * MS, restart(Loss::Process)), 200 * MS, restart(Loss::Power));
+    seen(&schedule, 3, behaviour, seeds).0
 }
 
 /// Stores pending at a process crash stay volatile. A sync of the next incarnation does not cover them; `Persist` does.
 #[test]
 fn only_persist_makes_stores_of_a_former_incarnation_durable() {
-    fn reader(steps: &[Step], toy: &mut Toy, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => {
-                submit(toy, out, 1, &[words(0, 1, 7)], Durability::Visible);
-            }
-            Input::Start(_) if toy.incarnation.0 == 2 => submit(toy, out, 5, steps, Durability::Durable),
-            Input::Start(_) => read(toy, out, 1),
-            _ => {}
-        }
-    }
-    let schedule = with(with(calm(1), 100 * MS, crash(Loss::Process)), 200 * MS, crash(Loss::Power));
-    let third = |behaviour| seen(&schedule, 3, behaviour, 100).0;
-    assert_eq!(third(|toy, _, input, out| reader(&[Step::Drain], toy, input, out)), set(&[&[0], &[7]]));
-    assert_eq!(
-        third(|toy, _, input, out| {
-            reader(&[Step::Persist(Range { at: 0, length: 8 })], toy, input, out);
-        }),
-        set(&[&[7]])
-    );
+    let third = |second| after_both_crashes(vec![words(0, 1, 7)], second, 100);
+    assert_eq!(third(Step::Drain), set(&[&[0], &[7]]));
+    assert_eq!(third(Step::Persist(Range { at: 0, length: 8 })), set(&[&[7]]));
 }
 
 /// Submits one chain: a body, a barrier and a commit word.
@@ -179,7 +148,7 @@ fn committer(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
     match input {
         Input::Start(_) if toy.incarnation.0 == 1 => {
             let chain = [words(0, 3, 1), Step::Barrier, words(3, 1, 9)];
-            submit(toy, out, 1, &chain, Durability::Durable);
+            toy.submit(out, 1, &chain, Durability::Durable);
         }
         Input::Start(_) => read(toy, out, 4),
         Input::Completed { op, .. } if op == toy.op(1) => toy.report(out, b"done"),
@@ -193,7 +162,7 @@ fn a_crash_falls_between_any_two_operations_and_never_breaks_a_barrier() {
         let mut images = BTreeSet::new();
         let mut sums = vec![0; 5];
         for at in 1..5 {
-            let schedule = with(calm(1), at * MS / 2, crash(loss));
+            let schedule = with(calm(1), at * MS / 2, restart(loss));
             let (more, counts) = seen(&schedule, 2, committer, 200);
             images.extend(more);
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
@@ -214,10 +183,10 @@ fn fenced_data_are_never_lost() {
     for model in [Caches::Relaxed8, Caches::Px86, Caches::Eadr] {
         for at in 1..12 {
             for seed in 0..50 {
-                let schedule = caches(with(calm(1), at * MS / 2, crash(Loss::Power)), model);
-                let mut stage = Nvm(Stage::new(committer));
-                World::new().run(seed, &schedule, &mut stage, &mut NoTrace);
-                let reports = stage.0.reports_of(0);
+                let schedule = caches(with(calm(1), at * MS / 2, restart(Loss::Power)), model);
+                let mut stage = nvm(committer);
+                run(seed, &schedule, &mut stage);
+                let reports = stage.reports_of(0);
                 if reports[0].1 == b"done" {
                     assert_eq!(reports[1].1, [1, 1, 1, 9], "{model:?} {at} {seed}");
                 }
@@ -235,13 +204,13 @@ fn a_flush_without_a_fence_is_not_durable() {
             Input::Start(_) if toy.incarnation.0 == 1 => {
                 // More lines than are tracked at once: the first ones are flushed early and never fenced.
                 let chain: Vec<Step> = (0..40).map(|line| words(line * 16, 1, 5)).collect();
-                submit(toy, out, 1, &chain, Durability::Visible);
+                toy.submit(out, 1, &chain, Durability::Visible);
             }
             Input::Start(_) => read(toy, out, 1),
             _ => {}
         }
     }
-    let (images, _) = seen(&with(calm(1), 100 * MS, crash(Loss::Power)), 2, flusher, 60);
+    let (images, _) = seen(&with(calm(1), 100 * MS, restart(Loss::Power)), 2, flusher, 60);
     assert_eq!(images, set(&[&[0], &[5]]));
 }
 
@@ -249,26 +218,9 @@ fn a_flush_without_a_fence_is_not_durable() {
 /// `Persist` does.
 #[test]
 fn flushes_of_a_crashed_process_have_no_effect() {
-    fn successor(steps: &[Step], toy: &mut Toy, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => {
-                let chain: Vec<Step> = (0..40).map(|line| words(line * 16, 1, 5)).collect();
-                submit(toy, out, 1, &chain, Durability::Visible);
-            }
-            Input::Start(_) if toy.incarnation.0 == 2 => submit(toy, out, 2, steps, Durability::Durable),
-            Input::Start(_) => read(toy, out, 1),
-            _ => {}
-        }
-    }
-    let schedule = with(with(calm(1), 100 * MS, crash(Loss::Process)), 200 * MS, crash(Loss::Power));
-    let third = |behaviour| seen(&schedule, 3, behaviour, 60).0;
-    let fenced = third(|toy, _, input, out| successor(&[words(2048, 1, 6)], toy, input, out));
-    assert_eq!(fenced, set(&[&[0], &[5]]));
-    let persisted = third(|toy, _, input, out| {
-        successor(&[Step::Persist(Range { at: 0, length: 8 })], toy, input, out);
-    });
-    assert_eq!(persisted, set(&[&[5]]));
+    let third = |second| after_both_crashes((0..40).map(|line| words(line * 16, 1, 5)).collect(), second, 60);
+    assert_eq!(third(words(2048, 1, 6)), set(&[&[0], &[5]]));
+    assert_eq!(third(Step::Persist(Range { at: 0, length: 8 })), set(&[&[5]]));
 }
 
 #[test]
@@ -276,7 +228,7 @@ fn a_read_may_find_a_write_in_flight_stored_in_part() {
     fn both(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
         report_read(toy, &input, out);
         if let Input::Start(_) = input {
-            submit(toy, out, 1, &[words(0, 3, 4)], Durability::Visible);
+            toy.submit(out, 1, &[words(0, 3, 4)], Durability::Visible);
             read(toy, out, 3);
         }
     }
@@ -290,7 +242,7 @@ fn reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
         report_read(toy, &input, out);
         match input {
             Input::Start(_) => {
-                submit(toy, out, 1, &[words(0, 16, 1)], Durability::Durable);
+                toy.submit(out, 1, &[words(0, 16, 1)], Durability::Durable);
                 toy.wake(out, now, 50 * MS);
             }
             Input::Timer { .. } => {
@@ -298,11 +250,11 @@ fn reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
                 match toy.count {
                     1 => read(toy, out, 1),
                     // Rewriting a part of the line does not repair it.
-                    2 => submit(toy, out, 2, &[words(1, 1, 2)], Durability::Durable),
+                    2 => toy.submit(out, 2, &[words(1, 1, 2)], Durability::Durable),
                     3 => read(toy, out, 2),
                     // The next line can be read.
-                    4 => out.read(toy.op(READ), DeviceId(0), Range { at: 64, length: 8 }),
-                    5 => submit(toy, out, 3, &[words(0, 8, 3)], Durability::Visible),
+                    4 => toy.read(out, READ, 64, 8),
+                    5 => toy.submit(out, 3, &[words(0, 8, 3)], Durability::Visible),
                     6 => read(toy, out, 2),
                     _ => return,
                 }
@@ -313,10 +265,9 @@ fn reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
     }
     let place = Place::Range { at: 8, length: 8 };
     let poison = Fault::Unreadable { target: Target::Node(0), device: 0, place, lasts: None };
-    let mut stage = Nvm(Stage::new(rewriter));
-    let outcome = World::new().run(1, &with(calm(3), 20 * MS, poison), &mut stage, &mut NoTrace);
-    let reports: Vec<Vec<u8>> = stage.0.reports_of(0).into_iter().map(|report| report.1).collect();
-    assert_eq!(reports, [b"unreadable".to_vec(), b"unreadable".to_vec(), vec![1], vec![3, 3]]);
+    let mut stage = nvm(rewriter);
+    let outcome = run(1, &with(calm(3), 20 * MS, poison), &mut stage);
+    assert_eq!(stage.bytes_of(0), [b"unreadable".to_vec(), b"unreadable".to_vec(), vec![1], vec![3, 3]]);
     assert_eq!(count(&outcome, Effect::ReadError), 2);
     assert_eq!(count(&outcome, Effect::Damaged), 1);
 }
@@ -331,10 +282,10 @@ fn damage_to_nvm_strikes_whole_lines() {
                 toy.count += 1;
                 toy.wake(out, now, 10 * MS);
                 match toy.count {
-                    1 => submit(toy, out, 1, &[words(0, 24, 1)], Durability::Durable),
-                    2 => submit(toy, out, 2, &[words(8, 2, 2)], Durability::Durable),
-                    3 => submit(toy, out, 3, &[words(16, 1, 3)], Durability::Durable),
-                    4 => out.read(toy.op(READ), DeviceId(0), Range { at: 0, length: 192 }),
+                    1 => toy.submit(out, 1, &[words(0, 24, 1)], Durability::Durable),
+                    2 => toy.submit(out, 2, &[words(8, 2, 2)], Durability::Durable),
+                    3 => toy.submit(out, 3, &[words(16, 1, 3)], Durability::Durable),
+                    4 => toy.read(out, READ, 0, 192),
                     _ => {}
                 }
             }
@@ -343,9 +294,9 @@ fn damage_to_nvm_strikes_whole_lines() {
         }
     }
     let image = |fault: Fault| {
-        let mut stage = Nvm(Stage::new(victim));
-        let outcome = World::new().run(1, &with(calm(3), 15 * MS, fault), &mut stage, &mut NoTrace);
-        (stage.0.reports_of(0)[0].1.clone(), outcome)
+        let mut stage = nvm(victim);
+        let outcome = run(1, &with(calm(3), 15 * MS, fault), &mut stage);
+        (stage.reports_of(0)[0].1.clone(), outcome)
     };
     let target = Target::Node(0);
     let (bytes, outcome) = image(Fault::LoseWrite { target, device: 0 });
@@ -377,38 +328,25 @@ fn damage_to_nvm_strikes_whole_lines() {
 
 #[test]
 fn misuse_of_nvm_is_a_violation() {
-    let misuse = |behaviour: Behaviour| {
-        let broken = World::new().run(1, &calm(1), &mut Nvm(Stage::new(behaviour)), &mut NoTrace).broken;
-        broken.map(|broken| broken.violation.what).unwrap_or_default()
+    let misuse = |chains: Vec<Vec<Step>>| {
+        let mut stage = nvm(move |toy, _, input, out| {
+            if let Input::Start(_) = input {
+                (1..)
+                    .zip(&chains)
+                    .for_each(|(number, steps)| toy.submit(out, number, steps, Durability::Visible));
+            }
+        });
+        run(1, &calm(1), &mut stage).broken.map(|broken| broken.violation.what).unwrap_or_default()
     };
-    let overlapping = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            submit(toy, out, 1, &[words(0, 4, 1)], Durability::Visible);
-            submit(toy, out, 2, &[words(3, 1, 1)], Durability::Visible);
-        }
-    });
+    let overlapping = misuse(vec![vec![words(0, 4, 1)], vec![words(3, 1, 1)]]);
     assert!(
         overlapping.contains("the write at 24..32 of operation 2 overlaps the one at 0..32"),
         "{overlapping}"
     );
-    let within = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            submit(toy, out, 1, &[words(0, 4, 1), words(3, 1, 1)], Durability::Visible);
-        }
-    });
+    let within = misuse(vec![vec![words(0, 4, 1), words(3, 1, 1)]]);
     assert!(within.contains("overlaps"), "{within}");
-    let ordered = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            submit(toy, out, 1, &[words(0, 4, 1), Step::Barrier, words(3, 1, 1)], Durability::Visible);
-        }
-    });
-    assert_eq!(ordered, "");
-    let misaligned = misuse(|toy, _, input, out| {
-        if let Input::Start(_) = input {
-            let step = Step::Write { at: 4, buffer: Buffer::copy_from(&[0; 8]) };
-            submit(toy, out, 1, &[step], Durability::Visible);
-        }
-    });
+    assert_eq!(misuse(vec![vec![words(0, 4, 1), Step::Barrier, words(3, 1, 1)]]), "");
+    let misaligned = misuse(vec![vec![filled(4, 8, 0)]]);
     assert!(misaligned.contains("not aligned"), "{misaligned}");
 }
 
@@ -416,8 +354,8 @@ fn misuse_of_nvm_is_a_violation() {
 #[test]
 fn fences_and_images_are_traced_and_stores_are_not() {
     let mut memory = Memory::default();
-    let schedule = with(calm(1), 100 * MS, crash(Loss::Power));
-    World::new().run(3, &schedule, &mut Nvm(Stage::new(writer)), &mut memory);
+    let schedule = with(calm(1), 100 * MS, restart(Loss::Power));
+    World::new().run(3, &schedule, &mut nvm(writer), &mut memory);
     let (mut durable, mut landed, mut images) = (0, 0, vec![]);
     for event in TraceReader::new(&memory.0).expect("a trace") {
         match event.expect("a valid record").what {

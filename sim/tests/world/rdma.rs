@@ -1,9 +1,9 @@
 //! One-sided RDMA: node 0 grants its memory to node 1, which writes one block of its number after the other.
 
-use crate::common::{MS, Stage, Toy, calm, count, with};
+use crate::common::*;
 use seedfast_core::{
     Buffer, Completion, DeviceId, Durability, Geometry, Input, Instant, Media, NodeId, Now, Outbox, Output,
-    Process, Range, TimerId,
+    Range, TimerId,
 };
 use seedfast_sim::*;
 use std::collections::BTreeSet;
@@ -56,24 +56,6 @@ fn behave(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox, revokes: bool
     }
 }
 
-struct WithMemory(Stage, Media);
-
-impl Scene for WithMemory {
-    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        self.0.process(node)
-    }
-
-    fn devices(&mut self, _: NodeId) -> Formatted {
-        vec![(Geometry { media: self.1, ..Geometry::nvm(REGION.length) }, vec![])]
-    }
-
-    fn client(&mut self, _: ClientId, _: Instant, _: ClientInput, _: &mut dyn ClientOutbox) {}
-
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.0.observe(seen)
-    }
-}
-
 /// What one run has shown.
 struct Shown {
     /// For each write, its result and how much of it the last read found: `whole`, `part` or `none`.
@@ -83,17 +65,15 @@ struct Shown {
 }
 
 fn shown(seed: u64, schedule: &Schedule, media: Media, revokes: bool) -> Shown {
-    let stage = match revokes {
-        true => Stage::new(|toy, now, input, out| behave(toy, now, input, out, true)),
-        false => Stage::new(|toy, now, input, out| behave(toy, now, input, out, false)),
-    };
-    let mut scene = WithMemory(stage, media);
-    let outcome = World::new().run(seed, schedule, &mut scene, &mut NoTrace);
+    let memory = Geometry { media, ..Geometry::nvm(REGION.length) };
+    let mut stage =
+        Stage::with_device(memory, move |toy, now, input, out| behave(toy, now, input, out, revokes));
+    let outcome = run(seed, schedule, &mut stage);
     assert_eq!(outcome.broken, None);
-    let reads: Vec<Vec<u8>> = scene.0.reports_of(0).into_iter().map(|(_, bytes)| bytes).collect();
+    let reads = stage.bytes_of(0);
     let blocks: Vec<&[u8]> = reads.last().expect("the memory was read").chunks(BLOCK as usize).collect();
     assert!(blocks[0].iter().all(|byte| *byte == 0), "a node wrote without a grant");
-    let mut results: Vec<Vec<u8>> = scene.0.reports_of(1).into_iter().map(|(_, bytes)| bytes).collect();
+    let mut results = stage.bytes_of(1);
     results.sort();
     assert!(results.iter().map(|result| result[0]).eq(1..=WRITES), "each write completes once");
     let found = |number: u8| {
@@ -117,12 +97,8 @@ fn combinations(schedule: &Schedule, media: Media) -> BTreeSet<(char, &'static s
     (0..100).flat_map(|seed| shown(seed, schedule, media, false).writes).collect()
 }
 
-fn crash(at: u64, loss: Loss, schedule: Schedule) -> Schedule {
-    with(
-        schedule,
-        at,
-        Fault::Crash { target: Target::Node(0), loss, cut: Cut::Now, restart_after: Some(200 * MS) },
-    )
+fn crashed(at: u64, loss: Loss, schedule: Schedule) -> Schedule {
+    with(schedule, at, crash(0, loss, Cut::Now, Some(200 * MS)))
 }
 
 #[test]
@@ -138,13 +114,19 @@ fn a_write_that_fails_is_applied_not_applied_or_partly_applied_and_ends_its_conn
 
 #[test]
 fn a_loss_of_power_keeps_what_was_done_and_may_take_what_was_volatile() {
-    let flushed = combinations(&crash(26 * MS, Loss::Power, calm(3)), Media::Nvm);
+    let flushed = combinations(&crashed(26 * MS, Loss::Power, calm(3)), Media::Nvm);
     assert!(flushed.iter().filter(|write| write.0 != 'F').eq(&[('D', "whole")]), "{flushed:?}");
     let unflushed = Schedule { rdma: Rdma { unflushed: 1_000_000, ..Rdma::default() }, ..calm(3) };
     let expected = [('V', "whole"), ('V', "part"), ('V', "none")];
-    assert_eq!(combinations(&crash(100 * MS, Loss::Power, unflushed.clone()), Media::Nvm), expected.into());
-    assert_eq!(combinations(&crash(100 * MS, Loss::Process, unflushed), Media::Nvm), [('V', "whole")].into());
-    assert_eq!(combinations(&crash(100 * MS, Loss::Process, calm(3)), Media::Memory), [('V', "none")].into());
+    assert_eq!(combinations(&crashed(100 * MS, Loss::Power, unflushed.clone()), Media::Nvm), expected.into());
+    assert_eq!(
+        combinations(&crashed(100 * MS, Loss::Process, unflushed), Media::Nvm),
+        [('V', "whole")].into()
+    );
+    assert_eq!(
+        combinations(&crashed(100 * MS, Loss::Process, calm(3)), Media::Memory),
+        [('V', "none")].into()
+    );
 }
 
 #[test]
@@ -156,7 +138,7 @@ fn nothing_lands_after_a_revocation_has_completed_or_the_owner_has_crashed() {
         assert_eq!((&reads[0], writes[0], writes[19]), (&reads[1], ('D', "whole"), ('F', "none")));
         is_cut_short |= writes.contains(&('F', "part"));
         assert_eq!(
-            shown(seed, &crash(REVOKES, Loss::Process, calm(3)), Media::Nvm, false).writes[19],
+            shown(seed, &crashed(REVOKES, Loss::Process, calm(3)), Media::Nvm, false).writes[19],
             ('F', "none")
         );
     }

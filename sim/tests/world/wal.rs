@@ -1,6 +1,6 @@
 //! The write-ahead log of the core under crashes, torn writes and failing devices.
 
-use crate::common::{MS, calm, count, with};
+use crate::common::{MS, calm, count, crash, with};
 use seedfast_core::random::Random;
 use seedfast_core::wal::{Wal, WalEvent};
 use seedfast_core::{
@@ -86,10 +86,6 @@ fn run_wal(seed: u64, schedule: &Schedule, geometry: Geometry) -> (Outcome, WalS
     (outcome, scene)
 }
 
-fn crash(loss: Loss, cut: Cut) -> Fault {
-    Fault::Crash { target: Target::Node(0), loss, cut, restart_after: Some(MS / 10) }
-}
-
 #[test]
 fn durable_records_survive_crashes_and_torn_writes() {
     for geometry in [Geometry::disk(1 << 20), Geometry::nvm(1 << 20)] {
@@ -103,7 +99,7 @@ fn durable_records_survive_crashes_and_torn_writes() {
                 at += random.below(25 * MS);
                 let loss = [Loss::Process, Loss::Power, Loss::Power][random.below(3) as usize];
                 let cut = [Cut::Now, Cut::Drawn, Cut::AfterWrite, Cut::Tear][random.below(4) as usize];
-                schedule = with(schedule, at, crash(loss, cut));
+                schedule = with(schedule, at, crash(0, loss, cut, Some(MS / 10)));
             }
             let (outcome, scene) = run_wal(seed, &schedule, geometry);
             torn += count(&outcome, Effect::Torn);
