@@ -48,6 +48,8 @@ pub struct JournalHost {
     pub reads: Vec<(OperationId, Range)>,
     /// The incarnation of the last recovery.
     pub incarnation: u32,
+    /// Maximum number of operations that a recovered journal may have in flight.
+    pub queue_depth: u32,
 }
 
 impl Deref for JournalHost {
@@ -89,6 +91,7 @@ impl JournalHost {
             submitted: Vec::new(),
             reads: Vec::new(),
             incarnation: 0,
+            queue_depth: 16,
         }
     }
 
@@ -155,7 +158,7 @@ impl JournalHost {
             incarnation: Incarnation(self.incarnation),
             device: DeviceId(0),
             geometry: self.geometry,
-            queue_depth: 16,
+            queue_depth: self.queue_depth,
         };
         let before = self.writes;
         let mut recovery = Recovery::begin(setting, &mut self.out);

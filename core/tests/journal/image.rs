@@ -123,6 +123,8 @@ pub(crate) fn mark(number: u64, record: u64) -> Vec<u8> {
 pub(crate) trait HandWritten {
     /// Creates a device that contains only the two metadata copies of a newly formatted journal.
     fn by_hand() -> Self;
+    /// Writes both metadata copies.
+    fn both_copies(&mut self, copy: &[u8]);
     /// Writes a record at its position and returns its checksum.
     fn record(&mut self, record: &Record) -> u64;
     /// Writes a record at any position.
@@ -135,9 +137,13 @@ pub(crate) trait HandWritten {
 impl HandWritten for JournalHost {
     fn by_hand() -> Self {
         let mut device = JournalHost::blank(Geometry::disk(CAPACITY));
-        put(&mut device.bytes, 0, &metadata(|_| {}));
-        put(&mut device.bytes, 512, &metadata(|_| {}));
+        device.both_copies(&metadata(|_| {}));
         device
+    }
+
+    fn both_copies(&mut self, copy: &[u8]) {
+        put(&mut self.bytes, 0, copy);
+        put(&mut self.bytes, 512, copy);
     }
 
     fn record(&mut self, record: &Record) -> u64 {

@@ -1,6 +1,6 @@
 //! What recovery reads, keeps in memory and verifies, on disks whose snapshot areas are larger than any memory.
 
-use crate::writes::start;
+use crate::writes::{commit, start};
 use seedfast_core::Geometry;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::journal::{Checkpoint, JournalEvent, Options, RecordKind, Snapshot, SnapshotFound};
@@ -41,8 +41,7 @@ fn only_the_parts_in_use_are_read_and_kept_in_memory() {
     let mut disk = sparse_disk();
     let mut journal = start(&mut disk).journal;
     journal.append(RecordKind::Vote, 1, 256, 0, &[&[7; 100]], &mut disk.out);
-    journal.commit(1, false, &mut disk.out).expect("there is room");
-    disk.settle(&mut journal);
+    commit(&mut journal, 1, &mut disk);
     // Both areas have been in use, and the current snapshot is in the second one.
     for slot in [1, 2] {
         journal.begin_snapshot(slot, 0).expect("no other snapshot is being written");

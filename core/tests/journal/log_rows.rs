@@ -2,6 +2,7 @@
 
 use crate::image::{HandWritten, LAP, LOG, Record, mark, metadata, put};
 use crate::rows::{goes_on, numbers, recovers, refuses};
+use crate::writes::{commit, rest};
 use seedfast_core::journal::{RecordKind, Refusal, Row};
 use seedfast_core::storage::Range;
 use seedfast_testkit::journal::{JournalHost, SERIAL};
@@ -164,11 +165,7 @@ fn damage() {
             0 => drop(device.record(&Record::promise(4, 1536, last, 3))),
             1 => put(&mut device.bytes, 1024, &mark(3, last)),
             2 => put(&mut device.bytes, 1536, &mark(3, last)),
-            _ => {
-                let both = metadata(|bytes| put(bytes, 120, &3_u64.to_le_bytes()));
-                put(&mut device.bytes, 0, &both);
-                put(&mut device.bytes, 512, &both);
-            }
+            _ => device.both_copies(&metadata(|bytes| put(bytes, 120, &3_u64.to_le_bytes()))),
         }
         assert!(device.recover().is_ok());
         device.bytes[LOG + 1024 + 50] ^= 4;
@@ -195,13 +192,11 @@ fn second_lap(device: &mut JournalHost) -> u64 {
         let (_, first) = Record::promise(1, 0, 0, 0).bytes();
         Record::promise(2, 512, first, 1).bytes()
     };
-    let both = metadata(|bytes| {
+    device.both_copies(&metadata(|bytes| {
         put(bytes, 128, &3_u64.to_le_bytes());
         put(bytes, 136, &1024_u64.to_le_bytes());
         put(bytes, 144, &second.to_le_bytes());
-    });
-    put(&mut device.bytes, 0, &both);
-    put(&mut device.bytes, 512, &both);
+    }));
     last
 }
 
@@ -356,10 +351,8 @@ fn a_mark_replaces_the_older_copy_after_the_other_one_was_repaired() {
         let mut journal = recovers(&mut device, Row::OneMark).journal;
         let repaired = device.bytes[lost..lost + 64].to_vec();
         journal.append(RecordKind::Promise, 0, 9, 0, &[], &mut device.out);
-        journal.commit(0, false, &mut device.out).expect("there is room");
-        device.settle(&mut journal);
-        journal.rest(&mut device.out);
-        device.settle(&mut journal);
+        commit(&mut journal, 0, &mut device);
+        rest(&mut journal, &mut device);
         assert_eq!(
             device.bytes[lost..lost + 64],
             repaired[..],

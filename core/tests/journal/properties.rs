@@ -1,6 +1,6 @@
 //! Random sequences of operations on a journal: no durable record is lost.
 
-use crate::writes::{DISK, NVM, TINY_DISK, start, vote};
+use crate::writes::{DISK, NVM, TINY_DISK, commit, opened, rest, start, vote};
 use proptest::prelude::*;
 use seedfast_core::Geometry;
 use seedfast_core::journal::{Checkpoint, Options, RecordKind, Refusal, Row};
@@ -35,9 +35,21 @@ struct Run {
     durable: u64,
 }
 
+impl Run {
+    /// Writes those atomic units of the last group that `kept` selects.
+    fn tear(&mut self, kept: &[bool]) {
+        let Some((at, bytes)) = &self.last else { return };
+        let atomic = self.device.geometry.atomic as usize;
+        for (index, unit) in bytes.chunks(atomic).enumerate() {
+            if kept[index % kept.len()] {
+                self.device.bytes[*at as usize + index * atomic..][..unit.len()].copy_from_slice(unit);
+            }
+        }
+    }
+}
+
 fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
-    let mut device = JournalHost::formatted(geometry, options);
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(geometry, options);
     let (mut records, mut slot) = (Vec::new(), 0_u64);
     for action in actions {
         match action {
@@ -70,14 +82,8 @@ fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
                     });
                 }
             }
-            Action::Commit => {
-                journal.commit(0, false, &mut device.out).expect("has_room returned true");
-                device.settle(&mut journal);
-            }
-            Action::Rest => {
-                journal.rest(&mut device.out);
-                device.settle(&mut journal);
-            }
+            Action::Commit => commit(&mut journal, 0, &mut device),
+            Action::Rest => rest(&mut journal, &mut device),
             Action::Checkpoint => {
                 let covered = records
                     .iter()
@@ -127,15 +133,7 @@ proptest! {
         kept in prop::collection::vec(any::<bool>(), 512),
     ) {
         let mut run = run(geometry, &options, &actions);
-        if let Some((at, bytes)) = run.last.clone() {
-            let atomic = geometry.atomic as usize;
-            for (index, unit) in bytes.chunks(atomic).enumerate() {
-                if kept[index % kept.len()] {
-                    let at = at as usize + index * atomic;
-                    run.device.bytes[at..at + unit.len()].copy_from_slice(unit);
-                }
-            }
-        }
+        run.tear(&kept);
         let recovered = start(&mut run.device);
         check(&run, &recovered);
         // The next incarnation appends to the log, and all records are recovered again.
@@ -144,8 +142,7 @@ proptest! {
         if journal.has_room(0) {
             let number = journal.append(RecordKind::Promise, 0, 1024, 0, &[], &mut run.device.out);
             prop_assert_eq!(number, last + 1);
-            journal.commit(0, false, &mut run.device.out).expect("has_room returned true");
-            run.device.settle(&mut journal);
+            commit(&mut journal, 0, &mut run.device);
             let again = start(&mut run.device);
             prop_assert_eq!(again.restored.last, last + 1);
             prop_assert_eq!(again.seen.last().map(|seen| seen.ballot), Some(1024));
@@ -166,8 +163,7 @@ proptest! {
         check(&run, &recovered);
         let layout = *recovered.journal.layout();
         let mut journal = recovered.journal;
-        journal.rest(&mut run.device.out);
-        run.device.settle(&mut journal);
+        rest(&mut journal, &mut run.device);
         let bit = bit.index((layout.end() * 8) as usize);
         let before = run.device.bytes.clone();
         run.device.bytes[bit / 8] ^= 1 << (bit % 8);
@@ -196,14 +192,7 @@ proptest! {
     ) {
         let mut run = run(geometry, &options, &actions);
         let atomic = geometry.atomic as usize;
-        if let Some((at, bytes)) = run.last.clone() {
-            for (index, unit) in bytes.chunks(atomic).enumerate() {
-                if kept[index % kept.len()] {
-                    let at = at as usize + index * atomic;
-                    run.device.bytes[at..at + unit.len()].copy_from_slice(unit);
-                }
-            }
-        }
+        run.tear(&kept);
         // Recovery also repairs a torn mark and a torn metadata copy.
         let crashed = run.device.bytes.clone();
         let first = start(&mut run.device);

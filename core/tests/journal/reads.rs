@@ -1,19 +1,16 @@
 //! How recovery reads a device: in chunks, and around medium errors.
 
-use crate::writes::{start, vote};
+use crate::writes::{commit, opened, start, vote};
 use seedfast_core::Geometry;
 use seedfast_core::journal::{Options, Refusal};
-use seedfast_testkit::journal::JournalHost;
 
 #[test]
 fn a_large_journal_is_read_in_chunks_and_around_medium_errors() {
     let options = Options { copy: 4096, area: 1200 << 10, segment: 64 << 10, segments: 12 };
-    let mut device = JournalHost::formatted(Geometry::disk(4 << 20), &options);
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(Geometry::disk(4 << 20), &options);
     for slot in 0..60 {
         vote(&mut journal, slot, 4000, &mut device);
-        journal.commit(slot, false, &mut device.out).expect("there is room");
-        device.settle(&mut journal);
+        commit(&mut journal, slot, &mut device);
     }
     // Three pieces of an interrupted transfer, which together exceed one chunk.
     journal.begin_snapshot(50, 3).expect("no snapshot is in progress");
@@ -50,12 +47,10 @@ fn a_large_journal_is_read_in_chunks_and_around_medium_errors() {
 #[test]
 fn an_unreadable_line_hides_a_header_that_began_before_it() {
     let options = Options { copy: 256, area: 512, segment: 512, segments: 4 };
-    let mut device = JournalHost::formatted(Geometry::nvm(4096), &options);
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(Geometry::nvm(4096), &options);
     for slot in 0..3 {
         vote(&mut journal, slot, 8, &mut device);
-        journal.commit(slot, false, &mut device.out).expect("there is room");
-        device.settle(&mut journal);
+        commit(&mut journal, slot, &mut device);
     }
     // A record takes two lines here, and the second one contains its number.
     let second = journal.layout().log() + 128 + 64;

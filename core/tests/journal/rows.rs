@@ -2,6 +2,7 @@
 //! the log are in `log_rows.rs`.
 
 use crate::image::{CAPACITY, HandWritten, LOG, Record, metadata, put};
+use crate::writes::commit;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, RecordKind, Refusal, Row, SnapshotFound,
 };
@@ -39,8 +40,7 @@ pub(crate) fn goes_on(device: &mut JournalHost, recovered: Recovered) {
     let mut expected = numbers(&recovered);
     let mut journal = recovered.journal;
     let number = journal.append(RecordKind::Promise, 0, 77, 0, &[], &mut device.out);
-    journal.commit(0, false, &mut device.out).expect("there is room");
-    device.settle(&mut journal);
+    commit(&mut journal, 0, device);
     assert_eq!(journal.durable(), number);
     expected.push(number);
     let again = device.recover().expect("it recovers");
@@ -116,8 +116,7 @@ fn one_metadata_copy() {
         for how in 0..5 {
             let mut device = JournalHost::by_hand();
             let newer = metadata(|bytes| put(bytes, 56, &7_u64.to_le_bytes()));
-            put(&mut device.bytes, 0, &newer);
-            put(&mut device.bytes, 512, &newer);
+            device.both_copies(&newer);
             match how {
                 0 => device.bytes[at + 60] ^= 1,
                 1 => device.bytes[at..at + 512].fill(0),
@@ -192,9 +191,7 @@ fn unreadable() {
 #[test]
 fn replacement() {
     let mut device = JournalHost::by_hand();
-    for at in [0, 512] {
-        put(&mut device.bytes, at, &metadata(|bytes| bytes[13] = 2));
-    }
+    device.both_copies(&metadata(|bytes| bytes[13] = 2));
     assert_eq!(recovers(&mut device, Row::Replacement).restored.standing, DeviceOrigin::Replacement);
 }
 
@@ -213,16 +210,14 @@ fn with_snapshot(device: &mut JournalHost, area: usize, refer: bool) -> u64 {
     let (bytes, checksum) = piece(1, 0, 0, 1, 7).bytes();
     put(&mut device.bytes, at, &bytes);
     if refer {
-        let both = metadata(|bytes| {
+        device.both_copies(&metadata(|bytes| {
             put(bytes, 152, &40_u64.to_le_bytes());
             put(bytes, 160, &512_u64.to_le_bytes());
             put(bytes, 168, &checksum.to_le_bytes());
             put(bytes, 176, &99_u64.to_le_bytes());
             put(bytes, 184, &1_u32.to_le_bytes());
             put(bytes, 188, &(area as u32 + 1).to_le_bytes());
-        });
-        put(&mut device.bytes, 0, &both);
-        put(&mut device.bytes, 512, &both);
+        }));
     }
     checksum
 }

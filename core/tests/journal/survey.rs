@@ -26,8 +26,7 @@ fn metadata(device: &JournalHost) -> Result<Metadata, Refusal> {
 #[test]
 fn metadata_of_any_node_is_found_and_damage_is_refused_as_in_recovery() {
     let mut device = JournalHost::by_hand();
-    put(&mut device.bytes, 0, &crate::image::metadata(|bytes| put(bytes, 48, &5_u32.to_le_bytes())));
-    put(&mut device.bytes, 512, &crate::image::metadata(|bytes| put(bytes, 48, &5_u32.to_le_bytes())));
+    device.both_copies(&crate::image::metadata(|bytes| put(bytes, 48, &5_u32.to_le_bytes())));
     let found = metadata(&device).expect("it is whole").identity;
     assert_eq!((found.cluster, found.group, found.node), (CLUSTER, GROUP, NodeId(5)));
     assert_ne!(found.node, NODE);
@@ -66,8 +65,7 @@ fn other_frames_in_the_log_are_distinguished() {
     device.record_at(&at(4, 2048), 1536);
     // A frame is of an earlier lap only if the head is in a later one.
     let head = |bytes: &mut [u8]| put(bytes, 136, &LAP.to_le_bytes());
-    put(&mut device.bytes, 0, &crate::image::metadata(head));
-    put(&mut device.bytes, 512, &crate::image::metadata(head));
+    device.both_copies(&crate::image::metadata(head));
     device.record(&at(5, 2560));
     device.record(&Record { serial: 1, ..at(6, LAP + 3072) });
     device.record(&at(7, LAP + 3584));

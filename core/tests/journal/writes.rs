@@ -15,8 +15,28 @@ pub(crate) fn start(device: &mut JournalHost) -> Recovered {
     device.recover().unwrap_or_else(|refusal| panic!("refused: {refusal}"))
 }
 
-pub(crate) fn disk() -> JournalHost {
-    JournalHost::formatted(Geometry::disk(16 << 10), &DISK)
+/// Formats a device and recovers its empty journal.
+pub(crate) fn opened(geometry: Geometry, options: &Options) -> (JournalHost, Journal) {
+    let mut device = JournalHost::formatted(geometry, options);
+    let journal = start(&mut device).journal;
+    (device, journal)
+}
+
+fn disk() -> (JournalHost, Journal) {
+    opened(Geometry::disk(16 << 10), &DISK)
+}
+
+/// Commits the appended records with the decided prefix `decided`, and waits until they are durable.
+#[track_caller]
+pub(crate) fn commit(journal: &mut Journal, decided: u64, device: &mut JournalHost) {
+    journal.commit(decided, false, &mut device.out).expect("there is room");
+    device.settle(journal);
+}
+
+/// Lets an idle journal write its mark.
+pub(crate) fn rest(journal: &mut Journal, device: &mut JournalHost) {
+    journal.rest(&mut device.out);
+    device.settle(journal);
 }
 
 /// Appends a vote of `size` bytes of value.
@@ -29,8 +49,7 @@ pub(crate) fn vote(journal: &mut Journal, slot: u64, size: usize, device: &mut J
 fn a_group_under_load_is_one_write_and_one_sync() {
     for (geometry, options) in [(Geometry::disk(1 << 20), DISK), (Geometry::nvm(1 << 20), NVM)] {
         let options = Options { segment: 16 << 10, segments: 8, ..options };
-        let mut device = JournalHost::formatted(geometry, &options);
-        let mut journal = start(&mut device).journal;
+        let (mut device, mut journal) = opened(geometry, &options);
         (device.writes, device.syncs) = (0, 0);
         for group in 1..=20_u64 {
             // Records are collected while the previous group is in flight, and nothing else is submitted meanwhile.
@@ -57,19 +76,16 @@ fn a_group_under_load_is_one_write_and_one_sync() {
         assert_eq!(journal.completed(op, Completion::Done, &mut device.out), JournalEvent::Durable);
         assert_eq!((journal.durable(), device.writes, device.syncs), (140, 20, 20));
         // An idle journal writes its mark: one more write, and no sync.
-        journal.rest(&mut device.out);
-        device.settle(&mut journal);
+        rest(&mut journal, &mut device);
         assert_eq!((device.writes, device.syncs), (21, 20));
-        journal.rest(&mut device.out);
-        device.settle(&mut journal);
+        rest(&mut journal, &mut device);
         assert_eq!(device.writes, 21, "the mark is written once");
     }
 }
 
 #[test]
 fn no_record_is_durable_before_its_sync() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     let first = vote(&mut journal, 1, 10, &mut device);
     journal.commit(0, false, &mut device.out).expect("there is room");
     device.collect();
@@ -84,18 +100,15 @@ fn no_record_is_durable_before_its_sync() {
 
 #[test]
 fn the_idle_mark_proves_that_the_last_record_was_durable() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     vote(&mut journal, 1, 10, &mut device);
-    journal.commit(0, false, &mut device.out).expect("there is room");
-    device.settle(&mut journal);
+    commit(&mut journal, 0, &mut device);
     let at = journal.layout().log() as usize + 50;
     // The record is durable, but neither a later record nor a mark proves it: damage looks like a torn write.
     device.bytes[at] ^= 1;
     assert_eq!(start(&mut device).restored.last, 0);
     device.bytes[at] ^= 1;
-    journal.rest(&mut device.out);
-    device.settle(&mut journal);
+    rest(&mut journal, &mut device);
     device.bytes[at] ^= 1;
     assert!(matches!(device.recover(), Err(Refusal::Damage { number: 1, .. })));
     // The two copies are written alternately, so that one is always intact.
@@ -103,18 +116,15 @@ fn the_idle_mark_proves_that_the_last_record_was_durable() {
     let layout = *journal.layout();
     let before = device.bytes[layout.mark(0) as usize..][..64].to_vec();
     vote(&mut journal, 2, 10, &mut device);
-    journal.commit(0, false, &mut device.out).expect("there is room");
-    device.settle(&mut journal);
-    journal.rest(&mut device.out);
-    device.settle(&mut journal);
+    commit(&mut journal, 0, &mut device);
+    rest(&mut journal, &mut device);
     assert_eq!(device.bytes[layout.mark(0) as usize..][..64], before);
     assert!(device.bytes[layout.mark(1) as usize..][..64].iter().any(|byte| *byte != 0));
 }
 
 #[test]
 fn a_burst_larger_than_a_segment_becomes_several_groups() {
-    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segments: 16, ..DISK });
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(Geometry::disk(64 << 10), &Options { segments: 16, ..DISK });
     for slot in 0..12 {
         vote(&mut journal, slot, 500, &mut device);
     }
@@ -134,8 +144,7 @@ fn a_burst_larger_than_a_segment_becomes_several_groups() {
 
 #[test]
 fn a_prefix_of_a_group_does_not_carry_its_decided_slot() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     vote(&mut journal, 0, 400, &mut device);
     vote(&mut journal, 1, 400, &mut device);
     journal.commit(2, false, &mut device.out).expect("there is room");
@@ -150,13 +159,11 @@ fn a_prefix_of_a_group_does_not_carry_its_decided_slot() {
 
 #[test]
 fn a_full_log_keeps_room_for_promises_and_then_returns_full() {
-    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
     let mut slot = 0;
     while journal.has_room(58) {
         vote(&mut journal, slot, 50, &mut device);
-        journal.commit(0, false, &mut device.out).expect("has_room returned true");
-        device.settle(&mut journal);
+        commit(&mut journal, 0, &mut device);
         slot += 1;
     }
     let mut promises = 0;
@@ -170,21 +177,18 @@ fn a_full_log_keeps_room_for_promises_and_then_returns_full() {
     }
     assert!(promises >= 4, "only {promises} promises had room");
     // A group that waits for room does not prevent the mark of the last durable group.
-    journal.rest(&mut device.out);
-    device.settle(&mut journal);
+    rest(&mut journal, &mut device);
     assert_eq!(start(&mut device).restored.mark, slot + promises);
     assert_eq!(start(&mut device).restored.last, slot + promises);
 }
 
 #[test]
 fn votes_that_may_use_the_reserve_leave_room_for_promises() {
-    let mut device = JournalHost::formatted(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = opened(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
     let mut slot = 0;
     while journal.has_room_at_all(200) {
         vote(&mut journal, slot, 50, &mut device);
-        journal.commit(0, false, &mut device.out).expect("has_room_at_all returned true");
-        device.settle(&mut journal);
+        commit(&mut journal, 0, &mut device);
         slot += 1;
     }
     journal.append(RecordKind::Promise, 0, 300, 0, &[], &mut device.out);
@@ -193,8 +197,7 @@ fn votes_that_may_use_the_reserve_leave_room_for_promises() {
 
 #[test]
 fn a_write_that_failed_for_lack_of_space_is_retried_unchanged() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     vote(&mut journal, 1, 10, &mut device);
     journal.commit(0, false, &mut device.out).expect("there is room");
     device.collect();
@@ -218,8 +221,7 @@ fn a_write_that_failed_for_lack_of_space_is_retried_unchanged() {
 #[test]
 fn a_failed_sync_is_fatal() {
     for failure in [Failure::Device, Failure::Media] {
-        let mut device = disk();
-        let mut journal = start(&mut device).journal;
+        let (mut device, mut journal) = disk();
         vote(&mut journal, 1, 10, &mut device);
         journal.commit(0, false, &mut device.out).expect("there is room");
         device.collect();
@@ -232,8 +234,7 @@ fn a_failed_sync_is_fatal() {
 /// Commits one vote and waits until it is durable.
 pub(crate) fn commit_vote(journal: &mut Journal, slot: u64, device: &mut JournalHost) {
     vote(journal, slot, 300, device);
-    journal.commit(slot, false, &mut device.out).expect("there is room");
-    device.settle(journal);
+    commit(journal, slot, device);
 }
 
 /// Writes a snapshot of three pieces at `slot` and makes it durable.
@@ -269,8 +270,7 @@ pub(crate) fn snapshot(
 
 #[test]
 fn checkpoints_free_segments_in_every_lap() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     let mut slot = 0;
     for round in 0..20_u64 {
         while journal.has_room(308) {
@@ -321,8 +321,7 @@ fn checkpoints_free_segments_in_every_lap() {
 
 #[test]
 fn a_crash_during_a_checkpoint_leaves_the_old_or_the_new_one() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     for slot in 0..12 {
         commit_vote(&mut journal, slot, &mut device);
     }
@@ -358,8 +357,7 @@ fn a_crash_during_a_checkpoint_leaves_the_old_or_the_new_one() {
 
 #[test]
 fn the_head_never_passes_a_vote_that_is_not_covered() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     for slot in 0..12 {
         commit_vote(&mut journal, slot, &mut device);
     }
@@ -376,8 +374,7 @@ fn the_head_never_passes_a_vote_that_is_not_covered() {
 
 #[test]
 fn a_configuration_that_does_not_fit_is_refused() {
-    let mut device = disk();
-    let mut journal = start(&mut device).journal;
+    let (mut device, mut journal) = disk();
     let large = vec![1; 400];
     let checkpoint =
         Checkpoint { promised: 0, decided: 0, snapshot: None, covered: 0, configuration: Some((1, &large)) };
@@ -387,12 +384,10 @@ fn a_configuration_that_does_not_fit_is_refused() {
 #[test]
 fn concurrent_writes_never_overlap_or_exceed_the_queue_depth() {
     for depth in [1, 2, 4, 16] {
-        let mut device = disk();
+        let mut device = JournalHost::formatted(Geometry::disk(16 << 10), &DISK);
+        device.queue_depth = depth;
         let mut journal = start(&mut device).journal;
         let layout = *journal.layout();
-        // Recover with another queue depth.
-        let mut recovered = recover_with_queue(&mut device, depth);
-        std::mem::swap(&mut journal, &mut recovered);
         let mut most = 0;
         let mut waiting: Vec<_> = Vec::new();
         let mut slot = 0;
@@ -441,35 +436,5 @@ fn concurrent_writes_never_overlap_or_exceed_the_queue_depth() {
             }
         }
         assert!(most >= (depth as usize / 2).min(4), "only {most} were in flight in a queue of {depth}");
-    }
-}
-
-fn recover_with_queue(device: &mut JournalHost, queue_depth: u32) -> Journal {
-    use seedfast_core::journal::{Recovery, RecoveryOptions, RecoveryStatus};
-    use seedfast_core::{Buffer, DeviceId, Incarnation};
-    device.incarnation += 1;
-    let setting = RecoveryOptions {
-        expected: seedfast_testkit::journal::EXPECTED,
-        incarnation: Incarnation(device.incarnation),
-        device: DeviceId(0),
-        geometry: device.geometry,
-        queue_depth,
-    };
-    let mut recovery = Recovery::begin(setting, &mut device.out);
-    loop {
-        device.collect();
-        let (op, result) = match (device.submitted.pop(), device.reads.pop()) {
-            (Some((op, ..)), _) => (op, Completion::Done),
-            (_, Some((op, range))) => {
-                let bytes = &device.bytes[range.at as usize..(range.at + range.length) as usize];
-                (op, Completion::Data(Buffer::copy_from(bytes)))
-            }
-            _ => panic!("recovery submits an operation"),
-        };
-        match recovery.step(op, &result, &mut |_| {}, &mut device.out) {
-            RecoveryStatus::More => {}
-            RecoveryStatus::Recovered => return recovery.finish().0,
-            other => panic!("{other:?}"),
-        }
     }
 }

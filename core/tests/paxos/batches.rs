@@ -1,20 +1,11 @@
 //! How commands are collected into batches, how much room a replica reports, and when an idle journal writes its mark.
 
+use crate::common::{elected, propose, tick};
 use seedfast_core::client::{REQUEST_HEADER, Response, Status, Verb};
 use seedfast_core::journal::Options;
-use seedfast_core::paxos::Config;
 use seedfast_core::process::Room;
 use seedfast_core::{Duration, Input, Process, SessionId};
 use seedfast_testkit::cluster::{GROUP, TestCluster};
-
-/// Creates a cluster that has elected a leader and is idle, and returns its leader, too.
-fn elected(change: impl Fn(&mut Config)) -> (TestCluster, usize) {
-    let mut cluster = TestCluster::new(3, change);
-    let leader = cluster.elect();
-    cluster.settle();
-    cluster.responses.clear();
-    (cluster, leader)
-}
 
 fn decided(cluster: &TestCluster, id: usize) -> u64 {
     cluster.status(id).decided.0
@@ -23,10 +14,7 @@ fn decided(cluster: &TestCluster, id: usize) -> u64 {
 /// Delivers `count` commands, each in a burst of its own, before any follower responds to the first.
 fn deliver_one_by_one(cluster: &mut TestCluster, leader: usize, count: u64) {
     for sequence in 1..=count {
-        cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &sequence.to_le_bytes());
-        let request = cluster.nodes[leader].inbox.pop_back().expect("it was just queued");
-        cluster.turn(leader, request);
-        cluster.turn(leader, Input::EndOfBurst);
+        propose(cluster, leader, SessionId::NONE, sequence, &sequence.to_le_bytes());
     }
 }
 
@@ -38,7 +26,7 @@ fn responses(cluster: &TestCluster) -> Vec<(u64, Status)> {
 #[test]
 fn commands_are_collected_while_a_batch_is_in_flight() {
     for (eager, slots) in [(4096, 9), (3, 4), (1, 2)] {
-        let (mut cluster, leader) = elected(|config| config.eager = eager);
+        let (mut cluster, leader) = elected(3, |config| config.eager = eager);
         let before = decided(&cluster, leader);
         deliver_one_by_one(&mut cluster, leader, 9);
         cluster.settle();
@@ -50,7 +38,7 @@ fn commands_are_collected_while_a_batch_is_in_flight() {
 
 #[test]
 fn a_full_batch_is_proposed_without_delay() {
-    let (mut cluster, leader) = elected(|config| (config.eager, config.batch_commands) = (1, 2));
+    let (mut cluster, leader) = elected(3, |config| (config.eager, config.batch_commands) = (1, 2));
     let before = decided(&cluster, leader);
     deliver_one_by_one(&mut cluster, leader, 9);
     // No client sends another command, and time passes: a full batch is not delayed for them.
@@ -62,7 +50,7 @@ fn a_full_batch_is_proposed_without_delay() {
 /// Runs one command that takes 300 us while two more wait in the open batch. If `back`, its client then sends another
 /// command; otherwise none arrives before the timer fires. Returns the number of slots used and of responses.
 fn after_a_decision(gather: Duration, back: bool) -> (u64, usize) {
-    let (mut cluster, leader) = elected(|config| config.gather = gather);
+    let (mut cluster, leader) = elected(3, |config| config.gather = gather);
     let before = decided(&cluster, leader);
     deliver_one_by_one(&mut cluster, leader, 3);
     cluster.now += Duration::from_micros(300).as_nanos();
@@ -72,18 +60,14 @@ fn after_a_decision(gather: Duration, back: bool) -> (u64, usize) {
         deliver_one_by_one(&mut cluster, leader, 1);
         cluster.settle();
     } else {
-        cluster.now += Duration::from_micros(299).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_micros(299));
         let early = cluster.responses.len();
         assert_eq!(
             early,
             if gather == Duration::ZERO { 3 } else { 1 },
             "the batch is proposed when the timer fires, and not before"
         );
-        cluster.now += Duration::from_micros(1).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_micros(1));
     }
     (decided(&cluster, leader) - before, cluster.responses.len())
 }
@@ -99,7 +83,7 @@ fn a_batch_waits_for_clients_that_just_received_responses_but_not_forever() {
 
 #[test]
 fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
-    let (mut cluster, leader) = elected(|config| {
+    let (mut cluster, leader) = elected(3, |config| {
         (config.window, config.batch_commands, config.batch_bytes) = (1, 4, 1024);
     });
     let room = |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.room(GROUP);
@@ -120,19 +104,15 @@ fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
 #[test]
 fn a_journal_writes_its_mark_when_it_has_been_idle_for_a_while() {
     let writes = |rest: Duration| {
-        let (mut cluster, leader) = elected(|config| config.rest = rest);
+        let (mut cluster, leader) = elected(3, |config| config.rest = rest);
         // Write the mark that is due after the election.
-        cluster.now += Duration::from_millis(20).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(20));
         let before = cluster.nodes[leader].device.bytes.clone();
         let marks = 2 * 512..2 * 512 + 2 * 512;
         cluster.request(leader, Verb::Once, SessionId::NONE, 1, &1_u64.to_le_bytes());
         cluster.settle();
         let at_once = cluster.nodes[leader].device.bytes[marks.clone()] != before[marks.clone()];
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(10));
         let later = cluster.nodes[leader].device.bytes[marks.clone()] != before[marks];
         (at_once, later)
     };
@@ -170,7 +150,7 @@ fn the_journal_has_room_for_what_a_leader_reports() {
 
 #[test]
 fn queries_in_the_log_are_refused_once_a_burst_has_produced_64_mebibytes_of_responses() {
-    let (mut cluster, leader) = elected(|config| config.gather = Duration::ZERO);
+    let (mut cluster, leader) = elected(3, |config| config.gather = Duration::ZERO);
     let mut query = |sequences: std::ops::RangeInclusive<u64>| {
         cluster.responses.clear();
         for sequence in sequences {
@@ -187,7 +167,7 @@ fn queries_in_the_log_are_refused_once_a_burst_has_produced_64_mebibytes_of_resp
 
 #[test]
 fn a_turn_stops_after_a_mebibyte_of_query_responses_and_schedules_the_next() {
-    let (mut cluster, leader) = elected(|_| ());
+    let (mut cluster, leader) = elected(3, |_| ());
     for sequence in 1..=10 {
         cluster.request(leader, Verb::Query, SessionId::NONE, sequence, &vec![0; 200 << 10]);
     }

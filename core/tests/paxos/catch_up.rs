@@ -1,17 +1,16 @@
 //! How a replica that lags behind learns the decided values: with few requests, however many values it lacks, and
 //! without copies of what is already on its way.
 
+use crate::common::{elected, sent, tick};
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::wire::kind;
-use seedfast_core::{Duration, Kind, SessionId};
+use seedfast_core::{Duration, SessionId};
 use seedfast_testkit::cluster::TestCluster;
 
 /// Executes `commands` commands of 16 KiB while one follower is down. Returns the cluster and this follower.
 fn lagging(commands: u64) -> (TestCluster, usize) {
-    let mut cluster = TestCluster::new(3, |config| config.eager = config.window);
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |config| config.eager = config.window);
     let away = (leader + 1) % 3;
     cluster.down = Some(away);
     for number in 1..=commands {
@@ -23,10 +22,6 @@ fn lagging(commands: u64) -> (TestCluster, usize) {
     (cluster, away)
 }
 
-fn sent(cluster: &TestCluster, kind: Kind) -> usize {
-    cluster.sent[usize::from(kind.0)]
-}
-
 fn decided(cluster: &TestCluster, id: usize) -> Slot {
     cluster.status(id).decided
 }
@@ -35,9 +30,7 @@ fn decided(cluster: &TestCluster, id: usize) -> Slot {
 fn run(cluster: &mut TestCluster, time: Duration, done: impl Fn(&TestCluster) -> bool) {
     let until = cluster.now + time.as_nanos();
     while cluster.now < until && !done(cluster) {
-        cluster.now += Duration::from_millis(5).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(cluster, Duration::from_millis(5));
     }
 }
 

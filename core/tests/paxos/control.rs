@@ -1,6 +1,7 @@
 //! Operator commands: each gets one response, and a snapshot is taken on request.
 
 use crate::lab::Lab;
+use seedfast_core::SessionId;
 use seedfast_core::client::Status;
 use seedfast_core::paxos::Slot;
 
@@ -13,17 +14,23 @@ fn ask(lab: &mut Lab, id: usize, words: &[u8]) -> Status {
     lab.answers[0].status
 }
 
+/// Returns a group that has applied five commands and takes no snapshot by itself, the session, and the leader.
+fn without_snapshots() -> (Lab, SessionId, usize) {
+    let mut lab = Lab::new(3, |config| config.snapshot_slots = u64::MAX);
+    let session = lab.open_session();
+    lab.commands(session, 1, 6);
+    lab.converge(6);
+    let leader = lab.leader().expect("there is a leader");
+    (lab, session, leader)
+}
+
 fn snapshot(lab: &Lab, id: usize) -> Slot {
     lab.cluster.status(id).snapshot
 }
 
 #[test]
 fn a_snapshot_is_taken_on_request_and_not_before() {
-    let mut lab = Lab::new(3, |config| config.snapshot_slots = u64::MAX);
-    let session = lab.open_session();
-    lab.commands(session, 1, 6);
-    lab.converge(6);
-    let leader = lab.leader().expect("there is a leader");
+    let (mut lab, session, leader) = without_snapshots();
     for id in [leader, (leader + 1) % 3] {
         assert_eq!(snapshot(&lab, id), Slot(0), "n{id}");
         assert_eq!(ask(&mut lab, id, b"snapshot"), Status::Done);
@@ -51,11 +58,7 @@ fn unknown_operator_commands_are_rejected_as_malformed() {
 fn a_snapshot_requested_while_another_is_in_progress_is_taken_too() {
     // The progress of the first snapshot depends on the number of rounds in between.
     for (first, second) in (0..12).flat_map(|first| (1..12).map(move |second| (first, second))) {
-        let mut lab = Lab::new(3, |config| config.snapshot_slots = u64::MAX);
-        let session = lab.open_session();
-        lab.commands(session, 1, 6);
-        lab.converge(6);
-        let leader = lab.leader().expect("there is a leader");
+        let (mut lab, session, leader) = without_snapshots();
         lab.burst(session, 6, 7);
         lab.rounds(first);
         lab.control(leader, b"snapshot");

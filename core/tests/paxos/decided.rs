@@ -1,7 +1,8 @@
 //! A decided value stays decided over later votes and restarts, and a leader that was replaced without noticing never
 //! sends its clients the results of another leader's decisions.
 
-use seedfast_core::client::{Response, Status, Verb};
+use crate::common::{elected, propose};
+use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::wire::{Accept, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Buffer, Input, NodeId, SessionId};
@@ -52,28 +53,19 @@ fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
 /// I14.
 #[test]
 fn a_leader_never_sends_its_client_the_result_of_another_leaders_decision() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |_| {});
     let slot = cluster.status(leader).decided;
-    cluster.request(leader, Verb::Once, SessionId(5), 1, &7_u64.to_le_bytes());
-    let request = cluster.nodes[leader].inbox.pop_front().expect("the request");
-    cluster.turn(leader, request);
-    cluster.turn(leader, Input::EndOfBurst);
+    propose(&mut cluster, leader, SessionId(5), 1, &7_u64.to_le_bytes());
     (0..3).filter(|id| *id != leader).for_each(|id| cluster.nodes[id].inbox.clear());
     let learn = Message::Learn(Learn { decided: slot.next(), entries: vec![entry(slot, Ballot::ZERO, 9)] });
     deliver(&mut cluster, leader, (leader as u8 + 1) % 3, &learn);
-    let responses = core::mem::take(&mut cluster.responses);
-    let statuses: Vec<_> =
-        responses.iter().map(|bytes| Response::decode(bytes).expect("a response").status).collect();
-    assert_eq!(statuses, [Status::InDoubt], "7 was proposed and may still be decided");
+    assert_eq!(cluster.statuses(), [Status::InDoubt], "7 was proposed and may still be decided");
     assert_eq!(cluster.status(leader).leads, None);
 }
 
 #[test]
 fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarded() {
-    let mut cluster = TestCluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
     for number in 1..=40 {
         cluster.request(leader, Verb::Once, SessionId(5), number, &[1; 8]);
         cluster.settle();
@@ -121,12 +113,8 @@ fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
     let ballot = ballot.expect("node 1 starts a pre-vote");
     cluster.nodes.iter_mut().for_each(|node| node.inbox.clear());
     let (promised, decided) = (Ballot::ZERO, Slot(0));
-    deliver(
-        &mut cluster,
-        1,
-        0,
-        &Message::PreVoteReply(PreVoteReply { ballot, granted: true, promised, decided }),
-    );
+    let granted = Message::PreVoteReply(PreVoteReply { ballot, granted: true, promised, decided });
+    deliver(&mut cluster, 1, 0, &granted);
     // The voter discarded slots 0 to 4 after it had granted the pre-vote.
     let promise = |from| Message::Promise(Promise { ballot, from, to: Slot::END, votes: Vec::new() });
     let leads = |cluster: &TestCluster| cluster.nodes[1].replica.status().and_then(|status| status.leads);

@@ -1,14 +1,15 @@
 //! Frames that no correct peer sends, although they are well-formed and their checksum is valid. They must not change
 //! a replica's state, halt it, or prevent a later election.
 
+use crate::common::{elected, leads, sent, tick};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{
     Accept, Accepted, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote, PreVoteReply,
     Prepare, Reject, SnapshotName, SnapshotOffer, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_core::{Buffer, Duration, Input, NodeId, Outbox, SessionId};
-use seedfast_testkit::cluster::{ADDRESS, GROUP, TestCluster};
+use seedfast_core::{Buffer, Duration, NodeId, SessionId};
+use seedfast_testkit::cluster::TestCluster;
 
 /// Messages that a faulty `peer` may send to `to`, which leads under `ballot` or follows its leader.
 fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Message)> {
@@ -90,11 +91,8 @@ fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Messag
 
 #[test]
 fn implausible_frames_change_no_state_and_elections_still_succeed() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    let leader = cluster.elect();
-    cluster.settle();
-    let ballot =
-        cluster.nodes[leader].replica.status().and_then(|status| status.leads).expect("the node leads");
+    let (mut cluster, leader) = elected(3, |_| {});
+    let ballot = cluster.status(leader).leads.expect("the node leads");
     for to in 0..3 {
         let peer = NodeId((to as u8 + 1) % 3);
         for (what, message) in frames(peer, NodeId(to as u8), ballot) {
@@ -107,18 +105,12 @@ fn implausible_frames_change_no_state_and_elections_still_succeed() {
     cluster.settle();
     cluster.down = Some(leader);
     let until = cluster.now + Duration::from_secs(3).as_nanos();
-    let leads = |cluster: &TestCluster| {
-        let leads =
-            |id: &usize| cluster.nodes[*id].replica.status().is_some_and(|status| status.leads.is_some());
-        (0..3).filter(|id| *id != leader).find(leads)
-    };
-    while leads(&cluster).is_none() {
+    let successor = |cluster: &TestCluster| (0..3).find(|id| *id != leader && leads(cluster, *id));
+    while successor(&cluster).is_none() {
         assert!(cluster.now < until, "no leader was elected");
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(10));
     }
-    let next = leads(&cluster).expect("the node leads");
+    let next = successor(&cluster).expect("the node leads");
     cluster.request(next, Verb::Once, SessionId(3), 1, &7_u64.to_le_bytes());
     cluster.settle();
     let response = cluster.responses.pop().expect("a response");
@@ -129,7 +121,6 @@ fn implausible_frames_change_no_state_and_elections_still_succeed() {
 fn two_forged_prepares_do_not_separate_a_healthy_majority() {
     let mut cluster = TestCluster::new(3, |_| {});
     cluster.elect();
-    cluster.settle();
     let round = cluster.nodes[2].replica.status().map_or(1, |status| status.promised.round());
     for step in [1, 2] {
         let ballot = Ballot::new(round + step * (1 << 40), NodeId(1));
@@ -140,35 +131,20 @@ fn two_forged_prepares_do_not_separate_a_healthy_majority() {
     let until = cluster.now + Duration::from_secs(10).as_nanos();
     let promised =
         |cluster: &TestCluster, id: usize| cluster.nodes[id].replica.status().map(|status| status.promised);
-    let leads = |cluster: &TestCluster| {
-        let leads =
-            |id: &usize| cluster.nodes[*id].replica.status().is_some_and(|status| status.leads.is_some());
-        [0, 2].into_iter().find(leads)
-    };
-    while leads(&cluster).is_none() || promised(&cluster, 0) != promised(&cluster, 2) {
+    while !(leads(&cluster, 0) || leads(&cluster, 2)) || promised(&cluster, 0) != promised(&cluster, 2) {
         assert!(cluster.now < until, "no leader was elected that both replicas follow");
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(10));
     }
 }
 
 #[test]
 fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
-    let mut cluster = TestCluster::new(3, |config| config.snapshot_slots = 4);
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |config| config.snapshot_slots = 4);
     let (victim, peer) = ((leader + 1) % 3, NodeId((leader as u8 + 2) % 3));
     let name = SnapshotName { slot: Slot(1 << 40), bytes: 1 << 10, checksum: 1 };
     let message = Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(0) });
-    let frame = message.encode(&ADDRESS, peer, &mut Outbox::new(false));
-    let offer = |cluster: &mut TestCluster| {
-        let (kind, frame) = (message.kind(), frame.clone());
-        cluster.turn(victim, Input::Receive { from: peer, kind, group: GROUP, frame });
-        cluster.turn(victim, Input::EndOfBurst);
-    };
-    offer(&mut cluster);
-    assert_eq!(cluster.sent[usize::from(kind::FETCH.0)], 1, "the replica starts to fetch the snapshot");
+    cluster.deliver(victim, peer, &message);
+    assert_eq!(sent(&cluster, kind::FETCH), 1, "the replica starts to fetch the snapshot");
     // Commands are decided all the time, and each replica takes a snapshot at every fourth slot if it can.
     let until = cluster.now + Duration::from_secs(90).as_nanos();
     let snapshot =
@@ -176,7 +152,7 @@ fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
     for sequence in 1.. {
         cluster.request(leader, Verb::Once, SessionId(3), sequence, &[0; 8]);
         // The offer is repeated every half second.
-        offer(&mut cluster);
+        cluster.deliver(victim, peer, &message);
         for _ in 0..10 {
             cluster.settle();
             cluster.now += Duration::from_millis(50).as_nanos();

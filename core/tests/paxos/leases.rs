@@ -1,5 +1,6 @@
 //! Reads under leases and at followers.
 
+use crate::common::elected;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{LeaseGrant, Message, Prepare, ReadIndex, kind};
@@ -13,8 +14,7 @@ const fn millis(count: u64) -> Duration {
 
 /// Returns a cluster whose leader holds a lease, the leader, and a follower.
 fn leased(count: usize) -> (TestCluster, usize, usize) {
-    let mut cluster = TestCluster::new(count, |config| config.clock_drift = 100_000);
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(count, |config| config.clock_drift = 100_000);
     cluster.log = Some(Vec::new());
     cluster.run(millis(220));
     assert!(has_lease(&cluster, leader));
@@ -140,8 +140,7 @@ fn a_transfer_does_not_wait_for_the_end_of_the_lease() {
 
 #[test]
 fn a_leader_without_leases_hands_over_to_followers_that_grant_them() {
-    let mut cluster = TestCluster::new(3, |_| ());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| ());
     for follower in [(leader + 1) % 3, (leader + 2) % 3] {
         cluster.restart_with(follower, |config| config.clock_drift = 100_000);
         cluster.run(millis(1_000));

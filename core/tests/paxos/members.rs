@@ -1,5 +1,6 @@
 //! Changes of the members.
 
+use crate::common::{elected, sent};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, MemberChange, Members, Slot, ValueId};
@@ -12,9 +13,8 @@ use seedfast_testkit::cluster::{ADDRESS, CLUSTER, GROUP, TestCluster};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns three voters and two spare nodes, and the leader.
-fn elected() -> (TestCluster, usize) {
-    let mut cluster = TestCluster::new(5, |config| config.voters = PeerSet::first(3));
-    let leader = cluster.elect();
+fn with_spares() -> (TestCluster, usize) {
+    let (mut cluster, leader) = elected(5, |config| config.voters = PeerSet::first(3));
     cluster.run(SECOND);
     (cluster, leader)
 }
@@ -40,7 +40,7 @@ fn members(cluster: &TestCluster, id: usize) -> Members {
 /// C1.
 #[test]
 fn a_change_takes_effect_when_it_is_decided_and_not_when_it_is_accepted() {
-    let (mut cluster, leader) = elected();
+    let (mut cluster, leader) = with_spares();
     let stop_sign = cluster.status(leader).decided;
     cluster.lost = Some(kind::ACCEPTED);
     assert_eq!(ask(&mut cluster, leader, "add 3 there"), Ok(()));
@@ -61,7 +61,7 @@ fn a_change_takes_effect_when_it_is_decided_and_not_when_it_is_accepted() {
 /// C2.
 #[test]
 fn a_leader_that_removes_itself_has_a_successor_without_a_timeout_and_fails_no_request() {
-    let (mut cluster, leader) = elected();
+    let (mut cluster, leader) = with_spares();
     cluster.request(leader, Verb::Once, SessionId(1), 1, &[1; 8]);
     cluster.round();
     assert_eq!(ask(&mut cluster, leader, &format!("remove {leader}")), Ok(()));
@@ -74,7 +74,7 @@ fn a_leader_that_removes_itself_has_a_successor_without_a_timeout_and_fails_no_r
 
 #[test]
 fn a_node_that_missed_its_removal_learns_of_it_and_disturbs_no_leader() {
-    let (mut cluster, leader) = elected();
+    let (mut cluster, leader) = with_spares();
     let gone = (leader + 1) % 3;
     cluster.nodes[gone].cut = true;
     for change in [&format!("replace {gone} 3 there"), "add 4 elsewhere"] {
@@ -90,7 +90,7 @@ fn a_node_that_missed_its_removal_learns_of_it_and_disturbs_no_leader() {
 
 #[test]
 fn impossible_and_overlapping_changes_are_refused_with_a_reason() {
-    let (mut cluster, leader) = elected();
+    let (mut cluster, leader) = with_spares();
     let (down, other) = ((leader + 1) % 3, (leader + 2) % 3);
     (cluster.nodes[3].cut, cluster.nodes[down].cut) = (true, true);
     for (change, reason) in [
@@ -121,7 +121,7 @@ fn impossible_and_overlapping_changes_are_refused_with_a_reason() {
 
 #[test]
 fn the_members_outlive_the_log_even_if_the_metadata_has_no_room_for_their_addresses() {
-    let (mut cluster, leader) = elected();
+    let (mut cluster, leader) = with_spares();
     for command in [&format!("add 3 {:0255}", 3), &format!("add 4 {:0255}", 4), "snapshot"] {
         assert_eq!(ask(&mut cluster, leader, command), Ok(()));
         cluster.run(SECOND);
@@ -176,7 +176,7 @@ fn an_accept_of_another_configuration_gets_no_vote() {
         let frame = accept.encode(&Address { epoch, ..ADDRESS }, from, &mut cluster.out);
         cluster.nodes[0].inbox.push_back(Input::Receive { from, kind: kind::ACCEPT, group: GROUP, frame });
         cluster.settle_node(0);
-        assert_eq!(cluster.sent[usize::from(kind::ACCEPTED.0)], votes);
+        assert_eq!(sent(&cluster, kind::ACCEPTED), votes);
     }
 }
 

@@ -1,9 +1,10 @@
 //! Leader election under adverse conditions: long reports of votes, slow devices, lossy links, and leaders whose
 //! device hangs.
 
+use crate::common::{leads, propose, sent, tick};
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::wire::kind;
-use seedfast_core::{Duration, Input, Instant, Kind, SessionId};
+use seedfast_core::{Duration, Input, Instant, SessionId};
 use seedfast_testkit::cluster::{TestCluster, start};
 
 const FRAME: u32 = 1 << 20;
@@ -32,26 +33,19 @@ fn within(cluster: &mut TestCluster, most: Duration, done: impl Fn(&TestCluster)
     Duration::from_nanos(cluster.now - begin)
 }
 
-fn leads(cluster: &TestCluster, id: usize) -> bool {
-    cluster.nodes[id].replica.status().is_some_and(|status| status.leads.is_some())
+/// Advances time by `time`, in steps of `step`.
+fn pass(cluster: &mut TestCluster, time: Duration, step: Duration) {
+    (0..time.as_nanos() / step.as_nanos()).for_each(|_| tick(cluster, step));
 }
 
 /// The leader proposes `commands` commands of `bytes` bytes. The other replicas vote for them, but the leader never
 /// receives the votes.
 fn votes_in_flight(cluster: &mut TestCluster, leader: usize, commands: u64, bytes: usize) {
     for number in 1..=commands {
-        cluster.request(leader, Verb::Once, SessionId(9), number, &vec![1; bytes]);
-        let request = cluster.nodes[leader].inbox.pop_back().expect("the request");
-        cluster.turn(leader, request);
-        cluster.turn(leader, Input::EndOfBurst);
+        propose(cluster, leader, SessionId(9), number, &vec![1; bytes]);
         cluster.nodes[leader].inbox.clear();
     }
-    for id in (0..3).filter(|id| *id != leader) {
-        while let Some(input) = cluster.nodes[id].inbox.pop_front() {
-            cluster.turn(id, input);
-            cluster.turn(id, Input::EndOfBurst);
-        }
-    }
+    (0..3).filter(|id| *id != leader).for_each(|id| cluster.settle_node(id));
     cluster.nodes[leader].inbox.clear();
 }
 
@@ -60,7 +54,6 @@ fn open_values_of_many_frames_are_reported_in_parts_and_all_proposed_again() {
     let mut cluster = three();
     cluster.longest_frame = FRAME as usize;
     let leader = cluster.elect();
-    cluster.settle();
     votes_in_flight(&mut cluster, leader, 8, 200 << 10);
     cluster.down = Some(leader);
     let others: Vec<usize> = (0..3).filter(|id| *id != leader).collect();
@@ -68,7 +61,7 @@ fn open_values_of_many_frames_are_reported_in_parts_and_all_proposed_again() {
     cluster.settle();
     let next = others.iter().copied().find(|id| leads(&cluster, *id)).expect("the node leads");
     assert_eq!(cluster.nodes[next].replica.machine().count, 8);
-    assert!(cluster.sent[usize::from(kind::PROMISE.0)] > 2, "the report of votes took more than one frame");
+    assert!(sent(&cluster, kind::PROMISE) > 2, "the report of votes took more than one frame");
 }
 
 #[test]
@@ -84,16 +77,13 @@ fn a_leader_is_elected_however_slow_the_devices_are() {
 fn a_leader_whose_device_hangs_hands_over_and_does_not_come_back_at_once() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     cluster.hanging = Some(leader);
     cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
     let elsewhere = |cluster: &TestCluster| (0..3).any(|id| id != leader && leads(cluster, id));
     within(&mut cluster, Duration::from_secs(3), elsewhere);
     let since = cluster.now;
     while cluster.now < since + Duration::from_secs(5).as_nanos() {
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(10));
         assert!(elsewhere(&cluster), "the new leader must not be replaced");
     }
 }
@@ -102,7 +92,6 @@ fn a_leader_whose_device_hangs_hands_over_and_does_not_come_back_at_once() {
 fn a_leader_hands_over_if_its_device_is_always_behind_those_of_the_others() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     // Each write completes in time, but the next one is already late when it begins.
     (cluster.slow, cluster.write_time) = (Some(leader), Duration::from_millis(800));
     let mut sequence = 0;
@@ -121,19 +110,13 @@ fn a_leader_hands_over_if_its_device_is_always_behind_those_of_the_others() {
 fn failed_campaigns_do_not_fill_the_journal() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     let alone = (leader + 1) % 3;
     // Pre-votes are delivered and promises are lost, so the node campaigns again and again.
     cluster.lost = Some(kind::PROMISE);
     cluster.down = Some(leader);
     let used = |cluster: &TestCluster| cluster.status(alone).log_used;
     let before = used(&cluster);
-    let until = cluster.now + Duration::from_secs(600).as_nanos();
-    while cluster.now < until {
-        cluster.now += Duration::from_millis(50).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
-    }
+    pass(&mut cluster, Duration::from_secs(600), Duration::from_millis(50));
     assert!(
         used(&cluster) <= before + 64 * 512,
         "the journal grew from {before} to {} bytes",
@@ -150,34 +133,27 @@ fn failed_campaigns_do_not_fill_the_journal() {
 fn accepts_are_resent_ever_less_often_to_acceptors_with_slow_devices() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     cluster.write_time = Duration::from_secs(1);
     cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
-    let accepts = |cluster: &TestCluster| cluster.sent[usize::from(kind::ACCEPT.0)];
+    let accepts = |cluster: &TestCluster| sent(cluster, kind::ACCEPT);
     let before = accepts(&cluster);
     let done = |cluster: &TestCluster| cluster.nodes[leader].replica.machine().count == 1;
     within(&mut cluster, Duration::from_secs(3), done);
-    let sent = accepts(&cluster) - before;
+    let frames = accepts(&cluster) - before;
     // Copies of large values would otherwise use up the network and the processors of nodes that are slow already.
-    assert!((2..=12).contains(&sent), "{sent} frames for one command");
+    assert!((2..=12).contains(&frames), "{frames} frames for one command");
 }
 
 #[test]
 fn a_node_that_was_away_receives_open_proposals_at_once() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     let others: Vec<usize> = (0..3).filter(|id| *id != leader).collect();
     cluster.lost = Some(kind::ACCEPTED);
     cluster.down = Some(others[0]);
     cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
     // The next repetition is due almost two seconds later. A leader without votes steps down before that.
-    let until = cluster.now + Duration::from_secs(2).as_nanos();
-    while cluster.now < until {
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
-    }
+    pass(&mut cluster, Duration::from_secs(2), Duration::from_millis(10));
     assert!(leads(&cluster, leader));
     // Only the node that was away can vote now.
     cluster.lost = None;
@@ -191,7 +167,6 @@ fn a_leader_is_elected_soon_although_every_device_held_up_a_leader_before() {
     let mut cluster = three();
     for _ in 0..3 {
         let leader = cluster.elect();
-        cluster.settle();
         cluster.hang(Some(leader));
         cluster.request(leader, Verb::Once, SessionId(9), 1, &[1; 8]);
         within(&mut cluster, Duration::from_secs(4), |cluster| !leads(cluster, leader));
@@ -213,18 +188,11 @@ fn candidates_with_slow_devices_do_not_reject_each_other_for_minutes() {
 fn a_long_report_of_votes_is_not_repeated_while_it_may_be_on_its_way() {
     let mut cluster = three();
     let leader = cluster.elect();
-    cluster.settle();
     votes_in_flight(&mut cluster, leader, 8, 200 << 10);
     cluster.down = Some(leader);
     cluster.lost = Some(kind::PROMISE);
-    let sent = |cluster: &TestCluster, kind: Kind| cluster.sent[usize::from(kind.0)];
     let before = [kind::PREPARE, kind::PROMISE].map(|kind| sent(&cluster, kind));
-    let until = cluster.now + Duration::from_secs(4).as_nanos();
-    while cluster.now < until {
-        cluster.now += Duration::from_millis(10).as_nanos();
-        cluster.fire_timers();
-        cluster.settle();
-    }
+    pass(&mut cluster, Duration::from_secs(4), Duration::from_millis(10));
     let (prepares, promises) =
         (sent(&cluster, kind::PREPARE) - before[0], sent(&cluster, kind::PROMISE) - before[1]);
     assert!(promises >= 3 && promises * 2 < prepares, "{promises} reports for {prepares} requests");

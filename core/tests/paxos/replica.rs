@@ -1,22 +1,15 @@
 //! How a replica handles unfit devices, invalid frames and invalid requests.
 
+use crate::common::{elected, tick};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::{Accepted, Address, Heartbeat, Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, Slot, format, founding};
 use seedfast_core::{
-    Buffer, ClusterId, Completion, ConnectionId, Failure, Geometry, GroupId, Input, NodeId, Outbox, SessionId,
+    Buffer, ClusterId, Completion, ConnectionId, Duration, Failure, Geometry, GroupId, Input, NodeId, Outbox,
+    SessionId,
 };
 use seedfast_testkit::cluster::{ADDRESS, CLUSTER, DEVICE_BYTES, GROUP, TestCluster, start};
-
-fn three() -> TestCluster {
-    TestCluster::new(3, |_| {})
-}
-
-fn statuses(cluster: &mut TestCluster) -> Vec<Status> {
-    let responses = std::mem::take(&mut cluster.responses);
-    responses.iter().map(|bytes| Response::decode(bytes).expect("a response").status).collect()
-}
 
 fn open_session(cluster: &mut TestCluster, leader: usize) -> SessionId {
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
@@ -29,38 +22,33 @@ fn open_session(cluster: &mut TestCluster, leader: usize) -> SessionId {
 
 #[test]
 fn every_replica_applies_a_command_and_the_client_gets_one_response() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let session = open_session(&mut cluster, leader);
     for number in 1..=10_u64 {
         cluster.request(leader, Verb::Command, session, number, &number.to_le_bytes());
     }
     cluster.settle();
-    assert_eq!(statuses(&mut cluster), [Status::Done; 10]);
-    cluster.now += 100_000_000;
-    cluster.fire_timers();
-    cluster.settle();
+    assert_eq!(cluster.statuses(), [Status::Done; 10]);
+    tick(&mut cluster, Duration::from_millis(100));
     assert!(cluster.nodes.iter().all(|node| node.replica.machine().sum == 55));
 }
 
 /// I13.
 #[test]
 fn a_retry_gets_its_response_from_the_session_table() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let session = open_session(&mut cluster, leader);
     for _ in 0..3 {
         cluster.request(leader, Verb::Command, session, 1, &7_u64.to_le_bytes());
         cluster.settle();
     }
-    assert_eq!(statuses(&mut cluster), [Status::Done; 3]);
+    assert_eq!(cluster.statuses(), [Status::Done; 3]);
     assert_eq!(cluster.nodes[leader].replica.machine().count, 1);
 }
 
 #[test]
 fn a_command_outside_a_session_is_executed_each_time_it_is_sent() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     for session in [SessionId::NONE, SessionId::NONE, SessionId(99)] {
         cluster.request(leader, Verb::Once, session, 1, &7_u64.to_le_bytes());
         cluster.settle();
@@ -70,13 +58,13 @@ fn a_command_outside_a_session_is_executed_each_time_it_is_sent() {
     }
     cluster.request((leader + 1) % 3, Verb::Once, SessionId::NONE, 2, &7_u64.to_le_bytes());
     cluster.settle();
-    assert_eq!(statuses(&mut cluster), [Status::NotLeader]);
+    assert_eq!(cluster.statuses(), [Status::NotLeader]);
     assert_eq!(cluster.nodes[leader].replica.machine().count, 3);
 }
 
 #[test]
 fn an_unformatted_device_is_refused() {
-    let mut cluster = three();
+    let mut cluster = TestCluster::new(3, |_| {});
     cluster.nodes[0].device.bytes.fill(0);
     cluster.settle();
     let why = cluster.nodes[0].halted.clone().expect("it halts");
@@ -92,7 +80,7 @@ fn a_device_of_another_cluster_group_or_node_is_refused() {
         founding(CLUSTER, GROUP, NodeId(1)),
     ];
     for identity in foreign {
-        let mut cluster = three();
+        let mut cluster = TestCluster::new(3, |_| {});
         let geometry = Geometry::disk(DEVICE_BYTES as u64);
         let contents = format(&identity, &geometry, &Options::of(&geometry)).expect("it fits");
         for (at, bytes) in &contents {
@@ -108,8 +96,7 @@ fn a_device_of_another_cluster_group_or_node_is_refused() {
 
 #[test]
 fn a_failed_sync_halts_the_replica() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     cluster.nodes[leader].completions.push_back(Completion::Failed(Failure::Device));
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
     cluster.settle();
@@ -117,13 +104,12 @@ fn a_failed_sync_halts_the_replica() {
     assert!(why.contains("a sync failed"), "{why}");
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 2, &[]);
     cluster.settle();
-    assert!(statuses(&mut cluster).len() <= 1, "no response is sent after the halt");
+    assert!(cluster.statuses().len() <= 1, "no response is sent after the halt");
 }
 
 #[test]
 fn a_completion_of_an_earlier_incarnation_is_ignored() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let stale = seedfast_core::OperationId { incarnation: start(leader, 0).incarnation, number: 4 };
     cluster.turn(leader, Input::Completed { op: stale, result: Completion::Failed(Failure::Device) });
     assert_eq!(cluster.nodes[leader].halted, None);
@@ -132,12 +118,11 @@ fn a_completion_of_an_earlier_incarnation_is_ignored() {
 /// I17.
 #[test]
 fn foreign_and_damaged_frames_change_nothing() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let ids = |offset: usize| NodeId(((leader + offset) % 3) as u8);
     let (peer, other) = (ids(1), ids(2));
     let before = cluster.nodes[leader].replica.status();
-    let valid = Address { cluster: CLUSTER, group: GROUP, epoch: 0 };
+    let valid = ADDRESS;
     let message = Message::Prepare(Prepare { ballot: Ballot::new(99, peer), from: Slot(0) });
     let mut out = Outbox::new(false);
     let foreign = [
@@ -171,8 +156,7 @@ fn foreign_and_damaged_frames_change_nothing() {
 
 #[test]
 fn invalid_requests_are_rejected_with_a_status() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let follower = (leader + 1) % 3;
     let session = open_session(&mut cluster, leader);
     let request = |group, bytes: &[u8]| Input::Request {
@@ -183,27 +167,25 @@ fn invalid_requests_are_rejected_with_a_status() {
         bytes: Buffer::copy_from(bytes),
     };
     cluster.turn(leader, request(GROUP, b"nonsense"));
-    assert_eq!(statuses(&mut cluster), [Status::Malformed]);
+    assert_eq!(cluster.statuses(), [Status::Malformed]);
     cluster.turn(leader, request(GroupId(5), b"nonsense"));
-    assert_eq!(statuses(&mut cluster), [Status::Malformed]);
+    assert_eq!(cluster.statuses(), [Status::Malformed]);
     cluster.request(follower, Verb::Command, session, 1, &[0; 8]);
     cluster.request(follower, Verb::Query, session, 1, &[]);
     cluster.settle();
-    assert_eq!(statuses(&mut cluster), [Status::NotLeader; 2]);
+    assert_eq!(cluster.statuses(), [Status::NotLeader; 2]);
     cluster.request(leader, Verb::Command, SessionId(77), 1, &[0; 8]);
     cluster.settle();
-    assert_eq!(statuses(&mut cluster), [Status::SessionUnknown]);
+    assert_eq!(cluster.statuses(), [Status::SessionUnknown]);
     let config = seedfast_core::paxos::Config::new(GROUP, seedfast_core::PeerSet::first(3));
     cluster.request(leader, Verb::Command, session, 1, &vec![0; config.batch_bytes as usize]);
     cluster.settle();
-    assert_eq!(statuses(&mut cluster), [Status::Malformed], "it exceeds the size limit of a batch");
+    assert_eq!(cluster.statuses(), [Status::Malformed], "it exceeds the size limit of a batch");
 }
 
 #[test]
 fn the_size_limit_of_commands_applies_to_reads() {
-    let mut cluster = TestCluster::new(3, |config| config.batch_bytes = 1024);
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |config| config.batch_bytes = 1024);
     let mut status = |verb, size: usize| {
         cluster.request(leader, verb, SessionId::NONE, 1, &vec![0; size]);
         // A read needs the next heartbeat.
@@ -212,7 +194,7 @@ fn the_size_limit_of_commands_applies_to_reads() {
             cluster.now += 10_000_000;
             cluster.fire_timers();
         }
-        statuses(&mut cluster)
+        cluster.statuses()
     };
     let is_too_large = |size: &usize| status(Verb::Once, *size) == [Status::Malformed];
     let limit = (900..=1024).find(is_too_large).expect("a command must fit into a batch");
@@ -225,12 +207,11 @@ fn the_size_limit_of_commands_applies_to_reads() {
 fn a_leader_without_responses_refuses_commands_when_it_is_full() {
     // Two slots and an open batch of four: of one command each if nothing waits, else the second slot fills up too.
     for (eager, taken) in [(4096, 1 + 1 + 4), (1, 1 + 4 + 4)] {
-        let mut cluster = TestCluster::new(3, |config| {
+        let (mut cluster, leader) = elected(3, |config| {
             config.window = 2;
             config.batch_commands = 4;
             config.eager = eager;
         });
-        let leader = cluster.elect();
         let session = open_session(&mut cluster, leader);
         // Bursts of the leader alone: its accepts are never answered.
         for number in 1..=40 {
@@ -240,26 +221,23 @@ fn a_leader_without_responses_refuses_commands_when_it_is_full() {
             }
             cluster.turn(leader, Input::EndOfBurst);
         }
-        assert_eq!(statuses(&mut cluster), vec![Status::Overloaded; 40 - taken], "eager {eager}");
+        assert_eq!(cluster.statuses(), vec![Status::Overloaded; 40 - taken], "eager {eager}");
     }
 }
 
 #[test]
 fn a_log_that_is_nearly_full_is_truncated_in_time() {
-    let mut cluster = TestCluster::new(3, |config| {
+    let (mut cluster, leader) = elected(3, |config| {
         config.log_bytes = 800;
         config.batch_bytes = 400;
     });
-    let leader = cluster.elect();
     let session = open_session(&mut cluster, leader);
     for number in 1..=100 {
         cluster.request(leader, Verb::Command, session, number, &[0; 8]);
         cluster.settle();
-        cluster.now += 50_000_000;
-        cluster.fire_timers();
-        cluster.settle();
+        tick(&mut cluster, Duration::from_millis(50));
     }
-    assert_eq!(statuses(&mut cluster), [Status::Done; 100]);
+    assert_eq!(cluster.statuses(), [Status::Done; 100]);
 }
 
 #[test]
@@ -272,20 +250,17 @@ fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
         cluster.request(leader, Verb::Command, session, number, &[0; 8]);
         cluster.settle();
     }
-    let answers = statuses(&mut cluster);
+    let answers = cluster.statuses();
     assert_eq!(answers.first(), Some(&Status::Done));
     assert_eq!(answers.last(), Some(&Status::Overloaded));
     // The replica may still promise until there is no room for promises either.
-    let (mut round, mut out) = (1000, Outbox::new(false));
+    let mut round = 1000;
     while cluster.nodes[leader].halted.is_none() {
         round += 1;
         assert!(round < 2000, "it still promises on a full device");
         let candidate = NodeId((leader as u8 + 1) % 3);
         let message = Message::Prepare(Prepare { ballot: Ballot::new(round, candidate), from: Slot(0) });
-        let frame =
-            message.encode(&Address { cluster: CLUSTER, group: GROUP, epoch: 0 }, candidate, &mut out);
-        cluster.turn(leader, Input::Receive { from: candidate, kind: kind::PREPARE, group: GROUP, frame });
-        cluster.turn(leader, Input::EndOfBurst);
+        cluster.deliver(leader, candidate, &message);
         while let Some(input) = cluster.nodes[leader].inbox.pop_front() {
             cluster.turn(leader, input);
         }
@@ -301,9 +276,7 @@ fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
 
 #[test]
 fn an_accepted_of_an_earlier_ballot_is_ignored() {
-    let mut cluster = three();
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |_| {});
     let standing = cluster.status(leader);
     let ballot = standing.leads.expect("it leads");
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
@@ -323,8 +296,7 @@ fn an_accepted_of_an_earlier_ballot_is_ignored() {
 
 #[test]
 fn a_heartbeat_of_a_lower_ballot_of_the_same_round_is_rejected() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let follower = (leader + 1) % 3;
     let deliver = |cluster: &mut TestCluster, from: u8, message: &Message| {
         deliver(cluster, follower, from, message);

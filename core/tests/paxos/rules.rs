@@ -1,6 +1,7 @@
 //! The numbered rules of `docs/paxos.md`, each as a state, an event and the expected effects. The tests of other files
 //! name the remaining rules, and `xtask/tests/tidy.rs` fails if one has no test.
 
+use crate::common::elected;
 use crate::roles::{ROLES, in_role, vote};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::Observation;
@@ -140,8 +141,7 @@ fn a_decided_slot_is_applied_after_all_lower_ones() {
 /// I12, I15, I19.
 #[test]
 fn an_acknowledged_command_reaches_every_replica_after_all_have_crashed() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     cluster.crash((leader + 1) % 3);
     cluster.request(leader, Verb::Once, SessionId(1), 1, &7_u64.to_le_bytes());
     cluster.settle();
@@ -159,8 +159,7 @@ fn an_acknowledged_command_reaches_every_replica_after_all_have_crashed() {
 /// I16, I31.
 #[test]
 fn a_read_that_no_quorum_confirms_is_refused_when_the_leader_steps_down() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     cluster.lost = Some(kind::HEARTBEAT_REPLY);
     cluster.request(leader, Verb::Query, SessionId(1), 1, &[]);
     cluster.run(Duration::from_millis(500));
@@ -190,8 +189,7 @@ fn an_earlier_timestamp_does_not_turn_the_state_machines_time_back() {
 /// I29, I33.
 #[test]
 fn a_node_that_was_isolated_causes_no_election_and_votes_again() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |_| {});
     let (ballot, away) = (cluster.status(leader).leads, (leader + 1) % 3);
     for cut in [true, false] {
         cluster.nodes[away].cut = cut;

@@ -1,6 +1,7 @@
 //! Snapshots end to end: they are taken while commands are executed, sent to replicas that lag behind, and read after a
 //! restart; also with a crash between any two effects, and with damaged or replaced devices.
 
+use crate::common::elected;
 use crate::lab::{Lab, OPTIONS};
 use seedfast_core::client::Verb;
 use seedfast_core::journal::{Layout, Options};
@@ -21,11 +22,12 @@ fn has_observed(lab: &Lab, id: usize, what: fn(&Observation) -> bool) -> bool {
     lab.members[id].observations.iter().any(what)
 }
 
-/// Creates a group of three and executes `commands` commands.
+/// Creates a group of three whose replicas have all applied `commands` commands.
 fn served(commands: u64) -> (Lab, seedfast_core::SessionId) {
     let mut lab = Lab::new(3, |_| {});
     let session = lab.open_session();
     lab.commands(session, 1, commands + 1);
+    lab.converge(commands + 1);
     (lab, session)
 }
 
@@ -33,16 +35,9 @@ fn served(commands: u64) -> (Lab, seedfast_core::SessionId) {
 #[test]
 fn a_snapshot_is_taken_and_the_slots_it_covers_are_discarded() {
     let (mut lab, session) = served(60);
-    lab.converge(61);
     for id in 0..3 {
-        assert!(
-            has_observed(&lab, id, |observation| matches!(observation, Observation::Snapshot { .. })),
-            "n{id}"
-        );
-        assert!(
-            has_observed(&lab, id, |observation| matches!(observation, Observation::Trim { .. })),
-            "n{id}"
-        );
+        assert!(has_observed(&lab, id, |seen| matches!(seen, Observation::Snapshot { .. })), "n{id}");
+        assert!(has_observed(&lab, id, |seen| matches!(seen, Observation::Trim { .. })), "n{id}");
         let status = lab.cluster.status(id);
         assert!(status.snapshot >= Slot(48) && status.first >= Slot(40), "{status:?}");
         assert_eq!(status.snapshot.0 % 8, 0, "replicas take snapshots at the same slots");
@@ -59,7 +54,6 @@ fn a_snapshot_is_taken_and_the_slots_it_covers_are_discarded() {
 #[test]
 fn an_unreachable_voter_does_not_block_others_and_receives_a_snapshot_later() {
     let (mut lab, session) = served(4);
-    lab.converge(5);
     let away = (lab.leader().expect("there is a leader") + 1) % 3;
     lab.cluster.nodes[away].cut = true;
     // Many times the capacity of the journal's log.
@@ -74,7 +68,6 @@ fn an_unreachable_voter_does_not_block_others_and_receives_a_snapshot_later() {
 #[test]
 fn a_snapshot_transfer_resumes_from_another_peer_after_losses_and_a_restart() {
     let (mut lab, session) = served(4);
-    lab.converge(5);
     let leader = lab.leader().expect("there is a leader");
     let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
     lab.cluster.nodes[away].cut = true;
@@ -114,9 +107,7 @@ fn replies(cluster: &mut TestCluster, to: usize, peer: usize, message: &Message)
 
 #[test]
 fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
-    let mut cluster = TestCluster::new(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
-    let leader = cluster.elect();
-    cluster.settle();
+    let (mut cluster, leader) = elected(3, |config| (config.snapshot_slots, config.tail_slots) = (8, 0));
     // The test sends and receives the messages of this peer.
     let peer = (leader + 1) % 3;
     cluster.down = Some(peer);
@@ -167,7 +158,6 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
     let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
     let mut cluster = TestCluster::with_log(3, &options, |_| {});
     let leader = cluster.elect();
-    cluster.settle();
     let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.down = Some(away);
     let offer = |slot: u64| {
@@ -208,7 +198,6 @@ fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
     let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
     let mut cluster = TestCluster::with_log(3, &options, |_| {});
     let leader = cluster.elect();
-    cluster.settle();
     let small = (leader + 1) % 3;
     let mut is_fetched = |bytes: u64| {
         let name = SnapshotName { slot: Slot(100), bytes, checksum: 1 };
@@ -223,7 +212,6 @@ fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
 #[test]
 fn a_replica_with_a_damaged_snapshot_still_votes_and_fetches_another() {
     let (mut lab, session) = served(40);
-    lab.converge(41);
     let victim = (lab.leader().expect("there is a leader") + 1) % 3;
     let other = (victim + 1) % 3;
     lab.cluster.crash(victim);
@@ -252,7 +240,6 @@ fn a_replica_with_a_damaged_snapshot_still_votes_and_fetches_another() {
 #[test]
 fn a_replica_on_a_new_device_learns_and_never_votes() {
     let (mut lab, session) = served(40);
-    lab.converge(41);
     let victim = (lab.leader().expect("there is a leader") + 1) % 3;
     lab.replace(victim);
     lab.cluster.start(victim);

@@ -1,5 +1,6 @@
 //! Planned changes of the leader: transfers, drained nodes and priorities.
 
+use crate::common::{elected, sent};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::kind;
@@ -7,9 +8,8 @@ use seedfast_core::{ConnectionId, ControlCommand, Duration, Input, NodeId, Outpu
 use seedfast_testkit::cluster::{GROUP, TestCluster};
 
 /// Returns a cluster, its leader, and a follower.
-fn elected(count: usize) -> (TestCluster, usize, usize) {
-    let mut cluster = TestCluster::new(count, |_| {});
-    let leader = cluster.elect();
+fn with_follower(count: usize) -> (TestCluster, usize, usize) {
+    let (cluster, leader) = elected(count, |_| {});
     (cluster, leader, (leader + 1) % count)
 }
 
@@ -26,7 +26,7 @@ fn transfer(cluster: &mut TestCluster, from: usize, to: usize) -> Status {
 /// I34.
 #[test]
 fn a_transfer_needs_no_timer_and_fails_no_request() {
-    let (mut cluster, leader, next) = elected(3);
+    let (mut cluster, leader, next) = with_follower(3);
     assert_eq!(transfer(&mut cluster, leader, next), Status::Done);
     let mut sent = 0;
     // As a driver does, the test passes requests on while the replica has room for them.
@@ -49,13 +49,13 @@ fn a_transfer_needs_no_timer_and_fails_no_request() {
 
 #[test]
 fn impossible_transfers_are_refused() {
-    let (mut cluster, leader, next) = elected(3);
+    let (mut cluster, leader, next) = with_follower(3);
     assert_eq!(transfer(&mut cluster, next, leader), Status::NotLeader);
     assert_eq!(transfer(&mut cluster, leader, 7), Status::Malformed);
     assert_eq!(transfer(&mut cluster, leader, leader), Status::Done);
     assert_eq!(transfer(&mut cluster, leader, next), Status::Done);
     assert_eq!(transfer(&mut cluster, leader, next), Status::Overloaded);
-    assert_eq!(command(&mut elected(1).0, 0, Control::Transfer(None)), Status::Malformed);
+    assert_eq!(command(&mut with_follower(1).0, 0, Control::Transfer(None)), Status::Malformed);
     for text in ["transfer 64", "transfer x", "transfer 1 2", "priority", "priority 256", "drain 1"] {
         assert_eq!(Control::parse(text.as_bytes()), None, "{text}");
     }
@@ -63,17 +63,17 @@ fn impossible_transfers_are_refused() {
 
 #[test]
 fn a_node_that_reaches_no_quorum_does_not_take_over() {
-    let (mut cluster, leader, next) = elected(5);
+    let (mut cluster, leader, next) = with_follower(5);
     let ballot = cluster.status(leader).leads;
     (0..5).for_each(|id| cluster.nodes[id].cut = id != leader && id != next);
     transfer(&mut cluster, leader, next);
     cluster.run(Duration::from_millis(200));
-    assert_eq!((cluster.status(leader).leads, cluster.sent[usize::from(kind::VOLUNTEER.0)]), (ballot, 0));
+    assert_eq!((cluster.status(leader).leads, sent(&cluster, kind::VOLUNTEER)), (ballot, 0));
 }
 
 #[test]
 fn a_leader_serves_again_if_its_successor_does_not_take_over() {
-    let (mut cluster, leader, next) = elected(3);
+    let (mut cluster, leader, next) = with_follower(3);
     let ballot = cluster.status(leader).promised;
     (cluster.lost, cluster.log) = (Some(kind::TAKE_OVER), Some(Vec::new()));
     transfer(&mut cluster, leader, next);
@@ -93,7 +93,7 @@ fn a_leader_serves_again_if_its_successor_does_not_take_over() {
 
 #[test]
 fn a_drained_node_leads_only_if_no_other_one_can() {
-    let (mut cluster, leader, next) = elected(3);
+    let (mut cluster, leader, next) = with_follower(3);
     let last = (next + 1) % 3;
     command(&mut cluster, next, Control::Drain);
     command(&mut cluster, leader, Control::Drain);
@@ -112,7 +112,7 @@ fn a_drained_node_leads_only_if_no_other_one_can() {
 
 #[test]
 fn the_highest_priority_leads_and_an_equal_one_does_not_compete() {
-    let (mut cluster, leader, next) = elected(3);
+    let (mut cluster, leader, next) = with_follower(3);
     command(&mut cluster, next, Control::Priority(2));
     cluster.run(Duration::from_secs(1));
     let ballot = cluster.status(next).leads.expect("it has taken over");
@@ -123,7 +123,7 @@ fn the_highest_priority_leads_and_an_equal_one_does_not_compete() {
 
 #[test]
 fn a_preferred_node_that_keeps_losing_its_leadership_claims_it_less_and_less_often() {
-    let (mut cluster, leader, preferred) = elected(3);
+    let (mut cluster, leader, preferred) = with_follower(3);
     command(&mut cluster, preferred, Control::Priority(1));
     let mut takeovers = 0;
     for _ in 0..100 {

@@ -1,6 +1,7 @@
 //! The version of a group, and the settings that travel with it.
 
 use super::members::ask;
+use crate::common::elected;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, Config, Slot};
@@ -11,8 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns a group of version 1 with new builds, its leader, and a follower.
 fn not_upgraded() -> (TestCluster, usize, usize) {
-    let mut cluster = TestCluster::new(3, |config| config.least_version = 1);
-    let leader = cluster.elect();
+    let (mut cluster, leader) = elected(3, |config| config.least_version = 1);
     cluster.run(SECOND);
     (cluster, leader, (leader + 1) % 3)
 }

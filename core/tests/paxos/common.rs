@@ -1,0 +1,44 @@
+//! Steps and queries that the tests of several files apply to a [`TestCluster`].
+
+use seedfast_core::client::Verb;
+use seedfast_core::paxos::Config;
+use seedfast_core::{Duration, Input, Kind, SessionId};
+use seedfast_testkit::cluster::TestCluster;
+
+/// Creates a cluster that has elected a leader and is idle, and returns its leader, too.
+pub(crate) fn elected(count: usize, change: impl Fn(&mut Config)) -> (TestCluster, usize) {
+    let mut cluster = TestCluster::new(count, change);
+    let leader = cluster.elect();
+    (cluster, leader)
+}
+
+/// Advances time by one step, fires the timers that are due, and runs the cluster until it is idle.
+pub(crate) fn tick(cluster: &mut TestCluster, step: Duration) {
+    cluster.now += step.as_nanos();
+    cluster.fire_timers();
+    cluster.settle();
+}
+
+/// Passes a command outside a session to `leader`, in a burst of its own. No other node runs.
+pub(crate) fn propose(
+    cluster: &mut TestCluster,
+    leader: usize,
+    session: SessionId,
+    sequence: u64,
+    payload: &[u8],
+) {
+    cluster.request(leader, Verb::Once, session, sequence, payload);
+    let request = cluster.nodes[leader].inbox.pop_back().expect("it was just queued");
+    cluster.turn(leader, request);
+    cluster.turn(leader, Input::EndOfBurst);
+}
+
+/// Whether node `id` runs and is the leader.
+pub(crate) fn leads(cluster: &TestCluster, id: usize) -> bool {
+    cluster.nodes[id].replica.status().is_some_and(|status| status.leads.is_some())
+}
+
+/// Number of messages of this kind that were sent so far.
+pub(crate) fn sent(cluster: &TestCluster, kind: Kind) -> usize {
+    cluster.sent[usize::from(kind.0)]
+}
