@@ -11,17 +11,11 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
         case!(
             connecting_without_a_listener_fails,
-            "connecting to an address without a listener fails",
             [machine!(wait_for_the_client), client!(connecting_without_a_listener_fails)]
         ),
-        case!(
-            an_address_has_one_listener_at_a_time,
-            "a second listener is refused until the first is dropped",
-            [machine!(an_address_has_one_listener_at_a_time)]
-        ),
+        case!(an_address_has_one_listener_at_a_time),
         case!(
             a_dropped_listener_refuses_connections,
-            "after the listener was dropped, connecting fails and open streams continue",
             [
                 machine!(a_dropped_listener_refuses_connections_server),
                 client!(a_dropped_listener_refuses_connections)
@@ -29,7 +23,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_dropped_stream_ends_or_breaks_at_the_other_end,
-            "dropping a stream wakes a reader and a writer at the other end",
             [
                 machine!(a_dropped_stream_ends_or_breaks_at_the_other_end_server),
                 client!(a_dropped_stream_ends_or_breaks_at_the_other_end)
@@ -37,20 +30,14 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_process_that_ends_breaks_its_streams,
-            "the end of a process wakes readers at the other end, and its next incarnation is reachable",
             [
                 machine!(a_process_that_ends_breaks_its_streams_first, serve_echo_once),
                 client!(a_process_that_ends_breaks_its_streams)
             ]
         ),
-        case!(
-            a_machine_can_connect_to_itself,
-            "a stream from a machine to its own listener",
-            [machine!(a_machine_can_connect_to_itself)]
-        ),
+        case!(a_machine_can_connect_to_itself),
         case!(
             cancelled_stream_operations_can_be_repeated,
-            "a connect, an accept and a read can be cancelled and repeated",
             [
                 machine!(cancelled_stream_operations_can_be_repeated_server),
                 client!(cancelled_stream_operations_can_be_repeated)
@@ -59,6 +46,7 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     ]
 }
 
+/// Connecting to an address without a listener fails.
 async fn connecting_without_a_listener_fails<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     match runtime.connect(&site.services[SERVER]).await {
         Ok(_) => Err("a stream was opened to an address without a listener".into()),
@@ -67,6 +55,7 @@ async fn connecting_without_a_listener_fails<R: Runtime>(runtime: R, site: Site)
     }
 }
 
+/// A second listener is refused until the first is dropped.
 async fn an_address_has_one_listener_at_a_time<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for _ in 0..3 {
         let first = listen(&runtime, &site).await?;
@@ -90,6 +79,7 @@ async fn a_dropped_listener_refuses_connections_server<R: Runtime>(runtime: R, s
     Ok(())
 }
 
+/// After the listener was dropped, connecting fails and open streams continue.
 async fn a_dropped_listener_refuses_connections<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     claim!(
@@ -124,6 +114,7 @@ async fn a_dropped_stream_ends_or_breaks_at_the_other_end_server<R: Runtime>(
     read_to_end(&mut word, 8).await.map(drop)
 }
 
+/// Dropping a stream wakes a reader and a writer at the other end.
 async fn a_dropped_stream_ends_or_breaks_at_the_other_end<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut busy = reach(&runtime, &site.services[SERVER]).await?;
     busy.write(&mut vec![1; 1 << 20]);
@@ -152,6 +143,7 @@ async fn a_process_that_ends_breaks_its_streams_first<R: Runtime>(runtime: R, si
     read_exact(&mut stream, 1).await.map(drop)
 }
 
+/// The end of a process wakes readers at the other end, and its next incarnation is reachable.
 async fn a_process_that_ends_breaks_its_streams<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     claim!(read_exact(&mut stream, 5).await? == b"alive", "the first incarnation sent something else");
@@ -165,6 +157,7 @@ async fn a_process_that_ends_breaks_its_streams<R: Runtime>(runtime: R, site: Si
     Ok(())
 }
 
+/// A stream from a machine to its own listener.
 async fn a_machine_can_connect_to_itself<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     runtime.spawn(async move {
@@ -200,6 +193,7 @@ async fn cancelled_stream_operations_can_be_repeated_server<R: Runtime>(
     }
 }
 
+/// A connect, an accept and a read can be cancelled and repeated.
 async fn cancelled_stream_operations_can_be_repeated<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let address = &site.services[SERVER];
     for millis in 0..8 {

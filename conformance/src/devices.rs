@@ -13,44 +13,15 @@ use std::future::poll_fn;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            a_new_device_reads_as_zeros,
-            "blocks that were never written read as zeros, including the last one",
-            [machine!(a_new_device_reads_as_zeros)]
-        ),
-        case!(
-            completed_writes_are_read_back,
-            "a completed write is read back, visible or durable, small or large",
-            [machine!(completed_writes_are_read_back)]
-        ),
-        case!(
-            a_later_write_overwrites_an_earlier_one,
-            "after two successive writes to the same range, the second is read",
-            [machine!(a_later_write_overwrites_an_earlier_one)]
-        ),
-        case!(
-            a_chain_executes_all_its_steps_and_completes_once,
-            "writes, barriers, `Persist` and `Drain` in one chain, and an empty one",
-            [machine!(a_chain_executes_all_its_steps_and_completes_once)]
-        ),
-        case!(
-            a_write_after_a_barrier_may_overlap_one_before_it,
-            "the steps after a barrier begin when those before it are complete",
-            [machine!(a_write_after_a_barrier_may_overlap_one_before_it)]
-        ),
-        case!(
-            a_full_queue_completes_each_operation_once_with_its_id,
-            "as many operations in flight as the queue holds, with any ids",
-            [machine!(a_full_queue_completes_each_operation_once_with_its_id)]
-        ),
-        case!(
-            a_batch_of_completions_is_no_larger_than_requested,
-            "`poll_completed` appends at most the requested number of completions and keeps the rest",
-            [machine!(a_batch_of_completions_is_no_larger_than_requested)]
-        ),
+        case!(a_new_device_reads_as_zeros),
+        case!(completed_writes_are_read_back),
+        case!(a_later_write_overwrites_an_earlier_one),
+        case!(a_chain_executes_all_its_steps_and_completes_once),
+        case!(a_write_after_a_barrier_may_overlap_one_before_it),
+        case!(a_full_queue_completes_each_operation_once_with_its_id),
+        case!(a_batch_of_completions_is_no_larger_than_requested),
         case!(
             completed_writes_survive_a_process_crash,
-            "after a process crash, completed writes are read back, durable or visible",
             [machine!(
                 completed_writes_survive_a_process_crash_first,
                 completed_writes_survive_a_process_crash
@@ -58,33 +29,16 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             reads_after_a_drain_are_repeatable,
-            "after `Drain` and `Persist`, every read of a range returns the same bytes, even after a restart",
             [machine!(
                 reads_after_a_drain_are_repeatable_first,
                 reads_after_a_drain_are_repeatable_second,
                 reads_after_a_drain_are_repeatable
             )]
         ),
-        case!(
-            devices_with_different_names_are_independent,
-            "a write to one device does not change the other",
-            [machine!(devices_with_different_names_are_independent)]
-        ),
-        case!(
-            a_device_has_one_user,
-            "opening a device again is refused until it is dropped",
-            [machine!(a_device_has_one_user)]
-        ),
-        case!(
-            a_device_that_does_not_exist_is_not_found,
-            "opening an unknown name fails and creates nothing",
-            [machine!(a_device_that_does_not_exist_is_not_found)]
-        ),
-        case!(
-            a_device_dropped_with_operations_in_flight_can_be_reopened,
-            "the next user receives none of their completions and reads complete blocks, old or new",
-            [machine!(a_device_dropped_with_operations_in_flight_can_be_reopened)]
-        ),
+        case!(devices_with_different_names_are_independent),
+        case!(a_device_has_one_user),
+        case!(a_device_that_does_not_exist_is_not_found),
+        case!(a_device_dropped_with_operations_in_flight_can_be_reopened),
     ]
 }
 
@@ -135,6 +89,7 @@ fn block(device: &impl Device) -> u64 {
     u64::from(device.geometry().alignment).max(512)
 }
 
+/// Blocks that were never written read as zeros, including the last one.
 async fn a_new_device_reads_as_zeros<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let (geometry, block) = (device.geometry(), block(&device));
@@ -156,6 +111,7 @@ async fn a_new_device_reads_as_zeros<R: Runtime>(runtime: R, site: Site) -> Case
     Ok(())
 }
 
+/// A completed write is read back, visible or durable, small or large.
 async fn completed_writes_are_read_back<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let block = block(&device);
@@ -179,6 +135,7 @@ async fn completed_writes_are_read_back<R: Runtime>(runtime: R, site: Site) -> C
     Ok(())
 }
 
+/// After two successive writes to the same range, the second is read.
 async fn a_later_write_overwrites_an_earlier_one<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let block = block(&device);
@@ -194,6 +151,7 @@ async fn a_later_write_overwrites_an_earlier_one<R: Runtime>(runtime: R, site: S
     Ok(())
 }
 
+/// Writes, barriers, `Persist` and `Drain` in one chain, and an empty one.
 async fn a_chain_executes_all_its_steps_and_completes_once<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let block = block(&device);
@@ -218,6 +176,7 @@ async fn a_chain_executes_all_its_steps_and_completes_once<R: Runtime>(runtime: 
     Ok(())
 }
 
+/// The steps after a barrier begin when those before it are complete.
 async fn a_write_after_a_barrier_may_overlap_one_before_it<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let block = block(&device);
@@ -240,6 +199,7 @@ async fn a_write_after_a_barrier_may_overlap_one_before_it<R: Runtime>(runtime: 
     Ok(())
 }
 
+/// As many operations in flight as the queue holds, with any ids.
 async fn a_full_queue_completes_each_operation_once_with_its_id<R: Runtime>(
     runtime: R,
     site: Site,
@@ -281,6 +241,7 @@ async fn a_full_queue_completes_each_operation_once_with_its_id<R: Runtime>(
     Ok(())
 }
 
+/// `poll_completed` appends at most the requested number of completions and keeps the rest.
 async fn a_batch_of_completions_is_no_larger_than_requested<R: Runtime>(
     runtime: R,
     site: Site,
@@ -321,6 +282,7 @@ async fn completed_writes_survive_a_process_crash_first<R: Runtime>(runtime: R, 
     Ok(())
 }
 
+/// After a process crash, completed writes are read back, durable or visible.
 async fn completed_writes_survive_a_process_crash<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 1).await?;
     let block = block(&device);
@@ -387,6 +349,7 @@ async fn reads_after_a_drain_are_repeatable_second<R: Runtime>(runtime: R, site:
     write(&mut device, LEFT_BEHIND * block, found, Durability::Durable).await
 }
 
+/// After `Drain` and `Persist`, every read of a range returns the same bytes, even after a restart.
 async fn reads_after_a_drain_are_repeatable<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut device = open(&runtime, &site, 0).await?;
     let block = block(&device);
@@ -397,6 +360,7 @@ async fn reads_after_a_drain_are_repeatable<R: Runtime>(runtime: R, site: Site) 
     Ok(())
 }
 
+/// A write to one device does not change the other.
 async fn devices_with_different_names_are_independent<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut first = open(&runtime, &site, 0).await?;
     let mut second = open(&runtime, &site, 1).await?;
@@ -421,6 +385,7 @@ async fn devices_with_different_names_are_independent<R: Runtime>(runtime: R, si
     Ok(())
 }
 
+/// Opening a device again is refused until it is dropped.
 async fn a_device_has_one_user<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for _ in 0..3 {
         let mut first = open(&runtime, &site, 0).await?;
@@ -436,6 +401,7 @@ async fn a_device_has_one_user<R: Runtime>(runtime: R, site: Site) -> CaseResult
     Ok(())
 }
 
+/// Opening an unknown name fails and creates nothing.
 async fn a_device_that_does_not_exist_is_not_found<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let name = format!("{}-no-such-device", site.devices[0]);
     for _ in 0..2 {
@@ -448,6 +414,7 @@ async fn a_device_that_does_not_exist_is_not_found<R: Runtime>(runtime: R, site:
     Ok(())
 }
 
+/// The next user receives none of their completions and reads complete blocks, old or new.
 async fn a_device_dropped_with_operations_in_flight_can_be_reopened<R: Runtime>(
     runtime: R,
     site: Site,

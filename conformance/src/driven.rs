@@ -23,32 +23,15 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
         case!(
             a_process_receives_the_guaranteed_inputs,
-            "bursts that end, timers that are set and due, completions once each, requests, frames, both clocks",
             [
                 machine!(a_process_receives_the_guaranteed_inputs),
                 machine!(a_process_receives_the_guaranteed_inputs)
             ]
         ),
-        case!(
-            a_drive_ends_when_it_is_stopped,
-            "`Stop` ends an idle drive and a busy one",
-            [machine!(a_drive_ends_when_it_is_stopped)]
-        ),
-        case!(
-            a_timer_that_is_always_due_does_not_starve_requests,
-            "a timer that is always due does not starve requests",
-            [machine!(a_timer_that_is_always_due_does_not_starve_requests)]
-        ),
-        case!(
-            a_process_that_is_never_idle_lets_other_tasks_run,
-            "a process that always has an input does not starve other tasks of its thread",
-            [machine!(a_process_that_is_never_idle_lets_other_tasks_run)]
-        ),
-        case!(
-            a_dropped_connection_is_closed_and_frees_its_requests,
-            "`Closed` follows the end of a connection, and the number of its requests is bounded",
-            [machine!(a_dropped_connection_is_closed_and_frees_its_requests)]
-        ),
+        case!(a_drive_ends_when_it_is_stopped),
+        case!(a_timer_that_is_always_due_does_not_starve_requests),
+        case!(a_process_that_is_never_idle_lets_other_tasks_run),
+        case!(a_dropped_connection_is_closed_and_frees_its_requests),
     ]
 }
 
@@ -162,6 +145,7 @@ fn found(watch: BurstChecker, auditor: Auditor, others: &RefCell<Option<String>>
     }
 }
 
+/// Bursts that end, timers that are set and due, completions once each, requests, frames, both clocks.
 async fn a_process_receives_the_guaranteed_inputs<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut ports = ports(&runtime, &site).await?;
     let (broken, mut watch, mut auditor) = (Rc::default(), BurstChecker::default(), Auditor::new(false));
@@ -182,6 +166,7 @@ async fn a_process_receives_the_guaranteed_inputs<R: Runtime>(runtime: R, site: 
     found(watch, auditor, &broken)
 }
 
+/// `Stop` ends an idle drive and a busy one.
 async fn a_drive_ends_when_it_is_stopped<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for busy in [false, true] {
         let mut ports = ports(&runtime, &site).await?;
@@ -200,6 +185,7 @@ async fn a_drive_ends_when_it_is_stopped<R: Runtime>(runtime: R, site: Site) -> 
     Ok(())
 }
 
+/// A timer that is always due does not starve requests.
 async fn a_timer_that_is_always_due_does_not_starve_requests<R: Runtime>(
     runtime: R,
     site: Site,
@@ -228,6 +214,7 @@ async fn a_timer_that_is_always_due_does_not_starve_requests<R: Runtime>(
     found(watch, auditor, &broken)
 }
 
+/// A process that always has an input does not starve other tasks of its thread.
 async fn a_process_that_is_never_idle_lets_other_tasks_run<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for timer in [false, true] {
         let mut ports = ports(&runtime, &site).await?;
@@ -246,6 +233,7 @@ async fn a_process_that_is_never_idle_lets_other_tasks_run<R: Runtime>(runtime: 
     Ok(())
 }
 
+/// `Closed` follows the end of a connection, and the number of its requests is bounded.
 async fn a_dropped_connection_is_closed_and_frees_its_requests<R: Runtime>(
     runtime: R,
     site: Site,
@@ -281,8 +269,7 @@ async fn a_dropped_connection_is_closed_and_frees_its_requests<R: Runtime>(
                     .get_or_insert("the requests of a dropped connection are still counted".into());
             }
         }
-        let quiet = inner.clone();
-        pause(&quiet, 2).await;
+        pause(&inner, 2).await;
         until(&inner, || clients.under_way() == 0).await;
         stop.ask();
     });

@@ -37,8 +37,6 @@ pub struct Participant<R> {
 pub struct Case<R> {
     /// The name of the case, which is the name of its function.
     pub name: &'static str,
-    /// The claim in one line.
-    pub about: &'static str,
     /// The roles, machines before clients. The index of a role in this list is its [`Site::me`].
     pub roles: Vec<Participant<R>>,
 }

@@ -24,14 +24,13 @@ pub use host::{Case, CaseResult, Host, Participant, RoleCode, RoleKind, Site};
 
 use seedfast_core::runtime::Runtime;
 
-/// A case of these roles, named after its function.
+/// A case of these roles, named after its function. Without roles, one machine runs that function once.
 macro_rules! case {
-    ($name:path, $about:literal, [$($role:expr),+ $(,)?]) => {
-        $crate::Case {
-            name: stringify!($name),
-            about: $about,
-            roles: vec![$($role),+],
-        }
+    ($name:path) => {
+        case!($name, [machine!($name)])
+    };
+    ($name:path, [$($role:expr),+ $(,)?]) => {
+        $crate::Case { name: stringify!($name), roles: vec![$($role),+] }
     };
 }
 

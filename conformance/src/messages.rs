@@ -17,22 +17,22 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
         case!(
             every_frame_is_intact_and_names_its_sender,
-            "frames of all sizes between three machines keep their bytes, kind, group and sender",
-            [machine!(exchange_frames), machine!(exchange_frames), machine!(exchange_frames)]
+            [
+                machine!(every_frame_is_intact_and_names_its_sender),
+                machine!(every_frame_is_intact_and_names_its_sender),
+                machine!(every_frame_is_intact_and_names_its_sender)
+            ]
         ),
         case!(
             a_frame_of_the_largest_size_arrives,
-            "`frame_limit` is the length of a frame that can be sent",
             [machine!(a_frame_of_the_largest_size_arrives), machine!(a_frame_of_the_largest_size_arrives)]
         ),
         case!(
             a_node_never_receives_its_own_frames,
-            "a frame to a set that holds its sender goes to the others only",
             [machine!(a_node_never_receives_its_own_frames), machine!(a_node_never_receives_its_own_frames)]
         ),
         case!(
             a_peer_is_reachable_only_while_its_address_is_set,
-            "`peer` adds and removes the address of a node",
             [
                 machine!(a_peer_is_reachable_only_while_its_address_is_set),
                 machine!(a_peer_is_reachable_only_while_its_address_is_set_other)
@@ -40,7 +40,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_restarted_peer_is_reachable_again,
-            "frames are delivered in both directions after a peer has restarted",
             [
                 machine!(a_restarted_peer_is_reachable_again),
                 machine!(
@@ -51,7 +50,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             excess_frames_are_dropped_and_writable_follows,
-            "frames beyond a slow peer's buffer are dropped, `Writable` follows, other peers are unaffected",
             [
                 machine!(excess_frames_are_dropped_and_writable_follows),
                 machine!(excess_frames_are_dropped_and_writable_follows_slow),
@@ -60,22 +58,13 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_batch_of_frames_is_no_larger_than_requested,
-            "`poll_receive` appends at most the requested number of frames and keeps the rest",
             [
                 machine!(a_batch_of_frames_is_no_larger_than_requested),
                 machine!(a_batch_of_frames_is_no_larger_than_requested)
             ]
         ),
-        case!(
-            a_node_has_one_endpoint_at_a_time,
-            "a second endpoint is refused until the first is dropped",
-            [machine!(a_node_has_one_endpoint_at_a_time)]
-        ),
-        case!(
-            a_node_that_is_not_a_member_cannot_join,
-            "a membership that does not include this node is invalid",
-            [machine!(a_node_that_is_not_a_member_cannot_join)]
-        ),
+        case!(a_node_has_one_endpoint_at_a_time),
+        case!(a_node_that_is_not_a_member_cannot_join),
     ]
 }
 
@@ -215,7 +204,8 @@ async fn exchange<R: Runtime>(
     Ok(())
 }
 
-async fn exchange_frames<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+/// Frames of all sizes between three machines keep their bytes, kind, group and sender.
+async fn every_frame_is_intact_and_names_its_sender<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let endpoint = join(&runtime, &site).await?;
     let mut random = Random::from_seed(5);
     let mut lengths = vec![0, 1, 2, 495, 4096, 70_000];
@@ -223,6 +213,7 @@ async fn exchange_frames<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     exchange(&runtime, &site, endpoint, &lengths).await
 }
 
+/// `frame_limit` is the length of a frame that can be sent.
 async fn a_frame_of_the_largest_size_arrives<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let endpoint = join(&runtime, &site).await?;
     let limit = endpoint.frame_limit() as usize;
@@ -230,6 +221,7 @@ async fn a_frame_of_the_largest_size_arrives<R: Runtime>(runtime: R, site: Site)
     exchange(&runtime, &site, endpoint, &[limit - HEAD, 100]).await
 }
 
+/// A frame to a set that holds its sender goes to the others only.
 async fn a_node_never_receives_its_own_frames<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let all: PeerSet = site.members.iter().map(|(node, _)| *node).collect();
@@ -249,6 +241,7 @@ async fn a_node_never_receives_its_own_frames<R: Runtime>(runtime: R, site: Site
     Ok(())
 }
 
+/// `peer` adds and removes the address of a node.
 async fn a_peer_is_reachable_only_while_its_address_is_set<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let alone = Membership { members: vec![site.members[0].clone()], ..membership(&site) };
     let mut endpoint = runtime.endpoint(alone).await.map_err(|error| format!("joining alone: {error}"))?;
@@ -299,6 +292,7 @@ async fn a_peer_is_reachable_only_while_its_address_is_set_other<R: Runtime>(
     Ok(())
 }
 
+/// Frames are delivered in both directions after a peer has restarted.
 async fn a_restarted_peer_is_reachable_again<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let other = PeerSet::one(NodeId(1));
@@ -333,6 +327,7 @@ async fn a_restarted_peer_is_reachable_again_other<R: Runtime>(runtime: R, site:
 const FLOOD_FRAME: usize = 60 << 10;
 const FLOOD: u64 = 4096;
 
+/// Frames beyond a slow peer's buffer are dropped, `Writable` follows, other peers are unaffected.
 async fn excess_frames_are_dropped_and_writable_follows<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let (slow, other) = (PeerSet::one(NodeId(1)), PeerSet::one(NodeId(2)));
@@ -418,6 +413,7 @@ async fn excess_frames_are_dropped_and_writable_follows_other<R: Runtime>(
     }
 }
 
+/// `poll_receive` appends at most the requested number of frames and keeps the rest.
 async fn a_batch_of_frames_is_no_larger_than_requested<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let other = PeerSet::first(2).without(site.me);
@@ -445,6 +441,7 @@ async fn a_batch_of_frames_is_no_larger_than_requested<R: Runtime>(runtime: R, s
     Ok(())
 }
 
+/// A second endpoint is refused until the first is dropped.
 async fn a_node_has_one_endpoint_at_a_time<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for _ in 0..3 {
         let _first = join(&runtime, &site).await?;
@@ -457,6 +454,7 @@ async fn a_node_has_one_endpoint_at_a_time<R: Runtime>(runtime: R, site: Site) -
     Ok(())
 }
 
+/// A membership that does not include this node is invalid.
 async fn a_node_that_is_not_a_member_cannot_join<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let (_, address) = site.members[0].clone();
     let strangers = Membership { members: vec![(NodeId(9), address)], ..membership(&site) };

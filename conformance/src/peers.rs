@@ -15,7 +15,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
         case!(
             a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not,
-            "peers record each other's journals, and refuse a founding journal other than the recorded one",
             [
                 machine!(a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not),
                 machine!(
@@ -30,7 +29,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_journal_is_recorded_before_anything_is_taken_from_its_node,
-            "a node that crashes at its first frame from a peer still has the peer's journal on record",
             [
                 machine!(
                     a_journal_is_recorded_before_anything_is_taken_from_its_node,
@@ -41,7 +39,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_frame_above_the_limit_is_dropped_and_counted,
-            "an oversized frame is dropped and the next one is delivered",
             [machine!(a_frame_above_the_limit_is_dropped_and_counted), machine!(replacement_4)]
         ),
     ]
@@ -97,6 +94,7 @@ const CONSTANT: u64 = 100;
 /// The serial that the other node sends after its crash, although its journal is the same.
 const AGAIN: u64 = 101;
 
+/// Peers record each other's journals, and refuse a founding journal other than the recorded one.
 async fn a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not<R: Runtime>(
     runtime: R,
     site: Site,
@@ -149,6 +147,7 @@ async fn replacement_4<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     accepted(runtime, site, journal(4, DeviceOrigin::Replacement)).await
 }
 
+/// A node that crashes at its first frame from a peer still has the peer's journal on record.
 async fn a_journal_is_recorded_before_anything_is_taken_from_its_node<R: Runtime>(
     runtime: R,
     site: Site,
@@ -193,6 +192,7 @@ async fn founding_1_until_the_other_is_gone<R: Runtime>(runtime: R, site: Site) 
     Ok(())
 }
 
+/// An oversized frame is dropped and the next one is delivered.
 async fn a_frame_above_the_limit_is_dropped_and_counted<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut mesh = join(&runtime, &site, journal(CONSTANT, DeviceOrigin::Founding)).await?;
     mesh.send(PeerSet::one(NodeId(1)), Kind(1), GROUP, Buffer::from(vec![0; 1001]));

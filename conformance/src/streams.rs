@@ -10,14 +10,9 @@ use std::rc::Rc;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            echoed_bytes_are_unchanged,
-            "short messages are echoed unchanged, many times",
-            [machine!(serve_echo_once), client!(echoed_bytes_are_unchanged)]
-        ),
+        case!(echoed_bytes_are_unchanged, [machine!(serve_echo_once), client!(echoed_bytes_are_unchanged)]),
         case!(
             large_transfers_in_both_directions_arrive_intact,
-            "megabytes in both directions at the same time, written and read in odd pieces, arrive intact and in order",
             [
                 machine!(large_transfers_in_both_directions_arrive_intact_server),
                 client!(large_transfers_in_both_directions_arrive_intact)
@@ -25,12 +20,10 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_read_returns_at_least_one_byte_and_at_most_the_limit,
-            "`poll_read` appends to the vector, and never more than `most` bytes",
             [machine!(serve_echo_once), client!(a_read_returns_at_least_one_byte_and_at_most_the_limit)]
         ),
         case!(
             closing_one_half_leaves_the_other_half_open,
-            "an end that has closed its half still reads, and the other end still writes",
             [
                 machine!(closing_one_half_leaves_the_other_half_open_server),
                 client!(closing_one_half_leaves_the_other_half_open)
@@ -38,7 +31,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             all_bytes_written_before_close_are_delivered,
-            "`close` takes effect after everything written, flushed or not",
             [
                 machine!(all_bytes_written_before_close_are_delivered_server),
                 client!(all_bytes_written_before_close_are_delivered)
@@ -46,7 +38,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             reads_after_the_end_return_nothing,
-            "each read after the end of a stream returns no bytes",
             [
                 machine!(reads_after_the_end_return_nothing_server),
                 client!(reads_after_the_end_return_nothing)
@@ -54,7 +45,6 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             a_writer_waits_while_the_other_end_does_not_read,
-            "`poll_flush` stays pending while the other end does not read, and all bytes arrive once it does",
             [
                 machine!(a_writer_waits_while_the_other_end_does_not_read_server),
                 client!(a_writer_waits_while_the_other_end_does_not_read)
@@ -62,12 +52,10 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         ),
         case!(
             write_empties_the_vector_and_flush_the_backlog,
-            "`write` empties the vector, an empty one has no effect, and after a flush the backlog is zero",
             [machine!(serve_echo_once), client!(write_empties_the_vector_and_flush_the_backlog)]
         ),
         case!(
             concurrent_streams_are_independent,
-            "each of thirty concurrent streams carries its own bytes",
             [
                 machine!(concurrent_streams_are_independent_server),
                 client!(concurrent_streams_are_independent)
@@ -108,6 +96,7 @@ pub(super) async fn wait_for_the_client<R: Runtime>(runtime: R, _: Site) -> Case
     Ok(())
 }
 
+/// Short messages are echoed unchanged, many times.
 async fn echoed_bytes_are_unchanged<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     for round in 0..100 {
@@ -169,6 +158,7 @@ async fn large_transfers_in_both_directions_arrive_intact_server<R: Runtime>(
     Ok(())
 }
 
+/// Megabytes in both directions at the same time, written and read in odd pieces, arrive intact and in order.
 async fn large_transfers_in_both_directions_arrive_intact<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     let came = exchange(&runtime, &mut stream, &pattern(2, MUCH)).await?;
@@ -176,6 +166,7 @@ async fn large_transfers_in_both_directions_arrive_intact<R: Runtime>(runtime: R
     Ok(())
 }
 
+/// `poll_read` appends to the vector, and never more than `most` bytes.
 async fn a_read_returns_at_least_one_byte_and_at_most_the_limit<R: Runtime>(
     runtime: R,
     site: Site,
@@ -213,6 +204,7 @@ async fn closing_one_half_leaves_the_other_half_open_server<R: Runtime>(
     Ok(())
 }
 
+/// An end that has closed its half still reads, and the other end still writes.
 async fn closing_one_half_leaves_the_other_half_open<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     write(&mut stream, &pattern(4, 5000)).await?;
@@ -237,6 +229,7 @@ async fn all_bytes_written_before_close_are_delivered_server<R: Runtime>(
     write(&mut stream, b"whole").await
 }
 
+/// `close` takes effect after everything written, flushed or not.
 async fn all_bytes_written_before_close_are_delivered<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     for piece in pattern(6, MUCH).chunks(70_001) {
@@ -258,6 +251,7 @@ async fn reads_after_the_end_return_nothing_server<R: Runtime>(runtime: R, site:
     read_to_end(&mut stream, 8).await.map(drop)
 }
 
+/// Each read after the end of a stream returns no bytes.
 async fn reads_after_the_end_return_nothing<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     claim!(read_to_end(&mut stream, 8).await? == b"once", "the bytes before the end were changed");
@@ -297,6 +291,7 @@ async fn a_writer_waits_while_the_other_end_does_not_read_server<R: Runtime>(
     Ok(())
 }
 
+/// `poll_flush` stays pending while the other end does not read, and all bytes arrive once it does.
 async fn a_writer_waits_while_the_other_end_does_not_read<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     let mut word = reach(&runtime, &site.services[SERVER]).await?;
@@ -315,6 +310,7 @@ async fn a_writer_waits_while_the_other_end_does_not_read<R: Runtime>(runtime: R
     read_to_end(&mut stream, 8).await.map(drop)
 }
 
+/// `write` empties the vector, an empty one has no effect, and after a flush the backlog is zero.
 async fn write_empties_the_vector_and_flush_the_backlog<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut stream = reach(&runtime, &site.services[SERVER]).await?;
     let mut bytes = Vec::new();
@@ -351,6 +347,7 @@ async fn concurrent_streams_are_independent_server<R: Runtime>(runtime: R, site:
     Ok(())
 }
 
+/// Each of thirty concurrent streams carries its own bytes.
 async fn concurrent_streams_are_independent<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let (right, ended) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
     for number in 0..STREAMS {

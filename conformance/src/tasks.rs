@@ -11,56 +11,16 @@ use std::task::{Poll, Waker};
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            a_task_does_not_run_before_its_spawner_waits,
-            "`spawn` runs nothing itself",
-            [machine!(a_task_does_not_run_before_its_spawner_waits)]
-        ),
-        case!(
-            a_task_continues_without_its_handle,
-            "dropping a task's handle does not end it",
-            [machine!(a_task_continues_without_its_handle)]
-        ),
-        case!(
-            a_handle_reports_whether_its_task_has_ended,
-            "`is_finished` is false while a task waits and true once it ended",
-            [machine!(a_handle_reports_whether_its_task_has_ended)]
-        ),
-        case!(
-            a_cancelled_task_is_dropped_and_never_runs_again,
-            "`cancel` drops the task's future, which never runs again",
-            [machine!(a_cancelled_task_is_dropped_and_never_runs_again)]
-        ),
-        case!(
-            a_task_that_is_cancelled_at_once_never_runs,
-            "`cancel` before the spawner waits: the task never begins",
-            [machine!(a_task_that_is_cancelled_at_once_never_runs)]
-        ),
-        case!(
-            a_task_can_spawn_and_cancel_from_within,
-            "tasks spawn tasks and cancel each other",
-            [machine!(a_task_can_spawn_and_cancel_from_within)]
-        ),
-        case!(
-            no_wake_is_lost,
-            "a wake during a task's own poll, from another task, or before it waits, leads to another poll",
-            [machine!(no_wake_is_lost)]
-        ),
-        case!(
-            many_tasks_all_end,
-            "a thousand tasks that yield to each other all end",
-            [machine!(many_tasks_all_end)]
-        ),
-        case!(
-            a_race_drops_the_loser_and_starves_neither_future,
-            "`race` returns the first result and drops the other future; of two that are ready either may win",
-            [machine!(a_race_drops_the_loser_and_starves_neither_future)]
-        ),
-        case!(
-            entropy_is_never_the_same_twice,
-            "`entropy` returns different bytes each time",
-            [machine!(entropy_is_never_the_same_twice)]
-        ),
+        case!(a_task_does_not_run_before_its_spawner_waits),
+        case!(a_task_continues_without_its_handle),
+        case!(a_handle_reports_whether_its_task_has_ended),
+        case!(a_cancelled_task_is_dropped_and_never_runs_again),
+        case!(a_task_that_is_cancelled_at_once_never_runs),
+        case!(a_task_can_spawn_and_cancel_from_within),
+        case!(no_wake_is_lost),
+        case!(many_tasks_all_end),
+        case!(a_race_drops_the_loser_and_starves_neither_future),
+        case!(entropy_is_never_the_same_twice),
     ]
 }
 
@@ -73,6 +33,7 @@ impl Drop for Guard {
     }
 }
 
+/// `spawn` runs nothing itself.
 async fn a_task_does_not_run_before_its_spawner_waits<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let ran = Rc::new(Cell::new(false));
     let flag = ran.clone();
@@ -82,6 +43,7 @@ async fn a_task_does_not_run_before_its_spawner_waits<R: Runtime>(runtime: R, _:
     Ok(())
 }
 
+/// Dropping a task's handle does not end it.
 async fn a_task_continues_without_its_handle<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let steps = Rc::new(Cell::new(0));
     let (count, inner) = (steps.clone(), runtime.clone());
@@ -95,6 +57,7 @@ async fn a_task_continues_without_its_handle<R: Runtime>(runtime: R, _: Site) ->
     Ok(())
 }
 
+/// `is_finished` is false while a task waits and true once it ended.
 async fn a_handle_reports_whether_its_task_has_ended<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let go = Rc::new(Cell::new(false));
     let (gate, inner) = (go.clone(), runtime.clone());
@@ -106,6 +69,7 @@ async fn a_handle_reports_whether_its_task_has_ended<R: Runtime>(runtime: R, _: 
     Ok(())
 }
 
+/// `cancel` drops the task's future, which never runs again.
 async fn a_cancelled_task_is_dropped_and_never_runs_again<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let (steps, dropped) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(false)));
     let (count, guard, inner) = (steps.clone(), Guard(dropped.clone()), runtime.clone());
@@ -125,6 +89,7 @@ async fn a_cancelled_task_is_dropped_and_never_runs_again<R: Runtime>(runtime: R
     Ok(())
 }
 
+/// `cancel` before the spawner waits: the task never begins.
 async fn a_task_that_is_cancelled_at_once_never_runs<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let (ran, dropped) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let (flag, guard) = (ran.clone(), Guard(dropped.clone()));
@@ -140,6 +105,7 @@ async fn a_task_that_is_cancelled_at_once_never_runs<R: Runtime>(runtime: R, _: 
     Ok(())
 }
 
+/// Tasks spawn tasks and cancel each other.
 async fn a_task_can_spawn_and_cancel_from_within<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let (dropped, done) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let (guard, flag, inner) = (Guard(dropped.clone()), done.clone(), runtime.clone());
@@ -157,6 +123,7 @@ async fn a_task_can_spawn_and_cancel_from_within<R: Runtime>(runtime: R, _: Site
     Ok(())
 }
 
+/// A wake during a task's own poll, from another task, or before it waits, leads to another poll.
 async fn no_wake_is_lost<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     for _ in 0..100 {
         yield_now().await;
@@ -182,6 +149,7 @@ async fn no_wake_is_lost<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     Ok(())
 }
 
+/// A thousand tasks that yield to each other all end.
 async fn many_tasks_all_end<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let ended = Rc::new(Cell::new(0u32));
     for number in 0..1000 {
@@ -197,6 +165,7 @@ async fn many_tasks_all_end<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     Ok(())
 }
 
+/// `race` returns the first result and drops the other future; of two that are ready either may win.
 async fn a_race_drops_the_loser_and_starves_neither_future<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let dropped = Rc::new(Cell::new(false));
     let guard = Guard(dropped.clone());
@@ -218,6 +187,7 @@ async fn a_race_drops_the_loser_and_starves_neither_future<R: Runtime>(runtime: 
     Ok(())
 }
 
+/// `entropy` returns different bytes each time.
 async fn entropy_is_never_the_same_twice<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut seen: Vec<_> = (0..64).map(|_| runtime.entropy()).collect();
     seen.sort_unstable();

@@ -14,52 +14,16 @@ use std::task::{Context, Poll, Waker};
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            the_monotonic_clock_never_steps_back,
-            "each reading is no earlier than the one before, and time advances",
-            [machine!(the_monotonic_clock_never_steps_back)]
-        ),
-        case!(
-            an_alarm_is_never_early,
-            "when an alarm is due, the clock reads its instant or a later one",
-            [machine!(an_alarm_is_never_early)]
-        ),
-        case!(
-            an_instant_that_has_passed_is_due_at_once,
-            "an alarm set for the past, or for now, is ready at its first poll",
-            [machine!(an_instant_that_has_passed_is_due_at_once)]
-        ),
-        case!(an_alarm_fires_once, "an alarm that has fired is not set", [machine!(an_alarm_fires_once)]),
-        case!(
-            an_alarm_that_is_moved_later_fires_later,
-            "setting an alarm again replaces its instant: it does not fire at the earlier one",
-            [machine!(an_alarm_that_is_moved_later_fires_later)]
-        ),
-        case!(
-            an_alarm_that_is_moved_earlier_fires_earlier,
-            "setting an alarm again replaces its instant: it does not wait for the later one",
-            [machine!(an_alarm_that_is_moved_earlier_fires_earlier)]
-        ),
-        case!(
-            a_cancelled_alarm_does_not_fire,
-            "a cancelled alarm stays pending and can be set again",
-            [machine!(a_cancelled_alarm_does_not_fire)]
-        ),
-        case!(
-            alarms_fire_in_the_order_of_their_instants,
-            "alarms fire in the order of their instants, or together",
-            [machine!(alarms_fire_in_the_order_of_their_instants)]
-        ),
-        case!(
-            many_alarms_all_fire_and_none_early,
-            "five hundred tasks that sleep, some of them cancelled, wake each at its time",
-            [machine!(many_alarms_all_fire_and_none_early)]
-        ),
-        case!(
-            an_alarm_wakes_the_task_that_polled_it_last,
-            "an alarm that moves to another task wakes that one",
-            [machine!(an_alarm_wakes_the_task_that_polled_it_last)]
-        ),
+        case!(the_monotonic_clock_never_steps_back),
+        case!(an_alarm_is_never_early),
+        case!(an_instant_that_has_passed_is_due_at_once),
+        case!(an_alarm_fires_once),
+        case!(an_alarm_that_is_moved_later_fires_later),
+        case!(an_alarm_that_is_moved_earlier_fires_earlier),
+        case!(a_cancelled_alarm_does_not_fire),
+        case!(alarms_fire_in_the_order_of_their_instants),
+        case!(many_alarms_all_fire_and_none_early),
+        case!(an_alarm_wakes_the_task_that_polled_it_last),
     ]
 }
 
@@ -68,6 +32,7 @@ fn is_due(alarm: &mut impl Alarm) -> bool {
     alarm.poll_due(&mut Context::from_waker(Waker::noop())).is_ready()
 }
 
+/// Each reading is no earlier than the one before, and time advances.
 async fn the_monotonic_clock_never_steps_back<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let first = runtime.now().monotonic;
     let mut last = first;
@@ -81,6 +46,7 @@ async fn the_monotonic_clock_never_steps_back<R: Runtime>(runtime: R, _: Site) -
     Ok(())
 }
 
+/// When an alarm is due, the clock reads its instant or a later one.
 async fn an_alarm_is_never_early<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     let mut random = Random::new(&runtime.entropy());
@@ -94,6 +60,7 @@ async fn an_alarm_is_never_early<R: Runtime>(runtime: R, _: Site) -> CaseResult 
     Ok(())
 }
 
+/// An alarm set for the past, or for now, is ready at its first poll.
 async fn an_instant_that_has_passed_is_due_at_once<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     for at in [runtime.now().monotonic, Instant::ZERO] {
@@ -104,6 +71,7 @@ async fn an_instant_that_has_passed_is_due_at_once<R: Runtime>(runtime: R, _: Si
     Ok(())
 }
 
+/// An alarm that has fired is not set.
 async fn an_alarm_fires_once<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     claim!(!is_due(&mut alarm), "an alarm that was never set is due");
@@ -115,6 +83,7 @@ async fn an_alarm_fires_once<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     Ok(())
 }
 
+/// Setting an alarm again replaces its instant: it does not fire at the earlier one.
 async fn an_alarm_that_is_moved_later_fires_later<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     alarm.set(Some(after(&runtime, 3)));
@@ -128,6 +97,7 @@ async fn an_alarm_that_is_moved_later_fires_later<R: Runtime>(runtime: R, _: Sit
     Ok(())
 }
 
+/// Setting an alarm again replaces its instant: it does not wait for the later one.
 async fn an_alarm_that_is_moved_earlier_fires_earlier<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let alarm = Rc::new(RefCell::new(runtime.alarm()));
     alarm.borrow_mut().set(Some(Instant::FAR_FUTURE));
@@ -145,6 +115,7 @@ async fn an_alarm_that_is_moved_earlier_fires_earlier<R: Runtime>(runtime: R, _:
     Ok(())
 }
 
+/// A cancelled alarm stays pending and can be set again.
 async fn a_cancelled_alarm_does_not_fire<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     alarm.set(Some(after(&runtime, 3)));
@@ -157,6 +128,7 @@ async fn a_cancelled_alarm_does_not_fire<R: Runtime>(runtime: R, _: Site) -> Cas
     Ok(())
 }
 
+/// Alarms fire in the order of their instants, or together.
 async fn alarms_fire_in_the_order_of_their_instants<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     for round in 0..10 {
         let (mut early, mut late) = (runtime.alarm(), runtime.alarm());
@@ -168,6 +140,7 @@ async fn alarms_fire_in_the_order_of_their_instants<R: Runtime>(runtime: R, _: S
     Ok(())
 }
 
+/// Five hundred tasks that sleep, some of them cancelled, wake each at its time.
 async fn many_alarms_all_fire_and_none_early<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut random = Random::new(&runtime.entropy());
     let (fired, early) = (Rc::new(Cell::new(0u32)), Rc::new(Cell::new(0u32)));
@@ -190,6 +163,7 @@ async fn many_alarms_all_fire_and_none_early<R: Runtime>(runtime: R, _: Site) ->
     Ok(())
 }
 
+/// An alarm that moves to another task wakes that one.
 async fn an_alarm_wakes_the_task_that_polled_it_last<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     let mut alarm = runtime.alarm();
     alarm.set(Some(after(&runtime, 5)));
