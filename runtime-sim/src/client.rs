@@ -5,7 +5,6 @@ use crate::runtime::{Inner, RuntimeOwner, SimRuntime};
 use crate::stream::Path;
 use seedfast_core::{Buffer, Instant, Now, SessionId, WallTime};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, WALL_EPOCH};
-use std::cell::Cell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -23,7 +22,6 @@ pub struct AsyncClient {
     inner: Rc<Inner>,
     executor: Executor,
     begin: Option<ClientFactory>,
-    finished: Rc<Cell<bool>>,
 }
 
 impl AsyncClient {
@@ -36,13 +34,7 @@ impl AsyncClient {
             inner: Inner::new(RuntimeOwner::Client(client.0), false),
             executor: Executor::new(),
             begin: Some(Box::new(move |runtime| Box::pin(main(runtime)))),
-            finished: Rc::default(),
         }
-    }
-
-    /// Whether `main` has returned.
-    pub fn is_finished(&self) -> bool {
-        self.finished.get()
     }
 
     /// Runs one turn at true time `now`.
@@ -53,11 +45,7 @@ impl AsyncClient {
             ClientInput::Start { entropy } => {
                 inner.choices.seed(&entropy);
                 if let Some(begin) = self.begin.take() {
-                    let (main, finished) = (begin(SimRuntime(inner.clone())), self.finished.clone());
-                    inner.spawned.spawn(async move {
-                        main.await;
-                        finished.set(true);
-                    });
+                    inner.spawned.spawn(begin(SimRuntime(inner.clone())));
                 }
             }
             ClientInput::Response { bytes, node, .. } => inner.chunk(Path::Server(node), &bytes),
