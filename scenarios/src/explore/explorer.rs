@@ -151,13 +151,12 @@ pub struct Explorer {
 impl Explorer {
     /// Creates an explorer with these limits.
     pub fn new(limits: Limits) -> Self {
-        let demand = Demand { acked: 0, state_from: 0, state_to: 0, decided: 0, struck: false };
         Explorer {
             limits,
             shape: Shape::disk(),
             seed: 0,
             ledger: JournalModel::default(),
-            demand,
+            demand: Demand::default(),
             levels: Vec::new(),
             quick: Quick::default(),
             seen: VisitedImages::default(),
@@ -253,7 +252,7 @@ impl Explorer {
         }
         (self.shape, self.seed) = (sequence.shape, sequence.seed);
         self.ledger.format();
-        self.demand = Demand { acked: 0, state_from: 0, state_to: 0, decided: 0, struck: false };
+        self.demand = Demand::default();
         self.seen.clear();
         self.outcomes.clear();
         self.numbers.clear();

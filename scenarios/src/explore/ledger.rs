@@ -34,20 +34,6 @@ pub enum Rule {
     Panic,
 }
 
-impl Rule {
-    /// All rules.
-    pub const ALL: [Rule; 8] = [
-        Rule::Acknowledged,
-        Rule::Appended,
-        Rule::Unbroken,
-        Rule::Metadata,
-        Rule::NoFalseAlarm,
-        Rule::GoesOn,
-        Rule::Struck,
-        Rule::Panic,
-    ];
-}
-
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "J{}", *self as u8 + 1)
@@ -78,7 +64,7 @@ struct ExpectedRecord {
 }
 
 /// One state of the metadata, as it was requested.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct ExpectedMetadata {
     descent: u64,
     promised: u64,
@@ -99,7 +85,7 @@ struct ExpectedSnapshot {
 }
 
 /// The minimum that recovery must find at a given moment. It rises with each acknowledgement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Demand {
     /// Every record up to this number was acknowledged.
     pub(super) acked: u64,
@@ -182,15 +168,7 @@ impl JournalModel {
         self.states.clear();
         self.begun.clear();
         self.most_decided = 0;
-        self.states.push(ExpectedMetadata {
-            descent: 0,
-            promised: 0,
-            decided: 0,
-            snapshot: None,
-            epoch: 0,
-            configuration: Vec::new(),
-            covers: 0,
-        });
+        self.states.push(ExpectedMetadata::default());
     }
 
     /// The number of the last record appended.

@@ -86,8 +86,6 @@ pub(super) struct ExploredDevice {
     late: Vec<Late>,
     steps: u64,
     pub(super) error: Option<DeviceError>,
-    /// Number of injected errors that occurred.
-    pub(super) struck: u64,
 }
 
 impl ExploredDevice {
@@ -103,7 +101,6 @@ impl ExploredDevice {
             late: Vec::new(),
             steps: 0,
             error: None,
-            struck: 0,
         }
     }
 
@@ -117,7 +114,7 @@ impl ExploredDevice {
         self.completed.clear();
         self.places.clear();
         self.late.clear();
-        (self.counter, self.steps, self.struck, self.error) = (0, 0, 0, None);
+        (self.counter, self.steps, self.error) = (0, 0, None);
         self.lines = DirtyLines::default();
     }
 
@@ -276,7 +273,6 @@ impl ExploredDevice {
         };
         if self.error == Some(DeviceError::Full) && flight.step == 0 && chain.iter().any(is_write) {
             self.error = None;
-            self.struck += 1;
             return self.done(0, Completion::Failed(Failure::NoSpace));
         }
         flight.step = 1;
@@ -329,7 +325,6 @@ impl ExploredDevice {
             Step::Write { .. } => {
                 if self.error == Some(DeviceError::Full) {
                     self.error = None;
-                    self.struck += 1;
                     return self.done(index, Completion::Failed(Failure::NoSpace));
                 }
                 self.launch(index);
@@ -374,7 +369,6 @@ impl ExploredDevice {
         let covers = |write: u32| completed[write as usize] <= flight.mark || flight.own.contains(&write);
         if self.error == Some(DeviceError::Sync) {
             self.error = None;
-            self.struck += 1;
             let draws = draws.part(self.steps);
             self.medium.fail_sync(covers, |at| draws.part(at).chance(0, 500_000));
             return self.done(index, Completion::Failed(Failure::Device));

@@ -6,6 +6,7 @@ use super::ledger::{BrokenRule, Demand, Rule, wrong};
 use super::quick::RecoveryResult;
 use super::sequence::{Shape, Words};
 use seedfast_core::Range;
+use seedfast_core::journal::{Journal, Refusal, Restored};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::images::CrashModel;
 use std::fmt;
@@ -80,7 +81,8 @@ impl FromStr for Strike {
     }
 }
 
-/// The size of the smallest unit that is damaged, in bytes: a cache line or a sector.
+/// The size of the smallest unit that is damaged, in bytes: a cache line or a sector. One copy of the idle mark
+/// takes one unit.
 fn unit(shape: &Shape) -> usize {
     if shape.model == CrashModel::Sectors { 512 } else { 64 }
 }
@@ -128,7 +130,7 @@ pub(super) fn all(
 
 /// Returns one wipe for each copy of the metadata and of the mark. Every other one leaves the beginning of the log.
 fn wipes(shape: &Shape, draws: KeyedDraws) -> impl Iterator<Item = Strike> {
-    let (copy, mark) = (shape.copy, front(shape));
+    let (copy, mark) = (shape.copy, unit(shape) as u64);
     let log = 2 * (copy + mark + shape.area);
     let segments = u64::from(shape.segments);
     [0, copy, 2 * copy, 2 * copy + mark].into_iter().enumerate().map(move |(number, at)| {
@@ -191,33 +193,21 @@ pub(super) fn one(
     result
 }
 
-/// Judges a device whose log was wiped. What the metadata or a copy of the mark names must not be missing silently. Of
-/// the two marks the damaged one may be the newer one; the other one was written in the idle period before.
-fn judge_wiped(
+/// Recovers from a damaged device, which must end with a journal or with a refusal.
+fn recover(
     explorer: &mut Explorer,
     bytes: &mut [u8],
-    begin: usize,
-    demand: &Demand,
-) -> Result<(), BrokenRule> {
-    let shape = explorer.shape();
-    let is_mark = begin as u64 >= 2 * shape.copy;
-    let named = if is_mark { explorer.rests[1] } else { demand.acked };
+) -> Result<Result<Box<(Journal, Restored)>, Refusal>, BrokenRule> {
     explorer.tally.strikes += 1;
     explorer.tally.recoveries += 1;
+    let shape = explorer.shape();
     let ended = explorer.quick.run_recovery(bytes, &shape, &explorer.ledger);
     explorer.tally.rows(explorer.quick.rows);
     match ended {
-        RecoveryResult::Recovered(recovered) if recovered.1.last < named => wrong(
-            Rule::Struck,
-            format!(
-                "the metadata or the mark names record {named}, but only {} were recovered from a wiped log",
-                recovered.1.last
-            ),
-        ),
-        RecoveryResult::Recovered(_) => Ok(()),
-        RecoveryResult::Refused(_) => {
+        RecoveryResult::Recovered(recovered) => Ok(Ok(recovered)),
+        RecoveryResult::Refused(refusal) => {
             explorer.tally.refused += 1;
-            Ok(())
+            Ok(Err(refusal))
         }
         RecoveryResult::Failed(failure) => wrong(Rule::Struck, format!("recovery failed with {failure:?}")),
         RecoveryResult::Stuck => {
@@ -226,14 +216,32 @@ fn judge_wiped(
     }
 }
 
+/// Judges a device whose log was wiped. What the metadata or a copy of the mark names must not be missing silently. Of
+/// the two marks the damaged one may be the newer one; the other one was written in the idle period before.
+fn judge_wiped(
+    explorer: &mut Explorer,
+    bytes: &mut [u8],
+    begin: usize,
+    demand: &Demand,
+) -> Result<(), BrokenRule> {
+    let is_mark = begin as u64 >= 2 * explorer.shape().copy;
+    let named = if is_mark { explorer.rests[1] } else { demand.acked };
+    match recover(explorer, bytes)? {
+        Ok(recovered) if recovered.1.last < named => wrong(
+            Rule::Struck,
+            format!(
+                "the metadata or the mark names record {named}, but only {} were recovered from a wiped log",
+                recovered.1.last
+            ),
+        ),
+        _ => Ok(()),
+    }
+}
+
 fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Demand) -> Result<(), BrokenRule> {
     let shape = explorer.shape();
-    explorer.tally.strikes += 1;
-    explorer.tally.recoveries += 1;
-    let ended = explorer.quick.run_recovery(bytes, &shape, &explorer.ledger);
-    explorer.tally.rows(explorer.quick.rows);
-    match ended {
-        RecoveryResult::Recovered(recovered) => {
+    match recover(explorer, bytes)? {
+        Ok(recovered) => {
             let outcome =
                 explorer.quick.verdict(&explorer.ledger, &recovered.1, demand).map_err(|wrong| {
                     BrokenRule {
@@ -253,8 +261,7 @@ fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Deman
             }
             explorer.quick.goes_on(bytes, &shape, &mut explorer.ledger, recovered, &outcome)
         }
-        RecoveryResult::Refused(refusal) => {
-            explorer.tally.refused += 1;
+        Err(refusal) => {
             if explorer.quick.writes() > 0 {
                 return wrong(
                     Rule::Struck,
@@ -263,7 +270,7 @@ fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Deman
             }
             // Metadata and idle marks are stored twice, so damage to one copy must not be fatal. Recovery may refuse a
             // medium error in a snapshot.
-            let areas = 2 * shape.copy + 2 * front(&shape);
+            let areas = 2 * shape.copy + 2 * unit(&shape) as u64;
             let log = areas + 2 * shape.area;
             if (begin as u64) < if explorer.quick.poison.is_some() { areas } else { log } {
                 return wrong(
@@ -273,14 +280,5 @@ fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Deman
             }
             Ok(())
         }
-        RecoveryResult::Failed(failure) => wrong(Rule::Struck, format!("recovery failed with {failure:?}")),
-        RecoveryResult::Stuck => {
-            wrong(Rule::Struck, "recovery has not ended, but no operation is in progress")
-        }
     }
-}
-
-/// The size of one copy of the idle mark.
-fn front(shape: &Shape) -> u64 {
-    if shape.model == CrashModel::Sectors { 512 } else { 64 }
 }

@@ -1,6 +1,5 @@
 //! Counters of an exploration.
 
-use super::ledger::Rule;
 use seedfast_core::journal::{Row, Rows};
 
 /// Counters summed over sequences.
@@ -65,4 +64,4 @@ impl ExplorerTally {
     }
 }
 
-const _: () = assert!(Row::ALL.len() <= 32 && Rule::ALL.len() == 8);
+const _: () = assert!(Row::ALL.len() <= 32);

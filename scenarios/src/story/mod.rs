@@ -27,7 +27,7 @@ mod scene;
 pub mod script;
 
 use crate::replicated::TestedMachine;
-use scene::{StoryScene, config};
+use scene::StoryScene;
 use seedfast_core::client::{Request, Status, Verb};
 use seedfast_core::paxos::Ballot;
 use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
@@ -57,16 +57,11 @@ pub struct Story {
 impl Story {
     /// Creates a cluster of `nodes` replicas that have just started, on a network without faults.
     pub fn new(nodes: u8) -> Self {
-        Story::seeded(nodes, 1)
+        Story::with_settings(nodes, 1, StorySettings::default())
     }
 
-    /// Creates the same cluster with other random draws: a power loss keeps other parts of the data that was not
-    /// durable, and timeouts differ by milliseconds.
-    pub fn seeded(nodes: u8, seed: u64) -> Self {
-        Story::with_settings(nodes, seed, StorySettings::default())
-    }
-
-    /// Creates the same cluster with other settings.
+    /// Creates the same cluster with other settings and other random draws: a power loss keeps other parts of the data
+    /// that was not durable, and timeouts differ by milliseconds.
     pub fn with_settings(nodes: u8, seed: u64, settings: StorySettings) -> Self {
         Story::of(nodes, seed, settings, None)
     }
@@ -205,12 +200,8 @@ impl Story {
     /// Sends a request to `node` to append `word` to the list or, with a user's machine, to apply it as a command. The
     /// response arrives later, if at all.
     pub fn propose(&mut self, word: impl AsRef<[u8]>, node: u8) {
-        let (word, session) = (word.as_ref(), self.session(node));
-        self.sequence += 1;
-        self.words.push((self.sequence, word.to_owned()));
-        self.scene.word(session, self.sequence, word);
         // The request acknowledges no response, so that the story can retry it.
-        self.command(session, self.sequence, 1, word, node);
+        self.propose_below(word.as_ref(), 1, node);
     }
 
     /// Like [`propose`](Self::propose), but the client also acknowledges the responses up to that of `known`: it will
@@ -219,7 +210,11 @@ impl Story {
     /// # Panics
     /// If `known` was never proposed.
     pub fn propose_acknowledging(&mut self, word: impl AsRef<[u8]>, known: impl AsRef<[u8]>, node: u8) {
-        let (word, below) = (word.as_ref(), self.sequence_of(known.as_ref()) + 1);
+        self.propose_below(word.as_ref(), self.sequence_of(known.as_ref()) + 1, node);
+    }
+
+    /// Proposes `word` in the story's session, and acknowledges the responses below the sequence number `below`.
+    fn propose_below(&mut self, word: &[u8], below: u64, node: u8) {
         let session = self.session(node);
         self.sequence += 1;
         self.words.push((self.sequence, word.to_owned()));
@@ -339,11 +334,6 @@ impl Story {
         self.scene.node(node).applied.clone()
     }
 
-    /// Number of slots that `node` has applied in its current incarnation.
-    pub fn applied_slots(&self, node: u8) -> u64 {
-        self.scene.node(node).slots
-    }
-
     /// The highest ballot that `node` is known to have promised.
     pub fn promised(&self, node: u8) -> Ballot {
         self.scene.node(node).promised
@@ -383,10 +373,5 @@ impl Story {
                 broken.violation.what
             );
         }
-    }
-
-    /// Returns the configuration of `node`, for tests that compute with its timeouts.
-    pub fn config(&self, node: u8) -> seedfast_core::paxos::Config {
-        config(self.nodes, node, self.scene.settings)
     }
 }

@@ -31,7 +31,7 @@ pub struct StorySettings {
 }
 
 /// Returns the configuration of `node`: the server's defaults, but with election timeouts that differ between nodes.
-pub(super) fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
+fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
     let mut config = Config::new(GROUP, PeerSet::first(usize::from(nodes)));
     config.election_min = Duration::from_millis(300 + 200 * u64::from(node));
     config.election_max = config.election_min + Duration::from_millis(20);
@@ -77,12 +77,11 @@ pub struct StoryEvent {
 pub(super) struct ObservedNode {
     pub(super) leads: Option<Ballot>,
     pub(super) promised: Ballot,
-    pub(super) slots: u64,
     pub(super) applied: Vec<String>,
 }
 
 pub(super) struct StoryScene {
-    pub(super) settings: StorySettings,
+    settings: StorySettings,
     nodes: Vec<ObservedNode>,
     judge: Judge,
     opened: Option<SessionId>,
@@ -250,9 +249,7 @@ impl StoryScene {
             }
             ProtocolStep::Apply { slot, executed, .. } => {
                 let words = self.words_of(executed.iter());
-                let known = &mut self.nodes[index];
-                known.slots += 1;
-                known.applied.extend(words.iter().cloned());
+                self.nodes[index].applied.extend(words.iter().cloned());
                 self.by_slot.insert(*slot, words);
             }
             ProtocolStep::Snapshot { slot, .. } => {
@@ -261,8 +258,7 @@ impl StoryScene {
             ProtocolStep::Install { slot, .. } => {
                 let words =
                     self.by_slot.range(..*slot).flat_map(|(_, words)| words.iter().cloned()).collect();
-                let known = &mut self.nodes[index];
-                (known.slots, known.applied) = (slot.0, words);
+                self.nodes[index].applied = words;
                 self.add_event(by, format!("installs a snapshot below slot {slot}"));
             }
             ProtocolStep::Trim { below } => self.add_event(by, format!("trims its log below slot {below}")),

@@ -171,14 +171,10 @@ fn loss(word: &str) -> Result<Loss, String> {
 }
 
 fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
-    let none = Vec::new();
     match *words {
         ["advance", span] => story.advance(time(span)?),
         ["until", "leader"] => return Ok(vec![format!("n{}", story.until_some_leader())]),
-        ["until", "leader", who] => {
-            let who = node(story, who)?;
-            story.until_leader(who);
-        }
+        ["until", "leader", who] => story.until_leader(node(story, who)?),
         ["until", who, "applied", word] => {
             let who = node(story, who)?;
             story.until(&format!("n{who} to apply {word}"), |story| {
@@ -186,33 +182,21 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
             });
         }
         ["until", who, ref step @ ..] if !step.is_empty() => {
-            let who = node(story, who)?;
-            story.until_step(who, &step.join(" "));
+            story.until_step(node(story, who)?, &step.join(" "))
         }
         ["propose", word, "to", who, "knowing", known] => {
-            let who = node(story, who)?;
-            story.propose_acknowledging(word, known, who);
+            story.propose_acknowledging(word, known, node(story, who)?)
         }
         ["propose", word, "to", who, "as", "stranger"] => {
-            let who = node(story, who)?;
-            story.propose_in_unknown_session(word, who);
+            story.propose_in_unknown_session(word, node(story, who)?)
         }
         ["open", count, "at", who] => {
             let who = node(story, who)?;
             story.open_sessions(number(count)?, who);
         }
-        ["propose", word, "to", who] => {
-            let who = node(story, who)?;
-            story.propose(word, who);
-        }
-        ["retry", word, "to", who] => {
-            let who = node(story, who)?;
-            story.retry(word, who);
-        }
-        ["read", "from", who] => {
-            let who = node(story, who)?;
-            story.read(who);
-        }
+        ["propose", word, "to", who] => story.propose(word, node(story, who)?),
+        ["retry", word, "to", who] => story.retry(word, node(story, who)?),
+        ["read", "from", who] => story.read(node(story, who)?),
         ["forget"] => {
             story.answers();
             story.events();
@@ -242,26 +226,13 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
             let to = Some(node(story, who)?);
             story.inject(Fault::Starve { message, to, lasts });
         }
-        ["crash", who] => {
-            let who = node(story, who)?;
-            story.crash(who, Loss::Process);
-        }
-        ["crash", who, what] => {
-            let who = node(story, who)?;
-            story.crash(who, loss(what)?);
-        }
+        ["crash", who] => story.crash(node(story, who)?, Loss::Process),
+        ["crash", who, what] => story.crash(node(story, who)?, loss(what)?),
         ["crash", who, what, "after", outputs] => {
-            let who = node(story, who)?;
-            story.crash_after(who, loss(what)?, number(outputs)?);
+            story.crash_after(node(story, who)?, loss(what)?, number(outputs)?)
         }
-        ["lose", who] => {
-            let who = node(story, who)?;
-            story.lose(who);
-        }
-        ["restart", who] => {
-            let who = node(story, who)?;
-            story.restart(who);
-        }
+        ["lose", who] => story.lose(node(story, who)?),
+        ["restart", who] => story.restart(node(story, who)?),
         ["pause", who, "for", span] => {
             let target = Target::Node(node(story, who)?);
             story.inject(Fault::Pause { target, lasts: time(span)?.as_nanos(), sampled: false });
@@ -315,7 +286,7 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
         }
         _ => return Err(format!("`{}` is not a command of stories", words.join(" "))),
     }
-    Ok(none)
+    Ok(Vec::new())
 }
 
 fn cut(story: &mut Story, words: &[&str]) -> Result<(), String> {
