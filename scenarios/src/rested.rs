@@ -98,6 +98,17 @@ impl IdleMarks {
 
 /// Recovers a journal from these bytes. Returns the number of its last record, or `None` if the device is refused.
 fn recovered(bytes: &[u8], node: NodeId, geometry: Geometry, incarnation: Incarnation) -> Option<u64> {
+    let (status, recovery) = run_recovery(bytes, node, geometry, incarnation)?;
+    (status == RecoveryStatus::Recovered).then(|| recovery.finish().1.last)
+}
+
+/// Runs a recovery over these bytes, without its repairs, and returns it with its last status.
+pub(crate) fn run_recovery(
+    bytes: &[u8],
+    node: NodeId,
+    geometry: Geometry,
+    incarnation: Incarnation,
+) -> Option<(RecoveryStatus, Recovery)> {
     let expected = ExpectedOwner { cluster: CLUSTER, group: GROUP, node };
     let setting = RecoveryOptions { expected, incarnation, device: DeviceId(0), geometry, queue_depth: 8 };
     let mut out = Outbox::new(false);
@@ -117,8 +128,7 @@ fn recovered(bytes: &[u8], node: NodeId, geometry: Geometry, incarnation: Incarn
         outputs.clear();
         match recovery.step(op, &result, &mut |_| {}, &mut out) {
             RecoveryStatus::Ignored | RecoveryStatus::More => {}
-            RecoveryStatus::Recovered => return Some(recovery.finish().1.last),
-            RecoveryStatus::Refused(_) | RecoveryStatus::Failed(_) => return None,
+            status => return Some((status, recovery)),
         }
     }
 }

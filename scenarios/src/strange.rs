@@ -13,15 +13,6 @@ pub const KINDS: u64 = 16;
 /// The kind with metadata copies that contradict each other.
 pub const CONTRADICTION: u64 = 7;
 
-/// A record and its position in a log.
-struct PlacedRecord {
-    /// The position in the record's header.
-    header_position: u64,
-    /// The position at which the record is written.
-    written_at: u64,
-    header: Header,
-}
-
 /// Creates a device of the given kind for a node. `identity` is the one that a correct device would have.
 pub fn device(kind: u64, identity: &Identity, geometry: Geometry, options: &Options) -> Formatted {
     let correct = format(identity, &geometry, options).expect("the journal fits its device");
@@ -31,41 +22,37 @@ pub fn device(kind: u64, identity: &Identity, geometry: Geometry, options: &Opti
         change(&mut identity);
         format(&identity, &geometry, options).expect("the journal fits its device")
     };
-    let record = |number: u64, position: u64, previous: u64| PlacedRecord {
-        header_position: position,
-        written_at: position,
-        header: Header {
-            version: frame::VERSION,
-            kind: RecordKind::Promise as u8,
-            flags: LAST,
-            length: 0,
-            group: GROUP,
-            cluster: CLUSTER,
-            slot: 0,
-            ballot: 256 * number,
-            epoch: 0,
-            incarnation: 1,
-            number,
-            position,
-            previous,
-            mark: number - 1,
-            decided: 0,
-        },
+    let record = |number: u64, position: u64, previous: u64| Header {
+        version: frame::VERSION,
+        kind: RecordKind::Promise as u8,
+        flags: LAST,
+        length: 0,
+        group: GROUP,
+        cluster: CLUSTER,
+        slot: 0,
+        ballot: 256 * number,
+        epoch: 0,
+        incarnation: 1,
+        number,
+        position,
+        previous,
+        mark: number - 1,
+        decided: 0,
     };
     // The distance between a record without a payload and the next record.
     let behind = layout.padded(frame::HEADER as u64).next_multiple_of(128);
     let mut contents = correct.clone();
-    // Appends a record to the log and returns its checksum.
-    let mut put = |place: PlacedRecord, change: fn(&mut Header)| {
-        let mut header = Header { position: place.header_position, ..place.header };
+    // Writes a record at its position, with a header that `change` modifies, and returns its checksum.
+    let mut put = |mut header: Header, change: &dyn Fn(&mut Header)| {
+        let at = layout.offset(header.position);
         change(&mut header);
         let mut bytes = Vec::new();
         let checksum = frame::encode(identity.serial, &header, &[], &mut bytes);
         bytes.resize(behind as usize, 0);
-        contents.push((layout.offset(place.written_at), bytes));
+        contents.push((at, bytes));
         checksum
     };
-    let same: fn(&mut Header) = |_| ();
+    let same = &|_: &mut Header| ();
     match kind {
         // An empty device.
         1 => contents.clear(),
@@ -113,16 +100,16 @@ pub fn device(kind: u64, identity: &Identity, geometry: Geometry, options: &Opti
             });
         }
         // A record of another group.
-        10 => _ = put(record(1, 0, 0), |header| header.group = GroupId(77)),
+        10 => _ = put(record(1, 0, 0), &|header| header.group = GroupId(77)),
         // A record whose header has a later position.
-        11 => _ = put(PlacedRecord { header_position: behind, ..record(1, 0, 0) }, same),
+        11 => _ = put(record(1, 0, 0), &|header| header.position = behind),
         // A record number that is already in use.
         12 => {
             put(record(1, 0, 0), same);
-            put(record(1, layout.segment, 0), |header| header.mark = 0);
+            put(record(1, layout.segment, 0), &|header| header.mark = 0);
         }
         // A record of a later version of the format.
-        13 => _ = put(record(1, 0, 0), |header| header.version += 1),
+        13 => _ = put(record(1, 0, 0), &|header| header.version += 1),
         // A record that names another predecessor.
         14 => {
             put(record(1, 0, 0), same);
@@ -130,11 +117,11 @@ pub fn device(kind: u64, identity: &Identity, geometry: Geometry, options: &Opti
         }
         // A lower incarnation than its predecessor's.
         15 => {
-            let first = put(record(1, 0, 0), |header| header.incarnation = 9);
+            let first = put(record(1, 0, 0), &|header| header.incarnation = 9);
             put(record(2, behind, first), same);
         }
         // An unknown kind of record.
-        _ => _ = put(record(1, 0, 0), |header| header.kind = 99),
+        _ => _ = put(record(1, 0, 0), &|header| header.kind = 99),
     }
     vec![(geometry, contents)]
 }
@@ -158,9 +145,10 @@ pub fn replacement(founding: Identity, time: u32) -> Identity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::journal::{ExpectedOwner, Recovery, RecoveryOptions, RecoveryStatus, Row, Rows};
+    use crate::rested::run_recovery;
+    use seedfast_core::Incarnation;
+    use seedfast_core::journal::{RecoveryStatus, Row, Rows};
     use seedfast_core::paxos::founding;
-    use seedfast_core::{Buffer, Completion, DeviceId, Incarnation, Outbox, Output};
 
     /// Recovers from the device. Returns the rows that were used and whether the recovery succeeded.
     fn recover(device: Formatted) -> (Rows, bool) {
@@ -170,34 +158,9 @@ mod tests {
             let end = geometry.capacity.min(*at + piece.len() as u64) as usize;
             bytes[*at as usize..end].copy_from_slice(&piece[..end - *at as usize]);
         }
-        let expected = ExpectedOwner { cluster: CLUSTER, group: GROUP, node: NodeId(1) };
-        let setting = RecoveryOptions {
-            expected,
-            incarnation: Incarnation(3),
-            device: DeviceId(0),
-            geometry: *geometry,
-            queue_depth: 8,
-        };
-        let mut out = Outbox::new(false);
-        let mut recovery = Recovery::begin(setting, &mut out);
-        loop {
-            let mut outputs = Vec::new();
-            out.swap(&mut outputs);
-            let (op, result) = match outputs.pop() {
-                Some(Output::Submit { op, .. }) => (op, Completion::Done),
-                Some(Output::Read { op, range, .. }) => {
-                    let range = range.at as usize..(range.at + range.length) as usize;
-                    (op, Completion::Data(Buffer::copy_from(&bytes[range])))
-                }
-                other => panic!("{other:?}"),
-            };
-            match recovery.step(op, &result, &mut |_| {}, &mut out) {
-                RecoveryStatus::More => {}
-                RecoveryStatus::Recovered => return (recovery.rows(), true),
-                RecoveryStatus::Refused(_) => return (recovery.rows(), false),
-                other => panic!("{other:?}"),
-            }
-        }
+        let (status, recovery) = run_recovery(&bytes, NodeId(1), *geometry, Incarnation(3)).expect("it ends");
+        assert!(matches!(status, RecoveryStatus::Recovered | RecoveryStatus::Refused(_)), "{status:?}");
+        (recovery.rows(), status == RecoveryStatus::Recovered)
     }
 
     #[test]

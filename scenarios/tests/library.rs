@@ -1,14 +1,11 @@
 //! Every scenario of the library passes, has the effects that it describes, and is deterministic.
 
+mod common;
+
+use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
 use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, SNAPSHOTS, STANDARD};
-use seedfast_sim::{NoTrace, Outcome, Plan, Scenario, World};
-
-fn run(world: &mut World, scenario: &dyn Scenario, seed: u64) -> Outcome {
-    let plan = scenario.plan(seed);
-    let mut scene = scenario.scene(&plan, seed).expect("a drawn plan makes sense");
-    world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-}
+use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
 fn every_scenario_passes_on_its_first_seeds() {
@@ -114,8 +111,7 @@ fn plans_that_found_bugs_pass() {
     ];
     for (scenario, seed, plan) in broke {
         let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
-        let mut scene = scenario.scene(&plan, seed).expect("an old plan is valid");
-        let outcome = world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace);
+        let outcome = run_plan(&mut world, scenario, &plan, seed);
         assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
     }
 }
@@ -127,8 +123,7 @@ fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal
     let mut plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
     let mut violated = |journal_kib, seed| {
         plan.workload.insert("journal-kib".into(), journal_kib);
-        let mut scene = EVERYTHING.scene(&plan, seed).expect("an old plan is valid");
-        Some(world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace).broken?.violation.invariant)
+        Some(run_plan(&mut world, &EVERYTHING, &plan, seed).broken?.violation.invariant)
     };
     let first = (81_000..81_020).find_map(|seed| violated(96, seed));
     assert!(matches!(first.as_deref(), Some("I27" | "I31" | "I33")), "{first:?}");
@@ -157,11 +152,7 @@ fn an_invalid_plan_is_refused_with_a_reason() {
 fn stale_reads_are_caught_when_a_clock_breaks_the_bound_of_leases() {
     use seedfast_scenarios::library::leases::{LEASES, beyond_the_bound};
     let mut world = World::new();
-    let run = |seed| {
-        let plan = beyond_the_bound(seed);
-        let mut scene = LEASES.scene(&plan, seed).expect("a drawn plan is valid");
-        world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace).broken
-    };
+    let run = |seed| run_plan(&mut world, &LEASES, &beyond_the_bound(seed), seed).broken;
     let violations: Vec<_> = (0..30).filter_map(run).collect();
     assert!(violations.len() >= 10, "{violations:?}");
     // Only reads depend on clocks.

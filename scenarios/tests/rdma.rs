@@ -1,9 +1,12 @@
 //! One-sided accepts in the simulated world: what they cost, and that campaigns reach their hard cases.
 
+mod common;
+
+use common::run;
 use seedfast_core::paxos::wire::kind;
 use seedfast_scenarios::library::{EVERYTHING, RDMA, STEADY};
 use seedfast_sim::trace::{EventKind, Memory, RemoteAction, TraceReader, TurnCause};
-use seedfast_sim::{Disk, Network, NoTrace, Scenario, World};
+use seedfast_sim::{Disk, Network, Scenario, World};
 use std::collections::BTreeSet;
 
 /// What one client's commands have caused, summed over all followers.
@@ -59,9 +62,7 @@ fn a_follower_with_a_persistent_region_is_woken_only_for_a_reply_that_the_leader
 /// A checkpoint made a promise durable before the votes from the region, and a loss of power then took them.
 #[test]
 fn votes_of_the_region_are_durable_before_the_promise_rises() {
-    let plan = EVERYTHING.plan(45_566);
-    let mut scene = EVERYTHING.scene(&plan, 45_566).expect("the plan was drawn");
-    assert_eq!(World::new().run(45_566, &plan.schedule, &mut *scene, &mut NoTrace).broken, None);
+    assert_eq!(run(&mut World::new(), &EVERYTHING, 45_566).broken, None);
 }
 
 /// I39.
@@ -69,9 +70,7 @@ fn votes_of_the_region_are_durable_before_the_promise_rises() {
 fn remote_votes_are_reported_although_writes_tear_fail_and_are_revoked() {
     let (mut world, mut seen) = (World::new(), BTreeSet::new());
     for seed in 0..30 {
-        let plan = RDMA.plan(seed);
-        let mut scene = RDMA.scene(&plan, seed).expect("the plan was drawn");
-        let outcome = world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace);
+        let outcome = run(&mut world, &RDMA, seed);
         assert_eq!(outcome.broken, None, "seed {seed}");
         seen.extend(outcome.probes.into_keys().chain(outcome.effects.into_keys().map(String::from)));
     }

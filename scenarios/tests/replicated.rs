@@ -1,5 +1,8 @@
 //! A user's machine in the scene of the store: its limits, chunked snapshots, and the judges of the whole cluster.
 
+mod common;
+
+use common::run;
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, ChunkedMachine, StateMachine};
@@ -7,17 +10,11 @@ use seedfast_core::random::{Random, mix};
 use seedfast_kv::{Command, Store};
 use seedfast_scenarios::client::commands::CommandScope;
 use seedfast_scenarios::replicated::{LONGEST_REQUEST, LONGEST_SNAPSHOT, Replicated};
-use seedfast_sim::{NoTrace, Outcome, Scenario, Violation, World};
+use seedfast_sim::{Scenario, Violation, World};
 use std::collections::BTreeSet;
 
-fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
-    let plan = scenario.plan(seed);
-    let mut scene = scenario.scene(&plan, seed).expect("a drawn plan is valid");
-    World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-}
-
 fn first_violation(scenario: &dyn Scenario, seeds: u64) -> Option<Violation> {
-    (0..seeds).find_map(|seed| run(scenario, seed).broken).map(|broken| broken.violation)
+    (0..seeds).find_map(|seed| run(&mut World::new(), scenario, seed).broken).map(|broken| broken.violation)
 }
 
 /// A digest of all commands, whose snapshot is padded to `SIZE` bytes.
@@ -52,7 +49,7 @@ fn chain<const SIZE: usize>(length: usize) -> Replicated<Chain<SIZE>> {
 fn the_faults_take_effect() {
     let mut reached = BTreeSet::new();
     for seed in 0..30 {
-        let outcome = run(&chain::<8>(8), seed);
+        let outcome = run(&mut World::new(), &chain::<8>(8), seed);
         assert_eq!(outcome.broken, None, "seed {seed}");
         reached.extend(outcome.effects.into_keys().map(str::to_owned).chain(outcome.probes.into_keys()));
     }

@@ -1,16 +1,13 @@
 //! The toy consensus under faults: the correct protocol passes, and the planted double vote is caught.
 
-use seedfast_scenarios::toy::{TOY, TOY_DOUBLE_VOTE, Toy};
-use seedfast_sim::{NoTrace, Outcome, Scenario, World};
+mod common;
+
+use common::run;
+use seedfast_scenarios::toy::{TOY, TOY_DOUBLE_VOTE};
+use seedfast_sim::World;
 use std::collections::BTreeSet;
 
 const SEEDS: u64 = 500;
-
-fn run(world: &mut World, toy: &Toy, seed: u64) -> Outcome {
-    let plan = toy.plan(seed);
-    let mut scene = toy.scene(&plan, seed).expect("the plan belongs to the toy");
-    world.run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-}
 
 #[test]
 fn nodes_with_durable_votes_agree_under_faults() {

@@ -45,17 +45,26 @@ use seedfast_kv::Limits;
 use seedfast_sim::{Fault, Nanos, Network, Plan, Probe, Scenario, Scene};
 use std::collections::BTreeMap;
 
-/// The type of [`FULL_STACK`].
-pub struct FullStackScenario;
+/// A scenario of the whole stack: a name, a description in one line, and the function that draws a plan from a seed.
+pub struct FullStackScenario {
+    name: &'static str,
+    about: &'static str,
+    plan: fn(u64) -> Plan,
+}
 
 /// The whole stack under every fault.
-pub const FULL_STACK: FullStackScenario = FullStackScenario;
-
-/// The type of [`CONNECTIONS`].
-pub struct ConnectionsScenario;
+pub const FULL_STACK: FullStackScenario = FullStackScenario {
+    name: "full-stack",
+    about: "replicas with the production event loop, clients over byte streams, the faults of `everything`",
+    plan: with_faults,
+};
 
 /// Connections to servers in a run without faults.
-pub const CONNECTIONS: ConnectionsScenario = ConnectionsScenario;
+pub const CONNECTIONS: FullStackScenario = FullStackScenario {
+    name: "connections",
+    about: "clients of one or three replicas, without faults: every reply must be correct and in time",
+    plan: without_faults,
+};
 
 impl FullStackScenario {
     /// Returns the plan of a seed without renumbered replicas and stray messages, and with the store's default limits.
@@ -75,39 +84,15 @@ impl FullStackScenario {
 
 impl Scenario for FullStackScenario {
     fn name(&self) -> &'static str {
-        "full-stack"
+        self.name
     }
 
     fn about(&self) -> &'static str {
-        "replicas with the production event loop, clients over byte streams, the faults of `everything`"
+        self.about
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        // The simulated runtime has no one-sided operations, so no plan has regions.
-        let mut plan = everything::sketch(seed, 0).plan();
-        // The last client is the probe, whose command has to have a name.
-        let most = u64::from(plan.schedule.clients).saturating_sub(1);
-        if plan.schedule.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. })) {
-            // Requests wait in this scenario instead of being refused. If only a few could wait at a time, each would
-            // wait for longer than its client does, and none would be answered in time.
-            plan.workload.insert("waiting".into(), self.calm()["waiting"]);
-            // The outcome of commands without a name is often unknown. With few registers, the linearizability search
-            // would take too long.
-            plan.workload.insert("registers".into(), 12);
-            // Such commands cannot be retried either, and with a leader that is 100 ms away each takes four times that
-            // latency.
-            let attempt = plan.workload["attempt-millis"].max(1_000);
-            plan.workload.insert("attempt-millis".into(), attempt);
-            // With fewer sessions than clients, each new session evicts another one before its first command is
-            // decided.
-            let sessions = plan.workload["sessions"].max(u64::from(plan.schedule.clients));
-            plan.workload.insert("sessions".into(), sessions);
-        }
-        // Commands sent over RESP have no name, so that the oracles cannot compute how full the store is.
-        plan.workload.insert("store-total".into(), Limits::DEFAULT.total as u64);
-        plan.workload.insert("resp".into(), mix(seed ^ u64::from_le_bytes(*b"dialects")) % (most + 1));
-        plan.workload.insert("scripts".into(), 1);
-        plan
+        (self.plan)(seed)
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {
@@ -123,58 +108,64 @@ impl Scenario for FullStackScenario {
     }
 }
 
-impl Scenario for ConnectionsScenario {
-    fn name(&self) -> &'static str {
-        "connections"
+fn with_faults(seed: u64) -> Plan {
+    // The simulated runtime has no one-sided operations, so no plan has regions.
+    let mut plan = everything::sketch(seed, 0).plan();
+    // The last client is the probe, whose command has to have a name.
+    let most = u64::from(plan.schedule.clients).saturating_sub(1);
+    if plan.schedule.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. })) {
+        // Requests wait in this scenario instead of being refused. If only a few could wait at a time, each would
+        // wait for longer than its client does, and none would be answered in time.
+        plan.workload.insert("waiting".into(), EVERYTHING.calm()["waiting"]);
+        // The outcome of commands without a name is often unknown. With few registers, the linearizability search
+        // would take too long.
+        plan.workload.insert("registers".into(), 12);
+        // Such commands cannot be retried either, and with a leader that is 100 ms away each takes four times that
+        // latency.
+        let attempt = plan.workload["attempt-millis"].max(1_000);
+        plan.workload.insert("attempt-millis".into(), attempt);
+        // With fewer sessions than clients, each new session evicts another one before its first command is
+        // decided.
+        let sessions = plan.workload["sessions"].max(u64::from(plan.schedule.clients));
+        plan.workload.insert("sessions".into(), sessions);
     }
+    // Commands sent over RESP have no name, so that the oracles cannot compute how full the store is.
+    plan.workload.insert("store-total".into(), Limits::DEFAULT.total as u64);
+    plan.workload.insert("resp".into(), mix(seed ^ u64::from_le_bytes(*b"dialects")) % (most + 1));
+    plan.workload.insert("scripts".into(), 1);
+    plan
+}
 
-    fn about(&self) -> &'static str {
-        "clients of one or three replicas, without faults: every reply must be correct and in time"
+fn without_faults(seed: u64) -> Plan {
+    let draws = Draws::new("connections", seed);
+    let mut draw = draws.of("cluster");
+    let (nodes, workers) = (draw.one_of(&[1, 1, 3]), draw.between(2, 5) as u8);
+    let mut sketch = Sketch::calm(nodes, workers, draw.between(30, 120), 1_500 * MILLI);
+    let latency_min = draw.one_of(&[10 * MICRO, 100 * MICRO]);
+    // In half of the runs a message may take as long as several others, so that requests overtake each other.
+    let latency_max = if draw.percent(50) { 2 * MILLI } else { latency_min * draw.between(2, 4) };
+    sketch.network = Network::between(latency_min, latency_max);
+    if draw.percent(50) {
+        (sketch.disk.write_max, sketch.disk.sync_max) = (200 * MICRO, SECOND / 1_000);
+    } else {
+        // These devices are faster than the network, so that a write can be carried out before a read that was sent
+        // earlier.
+        (sketch.disk.write_min, sketch.disk.write_max) = (MICRO, 10 * MICRO);
+        (sketch.disk.sync_min, sketch.disk.sync_max) = (MICRO, 10 * MICRO);
     }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let draws = Draws::new("connections", seed);
-        let mut draw = draws.of("cluster");
-        let (nodes, workers) = (draw.one_of(&[1, 1, 3]), draw.between(2, 5) as u8);
-        let mut sketch = Sketch::calm(nodes, workers, draw.between(30, 120), 1_500 * MILLI);
-        let latency_min = draw.one_of(&[10 * MICRO, 100 * MICRO]);
-        // In half of the runs a message may take as long as several others, so that requests overtake each other.
-        let latency_max = if draw.percent(50) { 2 * MILLI } else { latency_min * draw.between(2, 4) };
-        sketch.network = Network::between(latency_min, latency_max);
-        if draw.percent(50) {
-            (sketch.disk.write_max, sketch.disk.sync_max) = (200 * MICRO, SECOND / 1_000);
-        } else {
-            // These devices are faster than the network, so that a write can be carried out before a read that was sent
-            // earlier.
-            (sketch.disk.write_min, sketch.disk.write_max) = (MICRO, 10 * MICRO);
-            (sketch.disk.sync_min, sketch.disk.sync_max) = (MICRO, 10 * MICRO);
-        }
-        let mut draw = draws.of("clients");
-        clients(&mut sketch.workload, &mut draw);
-        let workload = &mut sketch.workload;
-        workload.resp = draw.between(0, workers.into());
-        workload.scripts = 2;
-        workload.journal_kib = 2_048;
-        workload.segment_kib = 128;
-        workload.think_micros = draw.one_of(&[0, 500, 20_000]);
-        match draw.between(0, 99) {
-            0..=3 => long_without_room(sketch),
-            4..=9 => without_room(sketch, 13 * SECOND),
-            10..=13 => with_full_store(sketch),
-            _ => sketch.plan(),
-        }
-    }
-
-    fn calm(&self) -> BTreeMap<String, u64> {
-        EVERYTHING.calm()
-    }
-
-    fn probes(&self) -> Vec<Probe> {
-        probes::of_a_replica()
-    }
-
-    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(FullStack::new(plan, seed)?))
+    let mut draw = draws.of("clients");
+    clients(&mut sketch.workload, &mut draw);
+    let workload = &mut sketch.workload;
+    workload.resp = draw.between(0, workers.into());
+    workload.scripts = 2;
+    workload.journal_kib = 2_048;
+    workload.segment_kib = 128;
+    workload.think_micros = draw.one_of(&[0, 500, 20_000]);
+    match draw.between(0, 99) {
+        0..=3 => long_without_room(sketch),
+        4..=9 => without_room(sketch, 13 * SECOND),
+        10..=13 => with_full_store(sketch),
+        _ => sketch.plan(),
     }
 }
 

@@ -5,7 +5,7 @@
 //! not respond. These connections detect a wrong, missing or late reply at once. Their replies are larger than what the
 //! network accepts at a time, and some of them read slowly, so that a node has to send some replies in several parts.
 
-use super::scripts::{self, Sizes};
+use super::scripts::{self, ScriptEnd, Sizes};
 use super::server::address;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::runtime::race::{Either, race};
@@ -17,14 +17,6 @@ use std::collections::BTreeMap;
 
 /// The maximum number of requests that are sent at once.
 const MOST: usize = 24;
-
-/// The reason why a connection ended.
-enum PipelineEnd {
-    /// It was closed, or a request was refused.
-    Lost,
-    /// A reply was wrong.
-    Wrong(String),
-}
 
 /// The requests of one connection.
 struct Pipeline {
@@ -68,8 +60,8 @@ impl Pipeline {
     }
 
     /// Takes a reply from the received bytes. Returns whether there was any.
-    fn take(&mut self, received: &mut Vec<u8>, is_calm: bool) -> Result<bool, PipelineEnd> {
-        let wrong = |what: String| Err(PipelineEnd::Wrong(what));
+    fn take(&mut self, received: &mut Vec<u8>, is_calm: bool) -> Result<bool, ScriptEnd> {
+        let wrong = |what: String| Err(ScriptEnd::Wrong(what));
         let Ok(answer) = take_answer(received) else {
             return wrong("the stream contains bytes that are not a response".into());
         };
@@ -85,9 +77,9 @@ impl Pipeline {
             }
             // Plans with faults also draw low limits of the store and of batches.
             Status::Done if !is_calm && matches!(Reply::decode(response.payload), Ok(Reply::Error(_))) => {
-                Err(PipelineEnd::Lost)
+                Err(ScriptEnd::Lost)
             }
-            Status::Malformed if !is_calm => Err(PipelineEnd::Lost),
+            Status::Malformed if !is_calm => Err(ScriptEnd::Lost),
             Status::Done => wrong(format!(
                 "the response to request {number} was {:?}, but {:?} is correct",
                 Reply::decode(response.payload),
@@ -96,7 +88,7 @@ impl Pipeline {
             Status::Overloaded if is_calm => {
                 wrong(format!("request {number} was refused as overload, in a run without faults"))
             }
-            Status::NotLeader | Status::Overloaded | Status::InDoubt => Err(PipelineEnd::Lost),
+            Status::NotLeader | Status::Overloaded | Status::InDoubt => Err(ScriptEnd::Lost),
             other => wrong(format!("request {number} was refused: {other:?}")),
         }
     }
@@ -119,12 +111,12 @@ pub async fn run<R: Runtime>(
         let key = format!("pipeline-{number}-{keys}");
         match exchange(&runtime, node, key.clone(), former.take(), until, late).await {
             Ok(()) => {}
-            Err(PipelineEnd::Lost) => {
+            Err(ScriptEnd::Lost) => {
                 // A write of the last connection may still take effect, so the next one has another key.
                 (keys, former) = (keys + 1, Some(key));
                 node = NodeId((node.0 + 1) % nodes);
             }
-            Err(PipelineEnd::Wrong(what)) => return Err(format!("{node}: {what}")),
+            Err(ScriptEnd::Wrong(what)) => return Err(format!("{node}: {what}")),
         }
         runtime.sleep(runtime.now().monotonic + Duration::from_millis(1 + runtime.choose(150) as u64)).await;
     }
@@ -138,8 +130,8 @@ async fn exchange<R: Runtime>(
     former: Option<String>,
     until: Instant,
     late: Option<Duration>,
-) -> Result<(), PipelineEnd> {
-    let mut stream = runtime.connect(&address(node)).await.map_err(|_| PipelineEnd::Lost)?;
+) -> Result<(), ScriptEnd> {
+    let mut stream = runtime.connect(&address(node)).await.map_err(|_| ScriptEnd::Lost)?;
     let (mut received, sizes) = (Vec::new(), Sizes::of(late.is_some()));
     let mut line =
         Pipeline { key, value: Vec::new(), sequence: 0, out: Vec::new(), expected: BTreeMap::new() };
@@ -171,16 +163,16 @@ async fn exchange<R: Runtime>(
             let next = async {
                 while !line.take(&mut received, late.is_some())? {
                     if !read(&mut stream, &mut received, 4 << 10).await.is_ok_and(|count| count > 0) {
-                        return Err(PipelineEnd::Lost);
+                        return Err(ScriptEnd::Lost);
                     }
                 }
                 Ok(())
             };
             match race(runtime, next, runtime.sleep(now + late.unwrap_or(scripts::PATIENCE))).await {
                 Either::First(taken) => taken?,
-                Either::Second(()) if late.is_none() => return Err(PipelineEnd::Lost),
+                Either::Second(()) if late.is_none() => return Err(ScriptEnd::Lost),
                 Either::Second(()) => {
-                    return Err(PipelineEnd::Wrong(format!(
+                    return Err(ScriptEnd::Wrong(format!(
                         "no reply arrived for {}, although {} are expected, in a run without faults",
                         runtime.now().monotonic.since(now),
                         line.expected.len()

@@ -235,7 +235,7 @@ impl<R: Runtime> Script<'_, R> {
 }
 
 /// The reason why a connection ended.
-enum ScriptEnd {
+pub(super) enum ScriptEnd {
     /// It was closed, or a command was refused.
     Lost,
     /// A reply was wrong.

@@ -147,19 +147,8 @@ type Family = fn(&mut Sketch, &mut Draw, &Range<Nanos>);
 /// Draws changes of the members, unless a fault of the run is permanent. Those spare a majority of all nodes, which need
 /// not be a majority of the voters.
 fn changes_of_members(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
-    let is_permanent = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::Impair { .. }
-                | Fault::LoseDevices { .. }
-                | Fault::Rot { .. }
-                | Fault::LoseWrite { .. }
-                | Fault::Misdirect { .. }
-                | Fault::Unreadable { .. }
-        )
-    };
-    if sketch.nodes >= 4 && draw.percent(40) && !sketch.faults.iter().any(|timed| is_permanent(&timed.fault))
-    {
+    let is_impaired = sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. }));
+    if sketch.nodes >= 4 && draw.percent(40) && !is_impaired && !sketch.may_lose_votes() {
         sketch.workload.spares = 1;
         (0..draw.between(3, 8)).for_each(|_| operator::change_members(sketch, draw, when));
     }

@@ -51,17 +51,7 @@ pub fn unheard_follower(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos
 
 /// Whether [`one_connected_node`] leaves a node that can lead: one that lost its votes or refuses its device cannot.
 pub fn may_depend_on_one_node(sketch: &Sketch) -> bool {
-    let loses_votes = |timed: &Timed| {
-        matches!(
-            timed.fault,
-            Fault::Rot { .. }
-                | Fault::Misdirect { .. }
-                | Fault::LoseWrite { .. }
-                | Fault::Unreadable { .. }
-                | Fault::LoseDevices { .. }
-        )
-    };
-    sketch.nodes > 4 && !sketch.faults.iter().any(loses_votes)
+    sketch.nodes > 4 && !sketch.may_lose_votes()
 }
 
 /// Only one node is still connected to a majority, so only it can lead, and it was down during the last election. The

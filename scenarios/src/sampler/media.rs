@@ -1,14 +1,11 @@
 //! Draws faults of devices. A node detects damage only when it reads its device again, so most damage is followed by a
 //! crash. If the damage cannot be repaired, the node refuses to serve, and in some runs its device is replaced.
 
+use super::faults::{any_target, time};
 use super::{Draw, MILLI, SECOND, Sketch, environment};
 use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Caches, Cut, Fault, Loss, Nanos, Place, Target};
 use std::ops::Range;
-
-fn time(draw: &mut Draw, when: &Range<Nanos>) -> Nanos {
-    draw.between(when.start, when.end.max(when.start + 1) - 1)
-}
 
 /// Cuts the power of a node and restarts it.
 fn power_cut(sketch: &mut Sketch, node: u8, at: Nanos, cut: Cut, restart_after: Nanos) {
@@ -66,7 +63,7 @@ pub fn failed_sync(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
 /// Makes a device temporarily full.
 pub fn full_disk(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
     let at = time(draw, when);
-    let target = super::faults::any_target(draw, sketch.nodes);
+    let target = any_target(draw, sketch.nodes);
     sketch.fault(at, Fault::DiskFull { target, device: 0, lasts: draw.between(50, 1_800) * MILLI });
     if draw.percent(30) {
         let node = draw.node(sketch.nodes);

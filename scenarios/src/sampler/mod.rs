@@ -167,6 +167,17 @@ impl Sketch {
         self.faults.push(Timed { at, fault: Fault::Impair { target, how, lasts } });
     }
 
+    /// Whether a fault damages or replaces a device, so that its node may never vote again.
+    pub fn may_lose_votes(&self) -> bool {
+        use Fault::{LoseDevices, LoseWrite, Misdirect, Rot, Unreadable};
+        self.faults.iter().any(|timed| {
+            matches!(
+                timed.fault,
+                Rot { .. } | Misdirect { .. } | LoseWrite { .. } | Unreadable { .. } | LoseDevices { .. }
+            )
+        })
+    }
+
     /// Lets clients continue after the heal, at the same rate, until the oracles of service can judge every
     /// impairment: a permanent one by whether a leader serves in time, a temporary one by whether the node catches up
     /// in time.
