@@ -7,7 +7,7 @@
 mod encoding;
 
 use super::{Ballot, Members, Slot, ValueId};
-use crate::codec::{Malformed, Reader, Write};
+use crate::codec::{Malformed, Reader};
 use crate::id::{NodeId, PeerSet, SessionId};
 use crate::outbox::Outbox;
 use crate::time::WallTime;
@@ -53,18 +53,12 @@ impl From<&Members> for MembersSeen {
 }
 
 impl MembersSeen {
-    fn encode(&self, out: &mut Vec<u8>) {
-        out.u32(self.epoch);
-        [self.first.0, self.voters.0, self.all.0].into_iter().for_each(|word| out.u64(word));
-    }
-
     /// Decodes the fields.
     ///
     /// # Errors
     /// [`Malformed`] if they are incomplete.
     pub fn decode(fields: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (epoch, first) = (fields.u32()?, Slot(fields.u64()?));
-        Ok(MembersSeen { epoch, first, voters: PeerSet(fields.u64()?), all: PeerSet(fields.u64()?) })
+        encoding::ObservedField::read(fields)
     }
 }
 
