@@ -36,6 +36,12 @@ pub trait Write {
         self.bytes(&value.to_le_bytes());
     }
 
+    /// Appends sixteen bytes in little-endian order.
+    #[inline]
+    fn u128(&mut self, value: u128) {
+        self.bytes(&value.to_le_bytes());
+    }
+
     /// Appends a length in four bytes, then the bytes.
     ///
     /// # Panics
@@ -52,6 +58,18 @@ impl Write for Vec<u8> {
     fn bytes(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }
+}
+
+/// Returns the four bytes at `at` of a fixed layout whose length the caller has checked.
+#[inline]
+pub(crate) fn word(bytes: &[u8], at: usize) -> u32 {
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+}
+
+/// Like [`word`], for eight bytes.
+#[inline]
+pub(crate) fn long(bytes: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
 /// Reads fields from the front of bytes.
@@ -123,6 +141,11 @@ impl<'a> Reader<'a> {
     #[expect(clippy::missing_errors_doc, reason = "documented at `bytes`")]
     pub fn u64(&mut self) -> Result<u64, Malformed> {
         self.array().map(u64::from_le_bytes)
+    }
+
+    /// Sixteen bytes in little-endian order.
+    pub(crate) fn u128(&mut self) -> Result<u128, Malformed> {
+        self.array().map(u128::from_le_bytes)
     }
 
     /// A length in four bytes, then this many bytes.

@@ -1,6 +1,7 @@
 //! The record frame: 104 bytes of header, then the payload. The log and the snapshot areas use the same one.
 
 use super::layout::GRAIN;
+use crate::codec::{long, word};
 use crate::id::{ClusterId, GroupId};
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -104,14 +105,6 @@ pub struct Frame<'a> {
     pub header: Header,
     /// What follows the header.
     pub payload: &'a [u8],
-}
-
-fn word(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
-}
-
-fn long(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
 /// Whether `bytes` begin with a frame's magic number. This is the first and cheapest check.

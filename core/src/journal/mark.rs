@@ -2,6 +2,7 @@
 
 use super::frame::VERSION;
 use super::layout::Identity;
+use crate::codec::{long, word};
 use crate::id::{ClusterId, GroupId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -53,22 +54,20 @@ impl Mark {
     /// Reads the mark at the beginning of `bytes`, which must belong to the journal of `identity`.
     pub fn read(identity: &Identity, bytes: &[u8]) -> MarkCopy {
         let Some(bytes) = bytes.first_chunk::<MARK>() else { return MarkCopy::Unreadable };
-        let long = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
-        let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
         if bytes == &[0; MARK] {
             return MarkCopy::Empty;
         }
         let mark = Mark {
-            cluster: ClusterId(u128::from(long(16)) | u128::from(long(24)) << 64),
-            group: GroupId(word(32)),
-            incarnation: word(36),
-            number: long(40),
-            checksum: long(48),
+            cluster: ClusterId(u128::from(long(bytes, 16)) | u128::from(long(bytes, 24)) << 64),
+            group: GroupId(word(bytes, 32)),
+            incarnation: word(bytes, 36),
+            number: long(bytes, 40),
+            checksum: long(bytes, 48),
         };
         let whole = bytes[8..12] == *b"SFJD"
             && mark.cluster == identity.cluster
             && mark.group == identity.group
-            && long(0) == xxh3_64_with_seed(&bytes[8..], identity.serial);
+            && long(bytes, 0) == xxh3_64_with_seed(&bytes[8..], identity.serial);
         if whole { MarkCopy::Whole(mark) } else { MarkCopy::Unreadable }
     }
 }

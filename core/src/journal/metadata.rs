@@ -1,7 +1,7 @@
 //! The metadata: two copies, updated one after the other, so that one of them is valid at every moment.
 
 use super::layout::{DeviceOrigin, Identity, Layout};
-use crate::codec::Write;
+use crate::codec::{Write, long, word};
 use crate::id::{ClusterId, GroupId, NodeId};
 use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -90,14 +90,6 @@ pub enum MetadataCopy {
     Newer(u8),
 }
 
-fn word(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
-}
-
-fn long(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
-}
-
 impl Metadata {
     /// Appends the encoding, without the zeros that fill the copy's place.
     pub fn encode(&self, bytes: &mut Vec<u8>) {
@@ -113,8 +105,7 @@ impl Metadata {
         bytes.u16(0);
         bytes.u32(length);
         bytes.u32(self.identity.group.0);
-        bytes.u64(self.identity.cluster.0 as u64);
-        bytes.u64((self.identity.cluster.0 >> 64) as u64);
+        bytes.u128(self.identity.cluster.0);
         bytes.u64(self.identity.serial);
         bytes.u32(u32::from(self.identity.node.0));
         bytes.u32(self.incarnation);

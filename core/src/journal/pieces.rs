@@ -4,6 +4,7 @@ use super::frame::{self, HEADER, Header, LAST, PIECE, PIECE_IN_B, RecordKind, VE
 use super::layout::{Identity, Layout};
 use super::metadata::{Metadata, Snapshot};
 use super::writer::{InFlight, Journal, JournalEvent, NotNow, ended, failed};
+use crate::codec::word;
 use crate::id::OperationId;
 use crate::outbox::Outbox;
 use crate::storage::{Completion, Durability, Failure, Range};
@@ -106,11 +107,7 @@ pub(super) fn chain(
     let mut more = false;
     while !draft.complete && draft.end + HEADER as u64 <= layout.area {
         let rest = bytes.get(draft.end as usize..).unwrap_or_default();
-        let reach = if rest.len() >= 20 {
-            u32::from_le_bytes(rest[16..20].try_into().expect("four bytes"))
-        } else {
-            0
-        };
+        let reach = if rest.len() >= 20 { word(rest, 16) } else { 0 };
         let room = layout.area - draft.end;
         if rest.len() < HEADER
             || (frame::begins(rest) && rest.len() < reach as usize && u64::from(reach) <= room)

@@ -20,6 +20,7 @@ use super::refusal::Refusal;
 use super::row::{Row, Rows};
 use super::writer::{Journal, RecoveredState, ended};
 use crate::buffer::Buffer;
+use crate::codec::long;
 use crate::ensures;
 use crate::id::{DeviceId, Incarnation, OperationId};
 use crate::outbox::Outbox;
@@ -462,7 +463,7 @@ fn hand_out(view: &LogView<'_>, end: &LogEnd, each: &mut dyn FnMut(Record<'_>)) 
             decided: header.decided,
             payload: &bytes[HEADER..],
         });
-        previous = u64::from_le_bytes(bytes[..8].try_into().expect("eight bytes"));
+        previous = long(bytes, 0);
         at = position + header.padded();
     }
 }

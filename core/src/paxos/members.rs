@@ -196,7 +196,7 @@ impl Members {
         };
         let fields = &mut Reader::new(bytes);
         let mut members = Members {
-            cluster: ClusterId(u128::from(fields.u64()?) | u128::from(fields.u64()?) << 64),
+            cluster: ClusterId(fields.u128()?),
             epoch: fields.u32()?,
             first: Slot(fields.u64()?),
             ballot: Ballot(fields.u64()?),

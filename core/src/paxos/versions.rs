@@ -57,7 +57,7 @@ impl GroupSettings {
     }
 
     pub(crate) fn append_to(&self, bytes: &mut Vec<u8>) {
-        bytes.bytes(&self.cluster.0.to_le_bytes());
+        bytes.u128(self.cluster.0);
         bytes.u8(self.version);
         self.sessions.iter().for_each(|limit| bytes.u32(*limit));
         bytes.block(&self.machine);
@@ -68,7 +68,7 @@ impl GroupSettings {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(bytes);
         let settings = GroupSettings {
-            cluster: ClusterId(u128::from(fields.u64()?) | u128::from(fields.u64()?) << 64),
+            cluster: ClusterId(fields.u128()?),
             version: fields.u8()?,
             sessions: [fields.u32()?, fields.u32()?, fields.u32()?],
             machine: Buffer::copy_from(fields.block()?),

@@ -1,5 +1,6 @@
 //! Blocks: the unit in which a recording is written and verified.
 
+use crate::codec::{long, word};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Length in bytes of a block's head: the length of the content (4), the number of the block in the file from 0 (4),
@@ -32,10 +33,10 @@ pub(super) struct BlockHeader {
 impl BlockHeader {
     /// Reads the head of block `number`; `None` if these bytes are not one.
     pub(super) fn read(bytes: &[u8; HEAD], number: u32) -> Option<BlockHeader> {
-        let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
-        let long = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
-        let head = BlockHeader { length: word(0) as usize, number: word(4), checksum: long(8) };
-        let whole = long(16) == xxh3_64(&bytes[..16]) && head.number == number && head.length <= LARGEST;
+        let head =
+            BlockHeader { length: word(bytes, 0) as usize, number: word(bytes, 4), checksum: long(bytes, 8) };
+        let whole =
+            long(bytes, 16) == xxh3_64(&bytes[..16]) && head.number == number && head.length <= LARGEST;
         whole.then_some(head)
     }
 

@@ -33,7 +33,7 @@ impl RecordingHeader {
         let RecordingHeader { build, began, cluster, node, incarnation, config, machine, limits } = self;
         bytes.block(build.as_bytes());
         bytes.u64(began.0 as u64);
-        bytes.bytes(&cluster.0.to_le_bytes());
+        bytes.u128(cluster.0);
         bytes.u8(node.0);
         bytes.u32(incarnation.0);
         put_config(bytes, config);
@@ -48,7 +48,7 @@ impl RecordingHeader {
         let mut header = RecordingHeader {
             build: text(&mut reader)?,
             began: WallTime(reader.u64()? as i64),
-            cluster: ClusterId(u128::from_le_bytes(reader.bytes(16)?.try_into().map_err(|_| Malformed)?)),
+            cluster: ClusterId(reader.u128()?),
             node: NodeId(reader.u8()?),
             incarnation: Incarnation(reader.u32()?),
             config: take_config(&mut reader)?,

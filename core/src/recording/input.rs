@@ -72,7 +72,7 @@ fn put_start(bytes: &mut Vec<u8>, start: &Start) {
     bytes.u8(START);
     bytes.u32(incarnation.0);
     bytes.bytes(entropy);
-    bytes.bytes(&cluster.0.to_le_bytes());
+    bytes.u128(cluster.0);
     bytes.u8(node.0);
     bytes.u32(*queue_depth);
     bytes.u32(*frame_limit);
@@ -162,8 +162,8 @@ pub(super) fn take(tag: u8, reader: &mut Reader<'_>, whole: &Buffer) -> Result<I
 
 fn take_start(reader: &mut Reader<'_>) -> Result<Start, Malformed> {
     let incarnation = Incarnation(reader.u32()?);
-    let entropy = reader.bytes(32)?.try_into().map_err(|_| Malformed)?;
-    let cluster = ClusterId(u128::from_le_bytes(reader.bytes(16)?.try_into().map_err(|_| Malformed)?));
+    let entropy = reader.array()?;
+    let cluster = ClusterId(reader.u128()?);
     let node = NodeId(reader.u8()?);
     let (queue_depth, frame_limit) = (reader.u32()?, reader.u32()?);
     let devices = (0..reader.u8()?).map(|_| {

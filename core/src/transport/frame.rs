@@ -11,7 +11,7 @@
 
 use super::Refused;
 use crate::buffer::{Buffer, BufferMut, Pool};
-use crate::codec::Write;
+use crate::codec::{Write, long, word};
 use crate::id::{ClusterId, GroupId, Kind, NodeId};
 use crate::random::mix;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -65,19 +65,17 @@ impl Seal {
     }
 
     fn open(&self, header: &HeaderBytes, limit: u32) -> Result<TransportHeader, Refused> {
-        let u64_at = |at: usize| u64::from_le_bytes(core::array::from_fn(|index| header[at + index]));
-        let u32_at = |at: usize| u32::from_le_bytes(core::array::from_fn(|index| header[at + index]));
-        if xxh3_64_with_seed(&header[8..], self.0) != u64_at(0) {
+        if xxh3_64_with_seed(&header[8..], self.0) != long(header, 0) {
             return Err(Refused::Damaged);
         }
-        let length = u32_at(16);
+        let length = word(header, 16);
         if length > limit {
             return Err(Refused::Oversize { length, limit });
         }
         Ok(TransportHeader {
-            checksum: u64_at(8),
+            checksum: long(header, 8),
             length,
-            group: GroupId(u32_at(20)),
+            group: GroupId(word(header, 20)),
             kind: Kind(header[24]),
         })
     }
@@ -91,10 +89,9 @@ pub fn peek(bytes: &[u8]) -> Option<(Kind, GroupId, &[u8], usize)> {
     if header[25..] != [0; HEADER - 25] {
         return None;
     }
-    let u32_at = |at: usize| u32::from_le_bytes(core::array::from_fn(|index| header[at + index]));
-    let length = u32_at(16) as usize;
+    let length = word(header, 16) as usize;
     let here = length.min(rest.len());
-    Some((Kind(header[24]), GroupId(u32_at(20)), &rest[..here], length - here))
+    Some((Kind(header[24]), GroupId(word(header, 20)), &rest[..here], length - here))
 }
 
 /// Decodes the frames in a stream of bytes. It buffers only the frame that is not complete yet, and allocates no more

@@ -56,7 +56,7 @@ impl Hello {
         into.u8(self.from.0);
         into.u8(self.to.0);
         into.u16(0);
-        into.bytes(&self.cluster.0.to_le_bytes());
+        into.u128(self.cluster.0);
         into.u32(self.frame_limit);
         into.u32(0);
         let checksum = xxh3_64_with_seed(&into[start..], SEED);
@@ -80,9 +80,7 @@ impl Hello {
             let versions = (reader.u16()?, reader.u16()?);
             let (from, to) = (NodeId(reader.u8()?), NodeId(reader.u8()?));
             reader.u16()?;
-            let mut cluster = [0; 16];
-            cluster.copy_from_slice(reader.bytes(16)?);
-            let cluster = ClusterId(u128::from_le_bytes(cluster));
+            let cluster = ClusterId(reader.u128()?);
             Ok(Hello { versions, cluster, from, to, frame_limit: reader.u32()? })
         };
         fields().map_err(|_| Refused::Damaged)

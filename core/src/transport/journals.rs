@@ -15,7 +15,7 @@
 //! ```
 
 use super::Refused;
-use crate::codec::{Reader, Write};
+use crate::codec::{Write, long};
 use crate::journal::DeviceOrigin;
 use alloc::vec::Vec;
 use core::fmt;
@@ -120,16 +120,8 @@ impl Journals {
         if xxh3_64_with_seed(body, SEED).to_le_bytes() != checksum {
             return Err(Refused::Damaged);
         }
-        let mut reader = Reader::new(body);
-        let mut fields = || Ok((reader.u64()?, reader.u64()?, reader.u8()?, reader.u8()?));
-        let (own, recorded, own_standing, recorded_standing) =
-            fields().map_err(|_: crate::codec::Malformed| Refused::Damaged)?;
-        let own = from_parts(own, own_standing)?.ok_or(Refused::Damaged)?;
-        Ok(Journals {
-            own,
-            recorded: from_parts(recorded, recorded_standing)?,
-            is_removed: reader.u8() == Ok(1),
-        })
+        let own = from_parts(long(body, 0), body[16])?.ok_or(Refused::Damaged)?;
+        Ok(Journals { own, recorded: from_parts(long(body, 8), body[17])?, is_removed: body[18] == 1 })
     }
 }
 
