@@ -108,7 +108,7 @@ impl World {
         if let Err(panic) = ran {
             self.panicked(&panic);
         }
-        let outcome = self.conclude(scene, trace);
+        let outcome = self.stop(scene, trace);
         let is_judged_at_end = held_until_end && outcome.broken.is_some();
         RunOutput { outcome, is_cut, is_judged_at_end, ..RunOutput::default() }
     }

@@ -324,20 +324,9 @@ impl World {
         self.client_output(usize::from(client.0), ClientOutput::Request { to, session, sequence, bytes });
     }
 
-    /// Delivers an operator's command to a node at once; the responses are discarded.
-    pub fn control(&mut self, node: NodeId, bytes: Buffer, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
-        self.command(usize::from(node.0), bytes, scene);
-        self.settle(scene, trace);
-    }
-
     /// The current true time.
     pub fn now(&self) -> Instant {
         Instant::from_nanos(self.now)
-    }
-
-    /// Whether the run is over.
-    pub fn is_over(&self) -> bool {
-        self.over
     }
 
     /// The first violation, if there was one.
@@ -373,25 +362,12 @@ impl World {
     /// Runs the final check and returns the outcome. The world must be reset before it is used again.
     pub fn finish(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
         self.judge(scene);
-        self.conclude(scene, trace)
+        self.stop(scene, trace)
     }
 
     /// Returns the outcome of a run that is cut short here: as [`finish`](Self::finish), but without the final check,
     /// which applies to complete runs only. The world must be reset before it is used again.
     pub fn stop(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
-        self.conclude(scene, trace)
-    }
-
-    pub(crate) fn judge(&mut self, scene: &mut dyn Scene) {
-        if self.broken.is_none()
-            && let Err(violation) = scene.finish(Instant::from_nanos(self.now))
-        {
-            self.violate(violation);
-        }
-        self.over = true;
-    }
-
-    pub(crate) fn conclude(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
         self.over = true;
         let (invariant, what) = match &self.broken {
             Some(broken) => (broken.violation.invariant.as_str(), broken.violation.what.as_str()),
@@ -415,6 +391,15 @@ impl World {
             effects,
             probes: core::mem::take(&mut self.probes),
         }
+    }
+
+    pub(crate) fn judge(&mut self, scene: &mut dyn Scene) {
+        if self.broken.is_none()
+            && let Err(violation) = scene.finish(Instant::from_nanos(self.now))
+        {
+            self.violate(violation);
+        }
+        self.over = true;
     }
 
     /// Ends the run with a violation; only the first one is kept.

@@ -215,11 +215,6 @@ impl Journal {
         &self.metadata
     }
 
-    /// The incarnation of the process that this journal belongs to.
-    pub fn incarnation(&self) -> Incarnation {
-        self.incarnation
-    }
-
     /// The number of the last record appended.
     pub fn position(&self) -> u64 {
         self.appended

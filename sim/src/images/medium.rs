@@ -3,7 +3,6 @@
 use super::hash::{hash, hash_word};
 use super::space::Space;
 use seedfast_core::Range;
-use seedfast_core::nvm::PersistentMemory;
 
 /// Crash model of a device; see the table in the module's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +73,6 @@ pub struct Medium {
     flushed: Vec<u32>,
     /// Units that a failed sync discarded: visible, but neither durable nor in flight.
     forgotten: Vec<u32>,
-    /// Number of times that a fence, sync or persist made a unit durable so far.
-    settled: u64,
 }
 
 impl Medium {
@@ -98,7 +95,6 @@ impl Medium {
             newest: None,
             flushed: Vec::new(),
             forgotten: Vec::new(),
-            settled: 0,
         }
     }
 
@@ -139,7 +135,6 @@ impl Medium {
         self.forgotten.clone_from(&other.forgotten);
         self.counter = other.counter;
         self.newest = other.newest;
-        self.settled = other.settled;
     }
 
     fn forget(&mut self) {
@@ -168,12 +163,6 @@ impl Medium {
     /// Whether everything visible is durable and nothing is in flight.
     pub fn is_settled(&self) -> bool {
         self.pending.is_empty()
-    }
-
-    /// Number of times that a fence, sync or persist made a unit durable so far; used to test that these have an
-    /// effect.
-    pub fn settled(&self) -> u64 {
-        self.settled
     }
 
     fn word(&self, at: u64) -> u64 {
@@ -377,7 +366,6 @@ impl Medium {
         self.durable_hash ^= hash(at as u64, &self.durable[at..at + width]) ^ unit.versions[last].hash;
         self.durable[at..at + width].copy_from_slice(&self.arena[bytes..bytes + width]);
         unit.versions.drain(..=last);
-        self.settled += 1;
     }
 
     /// Removes units without versions from the list.
@@ -420,19 +408,5 @@ impl Medium {
             let in_flight = self.units[index as usize].versions.iter().filter(|version| !version.landed);
             space.unit(index, base, in_flight, &self.arena);
         }
-    }
-}
-
-impl PersistentMemory for Medium {
-    fn store_u64(&mut self, at: u64, value: u64) {
-        self.store(at, value);
-    }
-
-    fn flush(&mut self, range: Range) {
-        Medium::flush(self, range);
-    }
-
-    fn fence(&mut self) {
-        Medium::fence(self);
     }
 }

@@ -10,14 +10,12 @@ use seedfast_core::{Geometry, Incarnation, Instant, Media, Now, OperationId, Ran
 /// Iterates over the events of a trace; ends after the first malformed record.
 #[derive(Clone, Debug)]
 pub struct TraceReader<'a> {
-    bytes: &'a [u8],
     fields: Reader<'a>,
     index: u64,
     failed: bool,
     seed: u64,
     nodes: u8,
     clients: u8,
-    end: u64,
     /// Time, node and incarnation of the last turn, which the following outputs belong to.
     turn: (Instant, Actor, u32),
 }
@@ -32,17 +30,9 @@ impl<'a> TraceReader<'a> {
         if fields.bytes(8)? != MAGIC {
             return Err(Malformed);
         }
-        Ok(TraceReader {
-            seed: fields.u64()?,
-            nodes: fields.u8()?,
-            clients: fields.u8()?,
-            end: fields.u64()?,
-            bytes,
-            fields,
-            index: 0,
-            failed: false,
-            turn: (Instant::ZERO, Actor::World, 0),
-        })
+        let (seed, nodes, clients, _end) = (fields.u64()?, fields.u8()?, fields.u8()?, fields.u64()?);
+        let turn = (Instant::ZERO, Actor::World, 0);
+        Ok(TraceReader { fields, index: 0, failed: false, seed, nodes, clients, turn })
     }
 
     /// The seed of the run.
@@ -58,11 +48,6 @@ impl<'a> TraceReader<'a> {
     /// Number of clients in the run.
     pub fn clients(&self) -> u8 {
         self.clients
-    }
-
-    /// Time at which the schedule ends the run.
-    pub fn end(&self) -> Instant {
-        Instant::from_nanos(self.end)
     }
 
     /// The event whose record contains the byte at `offset`.
@@ -391,7 +376,7 @@ impl<'a> Iterator for TraceReader<'a> {
     type Item = Result<Event<'a>, Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.failed || self.fields.position() == self.bytes.len() {
+        if self.failed || self.fields.remaining() == 0 {
             return None;
         }
         let event = self.event();

@@ -13,7 +13,7 @@ pub use decode::TraceReader;
 pub use event::{
     Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,
 };
-pub use sink::{Compare, File, Memory, NoTrace, TraceSink};
+pub use sink::{Compare, Memory, NoTrace, TraceSink};
 
 /// The first eight bytes of every trace; the last one is the version of the format.
 pub const MAGIC: [u8; 8] = *b"SEEDTRC\x01";

@@ -1,6 +1,5 @@
 //! Destinations for the bytes of a trace, besides its hash.
 
-use std::io::Write;
 use std::ops::ControlFlow;
 
 /// Receives the trace in large pieces, whose boundaries have no meaning.
@@ -36,42 +35,6 @@ impl TraceSink for Memory {
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
         self.0.extend_from_slice(bytes);
         ControlFlow::Continue(())
-    }
-}
-
-/// Writes the trace to a file or any other writer. If that fails, it stops the run and keeps the error.
-pub struct File<W: Write> {
-    to: W,
-    error: Option<std::io::Error>,
-}
-
-impl<W: Write> File<W> {
-    /// Creates a sink that writes to `to`.
-    pub fn new(to: W) -> Self {
-        File { to, error: None }
-    }
-
-    /// Flushes the writer and returns it.
-    ///
-    /// # Errors
-    /// The first error of any write.
-    pub fn finish(mut self) -> std::io::Result<W> {
-        match self.error {
-            Some(error) => Err(error),
-            None => self.to.flush().map(|()| self.to),
-        }
-    }
-}
-
-impl<W: Write> TraceSink for File<W> {
-    fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
-        match self.to.write_all(bytes) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => {
-                self.error.get_or_insert(error);
-                ControlFlow::Break(())
-            }
-        }
     }
 }
 
