@@ -34,6 +34,12 @@ fn rate_of(drift: i64) -> u64 {
     (i128::from(ONE) + drift * i128::from(ONE) / 1_000_000_000) as u64
 }
 
+impl Default for LocalClock {
+    fn default() -> Self {
+        LocalClock::new(Clock::default())
+    }
+}
+
 impl LocalClock {
     pub(crate) fn new(clock: Clock) -> Self {
         LocalClock {

@@ -49,7 +49,8 @@ pub(crate) mod unseen {
     pub(crate) const FREEZE: u8 = 4;
 }
 
-/// One machine.
+/// One machine. It must be [reset](Self::reset) before each run, also the first.
+#[derive(Default)]
 pub(crate) struct Node {
     pub(crate) process: Option<Box<dyn Process>>,
     /// Incarnation of the running process, or of the last one.
@@ -100,43 +101,6 @@ pub(crate) struct Node {
     pub(crate) tear: Option<Tear>,
     /// Whether this incarnation has sent anything.
     pub(crate) has_sent: bool,
-}
-
-impl Default for Node {
-    fn default() -> Self {
-        Node {
-            process: None,
-            incarnation: 0,
-            clock: LocalClock::new(Clock::default()),
-            unseen: 0,
-            timers: Timers::default(),
-            devices: Vec::new(),
-            device_count: 0,
-            disk: Disk::default(),
-            full: 0,
-            hangs: false,
-            in_flight: Vec::new(),
-            kept_down: false,
-            paused: false,
-            busy: false,
-            slow: 0,
-            late: Vec::new(),
-            inbox: VecDeque::new(),
-            stale: None,
-            sampling: false,
-            burst_key: 0,
-            burst_open: false,
-            burst: 0,
-            last_burst_at: u64::MAX,
-            burst_ordinal: 0,
-            close_due: false,
-            harvested: 0,
-            pending_crash: None,
-            incarnation_at_heal: None,
-            tear: None,
-            has_sent: false,
-        }
-    }
 }
 
 impl Node {

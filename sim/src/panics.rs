@@ -16,12 +16,7 @@ thread_local! {
 }
 
 fn message_of(info: &PanicHookInfo<'_>) -> String {
-    let payload = info.payload();
-    let text = match (payload.downcast_ref::<&str>(), payload.downcast_ref::<String>()) {
-        (Some(text), _) => text,
-        (_, Some(text)) => text.as_str(),
-        _ => "(a panic without a message)",
-    };
+    let text = info.payload_as_str().unwrap_or("(a panic without a message)");
     match info.location() {
         // Only the file's name is used, because a path depends on this machine and the message is part of the trace.
         Some(place) => {

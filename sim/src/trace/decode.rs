@@ -124,14 +124,8 @@ impl<'a> TraceReader<'a> {
                 let count = self.fields.u8()?;
                 let mut devices = Vec::new();
                 for _ in 0..count {
-                    let media = match self.fields.u8()? {
-                        0 => Media::Disk,
-                        1 => Media::Nvm,
-                        2 => Media::Memory,
-                        _ => return Err(Malformed),
-                    };
                     devices.push(Geometry {
-                        media,
+                        media: self.one_of([Media::Disk, Media::Nvm, Media::Memory])?,
                         atomic: self.fields.u32()?,
                         alignment: self.fields.u32()?,
                         capacity: self.fields.u64()?,
@@ -148,25 +142,14 @@ impl<'a> TraceReader<'a> {
             tag::END_OF_BURST => TurnCause::EndOfBurst,
             tag::COMPLETED => {
                 let op = self.op()?;
-                let (mut data, mut result) = (None, "done");
-                match self.fields.u8()? {
-                    0 => {}
-                    1 => {
-                        result = "data";
-                        data = Some((self.fields.u32()?, self.fields.u64()?));
-                    }
-                    2 => {
-                        result = match self.fields.u8()? {
-                            0 => "device failed",
-                            1 => "no space",
-                            2 => "medium error",
-                            _ => return Err(Malformed),
-                        }
-                    }
-                    3 => result = "unknown",
-                    4 => result = "volatile",
+                let (result, data) = match self.fields.u8()? {
+                    0 => ("done", None),
+                    1 => ("data", Some((self.fields.u32()?, self.fields.u64()?))),
+                    2 => (self.one_of(["device failed", "no space", "medium error"])?, None),
+                    3 => ("unknown", None),
+                    4 => ("volatile", None),
                     _ => return Err(Malformed),
-                }
+                };
                 TurnCause::Completed { op, result, data }
             }
             tag::REQUEST => TurnCause::Request {
