@@ -274,14 +274,9 @@ mod tests {
     #[test]
     fn no_probability_is_above_one() {
         let above = |field: Field| {
-            assert_eq!(
-                {
-                    let mut s = sound();
-                    *field(&mut s) = ALWAYS;
-                    s.check()
-                },
-                Ok(())
-            );
+            let mut certain = sound();
+            *field(&mut certain) = ALWAYS;
+            assert_eq!(certain.check(), Ok(()));
             wrong(|schedule| *field(schedule) = ALWAYS + 1)
         };
         let fields: [(&str, Field); 13] = [

@@ -296,56 +296,33 @@ impl SnapshotReader {
 mod tests {
     use super::super::sessions::Admission;
     use super::*;
+    use crate::machine::{Buffered, StateMachine};
     use proptest::prelude::*;
 
     /// A minimal state machine: the list of its commands.
     #[derive(Clone, Default)]
-    struct Tape {
-        commands: Vec<u8>,
-        frozen: Vec<u8>,
-        coming: Option<Vec<u8>>,
-    }
+    struct Tape(Vec<u8>);
 
-    impl ChunkedMachine for Tape {
+    impl StateMachine for Tape {
         fn apply(&mut self, _: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-            self.commands.extend_from_slice(command);
+            self.0.extend_from_slice(command);
             reply.extend_from_slice(command);
         }
         fn query(&self, _: &[u8], _: &mut Vec<u8>) {}
+        fn snapshot(&self, bytes: &mut Vec<u8>) {
+            bytes.block(&self.0);
+        }
+        fn restore(bytes: &[u8]) -> Result<Self, Malformed> {
+            let mut fields = Reader::new(bytes);
+            let commands = fields.block()?.to_vec();
+            fields.end().map(|()| Tape(commands))
+        }
         fn digest(&self) -> u64 {
-            xxhash_rust::xxh3::xxh3_64(&self.commands)
-        }
-        fn freeze(&mut self) {
-            self.frozen.clear();
-            self.frozen.block(&self.commands);
-        }
-        fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
-            bytes.extend(self.frozen.drain(..most.min(self.frozen.len())));
-            if self.frozen.is_empty() { Chunk::Last } else { Chunk::More }
-        }
-        fn thaw(&mut self) {
-            self.frozen.clear();
-        }
-        fn restore_begin(&mut self) {
-            self.coming = Some(Vec::new());
-        }
-        fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
-            self.coming.as_mut().ok_or(Malformed)?.extend_from_slice(bytes);
-            Ok(())
-        }
-        fn restore_check(&self) -> Result<(), Malformed> {
-            let mut fields = Reader::new(self.coming.as_deref().ok_or(Malformed)?);
-            fields.block()?;
-            fields.end()
-        }
-        fn restore_end(&mut self) -> Result<(), Malformed> {
-            self.restore_check()?;
-            self.commands = self.coming.take().ok_or(Malformed)?.split_off(4);
-            Ok(())
+            xxhash_rust::xxh3::xxh3_64(&self.0)
         }
     }
 
-    fn apply(machine: &mut Tape, sessions: &mut Sessions, slot: u64, command: u8) {
+    fn apply(machine: &mut Buffered<Tape>, sessions: &mut Sessions, slot: u64, command: u8) {
         if command.is_multiple_of(5) {
             sessions.open(Slot(slot));
             return;
@@ -359,7 +336,7 @@ mod tests {
     }
 
     fn written(
-        machine: &mut Tape,
+        machine: &mut Buffered<Tape>,
         sessions: &mut Sessions,
         head: SnapshotHeader,
         most: usize,
@@ -384,7 +361,7 @@ mod tests {
             (most, size) in (1usize..200, 1usize..200),
             (at, cut) in (any::<prop::sample::Index>(), any::<bool>()),
         ) {
-            let (mut machine, mut sessions) = (Tape::default(), Sessions::new(8, 4, 1 << 10));
+            let (mut machine, mut sessions) = (Buffered::new(Tape::default()), Sessions::new(8, 4, 1 << 10));
             for (slot, command) in before.iter().enumerate() {
                 apply(&mut machine, &mut sessions, slot as u64 + 1, *command);
             }
@@ -395,7 +372,7 @@ mod tests {
                 GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into() };
             let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
             let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings };
-            let (bytes, name) = written(&mut machine.clone(), &mut sessions, head.clone(), most);
+            let (bytes, name) = written(&mut Buffered::new(machine.get().clone()), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, xxhash_rust::xxh3::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));
 
@@ -414,7 +391,7 @@ mod tests {
             }
             prop_assert_eq!(&again, &bytes);
 
-            let (mut copy, mut table) = (Tape::default(), Sessions::new(8, 4, 1 << 10));
+            let (mut copy, mut table) = (Buffered::new(Tape::default()), Sessions::new(8, 4, 1 << 10));
             let mut reading = SnapshotReader::begin(ClusterId(0), &mut copy, &table);
             for chunk in bytes.chunks(size) {
                 prop_assert_eq!(reading.check(&copy), Err(Malformed));

@@ -186,26 +186,17 @@ fn a_small_space_contains_exactly_the_images_of_its_model() {
 
 #[test]
 fn images_that_the_model_excludes_are_not_generated() {
-    let mut medium = Medium::new(CrashModel::Relaxed8, SMALL);
     let ops =
         [Op::Store(0, 1), Op::Flush(0, 64), Op::Store(8, 2), Op::Fence, Op::Store(0, 3), Op::Flush(0, 64)];
-    ops.iter().for_each(|op| apply(&mut medium, op));
-    let word = |image: &Vec<u8>, at: usize| image[at];
-    let found: BTreeSet<(u8, u8)> = images(&medium, ImageSelection::All, 0)
-        .1
-        .iter()
-        .map(|image| (word(image, 0), word(image, 8)))
-        .collect();
+    let found = |model| -> BTreeSet<(u8, u8)> {
+        let mut medium = Medium::new(model, SMALL);
+        ops.iter().for_each(|op| apply(&mut medium, op));
+        images(&medium, ImageSelection::All, 0).1.iter().map(|image| (image[0], image[8])).collect()
+    };
     // The first word is fenced at 1 and flushed, unfenced, at 3; the second was flushed by the last flush only.
-    assert_eq!(found, BTreeSet::from([(1, 0), (1, 2), (3, 0), (3, 2)]));
-    let mut medium = Medium::new(CrashModel::Px86, SMALL);
-    ops.iter().for_each(|op| apply(&mut medium, op));
-    let found: BTreeSet<(u8, u8)> = images(&medium, ImageSelection::All, 0)
-        .1
-        .iter()
-        .map(|image| (word(image, 0), word(image, 8)))
-        .collect();
-    assert_eq!(found, BTreeSet::from([(1, 0), (1, 2), (3, 2)]), "a line keeps its stores in order");
+    assert_eq!(found(CrashModel::Relaxed8), BTreeSet::from([(1, 0), (1, 2), (3, 0), (3, 2)]));
+    let in_order = BTreeSet::from([(1, 0), (1, 2), (3, 2)]);
+    assert_eq!(found(CrashModel::Px86), in_order, "a line keeps its stores in order");
 }
 
 #[test]
