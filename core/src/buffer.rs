@@ -6,7 +6,8 @@
 //! allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one needs no storage.
 //!
 //! A process runs on one thread, so the count is not atomic, which would cost a simulation a tenth of its time. The
-//! cargo feature `send` makes it atomic, for a host that moves buffers or a replica between threads.
+//! cargo feature `send` makes it atomic, for a host that moves buffers or a replica between threads. Each mutable
+//! dereference of a [`BufferMut`] then takes an atomic operation too, so an encoder should borrow its vector once.
 
 #[cfg(not(feature = "send"))]
 use alloc::rc::Rc as Counted;
@@ -130,6 +131,12 @@ impl BufferMut {
         let length = u32::try_from(self.len()).expect("a buffer holds less than 4 GiB");
         Buffer { storage: Some(self.0), span: length.into() }
     }
+
+    #[inline]
+    fn emptied(mut self) -> Self {
+        self.clear();
+        self
+    }
 }
 
 /// Empties the buffer for writing if it is the only handle of some storage; otherwise returns it as the error.
@@ -139,11 +146,7 @@ impl TryFrom<Buffer> for BufferMut {
     #[inline]
     fn try_from(buffer: Buffer) -> Result<Self, Buffer> {
         match buffer.storage {
-            Some(storage) if Counted::strong_count(&storage) == 1 => {
-                let mut spare = BufferMut(storage);
-                spare.clear();
-                Ok(spare)
-            }
+            Some(storage) if Counted::strong_count(&storage) == 1 => Ok(BufferMut(storage).emptied()),
             _ => Err(buffer),
         }
     }
@@ -212,15 +215,14 @@ impl Pool {
         }
     }
 
-    fn keep(&mut self, mut spare: BufferMut) {
+    fn keep(&mut self, spare: BufferMut) {
         let capacity = spare.capacity();
         if (1..=LARGEST_KEPT).contains(&capacity)
             && self.free.len() < self.most
             && self.capacity <= MOST_KEPT - capacity
         {
-            spare.clear();
             self.capacity += capacity;
-            self.free.push(spare);
+            self.free.push(spare.emptied());
         }
     }
 }

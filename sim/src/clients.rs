@@ -164,7 +164,7 @@ impl World {
         match self.stream_at(from, to, connection, length) {
             Ok(at) => {
                 self.trace.fate(fate::ON_ITS_WAY, at, 0);
-                self.queue.push(at, QueuedEvent::Stream { id, connection, cargo: cargo.into() });
+                self.queue.push(at, QueuedEvent::Stream { id, connection, cargo });
             }
             Err(stopped) => {
                 self.trace.fate(stopped, 0, 0);
@@ -222,7 +222,7 @@ impl World {
         known.node_open = false;
         let (from, to) = (usize::from(known.node), self.node_count + usize::from(known.client));
         if let Ok(at) = self.stream_at(from, to, connection, 0) {
-            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, cargo: Cargo::Broken.into() });
+            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, cargo: Cargo::Broken });
         }
     }
 
@@ -258,7 +258,7 @@ impl World {
             if self.links[index].clogged {
                 self.effects.count(Effect::Clogged);
                 self.trace.stopped(self.now, id, stop::CLOGGED);
-                self.held.push((index, QueuedEvent::Stream { id, connection, cargo: cargo.into() }));
+                self.held.push((index, QueuedEvent::Stream { id, connection, cargo }));
                 return;
             }
         }

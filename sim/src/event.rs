@@ -48,35 +48,13 @@ pub(crate) enum Cargo {
 #[repr(u8)]
 pub(crate) enum QueuedEvent {
     Deliver(MessageInTransit),
-    Stream {
-        id: u64,
-        connection: u64,
-        /// Boxed, because it is the largest payload and a rare one.
-        cargo: Box<Cargo>,
-    },
-    Timer {
-        endpoint: u8,
-        slot: u16,
-        incarnation: u32,
-    },
-    BurstEnd {
-        node: u8,
-        burst: u32,
-    },
-    SlowTurnEnd {
-        node: u8,
-        incarnation: u32,
-    },
-    Storage {
-        submission: u32,
-        generation: u32,
-        milestone: Milestone,
-    },
+    Stream { id: u64, connection: u64, cargo: Cargo },
+    Timer { endpoint: u8, slot: u16, incarnation: u32 },
+    BurstEnd { node: u8, burst: u32 },
+    SlowTurnEnd { node: u8, incarnation: u32 },
+    Storage { submission: u32, generation: u32, milestone: Milestone },
     Remote(RemoteEvent),
-    Restart {
-        node: u8,
-        incarnation: u32,
-    },
+    Restart { node: u8, incarnation: u32 },
     Fault(u32),
     FaultEnd(u32),
 }

@@ -86,7 +86,7 @@ pub(crate) struct Submission {
     /// On NVM, the progress of the lowering.
     lowering: Lowering,
     /// On NVM, the write whose words are being stored.
-    open: Option<Box<execute::OpenWrite>>,
+    open: Option<execute::OpenWrite>,
     /// On NVM, whether one of its fences has taken effect.
     fenced: bool,
 }

@@ -84,7 +84,7 @@ impl World {
             | flag(delivery.held_back, fate::HELD_BACK)
             | flag(delivery.corrupt, fate::CORRUPT)
             | flag(delivery.copy != NEVER, fate::DOUBLED)
-            | flag(delivery.corrupt_copy, fate::COPY_CORRUPT);
+            | flag(delivery.copy != NEVER && delivery.corrupt_copy, fate::COPY_CORRUPT);
         self.trace.fate(encoded, delivery.at, delivery.copy);
         let mut queue = |at: u64, is_copy: bool, is_corrupt: bool| {
             let frame = if is_corrupt {

@@ -278,7 +278,7 @@ impl World {
             }
             QueuedEvent::BurstEnd { node, burst } => self.burst_end(usize::from(node), burst, scene),
             QueuedEvent::Stream { id, connection, cargo } => {
-                self.stream_arrives(id, connection, *cargo, scene)
+                self.stream_arrives(id, connection, cargo, scene)
             }
             QueuedEvent::Storage { submission, generation, milestone } => {
                 self.storage_event(submission, generation, milestone, scene);

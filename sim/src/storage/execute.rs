@@ -243,7 +243,7 @@ impl World {
         let suspect = self.suspect(s, step as u16, range);
         let words = (range.length / WORD) as u32;
         let write = self.nodes[n].devices[d].open_write(op, step as u16, range.at, words, fenced);
-        self.submissions[s].open = Some(Box::new(OpenWrite { step, write, range, suspect }));
+        self.submissions[s].open = Some(OpenWrite { step, write, range, suspect });
     }
 
     /// Closes the open write, if there is one; no more of its words are stored.

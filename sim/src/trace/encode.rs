@@ -13,8 +13,8 @@ use seedfast_core::{
 use std::ops::ControlFlow;
 use twox_hash::XxHash3_128;
 
-/// The buffer is hashed and handed to the sink when it holds this much. More would not stay in the first cache.
-const FLUSH: usize = 8 << 10;
+/// The buffer is hashed and handed to the sink when it holds this much.
+const FLUSH: usize = 64 << 10;
 
 /// What is recorded of an input besides the input itself.
 #[derive(Clone, Copy, Debug, Default)]
@@ -73,9 +73,10 @@ impl Trace {
     /// Hashes the buffered bytes and passes them to the sink.
     #[cold]
     pub(crate) fn flush(&mut self, sink: &mut dyn TraceSink) -> ControlFlow<()> {
+        // The sink comes first. That of a simulated program loads the statics of the simulator, which the hasher reads.
+        let flow = sink.write(&self.buffer);
         self.hasher.write(&self.buffer);
         self.flushed += self.buffer.len() as u64;
-        let flow = sink.write(&self.buffer);
         self.buffer.clear();
         flow
     }
