@@ -95,8 +95,9 @@ async fn a_dropped_listener_refuses_connections<R: Runtime>(runtime: R, site: Si
     read_to_end(&mut stream, 8).await.map(drop)
 }
 
-/// The number of streams that the server drops as soon as it has accepted them, which races with the handshake.
-const DROPPED_AT_ONCE: usize = 20;
+/// The number of streams that the server drops as soon as it has accepted them, which races with the handshake. It
+/// aborts every second one first.
+const DROPPED_AT_ONCE: usize = 40;
 
 async fn a_dropped_stream_ends_or_breaks_at_the_other_end_server<R: Runtime>(
     runtime: R,
@@ -104,9 +105,12 @@ async fn a_dropped_stream_ends_or_breaks_at_the_other_end_server<R: Runtime>(
 ) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     // The first stream is dropped while bytes are in flight to it, the others while they are idle.
-    for expected in [1].into_iter().chain([0; DROPPED_AT_ONCE]) {
+    for (number, expected) in [1].into_iter().chain([0; DROPPED_AT_ONCE]).enumerate() {
         let mut stream = accepted(&mut listener).await?;
         read_exact(&mut stream, expected).await?;
+        if number % 2 == 1 {
+            stream.abort();
+        }
         drop(stream);
     }
     // Wait until the other end has observed them all.

@@ -43,6 +43,8 @@ struct RdmaConnection {
     unread: VecDeque<(usize, Range<usize>)>,
     unsent: VecDeque<u8>,
     is_closed: bool,
+    /// Whether the connection is to be broken as soon as its handshake is complete.
+    is_aborted: bool,
     /// Whether written bytes were discarded.
     has_lost: bool,
     /// When the handle was dropped.
@@ -79,6 +81,9 @@ impl RdmaConnection {
 
     /// Posts every message that flow control allows.
     fn send(&mut self) {
+        if self.is_aborted && self.phase == RdmaPhase::Established {
+            return self.end(io::ErrorKind::ConnectionAborted);
+        }
         while self.phase == RdmaPhase::Established
             && let Some(message) = self.flow.next(!self.unsent.is_empty(), self.is_closed)
         {
@@ -207,6 +212,7 @@ impl RdmaStream {
             unread: VecDeque::new(),
             unsent: VecDeque::new(),
             is_closed: false,
+            is_aborted: false,
             has_lost: false,
             dropped: None,
             wakers: Default::default(),
@@ -290,7 +296,13 @@ impl Stream for RdmaStream {
     }
 
     fn abort(&mut self) {
-        self.0.borrow_mut().end(io::ErrorKind::ConnectionAborted);
+        let connection = &mut *self.0.borrow_mut();
+        // The other end is not always notified of an end in the middle of the handshake, and would wait for ever.
+        if connection.phase == RdmaPhase::Opening && !connection.is_requester {
+            connection.is_aborted = true;
+        } else {
+            connection.end(io::ErrorKind::ConnectionAborted);
+        }
     }
 
     fn ends(&self) -> Option<Ends> {
