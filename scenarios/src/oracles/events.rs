@@ -4,7 +4,7 @@
 use super::step::{Commands, Votes};
 use super::{By, ProtocolStep};
 use seedfast_core::paxos::Ballot;
-use seedfast_core::paxos::observe::{CommandSeen, MembersSeen};
+use seedfast_core::paxos::observe::{CommandSeen, MembersSeen, VoteSeen};
 use seedfast_core::{GroupId, Incarnation, Instant, NodeId, PeerSet, SessionId};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -56,99 +56,60 @@ impl Events {
 
     /// Appends a step.
     pub fn step(&mut self, by: By, step: &ProtocolStep<'_>) {
-        match *step {
-            ProtocolStep::Prepare { ballot, from } => {
-                self.line(by, "prepare", format_args!("\"b\":{},\"s\":{from}", ballot.0));
-            }
+        let (name, fields) = match *step {
+            ProtocolStep::Prepare { ballot, from } => ("prepare", format!(r#""b":{},"s":{from}"#, ballot.0)),
             ProtocolStep::Promise { ballot, from, votes } => {
                 let (acc, volatile) = (accepted(votes), volatile(votes, ballot));
-                let fields =
-                    format_args!("\"b\":{},\"s\":{from},\"acc\":{acc},\"volatile\":{volatile}", ballot.0);
-                self.line(by, "promise", fields);
+                ("promise", format!(r#""b":{},"s":{from},"acc":{acc},"volatile":{volatile}"#, ballot.0))
             }
             ProtocolStep::Propose { ballot, slot, value, quorum, commands } => {
-                let commands = self.names.of(commands);
-                self.line(
-                    by,
-                    "propose",
-                    format_args!(
-                        "\"b\":{},\"s\":{slot},\"v\":\"{:016x}\",\"q\":{},\"c\":{commands}",
-                        ballot.0,
-                        value.0,
-                        nodes(quorum),
-                    ),
-                );
+                let (vote, commands) =
+                    (vote_fields(VoteSeen { slot, ballot, value }), self.names.of(commands));
+                ("propose", format!(r#"{vote},"q":{},"c":{commands}"#, nodes(quorum)))
             }
-            ProtocolStep::Accept { vote } => self.line(
-                by,
-                "accept",
-                format_args!("\"b\":{},\"s\":{},\"v\":\"{:016x}\"", vote.ballot.0, vote.slot, vote.value.0),
-            ),
-            ProtocolStep::RemoteVote { voter, vote, .. } => self.line(
-                by,
-                "remote-vote",
-                format_args!(
-                    "\"b\":{},\"s\":{},\"v\":\"{:016x}\",\"of\":{}",
-                    vote.ballot.0, vote.slot, vote.value.0, voter.0
-                ),
-            ),
+            ProtocolStep::Accept { vote } => ("accept", vote_fields(vote)),
+            ProtocolStep::RemoteVote { voter, vote, .. } => {
+                ("remote-vote", format!(r#"{},"of":{}"#, vote_fields(vote), voter.0))
+            }
             ProtocolStep::Decide { slot, value } => {
-                self.line(by, "decide", format_args!("\"s\":{slot},\"v\":\"{:016x}\"", value.0));
+                ("decide", format!(r#""s":{slot},"v":"{:016x}""#, value.0))
             }
-            ProtocolStep::Leader { ballot } => self.line(by, "leader", format_args!("\"b\":{}", ballot.0)),
-            ProtocolStep::StepDown { ballot } => {
-                self.line(by, "step-down", format_args!("\"b\":{}", ballot.0))
-            }
+            ProtocolStep::Leader { ballot } => ("leader", format!(r#""b":{}"#, ballot.0)),
+            ProtocolStep::StepDown { ballot } => ("step-down", format!(r#""b":{}"#, ballot.0)),
             ProtocolStep::Restart { promised, first, votes } => {
-                let acc = accepted(votes);
-                self.line(by, "restart", format_args!("\"b\":{},\"s\":{first},\"acc\":{acc}", promised.0));
+                ("restart", format!(r#""b":{},"s":{first},"acc":{}"#, promised.0, accepted(votes)))
             }
             ProtocolStep::Apply { slot, value, time, digest, executed } => {
-                let commands = self.names.of(executed);
-                self.line(
-                    by,
-                    "apply",
-                    format_args!(
-                        "\"s\":{slot},\"v\":\"{:016x}\",\"w\":\"{}\",\"d\":\"{digest:016x}\",\"c\":{commands}",
-                        value.0, time.0,
-                    ),
-                );
+                let (value, time, commands) = (value.0, time.0, self.names.of(executed));
+                let state = format!(r#""w":"{time}","d":"{digest:016x}""#);
+                ("apply", format!(r#""s":{slot},"v":"{value:016x}",{state},"c":{commands}"#))
             }
             ProtocolStep::Ask { index, ballot, round } => {
-                self.line(by, "ask", format_args!("\"b\":{},\"s\":{index},\"r\":{round}", ballot.0));
+                ("ask", format!(r#""b":{},"s":{index},"r":{round}"#, ballot.0))
             }
             ProtocolStep::Read { index, ballot, round, quorum } => {
-                let quorum = nodes(quorum);
-                let fields = format_args!("\"b\":{},\"s\":{index},\"r\":{round},\"q\":{quorum}", ballot.0);
-                self.line(by, "read", fields);
+                ("read", format!(r#""b":{},"s":{index},"r":{round},"q":{}"#, ballot.0, nodes(quorum)))
             }
-            ProtocolStep::Refused { from, why } => {
-                self.line(by, "refused", format_args!("\"from\":{},\"why\":{why}", from.0));
-            }
+            ProtocolStep::Refused { from, why } => ("refused", format!(r#""from":{},"why":{why}"#, from.0)),
             ProtocolStep::Halt { cause, why } => {
-                self.line(by, "halt", format_args!("\"cause\":{},\"why\":\"{}\"", cause as u8, escaped(why)));
+                ("halt", format!(r#""cause":{},"why":"{}""#, cause as u8, escaped(why)))
             }
             ProtocolStep::Snapshot { slot, digest } => {
-                self.line(by, "snapshot", format_args!("\"s\":{slot},\"d\":\"{digest:016x}\""));
+                ("snapshot", format!(r#""s":{slot},"d":"{digest:016x}""#))
             }
             ProtocolStep::Install { slot, digest } => {
-                self.line(by, "install", format_args!("\"s\":{slot},\"d\":\"{digest:016x}\""));
+                ("install", format!(r#""s":{slot},"d":"{digest:016x}""#))
             }
-            ProtocolStep::Trim { below } => self.line(by, "trim", format_args!("\"s\":{below}")),
-            ProtocolStep::Amnesiac => self.bare(by, "amnesiac"),
+            ProtocolStep::Trim { below } => ("trim", format!(r#""s":{below}"#)),
+            ProtocolStep::Amnesiac => return self.bare(by, "amnesiac"),
             ProtocolStep::StopSign { value, next } => {
-                self.line(
-                    by,
-                    "stop-sign",
-                    format_args!("\"v\":\"{:016x}\",{}", value.0, configuration(next)),
-                );
+                ("stop-sign", format!(r#""v":"{:016x}",{}"#, value.0, configuration(next)))
             }
-            ProtocolStep::Configure { members } => {
-                self.line(by, "configure", format_args!("{}", configuration(members)))
-            }
+            ProtocolStep::Configure { members } => ("configure", configuration(members)),
             // These steps refer to journal records, which no other event does.
-            ProtocolStep::Durable { .. } | ProtocolStep::RegionClosed { .. } => {}
-        }
+            ProtocolStep::Durable { .. } | ProtocolStep::RegionClosed { .. } => return,
+        };
+        self.line(by, name, &fields);
     }
 
     /// Appends the start or the crash of a node.
@@ -174,7 +135,7 @@ impl Events {
         );
     }
 
-    fn line(&mut self, by: By, name: &str, fields: std::fmt::Arguments<'_>) {
+    fn line(&mut self, by: By, name: &str, fields: &str) {
         if self.full {
             return;
         }
@@ -186,6 +147,10 @@ impl Events {
         self.open(name, by);
         let _ = writeln!(self.lines, ",{fields}}}");
     }
+}
+
+fn vote_fields(VoteSeen { slot, ballot, value }: VoteSeen) -> String {
+    format!(r#""b":{},"s":{slot},"v":"{:016x}""#, ballot.0, value.0)
 }
 
 fn configuration(MembersSeen { epoch, first, voters, all }: MembersSeen) -> String {
@@ -268,7 +233,6 @@ mod tests {
 {"e":"read","t":0,"g":1,"n":0,"i":1,"b":256,"s":4,"r":2,"q":[0,1]}
 {"e":"halt","t":0,"g":1,"n":1,"i":1,"cause":1,"why":"a \"bad\" disk"}
 "#;
-        let expected = expected.replace("a \"bad\" disk", "a \\\"bad\\\" disk");
         assert_eq!(events.lines(), expected);
     }
 }
