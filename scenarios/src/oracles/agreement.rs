@@ -53,12 +53,9 @@ mod tests {
 
     #[test]
     fn two_values_at_one_slot_are_caught_whether_decided_or_applied() {
-        assert_breaks(&mut Agreement::default(), "I1", &[at(0).decide(3, 7), at(1).decide(3, 8)]);
-        assert_breaks(&mut Agreement::default(), "I1", &[at(0).decide(3, 7), at(1).apply(3, 8, 1, &[])]);
-        assert_breaks(
-            &mut Agreement::default(),
-            "I1",
-            &[at(0).decide(3, 7), at(0).incarnation(2).decide(3, 8)],
-        );
+        let breaks = |story: &[Observed]| assert_breaks(&mut Agreement::default(), "I1", story);
+        breaks(&[at(0).decide(3, 7), at(1).decide(3, 8)]);
+        breaks(&[at(0).decide(3, 7), at(1).apply(3, 8, 1, &[])]);
+        breaks(&[at(0).decide(3, 7), at(0).incarnation(2).decide(3, 8)]);
     }
 }

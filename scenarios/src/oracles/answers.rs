@@ -120,15 +120,12 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
+    use super::super::testing::second;
     use super::*;
     use seedfast_core::{Buffer, ConnectionId};
 
     const CLIENT: ClientId = ClientId(2);
     const NODE: NodeId = NodeId(1);
-
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
 
     fn healed() -> Answers {
         let mut answers = Answers::new(Duration::from_secs(6), 50);

@@ -76,10 +76,6 @@ mod tests {
 
     const BOUND: Duration = Duration::from_secs(6);
 
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
-
     fn leads() -> Handover {
         let mut handover = Handover::new(3, BOUND);
         let story = [

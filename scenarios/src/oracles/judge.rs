@@ -107,13 +107,7 @@ impl Judge {
                 self.validity.see(by, step)?;
                 self.acknowledged.see(by, step)?;
             }
-            ProtocolStep::Accept { .. } => {
-                self.amnesia.see(by, step)?;
-                self.durability.see(by, step)?;
-                self.one_value.see(by, step)?;
-                self.configurations.see(by, step)?;
-            }
-            ProtocolStep::Restart { .. } => {
+            ProtocolStep::Accept { .. } | ProtocolStep::Restart { .. } => {
                 self.amnesia.see(by, step)?;
                 self.durability.see(by, step)?;
                 self.one_value.see(by, step)?;
@@ -136,9 +130,7 @@ impl Judge {
                 self.durability.see(by, step)?;
                 self.configurations.see(by, step)?;
             }
-            ProtocolStep::Decide { .. } => {
-                self.decided(by, step)?;
-            }
+            ProtocolStep::Decide { .. } => self.decided(by, step)?,
             ProtocolStep::Apply { .. } => {
                 self.decided(by, step)?;
                 self.durability.see(by, step)?;
@@ -388,25 +380,16 @@ mod tests {
         ];
         for (invariant, ending) in cases {
             let mut judge = judge();
-            let mut story = round_of_paxos();
-            story.extend(ending);
-            let (index, violation) =
-                feed(&story, |by, step| judge.see(by, step)).expect_err("the story breaks an invariant");
-            assert_eq!(
-                (index, violation.invariant.as_str()),
-                (story.len() - 1, invariant),
-                "{}",
-                violation.what
-            );
+            assert_last_breaks(invariant, &[round_of_paxos(), ending].concat(), |by, step| {
+                judge.see(by, step)
+            });
         }
         let mut judge = judge();
         assert_eq!(judge.acknowledge(command(9, 9)).unwrap_err().invariant, "I12");
         judge.healed(Instant::ZERO);
         let late = [at(0).after_millis(9_000).leader(b(1, 0))];
-        let (_, violation) = feed(&late, |by, step| judge.see(by, step)).unwrap_err();
-        assert_eq!(violation.invariant, "I19");
+        assert_last_breaks("I19", &late, |by, step| judge.see(by, step));
         judge.lifecycle(NodeId(0), Incarnation(2), true);
-        let (_, violation) = feed(&[at(0).halt("why")], |by, step| judge.see(by, step)).unwrap_err();
-        assert_eq!(violation.invariant, "I19");
+        assert_last_breaks("I19", &[at(0).halt("why")], |by, step| judge.see(by, step));
     }
 }

@@ -100,14 +100,7 @@ impl Oracle for Lag {
 mod tests {
     use super::super::testing::*;
     use super::*;
-    use seedfast_core::{Duration, NodeId};
-
-    const DEADLINES: Deadlines =
-        Deadlines { election: Duration::from_secs(6), command: Duration::from_millis(10), refused: 50 };
-
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
+    use seedfast_core::NodeId;
 
     /// Two nodes: the first has applied slots 5 and 6, decided at seconds 1 and 2; the other has applied only slot 5.
     fn behind() -> (Lag, StablePrefix) {

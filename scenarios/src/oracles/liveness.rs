@@ -290,10 +290,6 @@ mod tests {
 
     const BOUND: Duration = Duration::from_secs(7);
 
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
-
     struct Group {
         oracle: Liveness,
         applied: StablePrefix,
@@ -311,7 +307,22 @@ mod tests {
         Group { oracle, applied, amnesia: Amnesia::new(nodes.into()) }
     }
 
+    /// A group of three like [`healed`], in which a fault destroyed the durable state of node 0.
+    fn struck() -> Group {
+        let mut group = healed(3);
+        group.amnesia.struck(NodeId(0));
+        group
+    }
+
+    fn is_caught(verdict: Verdict) -> bool {
+        verdict.is_err_and(|violation| violation.invariant == "I19")
+    }
+
     impl Group {
+        fn converged(&self) -> bool {
+            self.oracle.converged(&self.applied, &self.amnesia)
+        }
+
         fn apply(&mut self, nodes: &[u8], slot: u64) {
             let story: Vec<Observed> = nodes.iter().map(|&node| at(node).apply(slot, 7, 1, &[])).collect();
             assert_holds(&mut self.applied, &story);
@@ -340,7 +351,7 @@ mod tests {
         assert_eq!(group.oracle.look(second(11), None, &group.applied, &group.amnesia), Ok(()));
         group.apply(&[0, 1], 3);
         assert_eq!(group.look(12), Ok(()));
-        assert!(group.oracle.is_satisfied() && group.oracle.converged(&group.applied, &group.amnesia));
+        assert!(group.oracle.is_satisfied() && group.converged());
         group.oracle.quiet(second(12));
         assert_eq!(group.finish(60), Ok(()));
     }
@@ -350,7 +361,7 @@ mod tests {
         let mut group = healed(2);
         group.apply(&[0], 3);
         assert_eq!(group.look(17), Ok(()));
-        assert_eq!(group.look(18).unwrap_err().invariant, "I19");
+        assert!(is_caught(group.look(18)));
 
         let mut group = healed(2);
         group.apply(&[0, 1], 3);
@@ -359,7 +370,7 @@ mod tests {
         assert!(group.look(18).unwrap_err().what.contains("n1 is down"));
 
         for cause in [HaltCause::Device, HaltCause::Foreign, HaltCause::Full, HaltCause::Lost] {
-            assert_eq!(healed(3).halt(0, cause).unwrap_err().invariant, "I19");
+            assert!(is_caught(healed(3).halt(0, cause)));
         }
     }
 
@@ -377,61 +388,44 @@ mod tests {
             assert_eq!(group.halt(0, cause), Ok(()));
             group.oracle.lifecycle(NodeId(0), false);
             group.oracle.lifecycle(NodeId(0), true);
-            assert_eq!(group.halt(0, cause).unwrap_err().invariant, "I19");
+            assert!(is_caught(group.halt(0, cause)));
         }
         // An operation on a device may take long to fail. A device that is full reports it soon after the faults, or
         // not at all.
         assert_eq!(began_before().halt_at(60, 0, HaltCause::Device), Ok(()));
-        assert_eq!(began_before().halt_at(60, 0, HaltCause::Full).unwrap_err().invariant, "I19");
+        assert!(is_caught(began_before().halt_at(60, 0, HaltCause::Full)));
         for cause in [HaltCause::Lost, HaltCause::Foreign] {
-            assert_eq!(
-                began_before().halt(0, cause).unwrap_err().invariant,
-                "I19",
-                "no fault had damaged the device"
-            );
+            assert!(is_caught(began_before().halt(0, cause)), "no fault had damaged the device");
         }
     }
 
     #[test]
     fn a_replica_that_refuses_a_destroyed_device_is_excused_while_a_quorum_is_left() {
-        let mut group = healed(3);
-        group.amnesia.struck(NodeId(0));
+        let mut group = struck();
         assert_eq!(group.halt(0, HaltCause::Lost), Ok(()));
         group.oracle.lifecycle(NodeId(0), false);
         group.apply(&[1, 2], 3);
         assert_eq!(group.look(18), Ok(()));
-        assert!(group.oracle.converged(&group.applied, &group.amnesia));
+        assert!(group.converged());
         // If the node starts again and does not refuse, it has to catch up.
         group.oracle.lifecycle(NodeId(0), true);
-        assert!(!group.oracle.converged(&group.applied, &group.amnesia));
+        assert!(!group.converged());
 
-        let mut group = healed(3);
-        group.amnesia.struck(NodeId(0));
-        assert_eq!(
-            group.halt(0, HaltCause::Full).unwrap_err().invariant,
-            "I19",
-            "another cause excuses nothing"
-        );
+        let mut group = struck();
+        assert!(is_caught(group.halt(0, HaltCause::Full)), "another cause excuses nothing");
         for cause in [HaltCause::Device, HaltCause::Foreign] {
-            assert_eq!(
-                healed(3).halt(0, cause).unwrap_err().invariant,
-                "I19",
-                "no fault had damaged the device"
-            );
-            let mut group = healed(3);
-            group.amnesia.struck(NodeId(0));
-            assert_eq!(group.halt(0, cause), Ok(()), "it cannot be read, or is the wrong one");
+            assert!(is_caught(healed(3).halt(0, cause)), "no fault had damaged the device");
+            assert_eq!(struck().halt(0, cause), Ok(()), "it cannot be read, or is the wrong one");
         }
         group.amnesia.struck(NodeId(1));
         assert_eq!(group.halt(0, HaltCause::Lost), Ok(()));
-        assert_eq!(group.halt(1, HaltCause::Lost).unwrap_err().invariant, "I19", "no quorum is left");
+        assert!(is_caught(group.halt(1, HaltCause::Lost)), "no quorum is left");
     }
 
     #[test]
     fn a_node_that_lost_its_state_must_catch_up_and_is_no_voter() {
         let amnesiac = || {
-            let mut group = healed(3);
-            group.amnesia.struck(NodeId(0));
+            let mut group = struck();
             assert_holds(&mut group.amnesia, &[at(0).amnesiac()]);
             group
         };
@@ -440,11 +434,7 @@ mod tests {
         assert!(group.look(18).unwrap_err().what.contains("n0"));
         let mut group = amnesiac();
         group.amnesia.struck(NodeId(1));
-        assert_eq!(
-            group.halt(1, HaltCause::Lost).unwrap_err().invariant,
-            "I19",
-            "one voter is no quorum of three"
-        );
+        assert!(is_caught(group.halt(1, HaltCause::Lost)), "one voter is no quorum of three");
     }
 
     #[test]
@@ -467,12 +457,9 @@ mod tests {
         assert!(group.look(19).unwrap_err().what.contains("n2"));
         group.apply(&[2], 3);
         assert_eq!(group.look(19), Ok(()));
-        assert!(group.oracle.converged(&group.applied, &group.amnesia));
+        assert!(group.converged());
         group.oracle.impaired(second(20), NodeId(0), false);
-        assert!(
-            !group.oracle.converged(&group.applied, &group.amnesia),
-            "it must catch up after the impairment"
-        );
+        assert!(!group.converged(), "it must catch up after the impairment");
 
         let mut group = healed(3);
         group.oracle.impaired(second(10), NodeId(0), true);

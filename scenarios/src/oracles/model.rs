@@ -62,8 +62,7 @@ fn list<'a>(items: impl ExactSizeIterator<Item = Option<&'a [u8]>>) -> Vec<u8> {
             None => reply.push(0),
             Some(item) => {
                 reply.push(1);
-                reply.extend((item.len() as u32).to_le_bytes());
-                reply.extend_from_slice(item);
+                reply.extend(block(item));
             }
         }
     }
@@ -95,7 +94,7 @@ impl StoreModel {
                 let Some(replies) = replies else { return Err(vec![SEVERAL]) };
                 return commands.iter().zip(replies).try_for_each(|(part, reply)| self.execute(part, reply));
             }
-            command => self.reply(&command),
+            command => self.answer(&command).unwrap_or_else(|error| error),
         };
         if right == reply { Ok(()) } else { Err(right) }
     }
@@ -207,10 +206,6 @@ impl StoreModel {
         };
         self.values.iter().map(|(key, value)| 17 + key.len() + size(value)).sum::<usize>()
             + 8 * self.deadlines.len()
-    }
-
-    fn reply(&mut self, command: &Command<'_>) -> Vec<u8> {
-        self.answer(command).unwrap_or_else(|error| error)
     }
 
     fn answer(&mut self, command: &Command<'_>) -> Result<Vec<u8>, Vec<u8>> {

@@ -55,11 +55,13 @@ impl Oracle for StablePrefix {
                 entry => *entry = Some(value),
             }
         }
+        if matches!(step, ProtocolStep::Apply { .. } | ProtocolStep::Install { .. })
+            && node.incarnation != by.incarnation
+        {
+            node.incarnation = by.incarnation;
+            node.applied = None;
+        }
         if let ProtocolStep::Apply { slot, .. } = *step {
-            if node.incarnation != by.incarnation {
-                node.incarnation = by.incarnation;
-                node.applied = None;
-            }
             if slot != node.applied.map_or(Slot(0), Slot::next) {
                 let after = node.applied.map_or("nothing".into(), |last| format!("slot {last}"));
                 return broken("I3", format!("{} applied slot {slot} after {after}", by.node));
@@ -67,10 +69,6 @@ impl Oracle for StablePrefix {
             node.applied = Some(slot);
         }
         if let ProtocolStep::Install { slot, .. } = *step {
-            if node.incarnation != by.incarnation {
-                node.incarnation = by.incarnation;
-                node.applied = None;
-            }
             let next = node.applied.map_or(Slot(0), Slot::next);
             if slot <= next {
                 return broken(
@@ -92,6 +90,10 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
+    fn breaks(story: &[Observed]) {
+        assert_breaks(&mut StablePrefix::new(1), "I3", story);
+    }
+
     #[test]
     fn slots_are_applied_in_order_and_from_the_first_one_after_a_restart() {
         let story = [
@@ -110,17 +112,10 @@ mod tests {
 
     #[test]
     fn a_changed_decision_a_gap_and_a_slot_applied_twice_are_caught() {
-        assert_breaks(
-            &mut StablePrefix::new(1),
-            "I3",
-            &[at(0).decide(0, 7), at(0).incarnation(2).decide(0, 8)],
-        );
-        let gap = [at(0).apply(0, 7, 1, &[]), at(0).apply(2, 8, 2, &[])];
-        assert_breaks(&mut StablePrefix::new(1), "I3", &gap);
-        let late = [at(0).apply(1, 7, 1, &[])];
-        assert_breaks(&mut StablePrefix::new(1), "I3", &late);
-        let twice = [at(0).apply(0, 7, 1, &[]), at(0).apply(0, 7, 1, &[])];
-        assert_breaks(&mut StablePrefix::new(1), "I3", &twice);
+        breaks(&[at(0).decide(0, 7), at(0).incarnation(2).decide(0, 8)]);
+        breaks(&[at(0).apply(0, 7, 1, &[]), at(0).apply(2, 8, 2, &[])]);
+        breaks(&[at(0).apply(1, 7, 1, &[])]);
+        breaks(&[at(0).apply(0, 7, 1, &[]), at(0).apply(0, 7, 1, &[])]);
     }
 
     #[test]
@@ -133,7 +128,6 @@ mod tests {
             at(0).incarnation(2).apply(4, 8, 2, &[]),
         ];
         assert_holds(&mut StablePrefix::new(1), &install);
-        let breaks = |story: &[Observed]| assert_breaks(&mut StablePrefix::new(1), "I3", story);
         breaks(&[at(0).install(4, 9), at(0).apply(5, 8, 2, &[])]);
         breaks(&[at(0).install(4, 9), at(0).apply(3, 8, 2, &[])]);
         breaks(&[at(0).install(4, 9), at(0).install(4, 9)]);

@@ -147,12 +147,10 @@ mod tests {
     #[test]
     fn a_missing_vote_an_older_vote_and_a_promise_without_a_prepare_are_caught() {
         let (vote, prepare) = (at(0).accept(1, b(2, 2), 7), at(1).prepare(B, 1));
-        let hidden = [vote.clone(), prepare.clone(), at(0).promise(B, &[])];
-        assert_breaks(&mut TruthfulPromises::new(2), "I8", &hidden);
-        let older = [vote.clone(), prepare.clone(), at(0).promise(B, &[(1, b(1, 1), 6)])];
-        assert_breaks(&mut TruthfulPromises::new(2), "I8", &older);
-        let later_incarnation = [vote, prepare, at(0).incarnation(2).promise(B, &[])];
-        assert_breaks(&mut TruthfulPromises::new(2), "I8", &later_incarnation);
-        assert_breaks(&mut TruthfulPromises::new(2), "I8", &[at(0).promise(B, &[])]);
+        let breaks = |story: &[Observed]| assert_breaks(&mut TruthfulPromises::new(2), "I8", story);
+        breaks(&[vote.clone(), prepare.clone(), at(0).promise(B, &[])]);
+        breaks(&[vote.clone(), prepare.clone(), at(0).promise(B, &[(1, b(1, 1), 6)])]);
+        breaks(&[vote, prepare, at(0).incarnation(2).promise(B, &[])]);
+        breaks(&[at(0).promise(B, &[])]);
     }
 }

@@ -307,20 +307,15 @@ mod tests {
     use crate::workload::EXAMPLE;
     use seedfast_kv::{Command, Reply};
 
-    const SET: &[u8] = b"set";
-
-    fn payload(name: &[u8]) -> Vec<u8> {
+    /// Sends a request that increments a key if it is a command, and otherwise reads it.
+    fn send(replay: &mut ReferenceStore, session: u64, sequence: u64, verb: Verb) {
         let mut payload = Vec::new();
-        match name {
-            SET => Command::IncrementBy { key: b"k", by: 1 }.encode(&mut payload),
+        match verb {
+            Verb::Command => Command::IncrementBy { key: b"k", by: 1 }.encode(&mut payload),
             _ => Command::Get { key: b"k" }.encode(&mut payload),
         }
-        payload
-    }
-
-    fn sent(session: u64, sequence: u64, verb: Verb) -> SentRequest {
-        let payload = payload(if verb == Verb::Command { SET } else { b"get" });
-        SentRequest { command: command(session, sequence), verb, payload, is_exclusive: true }
+        let sent = SentRequest { command: command(session, sequence), verb, payload, is_exclusive: true };
+        replay.sent(sent, None).expect("the store matches the model");
     }
 
     fn answered(session: u64, sequence: u64, reply: &Reply<'_>) -> Answered {
@@ -345,9 +340,9 @@ mod tests {
     /// lists the commands that took effect.
     fn evicted(executed: &[(u64, u64)]) -> (ReferenceStore, Result<(), (usize, String)>) {
         let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        replay.sent(sent(0, 1, Verb::OpenSession), None).expect("the store matches the model");
-        replay.sent(sent(0, 2, Verb::OpenSession), None).expect("the store matches the model");
-        replay.sent(sent(FIRST, 1, Verb::Command), None).expect("the store matches the model");
+        send(&mut replay, 0, 1, Verb::OpenSession);
+        send(&mut replay, 0, 2, Verb::OpenSession);
+        send(&mut replay, FIRST, 1, Verb::Command);
         let story = [
             at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (0, 2)]),
             at(0).apply(0, 7, 1, &[]),
@@ -361,10 +356,10 @@ mod tests {
     #[test]
     fn replies_are_those_of_one_copy_that_executes_the_log() {
         let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        replay.sent(sent(0, 1, Verb::OpenSession), None).expect("the store matches the model");
-        replay.sent(sent(FIRST, 1, Verb::Command), None).expect("the store matches the model");
-        replay.sent(sent(FIRST, 2, Verb::Command), None).expect("the store matches the model");
-        replay.sent(sent(9, 1, Verb::Query), None).expect("the store matches the model");
+        send(&mut replay, 0, 1, Verb::OpenSession);
+        send(&mut replay, FIRST, 1, Verb::Command);
+        send(&mut replay, FIRST, 2, Verb::Command);
+        send(&mut replay, 9, 1, Verb::Query);
         let story = [
             at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (FIRST, 2), (FIRST, 1)]),
             at(0).apply(0, 7, 1, &[(FIRST, 2), (FIRST, 1)]),
@@ -395,7 +390,7 @@ mod tests {
         assert_eq!(replay.finish(), Ok(()));
         assert_eq!(evicted(&[(FIRST, 1)]).1, Err((3, "I24".into())));
 
-        replay.sent(sent(2 * FIRST, 1, Verb::Command), None).expect("the store matches the model");
+        send(&mut replay, 2 * FIRST, 1, Verb::Command);
         assert_eq!(replay.answered(unknown(2 * FIRST)), Ok(()), "its slot may not have been observed yet");
         assert_eq!(replay.finish().unwrap_err().invariant, "I24");
     }
@@ -404,7 +399,6 @@ mod tests {
     fn time_never_steps_back() {
         let story = [at(0).apply_in_time(0, 7, 5, 1, &[]), at(1).apply_in_time(1, 8, 4, 1, &[])];
         let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        let (index, violation) = feed(&story, |by, step| replay.see(by, step)).expect_err("it steps back");
-        assert_eq!((index, violation.invariant.as_str()), (1, "I25"));
+        assert_last_breaks("I25", &story, |by, step| replay.see(by, step));
     }
 }

@@ -51,11 +51,8 @@ impl Availability {
 
 #[cfg(test)]
 mod tests {
+    use super::super::testing::second;
     use super::*;
-
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
 
     #[test]
     fn only_a_gap_in_which_clients_wait_counts() {

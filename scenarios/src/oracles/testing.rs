@@ -1,9 +1,13 @@
 //! Builds sequences of observations for the tests of the oracles: `at(0).accept(3, b(1, 0), 7)`.
 
 use super::{By, Oracle, ProtocolStep};
+use crate::deadlines::Deadlines;
 use seedfast_core::paxos::observe::{CommandSeen, HaltCause, Observation, VoteSeen};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_core::{Incarnation, Instant, NodeId, PeerSet, SessionId, WallTime};
+use seedfast_core::{Duration, Incarnation, Instant, NodeId, PeerSet, SessionId, WallTime};
+
+pub(crate) const DEADLINES: Deadlines =
+    Deadlines { election: Duration::from_secs(6), command: Duration::from_millis(10), refused: 50 };
 
 /// An observation and the node that made it.
 #[derive(Clone, Debug)]
@@ -18,6 +22,10 @@ pub(crate) fn at(node: u8) -> ObservationBuilder {
     ObservationBuilder(By { at: Instant::ZERO, node: NodeId(node), incarnation: Incarnation(1) })
 }
 
+pub(crate) fn second(seconds: u64) -> Instant {
+    Instant::ZERO + Duration::from_secs(seconds)
+}
+
 pub(crate) const fn b(round: u64, node: u8) -> Ballot {
     Ballot::new(round, NodeId(node))
 }
@@ -26,9 +34,12 @@ pub(crate) fn command(session: u64, sequence: u64) -> CommandSeen {
     CommandSeen { session: SessionId(session), sequence }
 }
 
+fn vote(slot: u64, ballot: Ballot, value: u64) -> VoteSeen {
+    VoteSeen { slot: Slot(slot), ballot, value: ValueId(value) }
+}
+
 fn votes(votes: &[(u64, Ballot, u64)]) -> Vec<VoteSeen> {
-    let vote = |&(slot, ballot, value)| VoteSeen { slot: Slot(slot), ballot, value: ValueId(value) };
-    votes.iter().map(vote).collect()
+    votes.iter().map(|&(slot, ballot, value)| vote(slot, ballot, value)).collect()
 }
 
 fn commands(commands: &[(u64, u64)]) -> Vec<CommandSeen> {
@@ -78,28 +89,17 @@ impl ObservationBuilder {
         batch: &[(u64, u64)],
     ) -> Observed {
         let quorum: PeerSet = quorum.iter().copied().map(NodeId).collect();
-        let commands = commands(batch);
-        self.observed(Observation::Propose {
-            ballot,
-            slot: Slot(slot),
-            value: ValueId(value),
-            quorum,
-            commands,
-        })
+        let (slot, value, commands) = (Slot(slot), ValueId(value), commands(batch));
+        self.observed(Observation::Propose { ballot, slot, value, quorum, commands })
     }
 
     pub(crate) fn accept(self, slot: u64, ballot: Ballot, value: u64) -> Observed {
-        self.observed(Observation::Accept {
-            vote: VoteSeen { slot: Slot(slot), ballot, value: ValueId(value) },
-        })
+        self.observed(Observation::Accept { vote: vote(slot, ballot, value) })
     }
 
     pub(crate) fn remote_vote(self, voter: u8, slot: u64, ballot: Ballot, value: u64) -> Observed {
-        self.observed(Observation::RemoteVote {
-            voter: NodeId(voter),
-            grant: 5,
-            vote: votes(&[(slot, ballot, value)])[0],
-        })
+        let vote = vote(slot, ballot, value);
+        self.observed(Observation::RemoteVote { voter: NodeId(voter), grant: 5, vote })
     }
 
     /// The closing of a region without votes.
@@ -191,7 +191,16 @@ pub(crate) fn assert_holds(oracle: &mut dyn Oracle, story: &[Observed]) {
 /// Asserts that the last step of the story, and none before it, violates the invariant.
 #[track_caller]
 pub(crate) fn assert_breaks(oracle: &mut dyn Oracle, invariant: &str, story: &[Observed]) {
-    let (index, violation) =
-        feed(story, |by, step| oracle.see(by, step)).expect_err("the story breaks an invariant");
+    assert_last_breaks(invariant, story, |by, step| oracle.see(by, step));
+}
+
+/// Like [`assert_breaks`], for a judge that is no [`Oracle`].
+#[track_caller]
+pub(crate) fn assert_last_breaks(
+    invariant: &str,
+    story: &[Observed],
+    judge: impl FnMut(By, &ProtocolStep<'_>) -> super::Verdict,
+) {
+    let (index, violation) = feed(story, judge).expect_err("the story breaks an invariant");
     assert_eq!((index, violation.invariant.as_str()), (story.len() - 1, invariant), "{}", violation.what);
 }

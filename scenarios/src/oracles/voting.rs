@@ -76,16 +76,10 @@ impl Oracle for Voting {
 mod tests {
     use super::super::testing::*;
     use super::*;
+    use seedfast_core::NodeId;
     use seedfast_core::paxos::Ballot;
-    use seedfast_core::{Duration, NodeId};
 
     const BALLOT: Ballot = Ballot::new(1, NodeId(0));
-    const DEADLINES: Deadlines =
-        Deadlines { election: Duration::from_secs(6), command: Duration::from_millis(10), refused: 50 };
-
-    fn second(seconds: u64) -> Instant {
-        Instant::ZERO + Duration::from_secs(seconds)
-    }
 
     #[test]
     fn a_node_that_only_learns_is_caught_unless_it_is_excused() {
