@@ -1,5 +1,6 @@
 //! One request in flight: its content, the node that it was last sent to, and how often it was sent and refused.
 
+use super::Answered;
 use super::operations::{PlannedOperation, ReadMode};
 use crate::history::{Key, OperationIndex};
 use seedfast_core::client::{Request, Response, Status, Verb};
@@ -74,13 +75,8 @@ pub(super) struct Call {
 impl Call {
     /// Creates request `number` of client `client` to open a session.
     pub(super) fn open(client: u64, number: u64) -> Self {
-        Call::new(
-            CallKind::Open,
-            Verb::OpenSession,
-            SessionId::NONE,
-            OPENINGS * (client + 1) + number,
-            Vec::new(),
-        )
+        let sequence = OPENINGS * (client + 1) + number;
+        Call::new(CallKind::Open, Verb::OpenSession, SessionId::NONE, sequence, Vec::new())
     }
 
     pub(super) fn new(
@@ -133,6 +129,11 @@ impl Call {
 
     pub(super) fn command(&self) -> CommandSeen {
         CommandSeen { session: self.session, sequence: self.sequence }
+    }
+
+    /// Returns the record of an outcome that has no reply of the store.
+    pub(super) fn without_reply(&self, status: Status) -> Answered {
+        Answered { command: self.command(), status, session: self.session, reply: Vec::new() }
     }
 
     /// Whether the request is retried only after a refusal, because no session would detect the duplicate, or because a

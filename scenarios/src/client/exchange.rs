@@ -3,12 +3,12 @@
 use super::attempts::cause_of;
 use super::call::{Call, CallKind};
 use super::operations::PlannedOperation;
-use super::{Answered, ClientRole, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
+use super::{Answered, ClientRole, ClientTurn, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::{Instant, NodeId, SessionId};
-use seedfast_sim::{ClientOutbox, ClientOutput};
+use seedfast_sim::ClientOutput;
 
 /// A client with several operations in flight acknowledges responses late, but at most this many sequence numbers
 /// late.
@@ -19,13 +19,7 @@ const LONGEST: u64 = 2_000 * MILLI;
 
 impl WorkloadClient {
     /// Sends a call to the current target node.
-    pub(super) fn attempt(
-        &mut self,
-        index: usize,
-        now: Instant,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    pub(super) fn attempt(&mut self, index: usize, turn: &mut ClientTurn<'_>) {
         let (to, oldest) = (self.choose_node(index), self.oldest());
         let Call { what, verb, session, sequence, attempts, .. } = self.calls[index];
         let acknowledged = if verb == Verb::Command && session == self.session {
@@ -50,17 +44,17 @@ impl WorkloadClient {
         // A read outside the log is observed only by the node that responds to it.
         if attempts == 0 && !self.anonymous && (verb != Verb::Query || is_exclusive) {
             let (command, payload) = (call.command(), call.payload.clone());
-            ledger.sent.push(SentRequest { command, verb, payload, is_exclusive });
+            turn.ledger.sent.push(SentRequest { command, verb, payload, is_exclusive });
         }
-        call.send(to, acknowledged, out);
+        call.send(to, acknowledged, turn.out);
         let operation = call.recorded.map(|(operation, _)| operation);
-        ledger.attempts.sent(self.number, to, now, operation);
+        turn.ledger.attempts.sent(self.number, to, turn.now, operation);
         // Responses may take longer than the first attempt waits for them.
         let call = &self.calls[index];
         let unanswered = call.attempts.saturating_sub(call.refusals + 1);
         let first = self.workload.attempt_millis * MILLI;
         let most = (first << unanswered.min(4)).min(LONGEST.max(first));
-        self.calls[index].due = self.after(now, most / 2, most);
+        self.calls[index].due = self.after(turn.now, most / 2, most);
     }
 
     /// Returns the node for the next attempt of a call. Some reads go to any node first.
@@ -77,30 +71,23 @@ impl WorkloadClient {
     }
 
     /// Handles the result of a read that states its staleness.
-    fn done_anywhere(
-        &mut self,
-        index: usize,
-        now: Instant,
-        response: &Response<'_>,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    fn done_anywhere(&mut self, index: usize, response: &Response<'_>, turn: &mut ClientTurn<'_>) {
         let Some((stated, payload)) = response.payload.split_first_chunk() else {
-            return self.problem(ledger, "a response does not state its staleness".into());
+            return self.problem(turn.ledger, "a response does not state its staleness".into());
         };
         let (stated, call) = (u64::from_le_bytes(*stated), &self.calls[index]);
         let (1.., CallKind::Operation(operation), Some((read, _)), Some(allowed)) =
             (stated, call.what, call.recorded, call.staleness)
         else {
-            return self.done(index, now, &Response { payload, ..*response }, ledger, out);
+            return self.done(index, &Response { payload, ..*response }, turn);
         };
         match operation
             .end(payload)
-            .and_then(|end| staleness::judge(&ledger.history, read, &end, stated, allowed))
+            .and_then(|end| staleness::judge(&turn.ledger.history, read, &end, stated, allowed))
         {
             // The history is checked for linearizability, so it must not contain this result.
-            Ok(()) => self.finish(index, now, OperationEnd::Fail, Some(Cause::StaleRead), ledger),
-            Err(what) => self.violated("I37", ledger, what),
+            Ok(()) => self.finish(index, OperationEnd::Fail, Some(Cause::StaleRead), turn),
+            Err(what) => self.violated("I37", turn.ledger, what),
         }
     }
 
@@ -119,45 +106,46 @@ impl WorkloadClient {
     }
 
     /// Handles the timer: gives up calls whose time limit has passed, and retries those whose response is late.
-    pub(super) fn on_timer(&mut self, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
+    pub(super) fn on_timer(&mut self, turn: &mut ClientTurn<'_>) {
+        let now = turn.now;
         let is_over = |call: &Call| call.patience.is_some_and(|patience| patience <= now);
         while let Some(index) = self.calls.iter().position(is_over) {
             let refused = self.calls[index].certainly_refused();
             let end = if refused { OperationEnd::Fail } else { OperationEnd::Info };
-            self.finish(index, now, end, Some(Cause::OutOfPatience), ledger);
+            self.finish(index, end, Some(Cause::OutOfPatience), turn);
         }
         let is_late = |call: &&Call| call.sent && call.due <= now;
         while let Some(node) = self.calls.iter().find(is_late).map(|call| call.to) {
-            self.timed_out(node, now, ledger, out);
+            self.timed_out(node, turn);
         }
         for index in 0..self.calls.len() {
             if !self.calls[index].sent && self.calls[index].due <= now {
-                self.attempt(index, now, ledger, out);
+                self.attempt(index, turn);
             }
         }
     }
 
     /// Handles a missing response of `node`: retries the calls sent to it at another node, all of them or only the late
     /// ones.
-    fn timed_out(&mut self, node: NodeId, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
+    fn timed_out(&mut self, node: NodeId, turn: &mut ClientTurn<'_>) {
         let closes = self.random.below(4) == 0;
         if closes {
-            out.push(ClientOutput::Close { to: node });
-            ledger.attempts.closed(self.number, node, now);
+            turn.out.push(ClientOutput::Close { to: node });
+            turn.ledger.attempts.closed(self.number, node, turn.now);
         }
         let all = closes || self.random.below(2) == 0;
         self.leave_target(node);
         let mut index = 0;
         while let Some(call) = self.calls.get_mut(index) {
-            let is_late = call.due <= now;
+            let is_late = call.due <= turn.now;
             if !call.sent || call.to != node || !(all || is_late) {
                 index += 1;
             } else if !call.must_not_retry() {
                 call.hints = 0;
-                self.attempt(index, now, ledger, out);
+                self.attempt(index, turn);
                 index += 1;
             } else if closes || is_late {
-                self.finish(index, now, OperationEnd::Info, Some(Cause::NoAnswer), ledger);
+                self.finish(index, OperationEnd::Info, Some(Cause::NoAnswer), turn);
             } else {
                 index += 1;
             }
@@ -165,46 +153,37 @@ impl WorkloadClient {
     }
 
     /// The connection to `node` is closed, and the responses that were due on it are lost.
-    pub(super) fn disconnected(&mut self, now: Instant, node: NodeId, ledger: &mut Ledger) {
-        ledger.attempts.closed(self.number, node, now);
+    pub(super) fn disconnected(&mut self, node: NodeId, turn: &mut ClientTurn<'_>) {
+        turn.ledger.attempts.closed(self.number, node, turn.now);
         self.leave_target(node);
         let mut index = 0;
         while let Some(call) = self.calls.get(index) {
             if !call.sent || call.to != node {
                 index += 1;
             } else if call.must_not_retry() {
-                self.finish(index, now, OperationEnd::Info, Some(Cause::Disconnected), ledger);
+                self.finish(index, OperationEnd::Info, Some(Cause::Disconnected), turn);
             } else {
-                self.back_off(index, now, MILLI, 40 * MILLI);
+                self.back_off(index, turn.now, MILLI, 40 * MILLI);
                 index += 1;
             }
         }
     }
 
     /// Handles bytes received from `node`.
-    pub(super) fn receive(
-        &mut self,
-        now: Instant,
-        node: NodeId,
-        bytes: &[u8],
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    pub(super) fn receive(&mut self, node: NodeId, bytes: &[u8], turn: &mut ClientTurn<'_>) {
         let Ok(response) = Response::decode(bytes) else {
-            return self.problem(ledger, "a response is corrupt, although streams are reliable".into());
+            return self.problem(turn.ledger, "a response is corrupt, although streams are reliable".into());
         };
         let Some(index) = self.calls.iter().position(|call| call.is_answered_by(&response)) else {
             return;
         };
         let call = &mut self.calls[index];
         let operation = call.recorded.map(|(operation, _)| operation);
-        ledger.attempts.answered(self.number, node, now, operation, response.status);
+        turn.ledger.attempts.answered(self.number, node, turn.now, operation, response.status);
         let cause = cause_of(response.status);
         match response.status {
-            Status::Done if call.staleness.is_some() => {
-                self.done_anywhere(index, now, &response, ledger, out)
-            }
-            Status::Done => self.done(index, now, &response, ledger, out),
+            Status::Done if call.staleness.is_some() => self.done_anywhere(index, &response, turn),
+            Status::Done => self.done(index, &response, turn),
             Status::NotLeader | Status::Overloaded => {
                 call.refusals += 1;
                 // The call was sent to another node meanwhile.
@@ -213,36 +192,33 @@ impl WorkloadClient {
                 }
                 let odds = if response.status == Status::NotLeader { 8 } else { 4 };
                 if self.accepts_refusal(index, odds) {
-                    self.finish(index, now, OperationEnd::Fail, cause, ledger);
+                    self.finish(index, OperationEnd::Fail, cause, turn);
                 } else if response.status == Status::NotLeader {
-                    self.redirected(index, now, response.leader, ledger, out);
+                    self.redirected(index, response.leader, turn);
                 } else {
-                    self.back_off(index, now, 5 * MILLI, 80 * MILLI);
+                    self.back_off(index, turn.now, 5 * MILLI, 80 * MILLI);
                 }
             }
-            Status::InDoubt if call.must_not_retry() => {
-                self.finish(index, now, OperationEnd::Info, cause, ledger)
-            }
+            Status::InDoubt if call.must_not_retry() => self.finish(index, OperationEnd::Info, cause, turn),
             Status::InDoubt => {
                 if call.to == node {
                     self.leave_target(node);
-                    self.back_off(index, now, MILLI, 40 * MILLI);
+                    self.back_off(index, turn.now, MILLI, 40 * MILLI);
                 }
             }
-            Status::Malformed if call.what == (CallKind::Any { too_long: true }) => {
-                self.finish(index, now, OperationEnd::Fail, cause, ledger);
-            }
-            Status::Malformed if call.what == CallKind::BeyondWindow => {
-                self.finish(index, now, OperationEnd::Fail, cause, ledger);
+            Status::Malformed
+                if matches!(call.what, CallKind::Any { too_long: true } | CallKind::BeyondWindow) =>
+            {
+                self.finish(index, OperationEnd::Fail, cause, turn);
             }
             Status::Unsupported if self.workload.old_builds_millis > 0 => {
                 call.refusals += 1;
                 let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
-                self.finish(index, now, end, cause, ledger);
+                self.finish(index, end, cause, turn);
             }
             Status::Unsupported => self.violated(
                 "I38",
-                ledger,
+                turn.ledger,
                 "a group of the newest version refused a command as too new".into(),
             ),
             Status::Malformed => {
@@ -250,28 +226,26 @@ impl WorkloadClient {
                     "a request with {} bytes was refused as malformed or too long",
                     call.payload.len()
                 );
-                self.problem(ledger, what);
+                self.problem(turn.ledger, what);
             }
             Status::SessionUnknown if call.verb == Verb::Command => {
                 if call.session == self.session {
                     self.session = SessionId::NONE;
                 }
-                let (command, status, session) = (call.command(), response.status, call.session);
-                ledger.answered.push(Answered { command, status, session, reply: Vec::new() });
-                self.finish(index, now, OperationEnd::Info, cause, ledger);
+                turn.ledger.answered.push(call.without_reply(response.status));
+                self.finish(index, OperationEnd::Info, cause, turn);
             }
             // The command was executed, and its reply was too large to be kept for a retry.
             Status::Stale if call.verb == Verb::Command && call.attempts > 1 => {
-                let (command, status, session) = (call.command(), response.status, call.session);
-                ledger.answered.push(Answered { command, status, session, reply: Vec::new() });
-                self.finish(index, now, OperationEnd::Info, cause, ledger);
+                turn.ledger.answered.push(call.without_reply(response.status));
+                self.finish(index, OperationEnd::Info, cause, turn);
             }
             Status::SessionUnknown | Status::Stale => {
                 let what = format!(
                     "{:?} was returned for {:?} {} of session {:x}, which is outside every session or still in flight",
                     response.status, call.verb, call.sequence, call.session.0
                 );
-                self.problem(ledger, what);
+                self.problem(turn.ledger, what);
             }
         }
     }
@@ -288,58 +262,39 @@ impl WorkloadClient {
             && self.random.below(odds) == 0
     }
 
-    fn redirected(
-        &mut self,
-        index: usize,
-        now: Instant,
-        leader: Option<NodeId>,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    fn redirected(&mut self, index: usize, leader: Option<NodeId>, turn: &mut ClientTurn<'_>) {
         let call = &mut self.calls[index];
         let node = call.to;
         match leader.filter(|leader| leader.0 < self.nodes && *leader != node) {
             Some(leader) if call.hints < 2 => {
                 call.hints += 1;
                 self.target = leader;
-                self.attempt(index, now, ledger, out);
+                self.attempt(index, turn);
             }
             _ => {
                 call.hints = 0;
                 self.leave_target(node);
-                self.back_off(index, now, MILLI, 40 * MILLI);
+                self.back_off(index, turn.now, MILLI, 40 * MILLI);
             }
         }
     }
 
     /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would
     /// be within the window once other commands of the session were acknowledged.
-    fn exceed_window(
-        &mut self,
-        session: SessionId,
-        now: Instant,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    fn exceed_window(&mut self, session: SessionId, turn: &mut ClientTurn<'_>) {
         let mut payload = Vec::new();
         PlannedOperation::read(Key::List(0), false).encode(0, &mut payload);
         let sequence = 1 + self.workload.session_window;
         self.calls.push(Call::new(CallKind::BeyondWindow, Verb::Command, session, sequence, payload));
-        self.attempt(self.calls.len() - 1, now, ledger, out);
+        self.attempt(self.calls.len() - 1, turn);
     }
 
-    fn done(
-        &mut self,
-        index: usize,
-        now: Instant,
-        response: &Response<'_>,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    fn done(&mut self, index: usize, response: &Response<'_>, turn: &mut ClientTurn<'_>) {
         let call = &self.calls[index];
         if !self.anonymous && (call.verb != Verb::Query || matches!(call.what, CallKind::Any { .. })) {
             let (command, status, session) = (call.command(), response.status, response.session);
-            ledger.answered.push(Answered { command, status, session, reply: response.payload.to_vec() });
+            let reply = response.payload.to_vec();
+            turn.ledger.answered.push(Answered { command, status, session, reply });
         }
         let (is_own, is_command) = (matches!(call.what, CallKind::Own { .. }), call.is_command());
         let end = match call.what {
@@ -350,7 +305,7 @@ impl WorkloadClient {
                 if self.session != SessionId::NONE || self.anonymous {
                     // A surplus session, which is not used.
                 } else if self.opened.is_multiple_of(WINDOW_TESTS) {
-                    self.exceed_window(response.session, now, ledger, out);
+                    self.exceed_window(response.session, turn);
                 } else {
                     (self.session, self.sequence, self.acknowledged) = (response.session, 0, 1);
                 }
@@ -370,11 +325,11 @@ impl WorkloadClient {
         };
         match end {
             Ok(end) => {
-                ledger.served += u64::from(is_command);
-                self.finish(index, now, end, None, ledger);
+                turn.ledger.served += u64::from(is_command);
+                self.finish(index, end, None, turn);
             }
-            Err(what) if is_own => self.violated("I26", ledger, what),
-            Err(what) => self.problem(ledger, what),
+            Err(what) if is_own => self.violated("I26", turn.ledger, what),
+            Err(what) => self.problem(turn.ledger, what),
         }
     }
 }

@@ -3,10 +3,8 @@
 
 use super::call::CallKind;
 use super::operations::ReadMode;
-use super::{Ledger, WorkloadClient};
+use super::{ClientTurn, WorkloadClient};
 use crate::replicated::{LONGEST_REQUEST, TestedMachine};
-use seedfast_core::Instant;
-use seedfast_sim::ClientOutbox;
 
 impl WorkloadClient {
     /// Makes the client draw all its requests from the generators of `machine`.
@@ -23,18 +21,17 @@ impl WorkloadClient {
     /// Begins a generated request.
     pub(super) fn begin_generated(
         &mut self,
-        now: Instant,
-        (payload, read_mode): (Vec<u8>, ReadMode),
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
+        payload: Vec<u8>,
+        read_mode: ReadMode,
+        turn: &mut ClientTurn<'_>,
     ) {
         if payload.len() > LONGEST_REQUEST {
             let what =
                 format!("a generated request has {} bytes; the limit is {LONGEST_REQUEST}", payload.len());
-            return self.violated("workload", ledger, what);
+            return self.violated("workload", turn.ledger, what);
         }
         let (process, too_long) = (self.process(), payload.len() > self.longest);
-        let index = ledger.history.invoke_command(now.as_nanos(), process, &payload);
-        self.begin_call(now, (CallKind::Any { too_long }, read_mode), payload, (index, process), ledger, out);
+        let index = turn.ledger.history.invoke_command(turn.now.as_nanos(), process, &payload);
+        self.begin_call((CallKind::Any { too_long }, read_mode), payload, (index, process), turn);
     }
 }

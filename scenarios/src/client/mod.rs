@@ -87,6 +87,13 @@ pub struct Ledger {
     pub problem: Option<Violation>,
 }
 
+/// The time of a client's turn, and where its records and outputs go.
+struct ClientTurn<'a> {
+    now: Instant,
+    ledger: &'a mut Ledger,
+    out: &'a mut dyn ClientOutbox,
+}
+
 /// The role of a client in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientRole {
@@ -214,10 +221,11 @@ impl WorkloadClient {
         ledger: &mut Ledger,
         out: &mut dyn ClientOutbox,
     ) {
+        let turn = &mut ClientTurn { now, ledger, out };
         self.finals.extend(keys);
         self.resting = false;
-        self.proceed(now, ledger, out);
-        self.set_alarm(now, out);
+        self.proceed(turn);
+        self.set_alarm(turn);
     }
 
     /// Executes one turn.
@@ -228,17 +236,18 @@ impl WorkloadClient {
         ledger: &mut Ledger,
         out: &mut dyn ClientOutbox,
     ) {
+        let turn = &mut ClientTurn { now, ledger, out };
         match input {
             ClientInput::Start { entropy } => self.start(&entropy),
             ClientInput::Timer { .. } => {
                 self.alarm = None;
-                self.on_timer(now, ledger, out);
+                self.on_timer(turn);
             }
-            ClientInput::Closed { node, .. } => self.disconnected(now, node, ledger),
-            ClientInput::Response { node, bytes, .. } => self.receive(now, node, &bytes, ledger, out),
+            ClientInput::Closed { node, .. } => self.disconnected(node, turn),
+            ClientInput::Response { node, bytes, .. } => self.receive(node, &bytes, turn),
         }
-        self.proceed(now, ledger, out);
-        self.set_alarm(now, out);
+        self.proceed(turn);
+        self.set_alarm(turn);
     }
 
     fn problem(&self, ledger: &mut Ledger, what: String) {
@@ -265,13 +274,13 @@ impl WorkloadClient {
 
     /// Sets the timer to the earliest deadline. An operation that is due but could not begin is started when another
     /// one ends.
-    fn set_alarm(&mut self, now: Instant, out: &mut dyn ClientOutbox) {
+    fn set_alarm(&mut self, turn: &mut ClientTurn<'_>) {
         let due = self.calls.iter().flat_map(|call| [Some(call.due), call.patience]).flatten().min();
-        let begins = (!self.resting && self.next > now && self.may_begin()).then_some(self.next);
+        let begins = (!self.resting && self.next > turn.now && self.may_begin()).then_some(self.next);
         let alarm = due.into_iter().chain(begins).min();
         if alarm != self.alarm {
             self.alarm = alarm;
-            out.push(ClientOutput::Timer { id: NEXT, at: alarm });
+            turn.out.push(ClientOutput::Timer { id: NEXT, at: alarm });
         }
     }
 
@@ -294,36 +303,36 @@ impl WorkloadClient {
     }
 
     /// Begins the operations that are due, or becomes idle.
-    fn proceed(&mut self, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
+    fn proceed(&mut self, turn: &mut ClientTurn<'_>) {
         if self.resting {
             return;
         }
         if let Some(key) = self.finals.front() {
             if self.calls.is_empty() {
-                self.begin(now, PlannedOperation::read(*key, false), ledger, out);
+                self.begin(PlannedOperation::read(*key, false), turn);
             }
             return;
         }
         let over = match self.part {
-            ClientRole::Worker { until, .. } => now.as_nanos() >= until,
+            ClientRole::Worker { until, .. } => turn.now.as_nanos() >= until,
             ClientRole::Probe { .. } => false,
         };
         if self.left == 0 || over {
             self.resting = self.calls.is_empty();
             return;
         }
-        if now < self.next {
+        if turn.now < self.next {
             return;
         }
         while self.spare > 0 && self.calls.len() < OPENINGS_AT_ONCE {
             self.spare -= 1;
-            self.open(now, ledger, out);
+            self.open(turn);
         }
         if !self.may_begin() {
             return;
         }
         if self.session == SessionId::NONE && !self.anonymous {
-            return self.open(now, ledger, out);
+            return self.open(turn);
         }
         let room = self.workload.pipeline.saturating_sub(self.calls.len() as u64).max(1);
         let burst = match self.part {
@@ -335,22 +344,22 @@ impl WorkloadClient {
                 break;
             }
             self.left -= 1;
-            self.begin_any(now, ledger, out);
+            self.begin_any(turn);
         }
-        self.next = self.after(now, 0, burst * self.workload.think_micros * 1_000);
+        self.next = self.after(turn.now, 0, burst * self.workload.think_micros * 1_000);
     }
 
-    fn open(&mut self, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
+    fn open(&mut self, turn: &mut ClientTurn<'_>) {
         self.opened += 1;
         self.calls.push(Call::open(self.number, self.opened));
-        self.attempt(self.calls.len() - 1, now, ledger, out);
+        self.attempt(self.calls.len() - 1, turn);
     }
 
     /// Draws an operation and begins it.
-    fn begin_any(&mut self, now: Instant, ledger: &mut Ledger, out: &mut dyn ClientOutbox) {
+    fn begin_any(&mut self, turn: &mut ClientTurn<'_>) {
         if let ClientRole::Probe { .. } = self.part {
             let operation = self.verbs.probe();
-            return self.begin(now, operation, ledger, out);
+            return self.begin(operation, turn);
         }
         let Workload { keys, any_percent, large_percent, in_log_percent, .. } = self.workload;
         if keys == 0 || self.random.below(100) >= any_percent {
@@ -362,7 +371,7 @@ impl WorkloadClient {
                 Key::Register(_) if busy => self.verbs.append(&mut self.random),
                 _ => operation,
             };
-            return self.begin(now, operation, ledger, out);
+            return self.begin(operation, turn);
         }
         let (fresh, longest) = (self.verbs.fresh(), self.longest);
         let (drawn, what) = if self.anonymous {
@@ -387,27 +396,22 @@ impl WorkloadClient {
             _ => ReadMode::NotARead,
         };
         let process = self.process();
-        let index = ledger.history.invoke_command(now.as_nanos(), process, &drawn.payload);
-        self.begin_call(now, (what, read_mode), drawn.payload, (index, process), ledger, out);
+        let index = turn.ledger.history.invoke_command(turn.now.as_nanos(), process, &drawn.payload);
+        self.begin_call((what, read_mode), drawn.payload, (index, process), turn);
     }
 
     /// Begins an operation on a list or a register.
-    fn begin(
-        &mut self,
-        now: Instant,
-        operation: PlannedOperation,
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
-    ) {
+    fn begin(&mut self, operation: PlannedOperation, turn: &mut ClientTurn<'_>) {
         if let Some(payload) = self.generate(operation.read_mode) {
-            return self.begin_generated(now, (payload, operation.read_mode), ledger, out);
+            return self.begin_generated(payload, operation.read_mode, turn);
         }
         let mut payload = Vec::new();
         operation.encode(self.workload.padding, &mut payload);
         let process = self.process();
-        let index = ledger.history.invoke(now.as_nanos(), process, operation.key, operation.function);
+        let index =
+            turn.ledger.history.invoke(turn.now.as_nanos(), process, operation.key, operation.function);
         let what = (CallKind::Operation(operation), operation.read_mode);
-        self.begin_call(now, what, payload, (index, process), ledger, out);
+        self.begin_call(what, payload, (index, process), turn);
     }
 
     /// Returns an idle process id.
@@ -423,12 +427,10 @@ impl WorkloadClient {
 
     fn begin_call(
         &mut self,
-        now: Instant,
         (what, read_mode): (CallKind, ReadMode),
         payload: Vec<u8>,
         recorded: (OperationIndex, u64),
-        ledger: &mut Ledger,
-        out: &mut dyn ClientOutbox,
+        turn: &mut ClientTurn<'_>,
     ) {
         let is_worker = matches!(self.part, ClientRole::Worker { .. });
         let once_percent = self.workload.once_percent;
@@ -444,41 +446,33 @@ impl WorkloadClient {
         };
         let mut call = Call::new(what, verb, session, sequence, payload);
         call.recorded = Some(recorded);
-        ledger.in_flight += u64::from(call.is_command());
+        turn.ledger.in_flight += u64::from(call.is_command());
         if is_worker && self.finals.is_empty() {
             let most = self.workload.patience_millis * MILLI;
-            call.patience = Some(self.after(now, most / 4, most));
+            call.patience = Some(self.after(turn.now, most / 4, most));
         }
         self.calls.push(call);
-        self.attempt(self.calls.len() - 1, now, ledger, out);
+        self.attempt(self.calls.len() - 1, turn);
     }
 
     /// Ends a call and records its result.
-    fn finish(
-        &mut self,
-        index: usize,
-        now: Instant,
-        end: OperationEnd,
-        cause: Option<Cause>,
-        ledger: &mut Ledger,
-    ) {
+    fn finish(&mut self, index: usize, end: OperationEnd, cause: Option<Cause>, turn: &mut ClientTurn<'_>) {
         let call = self.calls.remove(index);
         let Some((index, process)) = call.recorded else {
             return;
         };
-        ledger.in_flight -= u64::from(call.is_command());
+        turn.ledger.in_flight -= u64::from(call.is_command());
         if end == OperationEnd::Info {
             if let CallKind::Own { generation } = call.what {
                 self.own.abandon(generation);
             }
             if !self.anonymous {
-                let (command, status) = (call.command(), Status::InDoubt);
-                ledger.answered.push(Answered { command, status, session: call.session, reply: Vec::new() });
+                turn.ledger.answered.push(call.without_reply(Status::InDoubt));
             }
             // Liveness needs a command that is certainly executed, so a command in doubt is followed by another one.
             if matches!(self.part, ClientRole::Probe { .. }) {
                 self.left = 1;
-                self.next = self.after(now, MILLI, 40 * MILLI);
+                self.next = self.after(turn.now, MILLI, 40 * MILLI);
             }
         } else {
             self.processes.push(process);
@@ -486,7 +480,7 @@ impl WorkloadClient {
         if matches!(end, OperationEnd::Read(_) | OperationEnd::Replied(_)) {
             self.finals.pop_front();
         }
-        ledger.history.explain(index, call.to, cause);
-        ledger.history.end(now.as_nanos(), index, end);
+        turn.ledger.history.explain(index, call.to, cause);
+        turn.ledger.history.end(turn.now.as_nanos(), index, end);
     }
 }

@@ -8,6 +8,9 @@ use seedfast_core::client::{Request, Response, Verb};
 use seedfast_core::{Buffer, BufferMut, ConnectionId};
 use seedfast_kv::{Command, Reply, Store};
 
+/// A workload of appends only.
+const APPENDS: Workload = Workload { registers: 0, read_percent: 0, ..EXAMPLE };
+
 #[derive(Default)]
 struct Outputs(Vec<ClientOutput>);
 
@@ -60,8 +63,7 @@ impl Play {
     }
 
     fn appending_as(seed: u8) -> Self {
-        let workload = Workload { registers: 0, read_percent: 0, ..EXAMPLE };
-        let mut play = Play::in_session(workload, seed);
+        let mut play = Play::in_session(APPENDS, seed);
         assert_eq!((play.last().verb, play.last().session), (Verb::Command, SessionId(77)));
         assert_eq!(play.ledger.sent.len(), 2, "the session's opening and the command");
         play.ledger.answered.clear();
@@ -72,8 +74,7 @@ impl Play {
         let mut play = Play::seeded(ClientRole::Worker { share: 200, until: u64::MAX }, workload, seed);
         play.wait();
         assert_eq!(play.last().verb, Verb::OpenSession);
-        let opening = play.last();
-        play.answer_to(&opening, Status::Done, None, SessionId(77), &[]);
+        play.answer_to(&play.last(), Status::Done, None, SessionId(77), &[]);
         play
     }
 
@@ -132,8 +133,7 @@ impl Play {
     }
 
     fn answer_done(&mut self, reply: &Reply<'_>) {
-        let asked = self.last();
-        self.answer_done_to(&asked, reply);
+        self.answer_done_to(&self.last(), reply);
     }
 
     fn answer_done_to(&mut self, asked: &Asked, reply: &Reply<'_>) {
@@ -285,7 +285,7 @@ fn invalid_replies_and_unexplained_unknown_sessions_are_reported() {
 
 #[test]
 fn several_commands_are_in_flight_in_one_session_and_acknowledged_late() {
-    let workload = Workload { registers: 0, read_percent: 0, pipeline: 8, ..EXAMPLE };
+    let workload = Workload { pipeline: 8, ..APPENDS };
     let mut play = Play::in_session(workload, 5);
     let (mut most, mut late, mut reordered, mut length) = (0, 0, false, 0);
     let mut answered = vec![false; 400];
@@ -315,7 +315,7 @@ fn several_commands_are_in_flight_in_one_session_and_acknowledged_late() {
 
 #[test]
 fn requests_of_a_broken_connection_are_retried_at_another_node_with_the_same_numbers() {
-    let workload = Workload { registers: 0, read_percent: 0, pipeline: 8, ..EXAMPLE };
+    let workload = Workload { pipeline: 8, ..APPENDS };
     let mut play = (0..50)
         .map(|seed| Play::in_session(workload, seed))
         .find(|play| play.asked.len() > 4)
@@ -338,8 +338,7 @@ fn requests_of_a_broken_connection_are_retried_at_another_node_with_the_same_num
 
 #[test]
 fn a_worker_is_idle_after_faults_end_and_executes_the_final_reads() {
-    let workload = Workload { registers: 0, read_percent: 0, ..EXAMPLE };
-    let mut play = Play::new(ClientRole::Worker { share: 5, until: 0 }, workload);
+    let mut play = Play::new(ClientRole::Worker { share: 5, until: 0 }, APPENDS);
     assert!(play.client.is_resting() && play.asked.is_empty());
 
     let mut outputs = Outputs::default();
@@ -361,8 +360,7 @@ fn the_probe_starts_at_its_time_and_never_gives_up() {
     let mut play = Play::new(ClientRole::Probe { at: 5_000_000_000 }, EXAMPLE);
     play.wait();
     assert_eq!((play.now, play.last().verb), (5_000_000_000, Verb::OpenSession));
-    let opening = play.last();
-    play.answer_to(&opening, Status::Done, None, SessionId(9), &[]);
+    play.answer_to(&play.last(), Status::Done, None, SessionId(9), &[]);
     for _ in 0..1_000 {
         play.wait();
     }
@@ -396,7 +394,7 @@ fn replies_are_decoded_and_every_key_is_listed() {
 
 /// Creates a worker whose commands are all sent outside its session, with the first one in flight.
 fn once(seed: u8) -> Play {
-    let workload = Workload { registers: 0, read_percent: 0, once_percent: 100, ..EXAMPLE };
+    let workload = Workload { once_percent: 100, ..APPENDS };
     let play = Play::in_session(workload, seed);
     assert_eq!((play.last().verb, play.last().session), (Verb::Once, SessionId(1 << 63 | 1)));
     play
