@@ -383,16 +383,14 @@ impl Scene for PaxosScene {
         }
         self.watch.see(by, &step);
         match step {
-            ProtocolStep::Leader { ballot } => self.leads[usize::from(by.node.0)] = Some(ballot),
+            ProtocolStep::Leader { ballot } => self.leads[by.index()] = Some(ballot),
             ProtocolStep::Halt { cause, .. } => {
                 self.refusals += u64::from(cause == HaltCause::Lost);
-                self.leads[usize::from(by.node.0)] = None;
+                self.leads[by.index()] = None;
             }
             ProtocolStep::Apply { .. } => self.builds.is_founded = true,
-            ProtocolStep::StepDown { .. } => self.leads[usize::from(by.node.0)] = None,
-            ProtocolStep::Durable { at, length, .. } => {
-                self.newest[usize::from(by.node.0)] = Some((at, length))
-            }
+            ProtocolStep::StepDown { .. } => self.leads[by.index()] = None,
+            ProtocolStep::Durable { at, length, .. } => self.newest[by.index()] = Some((at, length)),
             _ => {}
         }
         if matches!(step, ProtocolStep::Restart { .. } | ProtocolStep::Amnesiac)

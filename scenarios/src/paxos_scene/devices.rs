@@ -3,7 +3,7 @@
 use super::{PaxosScene, device_of, format_of};
 use crate::oracles::{By, ProtocolStep};
 use seedfast_core::journal::Layout;
-use seedfast_core::{DeviceId, Range};
+use seedfast_core::{DeviceId, NodeId, Range};
 use seedfast_sim::{Damage, Devices, Violation};
 
 impl PaxosScene {
@@ -12,12 +12,16 @@ impl PaxosScene {
         PaxosScene { owns_devices: false, rested: None, ..self }
     }
 
+    fn layout(&self, node: NodeId) -> Layout {
+        let geometry = device_of(&self.workload, node);
+        Layout::new(&geometry, &format_of(&self.workload)).expect("the journal fits its device")
+    }
+
     /// Whether the damage would affect records whose loss no journal could detect, because nothing else on the device
     /// refers to them. These are the newest durable records and those that are about to become durable: the next group
     /// may already be in flight to the same segment or to the following one.
     pub(super) fn is_newest(&self, damage: &Damage<'_>) -> bool {
-        let geometry = device_of(&self.workload, damage.node);
-        let layout = Layout::new(&geometry, &format_of(&self.workload)).expect("the journal fits its device");
+        let layout = self.layout(damage.node);
         let (log, lap) = (layout.log(), layout.lap());
         let (from, to) = (damage.range.at.max(log), damage.range.at + damage.range.length);
         if from >= to {
@@ -44,9 +48,7 @@ impl PaxosScene {
             // Recovery has waited for the writes of earlier incarnations and made everything that it read durable.
             ProtocolStep::Restart { .. } => ("what it recovered", Range { at: 0, length: u64::MAX >> 1 }),
             ProtocolStep::Snapshot { .. } => {
-                let geometry = device_of(&self.workload, by.node);
-                let layout =
-                    Layout::new(&geometry, &format_of(&self.workload)).expect("the journal fits its device");
+                let layout = self.layout(by.node);
                 let areas = layout.snapshot(0);
                 ("its snapshot", Range { at: areas, length: layout.log() - areas })
             }
