@@ -3,7 +3,7 @@
 
 mod common;
 
-use common::{Cluster, Resp, ended, signal};
+use common::{Cluster, Resp, ended, signal, until, wait_until};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -42,7 +42,7 @@ fn a_replica_that_terminates_under_load_loses_no_acknowledged_write() {
             })
         })
         .collect();
-    common::until("load", || (under_way.load(Ordering::Relaxed) > 400).then_some(()));
+    wait_until("load", || under_way.load(Ordering::Relaxed) > 400);
     assert_eq!(cluster.terminate(leader), Some(0));
     let acknowledged: Vec<_> =
         clients.into_iter().flat_map(|client| client.join().expect("no thread panicked")).collect();
@@ -58,8 +58,7 @@ fn a_replica_that_terminates_under_load_loses_no_acknowledged_write() {
 
 #[test]
 fn a_replica_terminates_on_sigint_and_at_the_end_of_its_standard_input() {
-    let mut cluster = Cluster::formatted(1);
-    cluster.serve(0);
+    let mut cluster = Cluster::start(1);
     cluster.leader();
     let mut child = cluster.nodes[0].child.take().expect("it runs");
     signal(&child, "INT");
@@ -72,7 +71,7 @@ fn a_replica_terminates_on_sigint_and_at_the_end_of_its_standard_input() {
         .stderr(std::process::Stdio::null())
         .spawn()
         .expect("the program starts");
-    common::until("a leader", || {
+    until("a leader", || {
         common::ask(node.clients, &["SET", "key", "value"]).ok().filter(|reply| reply == "OK")
     });
     drop(child.stdin.take());

@@ -3,7 +3,7 @@
 
 mod common;
 
-use common::{Cluster, Outcome, Temporary, ask, contents, run, until};
+use common::{Cluster, Outcome, Temporary, ask, assert_contains, contents, run, until};
 use std::fs;
 use std::path::Path;
 
@@ -45,10 +45,7 @@ fn a_replica_that_was_formatted_again_is_refused_and_no_acknowledged_write_is_lo
     assert_eq!(code, Some(2), "{}", cluster.log(0));
     cluster.nodes[0].child = None;
     let message = cluster.log(0);
-    assert!(
-        message.contains("promises and votes are lost") && message.contains("--replacement"),
-        "{message}"
-    );
+    assert_contains(&message, &["promises and votes are lost", "--replacement"]);
     cluster.wait_for_log(1, "--replacement");
     // The others have a majority and all acknowledged writes.
     cluster.serve(2);

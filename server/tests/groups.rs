@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, Resp, ask, command, get, run, until};
+use common::{Cluster, Resp, ask, command, encoded, get, run, until, wait_until};
 use seedfast_core::NodeId;
 use seedfast_core::client::Verb;
 use seedfast_kv::Command;
@@ -23,14 +23,14 @@ fn start(count: u8, flags: &[&str]) -> Cluster {
 /// Waits until every replica lists these replicas as the masters of the three ranges, and they serve them.
 fn wait_for_masters(cluster: &Cluster, masters: [usize; 3]) {
     let ranges = ["0\n5461", "5462\n10922", "10923\n16383"];
-    until("the masters", || {
+    wait_until("the masters", || {
         let is_true = |port, group: usize| {
             let master = cluster.nodes[masters[group]].clients;
             ask(port, &["CLUSTER", "SLOTS"])
                 .is_ok_and(|slots| slots.contains(&format!("{}\n127.0.0.1\n{master}", ranges[group])))
                 && ask(master, &["GET", KEYS[group]]).is_ok_and(|reply| !reply.starts_with('-'))
         };
-        cluster.nodes.iter().all(|node| (0..3).all(|group| is_true(node.clients, group))).then_some(())
+        cluster.nodes.iter().all(|node| (0..3).all(|group| is_true(node.clients, group)))
     });
 }
 
@@ -80,9 +80,7 @@ fn no_command_spans_groups_and_one_backup_restores_all_of_them() {
     assert!(get(node.metrics, "/metrics").unwrap().1.contains("seedfast_keys{group=\"3\"} 3"));
     let mut native = Client::new(vec![(NodeId(1), format!("127.0.0.1:{}", node.native + 1))]);
     let [own, other] = [b"c", b"a"].map(|key| {
-        let mut command = Vec::new();
-        Command::Append { key, suffix: b"!" }.encode(&mut command);
-        native.call(Verb::Command, &command, Duration::from_secs(60))
+        native.call(Verb::Command, &encoded(&Command::Append { key, suffix: b"!" }), Duration::from_secs(60))
     });
     assert!(own.is_ok() && other == Err(Failed::Refused(FailureReason::Malformed)), "{own:?} {other:?}");
 
@@ -105,20 +103,16 @@ fn no_command_spans_groups_and_one_backup_restores_all_of_them() {
 fn new_features_wait_for_the_upgrade_which_waits_for_every_replica() {
     let mut cluster = start(3, &["--compatible", "1"]);
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
-    until("the refusal", || {
-        cluster.ask(&["EXPIRE", "color", "600"]).contains("finish the upgrade").then_some(())
-    });
-    until("the refusal", || {
-        cluster.tool(&["member", "remove", "1"]).all().contains("finish the upgrade").then_some(())
+    wait_until("the refusal", || cluster.ask(&["EXPIRE", "color", "600"]).contains("finish the upgrade"));
+    wait_until("the refusal", || {
+        cluster.tool(&["member", "remove", "1"]).all().contains("finish the upgrade")
     });
     cluster.kill(2);
-    until("the refusal", || {
-        cluster.tool(&["upgrade"]).all().contains("replica 3 does not respond").then_some(())
-    });
+    wait_until("the refusal", || cluster.tool(&["upgrade"]).all().contains("replica 3 does not respond"));
     let identity = format!("{}/identity", cluster.nodes[2].data);
     assert!(fs::read_to_string(&identity).unwrap().contains("format: 1"));
     cluster.succeed(&["upgrade", "--force"]);
     assert_eq!(cluster.ask(&["EXPIRE", "color", "600"]), "1");
     cluster.serve(2);
-    until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 2").then_some(()));
+    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 2"));
 }

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Temporary, ask, ended, signal, until};
+use common::{Temporary, ask, ended, signal, until, wait_until};
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
@@ -127,7 +127,7 @@ fn replicas_end_with_their_parent_process_and_requested_data_is_kept() {
     let processes: Vec<String> = (1..=3).map(|number| local.process(number)).collect();
     local.child.kill().expect("it is a child process");
     local.child.wait().expect("it is a child process");
-    until("the end of the replicas", || processes.iter().all(|process| !runs(process)).then_some(()));
+    wait_until("the end of the replicas", || processes.iter().all(|process| !runs(process)));
     let again = Local::start(port(), &["--data", &data], &temporary.0);
     again.answers(&["GET", "key"], "value");
 }

@@ -23,17 +23,9 @@ fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
 
 /// Adds a replica with new addresses, without starting it, and returns its entry.
 fn add(cluster: &mut Cluster, id: u8) -> String {
-    let (ports, data) = (free_ports(4), cluster.directory.path(&id.to_string()));
-    let entry = format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]);
-    cluster.succeed(&["member", "add", &entry, "--data", &data]);
-    cluster.nodes.push(Node {
-        id,
-        clients: ports[1],
-        native: ports[2],
-        metrics: ports[3],
-        data,
-        child: None,
-    });
+    let (node, entry) = Node::new(id, &free_ports(4), &cluster.directory);
+    cluster.succeed(&["member", "add", &entry, "--data", &node.data]);
+    cluster.nodes.push(node);
     entry
 }
 
@@ -44,7 +36,7 @@ fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
     let list = std::mem::take(&mut cluster.list);
     let (entry, data) = (list.split(',').next().unwrap(), cluster.nodes[0].data.clone());
     cluster.kill(0);
-    fs::remove_dir_all(&data).unwrap();
+    cluster.erase(0);
     cluster.tool(&["member", "replace", "1", entry, "--data", &data]).ended(2).with("never used again");
     assert!(fs::metadata(&data).is_err());
     let successor = entry.replacen('1', "4", 1);
@@ -59,8 +51,7 @@ fn a_lost_disk_is_replaced_with_one_command_and_the_new_replica_votes() {
     cluster.kill(1);
     assert_eq!(cluster.ask(&["APPEND", "color", "ish"]), "7");
     for index in [0, 2] {
-        cluster.kill(index);
-        cluster.serve(index);
+        cluster.restart(index);
     }
     assert_eq!(cluster.ask(&["GET", "color"]), "blueish");
 }
@@ -142,8 +133,7 @@ fn a_replica_moves_to_another_address() {
     cluster.more = vec!["--peer".into(), format!("2=127.0.0.1:{}/{}", ports[0], ports[1])];
     cluster.nodes[1].clients = ports[1];
     for index in 0..2 {
-        cluster.kill(index);
-        cluster.serve(index);
+        cluster.restart(index);
     }
     assert_eq!(cluster.ask(&["GET", "color"]), "blue");
     assert!(cluster.ask(&["CLUSTER", "NODES"]).contains(&format!(":{}@{}", ports[1], ports[0])));

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::Cluster;
+use common::{Cluster, encoded, wait_until};
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::runtime::clients::{Clients, Limits};
 use seedfast_core::runtime::race::race;
@@ -25,12 +25,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn client(cluster: &Cluster) -> Client {
     let place = |node: &common::Node| (NodeId(node.id), format!("127.0.0.1:{}", node.native));
     Client::new(cluster.nodes.iter().map(place).collect())
-}
-
-fn encoded(command: &Command<'_>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    command.encode(&mut bytes);
-    bytes
 }
 
 #[test]
@@ -69,13 +63,11 @@ fn counters_are_exact_although_leaders_are_killed() {
         .collect();
     for _ in 0..3 {
         let before = done.load(Ordering::Relaxed);
-        common::until("some work", || (done.load(Ordering::Relaxed) > before + 100).then_some(()));
+        wait_until("some work", || done.load(Ordering::Relaxed) > before + 100);
         let leader = cluster.leader();
         cluster.kill(leader);
         let before = done.load(Ordering::Relaxed);
-        common::until("work without the killed replica", || {
-            (done.load(Ordering::Relaxed) > before + 20).then_some(())
-        });
+        wait_until("work without the killed replica", || done.load(Ordering::Relaxed) > before + 20);
         cluster.serve(leader);
     }
     stop.store(true, Ordering::Relaxed);

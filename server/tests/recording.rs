@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, Resp, ask, ended, run, signal, until};
+use common::{Cluster, Resp, ask, ended, run, signal, until, wait_until};
 use seedfast_core::recording::{RecordingEnd, RecordingEntry, RecordingReader, Replay};
 use seedfast_kv::recorded;
 use std::fs;
@@ -49,9 +49,7 @@ fn recordings_are_replayed_after_a_clean_end_and_after_sigkill() {
     }
     // Inputs of the last tenth of a second are lost if the process is killed.
     let length = |path: &PathBuf| fs::metadata(path).map_or(0, |found| found.len());
-    until("the recordings", || {
-        recordings(&directory).iter().all(|path| length(path) > 100 * 256).then_some(())
-    });
+    wait_until("the recordings", || recordings(&directory).iter().all(|path| length(path) > 100 * 256));
     let leader = cluster.leader();
     cluster.kill(leader);
     for number in 0..50 {
@@ -137,17 +135,15 @@ fn a_replica_restarts_for_a_new_recording_only_if_it_can_be_written() {
         node_that_logs(&cluster, "the replica continues without a recording: recordings cannot be kept");
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
     for node in &mut cluster.nodes {
-        assert_eq!(
-            node.child.as_mut().expect("it was started").try_wait().expect("it is a child process"),
-            None
-        );
+        let child = node.child.as_mut().expect("it was started");
+        assert_eq!(child.try_wait().expect("it is a child process"), None);
     }
     assert!(!cluster.log(node).contains("the replica restarts"), "{}", cluster.log(node));
     for directory in &directories {
         fs::remove_file(directory).expect("it is there");
     }
     let again = node_that_logs(&cluster, "restarting to begin a new recording");
-    until("its next run", || (cluster.log(again).matches("the journal was read").count() >= 2).then_some(()));
+    wait_until("its next run", || cluster.log(again).matches("the journal was read").count() >= 2);
     assert!(!recordings(&directories[again]).is_empty());
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
 }

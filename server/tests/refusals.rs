@@ -3,7 +3,7 @@
 
 mod common;
 
-use common::{Cluster, Outcome, Temporary, contents, run};
+use common::{Cluster, Outcome, Temporary, assert_contains, contents, run};
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
@@ -14,13 +14,16 @@ fn refused(directory: &Path, args: &[&str], parts: &[&str]) {
     let before = contents(directory);
     let Outcome { code, out, error: stderr } = run(args);
     assert_eq!(code, 2, "{args:?}: {stderr}");
-    for part in parts {
-        assert!(stderr.contains(part), "{part:?} is not in the error of {args:?}: {stderr}");
-    }
+    assert_contains(&stderr, parts);
     assert!(out.is_empty(), "{args:?}");
     let sentence = stderr.lines().filter(|line| line.starts_with("seedfast-kv: ")).count();
     assert!(sentence == 1 || stderr.starts_with("error: "), "{args:?}: {stderr}");
     assert!(contents(directory) == before, "{args:?} changed a file");
+}
+
+/// Returns the arguments that serve the first replica of a cluster.
+fn serve_first(cluster: &Cluster) -> [&str; 7] {
+    ["serve", "--id", "1", "--cluster", &cluster.list, "--data", &cluster.nodes[0].data]
 }
 
 const THREE: &str = "1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103";
@@ -104,7 +107,7 @@ fn an_identity_that_is_damaged_or_newer_is_refused() {
     let good = fs::read_to_string(&path).expect("it was formatted");
     let serve = |text: &str, parts: &[&str]| {
         fs::write(&path, text).expect("it can be written");
-        refused(directory, &["serve", "--id", "1", "--cluster", &cluster.list, "--data", data], parts);
+        refused(directory, &serve_first(&cluster), parts);
     };
     serve(&good.replace("node: 1", "node: 2"), &["identity", "damaged"]);
     serve(&good[..good.len() / 2], &["identity", "damaged"]);
@@ -112,11 +115,7 @@ fn an_identity_that_is_damaged_or_newer_is_refused() {
     serve("", &["identity", "not an identity file"]);
     serve("precious\n", &["identity", "not an identity file"]);
     fs::remove_file(&path).expect("it is there");
-    refused(
-        directory,
-        &["serve", "--id", "1", "--cluster", &cluster.list, "--data", data],
-        &["journal", "identity", "put the file back"],
-    );
+    refused(directory, &serve_first(&cluster), &["journal", "identity", "put the file back"]);
     refused(directory, &["verify", data], &["journal", "identity", "put the file back"]);
     refused(directory, &["format", "--id", "1", "--cluster", &cluster.list, "--data", data], &["not empty"]);
 }
@@ -142,7 +141,7 @@ fn a_missing_short_empty_or_foreign_journal_is_refused() {
     let (at, good) = (path.display().to_string(), fs::read(&path).expect("it was formatted"));
     let serve = |parts: &[&str]| {
         let parts: Vec<&str> = [&[at.as_str()][..], parts].concat();
-        refused(directory, &["serve", "--id", "1", "--cluster", &cluster.list, "--data", data], &parts);
+        refused(directory, &serve_first(&cluster), &parts);
     };
     let with = |bytes: &[u8], parts: &[&str]| {
         fs::write(&path, bytes).expect("it can be written");
@@ -172,7 +171,7 @@ fn a_second_process_on_a_data_directory_is_refused_and_the_first_continues() {
     let cluster = Cluster::start(1);
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     let data = &cluster.nodes[0].data;
-    let stderr = run(&["serve", "--id", "1", "--cluster", &cluster.list, "--data", data]).ended(2).error;
+    let stderr = run(&serve_first(&cluster)).ended(2).error;
     assert!(stderr.contains(data.as_str()) && stderr.contains("in use by another process"), "{stderr}");
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
 }
@@ -182,8 +181,7 @@ fn an_address_in_use_is_named_in_the_error() {
     let cluster = Cluster::formatted(1);
     let (node, directory) = (&cluster.nodes[0], &cluster.directory.0);
     let serve = |more: &[&str], parts: &[&str]| {
-        let args = ["serve", "--id", "1", "--cluster", &cluster.list, "--data", &node.data];
-        refused(directory, &[&args[..], more].concat(), parts);
+        refused(directory, &[&serve_first(&cluster)[..], more].concat(), parts);
     };
     let taken = TcpListener::bind(("127.0.0.1", node.clients)).expect("it was free");
     let address = format!("127.0.0.1:{}", node.clients);

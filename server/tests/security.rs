@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, ask, run, until};
+use common::{Cluster, ask, assert_contains, encoded, run, until, wait_until};
 use seedfast_core::transport::Hello;
 use seedfast_core::{ClusterId, NodeId};
 use seedfast_kv::Command;
@@ -27,6 +27,14 @@ fn serve(cluster: &mut Cluster, index: usize, flags: &[&str]) {
     cluster.serve(index);
 }
 
+/// Starts a replica that must exit with code 2, and returns its log.
+#[track_caller]
+fn refused(cluster: &mut Cluster, index: usize, flags: &[&str]) -> String {
+    serve(cluster, index, flags);
+    assert_eq!(cluster.exit_code(index), Some(2));
+    cluster.log(index)
+}
+
 fn access(authority: &str, passwords: Option<&str>) -> Access {
     Access::from_files(Some(Path::new(authority)), passwords.map(Path::new)).unwrap()
 }
@@ -44,21 +52,17 @@ fn exchange(access: &Access, address: &str, bytes: &[u8]) -> String {
 fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart() {
     let mut cluster = Cluster::formatted(3);
     let (good, bad) = (certificate(&cluster, "good"), certificate(&cluster, "bad"));
-    serve(&mut cluster, 2, &["--peer-ca", &good[0], "--peer-cert", &bad[0], "--peer-key", &bad[1]]);
-    assert_eq!(cluster.exit_code(2), Some(2));
+    refused(&mut cluster, 2, &["--peer-ca", &good[0], "--peer-cert", &bad[0], "--peer-key", &bad[1]]);
     let both = cluster.directory.path("both.pem");
     fs::write(&both, [&good[0], &bad[0]].map(|path| fs::read(path).unwrap()).concat()).unwrap();
     for (index, [own, key]) in [&good, &good, &bad].into_iter().enumerate() {
-        serve(
-            &mut cluster,
-            index,
-            &["--peer-ca", if index == 2 { &both } else { &good[0] }, "--peer-cert", own, "--peer-key", key],
-        );
+        let authority = if index == 2 { &both } else { &good[0] };
+        serve(&mut cluster, index, &["--peer-ca", authority, "--peer-cert", own, "--peer-key", key]);
     }
     let value = "x".repeat(200_000);
     assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
     cluster.wait_for_log(0, "invalid peer certificate");
-    until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
+    wait_until("one peer", || cluster.info(0).contains("peers_connected:1"));
     // Without authentication, a replica replies to any hello with its own.
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
     Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
@@ -77,15 +81,14 @@ fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
     let mut cluster = Cluster::formatted(3);
     let [right, wrong] = ["right", "wrong"].map(|name| cluster.directory.path(name));
     fs::write(&right, "a secret of enough bytes").and(fs::write(&wrong, "short")).unwrap();
-    serve(&mut cluster, 2, &["--peer-secret-file", &wrong]);
-    assert_eq!(cluster.exit_code(2), Some(2));
+    refused(&mut cluster, 2, &["--peer-secret-file", &wrong]);
     fs::write(&wrong, "another secret of enough bytes").unwrap();
     for (index, file) in [&right, &right, &wrong].into_iter().enumerate() {
         serve(&mut cluster, index, &["--peer-secret-file", file]);
     }
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     cluster.wait_for_log(0, "did not prove the secret");
-    until("one peer", || cluster.info(0).contains("peers_connected:1").then_some(()));
+    wait_until("one peer", || cluster.info(0).contains("peers_connected:1"));
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
     Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
     let reply = exchange(&Access::default(), peers, &hello.repeat(2));
@@ -99,11 +102,7 @@ fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
 fn one_sided_accepts_are_refused_where_they_cannot_work() {
     let mut cluster = Cluster::formatted(1);
     let [own, key] = certificate(&cluster, "peer");
-    let mut refuses = |flags: &[&str], why: &str| {
-        serve(&mut cluster, 0, flags);
-        assert_eq!(cluster.exit_code(0), Some(2));
-        assert!(cluster.log(0).contains(why), "{}", cluster.log(0));
-    };
+    let mut refuses = |flags: &[&str], why: &str| assert_contains(&refused(&mut cluster, 0, flags), &[why]);
     refuses(&["--one-sided"], "needs RDMA");
     refuses(&["--rdma", "prefer", "--one-sided", "/dev/null"], "is not a DAX device");
     let tls = ["--peer-ca", &own, "--peer-cert", &own, "--peer-key", &key];
@@ -129,11 +128,8 @@ fn clients_of_both_protocols_and_the_tools_need_tls_and_a_password() {
     let [resp, native] =
         [cluster.nodes[0].clients, cluster.nodes[0].native].map(|port| format!("127.0.0.1:{port}"));
     let append = |passwords: Option<&str>, within| {
-        let mut command = Vec::new();
-        Command::Append { key: b"k", suffix: b"v" }.encode(&mut command);
-        Client::new(vec![(NodeId(1), native.clone())])
-            .with_access(access(&own, passwords))
-            .command(&command, within)
+        let mut client = Client::new(vec![(NodeId(1), native.clone())]).with_access(access(&own, passwords));
+        client.command(&encoded(&Command::Append { key: b"k", suffix: b"v" }), within)
     };
     assert!(append(Some(&right), TIMEOUT).is_ok());
     for passwords in [None, Some(&*wrong)] {
@@ -160,16 +156,14 @@ fn clients_of_both_protocols_and_the_tools_need_tls_and_a_password() {
 
     certificate(&cluster, "server");
     fs::write(&right, "newer").unwrap();
-    until("the reload", || (talk("AUTH secret;AUTH newer") == "-WRONGPASS +OK +OK").then_some(()));
+    wait_until("the reload", || talk("AUTH secret;AUTH newer") == "-WRONGPASS +OK +OK");
 }
 
 #[test]
 fn without_authentication_a_replica_listens_beyond_loopback_only_on_request() {
     let mut cluster = Cluster::formatted(1);
     for (flag, advice) in [("--listen", "--password-file"), ("--listen-peers", "--peer-ca")] {
-        serve(&mut cluster, 0, &[flag, "0.0.0.0:0"]);
-        assert_eq!(cluster.exit_code(0), Some(2));
-        assert!(cluster.log(0).contains(advice));
+        assert_contains(&refused(&mut cluster, 0, &[flag, "0.0.0.0:0"]), &[advice]);
     }
     serve(&mut cluster, 0, &["--listen-peers", "0.0.0.0:0", "--insecure"]);
     until("the warning", || {

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, Resp, ask, get, until};
+use common::{Cluster, Resp, ask, assert_contains, get, is_elsewhere, until, wait_until};
 use std::thread;
 
 #[test]
@@ -25,11 +25,7 @@ fn clients_are_redirected_to_the_leader_and_killed_replicas_lose_no_write() {
     let other = cluster.leader();
     cluster.kill(other);
     assert_eq!(cluster.ask(&["GET", "color"]), "blueish");
-    for index in 0..3 {
-        if index != other {
-            cluster.kill(index);
-        }
-    }
+    (0..3).filter(|index| *index != other).for_each(|index| cluster.kill(index));
     cluster.serve_all();
     assert_eq!(
         cluster.ask(&["GET", "color"]),
@@ -45,23 +41,9 @@ fn a_replica_reports_its_status() {
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     let node = &cluster.nodes[leader];
     let info = ask(node.clients, &["INFO"]).expect("it runs");
-    for wanted in [
-        "# Server",
-        "# Clients",
-        "# Stats",
-        "# Replication",
-        "role:master",
-        "# Cluster",
-        "# Persistence",
-        "loading:0",
-        "# Paxos",
-        "paxos_leads:1",
-        "# Peers",
-        "# Keyspace",
-        "db0:keys=1,",
-    ] {
-        assert!(info.contains(wanted), "{wanted} is missing in\n{info}");
-    }
+    assert_contains(&info, &["# Server", "# Clients", "# Stats", "# Cluster", "# Peers"]);
+    assert_contains(&info, &["# Replication", "role:master", "# Persistence", "loading:0"]);
+    assert_contains(&info, &["# Paxos", "paxos_leads:1", "# Keyspace", "db0:keys=1,"]);
     let section = ask(node.clients, &["INFO", "keyspace"]).expect("it runs");
     assert!(section.starts_with("# Keyspace\r\ndb0:keys=1,"), "{section}");
     let status = ask(node.clients, &["SEEDFAST", "STATUS"]).expect("it runs");
@@ -74,11 +56,8 @@ fn a_replica_reports_its_status() {
         until(path, until_ready);
     }
     let (_, metrics) = get(node.metrics, "/metrics").expect("it runs");
-    for wanted in
-        ["seedfast_keys 1", "seedfast_leads 1", "seedfast_applied_slots ", "seedfast_ring_enters_total "]
-    {
-        assert!(metrics.contains(wanted), "{wanted} is missing in\n{metrics}");
-    }
+    assert_contains(&metrics, &["seedfast_keys 1", "seedfast_leads 1"]);
+    assert_contains(&metrics, &["seedfast_applied_slots ", "seedfast_ring_enters_total "]);
     let log = cluster.wait_for_log(leader, "leads");
     assert!(log.contains("the journal is written by"), "{log}");
 }
@@ -119,8 +98,7 @@ fn a_snapshot_is_taken_on_request() {
     let leader = cluster.leader();
     let reply = ask(cluster.nodes[leader].clients, &["SEEDFAST", "SNAPSHOT"]).expect("it runs");
     assert!(reply.starts_with("a snapshot of everything below slot "), "{reply}");
-    cluster.kill(leader);
-    cluster.serve(leader);
+    cluster.restart(leader);
     let log = cluster.wait_for_log(leader, "the journal was read");
     assert!(!log.contains("snapshot=0"), "{log}");
     assert_eq!(cluster.ask(&["GET", "key:49"]), "value");
@@ -134,9 +112,7 @@ fn push_and_read(port: u16, key: &str) -> bool {
     }
     let replies: Vec<String> = (0..200).map(|_| resp.reply().expect("it runs")).collect();
     let all = resp.ask(&["LRANGE", key, "0", "-1"]).expect("it runs");
-    let elsewhere =
-        |reply: &String| ["-MOVED", "-CLUSTERDOWN", "-UNKNOWN"].iter().any(|word| reply.starts_with(word));
-    if replies.iter().chain([&all]).any(elsewhere) {
+    if replies.iter().chain([&all]).any(|reply| is_elsewhere(reply)) {
         return false;
     }
     let counts: Vec<String> = (1..=200).map(|number| number.to_string()).collect();
@@ -225,9 +201,9 @@ fn clients_leave_file_descriptors_for_the_other_replicas() {
     cluster.leader();
     let connect = |_| Resp::connect(cluster.nodes[0].clients).expect("it runs");
     let mut clients: Vec<Resp> = (0..250).map(connect).collect();
-    until("free descriptors", || {
+    wait_until("free descriptors", || {
         let free = (200 - 64..200).all(|number| !descriptors.join(number.to_string()).exists());
-        (cluster.log(0).contains("reserved for other replicas") && free).then_some(())
+        cluster.log(0).contains("reserved for other replicas") && free
     });
     assert_eq!(clients[0].ask(&["PING"]).expect("it was accepted before"), "PONG");
     assert_eq!(cluster.log(0).matches("reserved for other replicas").count(), 1);
@@ -246,9 +222,9 @@ fn an_operator_moves_the_leadership() {
         common::run(&["leader", "move", "--server", &server, "--to", &(index + 1).to_string()])
     };
     // A machine that is busy with other tests can make a transfer miss its deadline.
-    until("a transfer", || {
+    wait_until("a transfer", || {
         let moved = move_to(next);
-        (moved.code == 0 && moved.all() == format!("replica {} leads\n", next + 1)).then_some(())
+        moved.code == 0 && moved.all() == format!("replica {} leads\n", next + 1)
     });
     assert!(ask(port(first), &["SEEDFAST", "DRAIN"]).expect("a reply").contains("is drained"));
     for (index, why) in [(first, "did not take over"), (8, "no such replica")] {
@@ -259,5 +235,5 @@ fn an_operator_moves_the_leadership() {
     cluster.kill(first);
     cluster.more = vec!["--priority".into(), "1".into()];
     cluster.serve(first);
-    until("the preferred leader", || (cluster.leader() == first).then_some(()));
+    wait_until("the preferred leader", || cluster.leader() == first);
 }

@@ -57,7 +57,7 @@ impl Outcome {
     /// Asserts that the output contains `sentence`.
     #[track_caller]
     pub(crate) fn with(self, sentence: &str) -> Self {
-        assert!(self.all().contains(sentence), "no {sentence:?} in: {}", self.all());
+        assert_contains(&self.all(), &[sentence]);
         self
     }
 }
@@ -130,6 +130,20 @@ pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// Waits until a condition holds.
+#[track_caller]
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    until(what, || holds().then_some(()));
+}
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in: {text}");
+    }
+}
+
 /// Sends a signal by its name.
 pub(crate) fn signal(child: &Child, name: &str) {
     let sent = Command::new("kill").args([&format!("-{name}"), &child.id().to_string()]).status();
@@ -197,6 +211,18 @@ pub(crate) fn ask(port: u16, words: &[&str]) -> io::Result<String> {
     Resp::connect(port)?.ask(words)
 }
 
+/// Whether a reply means that the command has to be sent to another leader.
+pub(crate) fn is_elsewhere(reply: &str) -> bool {
+    ["-MOVED", "-CLUSTERDOWN", "-UNKNOWN"].iter().any(|word| reply.starts_with(word))
+}
+
+/// Returns a command of the store as native clients send it.
+pub(crate) fn encoded(command: &seedfast_kv::Command<'_>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    command.encode(&mut bytes);
+    bytes
+}
+
 /// Sends an HTTP request and returns the status line and the body of the response.
 pub(crate) fn get(port: u16, path: &str) -> io::Result<(String, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
@@ -216,6 +242,16 @@ pub(crate) struct Node {
     pub(crate) metrics: u16,
     pub(crate) data: String,
     pub(crate) child: Option<Child>,
+}
+
+impl Node {
+    /// Describes a replica that does not run, and returns it with its entry in `--cluster`. The first of the four
+    /// `ports` is that for its peers.
+    pub(crate) fn new(id: u8, ports: &[u16], directory: &Temporary) -> (Node, String) {
+        let data = directory.path(&id.to_string());
+        let node = Node { id, clients: ports[1], native: ports[2], metrics: ports[3], data, child: None };
+        (node, format!("{id}=127.0.0.1:{}/{}", ports[0], ports[1]))
+    }
 }
 
 /// Replicas as processes, which are killed on drop.
@@ -252,20 +288,9 @@ impl Cluster {
     pub(crate) fn unformatted(count: u8) -> Cluster {
         let directory = Temporary::new();
         let ports = free_ports(usize::from(count) * 4);
-        let ports: Vec<&[u16]> = ports.chunks(4).collect();
-        let entry = |index: usize| format!("{}=127.0.0.1:{}/{}", index + 1, ports[index][0], ports[index][1]);
-        let list: Vec<String> = (0..count.into()).map(entry).collect();
-        let list = list.join(",");
-        let node = |index: usize| Node {
-            id: index as u8 + 1,
-            clients: ports[index][1],
-            native: ports[index][2],
-            metrics: ports[index][3],
-            data: directory.path(&format!("{}", index + 1)),
-            child: None,
-        };
-        let nodes = (0..count.into()).map(node).collect();
-        Cluster { list, nodes, directory, more: Vec::new() }
+        let nodes = ports.chunks(4).zip(1..).map(|(ports, id)| Node::new(id, ports, &directory));
+        let (nodes, entries): (_, Vec<_>) = nodes.unzip();
+        Cluster { list: entries.join(","), nodes, directory, more: Vec::new() }
     }
 
     /// Formats a replica with a journal of `size`.
@@ -298,6 +323,12 @@ impl Cluster {
             .stderr(log)
             .spawn();
         self.nodes[index].child = Some(child.expect("the program starts"));
+    }
+
+    /// Kills a replica and starts it again.
+    pub(crate) fn restart(&mut self, index: usize) {
+        self.kill(index);
+        self.serve(index);
     }
 
     /// Returns the log of a replica since its last start.
@@ -361,9 +392,7 @@ impl Cluster {
     /// Waits until all replicas are connected to each other.
     pub(crate) fn wait_for_peers(&self) {
         let connected = format!("peers_connected:{}", self.nodes.len() - 1);
-        until("all peers", || {
-            (0..self.nodes.len()).all(|index| self.info(index).contains(&connected)).then_some(())
-        });
+        wait_until("all peers", || (0..self.nodes.len()).all(|index| self.info(index).contains(&connected)));
     }
 
     /// Sends a command to all replicas until one executes it. A line or an integer keeps the sign of its type.
@@ -389,9 +418,7 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn ask(&self, words: &[&str]) -> String {
         until("a reply", || {
-            let reply = ask(self.nodes[self.leader()].clients, words).ok()?;
-            let elsewhere = ["-MOVED", "-CLUSTERDOWN", "-UNKNOWN"].iter().any(|word| reply.starts_with(word));
-            (!elsewhere).then_some(reply)
+            ask(self.nodes[self.leader()].clients, words).ok().filter(|reply| !is_elsewhere(reply))
         })
     }
 }

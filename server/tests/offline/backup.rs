@@ -1,16 +1,26 @@
 //! Backups of replicas, and clusters restored from them.
 
-use crate::common::{Cluster, Node, Outcome, ask, command};
+use crate::common::{Cluster, Node, Outcome, ask, command, is_elsewhere};
 use std::path::Path;
 
 fn kill_all(cluster: &mut Cluster) {
     (0..cluster.nodes.len()).for_each(|index| cluster.kill(index));
 }
 
+fn large() -> String {
+    "x".repeat(100_000)
+}
+
+/// Sets the keys `large0`, `large1` and so on that have these numbers to a [`large`] value.
+fn set_large(cluster: &Cluster, numbers: impl IntoIterator<Item = usize>) {
+    for number in numbers {
+        assert_eq!(cluster.anywhere(&["SET", &format!("large{number}"), &large()]), "+OK");
+    }
+}
+
 /// Returns the error of the leader for a command that the store refuses.
 fn refused(cluster: &Cluster, words: &[&str]) -> String {
-    let elsewhere = ["-MOVED", "-CLUSTERDOWN", "-UNKNOWN", "-BUSY"];
-    let reply = cluster.first_reply(words, |reply| !elsewhere.iter().any(|word| reply.starts_with(word)));
+    let reply = cluster.first_reply(words, |reply| !is_elsewhere(reply) && !reply.starts_with("-BUSY"));
     assert!(reply.starts_with('-'), "{words:?} was not refused: {reply}");
     reply
 }
@@ -27,10 +37,9 @@ fn start_with(sizes: [&str; 3]) -> Cluster {
 fn killed(writes: usize) -> Cluster {
     let mut cluster = Cluster::start(3);
     // Enough bytes for a snapshot, after which segments of the log are freed.
-    let large = "x".repeat(100_000);
     for number in 0..writes {
         if writes > 30 {
-            assert_eq!(cluster.anywhere(&["SET", &format!("large{}", number % 10), &large]), "+OK");
+            set_large(&cluster, [number % 10]);
         }
         assert_eq!(cluster.anywhere(&["SET", &format!("key{number}"), &format!("value{number}")]), "+OK");
     }
@@ -180,11 +189,8 @@ fn found(saved: &[String; 3], size: &str) -> Cluster {
 fn a_restore_to_a_larger_journal_keeps_earlier_results_and_adds_room() {
     let mut cluster = Cluster::start(3);
     // With a journal of 16 MiB the store accepts 3 MiB.
-    let large = "x".repeat(100_000);
-    for number in 0..31 {
-        assert_eq!(cluster.anywhere(&["SET", &format!("large{number}"), &large]), "+OK");
-    }
-    assert!(refused(&cluster, &["SET", "large31", &large]).contains("full"));
+    set_large(&cluster, 0..31);
+    assert!(refused(&cluster, &["SET", "large31", &large()]).contains("full"));
     assert_eq!(cluster.anywhere(&["SET", "small", "fits"]), "+OK");
     kill_all(&mut cluster);
     let saved = [0, 1, 2].map(|index| save(&cluster, index));
@@ -192,17 +198,14 @@ fn a_restore_to_a_larger_journal_keeps_earlier_results_and_adds_room() {
     assert_eq!(cluster.anywhere(&["EXISTS", "large31"]), ":0", "a refused command must not take effect");
     assert_eq!(cluster.anywhere(&["DBSIZE"]), ":32");
     assert_eq!(cluster.anywhere(&["GET", "small"]), "fits");
-    assert_eq!(cluster.anywhere(&["SET", "large31", &large]), "+OK");
+    set_large(&cluster, [31]);
     assert_eq!(cluster.anywhere(&["STRLEN", "large31"]), ":100000");
 }
 
 #[test]
 fn a_restore_to_a_smaller_journal_keeps_a_state_that_fits() {
     let mut cluster = start_with(["32MiB"; 3]);
-    let large = "x".repeat(100_000);
-    for number in 0..40 {
-        assert_eq!(cluster.anywhere(&["SET", &format!("large{number}"), &large]), "+OK");
-    }
+    set_large(&cluster, 0..40);
     kill_all(&mut cluster);
     let saved = [0, 1, 2].map(|index| save(&cluster, index));
     let (members, data) = (&cluster.list, cluster.directory.path("too-small"));
@@ -226,11 +229,9 @@ fn a_restore_to_a_smaller_journal_keeps_a_state_that_fits() {
     for number in 20..40 {
         assert_eq!(cluster.anywhere(&["STRLEN", &format!("large{number}")]), ":100000", "large{number}");
     }
-    for number in 0..11 {
-        assert_eq!(cluster.anywhere(&["SET", &format!("large{number}"), &large]), "+OK");
-    }
+    set_large(&cluster, 0..11);
     assert!(
-        refused(&cluster, &["SET", "large11", &large]).contains("full"),
+        refused(&cluster, &["SET", "large11", &large()]).contains("full"),
         "the limit of the new size applies"
     );
 }

@@ -7,26 +7,27 @@ use seedfast_core::journal::{DeviceOrigin, Identity};
 use serde_json::Value;
 use std::process::Command;
 
-/// Runs `inspect` on these bytes and checks that they are not changed.
+/// Runs a command on a journal with these bytes and checks that they are not changed.
 #[track_caller]
-fn inspect(bytes: &[u8]) -> Outcome {
+fn examine(words: &str, bytes: &[u8]) -> Outcome {
     let place = Temporary::new();
     let path = place.file("journal", bytes);
-    let outcome = command("inspect {}", &[&path]);
+    let outcome = command(words, &[&path]);
     assert!(std::fs::read(&path).expect("it is there") == bytes, "the journal was changed");
     outcome
+}
+
+#[track_caller]
+fn inspect(bytes: &[u8]) -> Outcome {
+    examine("inspect {}", bytes)
 }
 
 /// Runs a command on these bytes and returns its exit code and its JSON output.
 #[track_caller]
 fn json(words: &str, bytes: &[u8]) -> (i32, Value) {
-    let place = Temporary::new();
-    let path = place.file("journal", bytes);
-    let outcome = command(words, &[&path]);
-    (
-        outcome.code,
-        serde_json::from_str(&outcome.out).unwrap_or_else(|why| panic!("{why}: {}", outcome.all())),
-    )
+    let outcome = examine(words, bytes);
+    let report = serde_json::from_str(&outcome.out).unwrap_or_else(|why| panic!("{why}: {}", outcome.all()));
+    (outcome.code, report)
 }
 
 #[test]
@@ -59,9 +60,7 @@ fn records_are_listed_and_those_of_one_slot_alone() {
     assert_eq!((&list[3]["at"], &list[3]["value"]), (&image.record(4).into(), &"0000000000000067".into()));
     let (_, report) = json("inspect --json --records --slot 2 {}", &image.host.bytes);
     assert_eq!(report["records"].as_array().map(Vec::len), Some(1));
-    let place = Temporary::new();
-    let path = place.file("journal", &image.host.bytes);
-    command("inspect --slot 2 {}", &[&path]).ended(2).with("--records");
+    examine("inspect --slot 2 {}", &image.host.bytes).ended(2).with("--records");
 }
 
 #[test]
@@ -95,9 +94,7 @@ fn other_files_are_distinguished_from_damaged_journals() {
 fn damage_is_reported_for_each_metadata_copy() {
     let image = Image::with_votes(3);
     for (copy, at) in [("A", 0), ("B", 512)] {
-        let mut bytes = image.host.bytes.clone();
-        bytes[at + 100] ^= 1;
-        let outcome = inspect(&bytes).ended(1).with("OneMetadataCopy");
+        let outcome = inspect(&image.flipped(at + 100, 1)).ended(1).with("OneMetadataCopy");
         let outcome = outcome.with(&format!("metadata copy {copy} at byte {at} of the device is damaged"));
         outcome.with(&format!("would write 512 bytes at {at}")).with("starts from it");
     }
@@ -125,9 +122,7 @@ fn an_interrupted_checkpoint_is_not_damage() {
 fn damage_below_the_mark_is_reported_with_the_record_and_those_after_it() {
     let image = Image::with_votes(6);
     let at = image.record(3);
-    let mut bytes = image.host.bytes.clone();
-    bytes[at + 150] ^= 0x40;
-    let outcome = inspect(&bytes).ended(1).with("Damage");
+    let outcome = inspect(&image.flipped(at + 150, 0x40)).ended(1).with("Damage");
     let outcome =
         outcome.with(&format!("record 3 at byte {at} of the device is damaged")).with("up to 6 was durable");
     let unit = at / 512;
@@ -144,8 +139,7 @@ fn a_torn_tail_is_not_damage() {
     let mut image = Image::with_votes(3);
     image.vote(3, 3);
     let at = image.record(4);
-    image.host.bytes[at + 150] ^= 1;
-    inspect(&image.host.bytes)
+    inspect(&image.flipped(at + 150, 1))
         .ended(0)
         .with("TornTail")
         .with("records 1 to 3")
@@ -174,17 +168,16 @@ fn a_hole_in_the_tail_is_not_damage() {
 fn damage_to_a_mark_or_a_snapshot_is_reported_and_a_replica_still_starts() {
     let mut image = Image::with_votes(3);
     image.snapshot(1);
-    let mut bytes = image.host.bytes.clone();
-    bytes[1024 + 41] ^= 1;
-    inspect(&bytes)
+    inspect(&image.flipped(1024 + 41, 1))
         .ended(1)
         .with("OneMark")
         .with("one copy of the durable mark")
         .with("a replica starts from it");
     let area = image.layout.snapshot(0) as usize;
-    let mut bytes = image.host.bytes.clone();
-    bytes[area + 512 + 200] ^= 1;
-    let outcome = inspect(&bytes).ended(1).with("DamagedSnapshot").with("1 of 3 pieces whole");
+    let outcome = inspect(&image.flipped(area + 512 + 200, 1))
+        .ended(1)
+        .with("DamagedSnapshot")
+        .with("1 of 3 pieces whole");
     outcome.with(&format!("piece 2 at byte {} of the device is damaged", area + 512));
 }
 

@@ -85,6 +85,13 @@ impl Image {
         self.host.settle(&mut self.journal)
     }
 
+    /// Returns the device's bytes with these bits of one byte inverted.
+    pub(crate) fn flipped(&self, at: usize, bits: u8) -> Vec<u8> {
+        let mut bytes = self.host.bytes.clone();
+        bytes[at] ^= bits;
+        bytes
+    }
+
     /// Returns the offset of record `number`. All records have the same length.
     pub(crate) fn record(&self, number: u64) -> usize {
         (self.layout.log() + (number - 1) * self.layout.padded(204)) as usize
