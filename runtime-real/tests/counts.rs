@@ -2,12 +2,11 @@
 
 mod common;
 
-use common::{Temporary, carry_out, free_addresses, pause};
+use common::{Temporary, abilities, free_addresses, pause, write_block};
 use seedfast_core::id::{ClusterId, GroupId, Kind, NodeId, PeerSet};
 use seedfast_core::input::Input;
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::{Endpoint, Membership, Runtime};
-use seedfast_core::storage::{Completion, Durability, Step};
 use seedfast_runtime_real::{Options, RealRuntime, RingCounters, run};
 use std::future::poll_fn;
 
@@ -17,22 +16,19 @@ fn cost(count: usize, scene: impl Fn(usize) -> RingCounters) -> (RingCounters, u
     let mut counts = (RingCounters::default(), RingCounters::default());
     let few = allocation_counter::measure(|| counts.0 = scene(count)).count_total;
     let many = allocation_counter::measure(|| counts.1 = scene(2 * count)).count_total;
-    let (few_counts, many_counts) = counts;
-    let difference = RingCounters {
-        enters: many_counts.enters.saturating_sub(few_counts.enters),
-        submissions: many_counts.submissions - few_counts.submissions,
-        registered: many_counts.registered - few_counts.registered,
-        completions: many_counts.completions - few_counts.completions,
-    };
-    (difference, many.saturating_sub(few))
+    (difference(counts.0, counts.1), many.saturating_sub(few))
+}
+
+fn difference(few: RingCounters, many: RingCounters) -> RingCounters {
+    RingCounters {
+        enters: many.enters.saturating_sub(few.enters),
+        submissions: many.submissions - few.submissions,
+        registered: many.registered - few.registered,
+        completions: many.completions - few.completions,
+    }
 }
 
 const COUNT: usize = 500;
-
-/// Whether this kernel supports registered files.
-fn registered() -> bool {
-    run(Options::new(), |runtime| async move { runtime.abilities().registered_files }).expect("io_uring")
-}
 
 fn appends(count: usize, name: &str, prefix: &str, options: &Options) -> RingCounters {
     let file = Temporary::device(name, 1 << 20);
@@ -41,11 +37,7 @@ fn appends(count: usize, name: &str, prefix: &str, options: &Options) -> RingCou
         let mut device = runtime.device(&device).await.expect("it was made");
         let mut out = Outbox::new(false);
         for index in 0..count as u64 {
-            let (mut chain, mut bytes) = (out.chain(), out.buffer());
-            bytes.resize(4096, index as u8);
-            chain.push(Step::Write { at: index % 256 * 4096, buffer: bytes.freeze() });
-            let result = carry_out(&mut device, &mut out, chain, Durability::Durable).await;
-            assert_eq!(result, Completion::Done);
+            write_block(&mut device, &mut out, index % 256 * 4096, index as u8).await;
         }
         runtime.counts()
     })
@@ -58,7 +50,7 @@ fn an_append(name: &str, options: &Options, entries: u64) {
     let each = COUNT as u64;
     assert_eq!((counts.submissions, counts.completions), (entries * each, each));
     assert!(counts.enters <= each + each / 20, "{counts:?}");
-    assert_eq!(counts.registered, if registered() { counts.submissions } else { 0 });
+    assert_eq!(counts.registered, if abilities().registered_files { counts.submissions } else { 0 });
     // The test allocates one vector for each completion.
     assert!(allocations <= each + each / 50, "{allocations} allocations");
 }
@@ -121,12 +113,7 @@ fn bursts(count: usize, burst: usize) -> RingCounters {
         let after = runtime.counts();
         endpoint.send(peer, Kind(0), GroupId(0), out.pool().copy_from(b""));
         pause(&runtime, 100).await;
-        RingCounters {
-            enters: after.enters - before.enters,
-            submissions: after.submissions - before.submissions,
-            registered: after.registered - before.registered,
-            completions: after.completions - before.completions,
-        }
+        difference(before, after)
     });
     echo.join().expect("no panic").expect("io_uring");
     counts.expect("io_uring")
@@ -156,7 +143,7 @@ fn a_round_trip_of_a_frame_takes_two_system_calls_and_no_allocation() {
     // One send for each frame; receiving needs no further submissions.
     assert!(counts.submissions <= each + each / 20, "{counts:?}");
     assert!(counts.enters <= 2 * each + each / 10, "{counts:?}");
-    assert_eq!(counts.registered, if registered() { counts.submissions } else { 0 });
+    assert_eq!(counts.registered, if abilities().registered_files { counts.submissions } else { 0 });
     // The number of allocations during the setup varies slightly; one for each frame would be far above this limit.
     assert!(allocations <= each / 5, "{allocations} allocations");
 }

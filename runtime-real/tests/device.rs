@@ -2,20 +2,15 @@
 
 mod common;
 
-use common::{Temporary, carry_out, completion, op, read};
-use seedfast_core::buffer::Buffer;
+use common::{Temporary, carry_out, completion, op, read, write};
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::{Device, Error, Runtime};
 use seedfast_core::storage::{Completion, Durability, Media, Range, Step};
 use seedfast_runtime_real::device::{WriteStrategy, create};
-use seedfast_runtime_real::{Options, run};
+use seedfast_runtime_real::{Options, RealRuntime, run};
 use std::process::Command;
 
 const MIB: u64 = 1 << 20;
-
-fn write(at: u64, byte: u8, length: usize) -> Step {
-    Step::Write { at, buffer: Buffer::from(vec![byte; length]) }
-}
 
 #[test]
 fn a_device_is_created_in_full_length_and_does_not_replace_an_existing_file() {
@@ -50,8 +45,7 @@ fn long_writes_in_many_steps_are_read_back_unchanged() {
                 write(4 * MIB, 3, 512 * 300),
                 write(0, 4, 512),
             ];
-            let result = carry_out(&mut device, &mut out, chain, Durability::Durable).await;
-            assert_eq!(result, Completion::Done);
+            assert_eq!(carry_out(&mut device, &mut out, chain).await, Completion::Done);
             let bytes = read(&mut device, 0, 8 * MIB).await;
             let at = |place: u64| bytes[place as usize];
             assert_eq!(bytes.len() as u64, 8 * MIB);
@@ -92,24 +86,17 @@ fn many_concurrent_submissions_complete_with_their_own_identifiers() {
 fn the_geometry_and_the_means_of_a_device_are_reported() {
     let file = Temporary::device("shape", MIB + 100);
     let name = file.name();
-    let (direct, buffered, mapped) = run(Options::new(), {
-        let name = name.clone();
-        move |runtime| async move {
-            let direct = runtime.device(&name).await.expect("it was made");
-            let first = (direct.geometry(), direct.means());
-            drop(direct);
-            let mapped = runtime.device(&format!("nvm:{name}")).await.expect("it is free again");
-            (first, (), (mapped.geometry(), mapped.means()))
-        }
-    })
-    .map(|(direct, (), mapped)| {
-        let buffered = run(Options::new().direct(false), move |runtime| async move {
-            let device = runtime.device(&name).await.expect("it is free again");
-            (device.geometry(), device.means())
-        });
-        (direct, buffered.expect("io_uring"), mapped)
-    })
-    .expect("io_uring");
+    let report = async |runtime: &RealRuntime, name: &str| {
+        let device = runtime.device(name).await.expect("it was made, and is free");
+        (device.geometry(), device.means())
+    };
+    let both = run(Options::new(), move |runtime| async move {
+        (report(&runtime, &name).await, report(&runtime, &format!("nvm:{name}")).await)
+    });
+    let ((direct, mapped), name) = (both.expect("io_uring"), file.name());
+    let buffered =
+        run(Options::new().direct(false), move |runtime| async move { report(&runtime, &name).await });
+    let buffered = buffered.expect("io_uring");
     assert_eq!(direct.0.media, Media::Disk);
     assert_eq!(
         direct.0.capacity,

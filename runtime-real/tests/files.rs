@@ -2,21 +2,16 @@
 
 mod common;
 
-use common::{Temporary, carry_out, free_addresses, pause};
+use common::{Temporary, abilities, free_addresses, pause, write_block};
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::{Runtime, Stream, accept, read};
-use seedfast_core::storage::{Completion, Durability, Step};
 use seedfast_runtime_real::{Options, RealRuntime, RingCounters, run};
 
 /// Makes a durable append. Returns whether the file was registered for its entries; it must be so for all or for none.
 async fn append(runtime: &RealRuntime, name: &str) -> bool {
     let mut device = runtime.device(name).await.expect("it was created, and the previous handle was closed");
-    let mut out = Outbox::new(false);
-    let (mut chain, mut bytes) = (out.chain(), out.buffer());
-    bytes.resize(4096, 7);
-    chain.push(Step::Write { at: 0, buffer: bytes.freeze() });
     let before = runtime.counts();
-    assert_eq!(carry_out(&mut device, &mut out, chain, Durability::Durable).await, Completion::Done);
+    write_block(&mut device, &mut Outbox::new(false), 0, 7).await;
     registered(before, runtime.counts())
 }
 
@@ -91,14 +86,8 @@ fn streams_are_registered_too_and_dropping_one_ends_it_for_the_other_side() {
 #[test]
 fn a_thread_can_create_many_rings_one_after_the_other() {
     for _ in 0..40 {
-        let abilities = run(Options::new(), |runtime| async move { runtime.abilities() });
-        assert_eq!(abilities, run(Options::new(), |runtime| async move { runtime.abilities() }));
+        assert_eq!(abilities(), abilities());
     }
-    let first = run(Options::new(), |runtime| async move { runtime.abilities() }).expect("io_uring");
-    std::thread::spawn(move || {
-        let fresh = run(Options::new(), |runtime| async move { runtime.abilities() }).expect("io_uring");
-        assert_eq!(first, fresh, "earlier rings reduced the features of this thread");
-    })
-    .join()
-    .expect("it does not panic");
+    let fresh = std::thread::spawn(abilities).join().expect("it does not panic");
+    assert_eq!(abilities(), fresh, "earlier rings reduced the features of this thread");
 }

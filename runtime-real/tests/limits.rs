@@ -3,11 +3,10 @@
 
 mod common;
 
-use common::{Temporary, carry_out, read};
-use seedfast_core::buffer::Buffer;
+use common::{Temporary, carry_out, read, write};
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::Runtime;
-use seedfast_core::storage::{Completion, Durability, Failure, Step};
+use seedfast_core::storage::{Completion, Failure};
 use seedfast_runtime_real::{Options, run};
 use std::process::Command;
 
@@ -40,19 +39,16 @@ fn limited(device: String) {
         run(options, move |runtime| async move {
             let mut device = runtime.device(&device).await.expect("it was made");
             let mut out = Outbox::new(false);
-            let write = |at: u64, byte: u8, length: usize| {
-                vec![Step::Write { at, buffer: Buffer::from(vec![byte; length]) }]
-            };
+
             // The write crosses the limit at 512 KiB: its first 8 KiB fit, the others do not.
             let at = (512 << 10) - 8192;
-            let result = carry_out(&mut device, &mut out, write(at, 7, 16384), Durability::Durable).await;
+            let result = carry_out(&mut device, &mut out, vec![write(at, 7, 16384)]).await;
             assert_eq!(result, Completion::Failed(Failure::NoSpace));
             assert!(read(&mut device, at, 8192).await.iter().all(|byte| *byte == 7), "the part that fitted");
-            let beyond =
-                carry_out(&mut device, &mut out, write(600 << 10, 7, 4096), Durability::Durable).await;
+            let beyond = carry_out(&mut device, &mut out, vec![write(600 << 10, 7, 4096)]).await;
             assert_eq!(beyond, Completion::Failed(Failure::NoSpace));
             // A full device has not failed: a write that fits still becomes durable.
-            let result = carry_out(&mut device, &mut out, write(at, 9, 8192), Durability::Durable).await;
+            let result = carry_out(&mut device, &mut out, vec![write(at, 9, 8192)]).await;
             assert_eq!(result, Completion::Done);
             assert!(read(&mut device, at, 8192).await.iter().all(|byte| *byte == 9));
         })

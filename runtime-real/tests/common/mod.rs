@@ -1,14 +1,15 @@
 //! Helpers for the tests of this crate.
 #![allow(dead_code, reason = "each test file uses its part")]
 
+use seedfast_core::buffer::Buffer;
 use seedfast_core::id::{Incarnation, OperationId};
 use seedfast_core::input::Input;
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::{Device, Runtime};
-use seedfast_core::storage::{Chain, Completion, Durability, Range};
+use seedfast_core::storage::{Chain, Completion, Durability, Range, Step};
 use seedfast_core::time::Duration;
 use seedfast_runtime_real::device::create;
-use seedfast_runtime_real::{RealDevice, RealRuntime};
+use seedfast_runtime_real::{Abilities, Options, RealDevice, RealRuntime, run};
 use std::future::poll_fn;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -67,18 +68,26 @@ pub(crate) async fn completion(device: &mut RealDevice) -> (OperationId, Complet
     }
 }
 
-/// Submits a chain, waits for its completion and reclaims its buffers.
-pub(crate) async fn carry_out(
-    device: &mut RealDevice,
-    out: &mut Outbox,
-    chain: Chain,
-    durability: Durability,
-) -> Completion {
-    device.submit(op(1), chain, durability);
+/// Returns a write of `length` equal bytes.
+pub(crate) fn write(at: u64, byte: u8, length: usize) -> Step {
+    Step::Write { at, buffer: Buffer::from(vec![byte; length]) }
+}
+
+/// Submits a chain, waits until it is durable and reclaims its buffers.
+pub(crate) async fn carry_out(device: &mut RealDevice, out: &mut Outbox, chain: Chain) -> Completion {
+    device.submit(op(1), chain, Durability::Durable);
     let (which, result) = completion(device).await;
     assert_eq!(which, op(1));
     device.reclaim(out);
     result
+}
+
+/// Durably writes one block of equal bytes, with a chain and a buffer from the pool of `out`.
+pub(crate) async fn write_block(device: &mut RealDevice, out: &mut Outbox, at: u64, byte: u8) {
+    let (mut chain, mut bytes) = (out.chain(), out.buffer());
+    bytes.resize(4096, byte);
+    chain.push(Step::Write { at, buffer: bytes.freeze() });
+    assert_eq!(carry_out(device, out, chain).await, Completion::Done);
 }
 
 pub(crate) async fn read(device: &mut RealDevice, at: u64, length: u64) -> Vec<u8> {
@@ -91,4 +100,9 @@ pub(crate) async fn read(device: &mut RealDevice, at: u64, length: u64) -> Vec<u
 
 pub(crate) async fn pause(runtime: &RealRuntime, millis: u64) {
     runtime.sleep(runtime.now().monotonic + Duration::from_millis(millis)).await;
+}
+
+/// Returns the features of a new ring with the default options.
+pub(crate) fn abilities() -> Abilities {
+    run(Options::new(), |runtime| async move { runtime.abilities() }).expect("io_uring")
 }
