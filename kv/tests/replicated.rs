@@ -13,8 +13,11 @@ use seedfast_testkit::cluster::TestCluster;
 
 const LOG: Options = Options { copy: 512, area: 1 << 20, segment: 512 << 10, segments: 4 };
 
-fn three() -> TestCluster<Store> {
-    TestCluster::of(3, &LOG, |_| {})
+/// Returns three replicas and their leader.
+fn three() -> (TestCluster<Store>, usize) {
+    let mut cluster = TestCluster::of(3, &LOG, |_| {});
+    let leader = cluster.elect();
+    (cluster, leader)
 }
 
 /// Sends a request to `to` and calls `check` with the response.
@@ -75,8 +78,7 @@ fn depose(cluster: &mut TestCluster<Store>, leader: usize) -> usize {
 
 #[test]
 fn a_watch_remains_valid_after_a_leader_change() {
-    let mut cluster = three();
-    let first = cluster.elect();
+    let (mut cluster, first) = three();
     ask(&mut cluster, first, ONCE, &add("n").encoded(), replies(Reply::Integer(1)));
     let mut revision = 0;
     ask(&mut cluster, first, (Verb::Query, SessionId::NONE, 2), &Op::Revision.encoded(), |response| {
@@ -92,8 +94,7 @@ fn a_watch_remains_valid_after_a_leader_change() {
 
 #[test]
 fn a_transaction_sent_twice_in_a_session_is_executed_once() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = three();
     let mut session = SessionId::NONE;
     ask(&mut cluster, leader, (Verb::OpenSession, SessionId::NONE, 1), &[], |response| {
         session = response.session
@@ -107,8 +108,7 @@ fn a_transaction_sent_twice_in_a_session_is_executed_once() {
 
 #[test]
 fn replicas_accept_the_largest_transaction_of_a_connection() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = three();
     let of = |length: usize| {
         let value = vec![b'v'; length];
         Op::Transaction(vec![], vec![Op::set(b"a".to_vec(), value)]).encoded()
@@ -135,8 +135,7 @@ fn expiring(key: &[u8], expiry: Expiry) -> Vec<u8> {
 /// I35.
 #[test]
 fn a_read_sees_the_expiry_of_its_key_and_other_reads_need_no_slot() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = three();
     cluster.request(leader, Verb::Once, SessionId::NONE, 1, &expiring(b"a", Expiry::After(10)));
     cluster.settle();
     let (get, ttl) = (Command::Get { key: b"a" }, Command::TimeToLive { key: b"a", in_seconds: false });
@@ -160,8 +159,7 @@ fn a_read_sees_the_expiry_of_its_key_and_other_reads_need_no_slot() {
 
 #[test]
 fn an_idle_cluster_frees_expired_keys_in_limited_steps_and_hides_the_rest() {
-    let mut cluster = three();
-    let leader = cluster.elect();
+    let (mut cluster, leader) = three();
     let keys: Vec<_> = (0..3_000_u64).map(u64::to_le_bytes).collect();
     for key in &keys {
         cluster.request(leader, Verb::Once, SessionId::NONE, 1, &expiring(key, Expiry::At(2_000)));

@@ -68,13 +68,14 @@ fn directory(test: &str) -> PathBuf {
     path
 }
 
+/// Returns the settings of a torture of a few rounds without faults of disks.
+fn short_torture(test: &str, rounds: u64) -> TortureSettings {
+    TortureSettings { extent: Extent::Rounds(rounds), disks: false, ..TortureSettings::new(directory(test)) }
+}
+
 #[test]
 fn real_processes_survive_kills_and_cut_links() -> TortureResult {
-    let settings = TortureSettings {
-        extent: Extent::Rounds(3),
-        disks: false,
-        ..TortureSettings::new(directory("torture"))
-    };
+    let settings = short_torture("torture", 3);
     seedfast_torture::machine(&settings, env!("CARGO_BIN_EXE_bank"), &bank())
 }
 

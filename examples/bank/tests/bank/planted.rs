@@ -1,12 +1,12 @@
 //! Bugs in a state machine, and the judge that reports each.
 
-use crate::{balance, directory, transfer};
+use crate::{balance, short_torture, transfer};
 use example_bank::Bank;
 use seedfast::Replicated;
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::StateMachine;
-use seedfast_torture::{Extent, TortureError, TortureSettings};
+use seedfast_torture::TortureError;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const SNAPSHOT_OMITS_AN_ACCOUNT: u8 = 0;
@@ -112,11 +112,7 @@ fn a_story_checks_the_invariants() {
 
 #[test]
 fn the_torture_detects_replies_that_differ_from_the_machine() {
-    let settings = TortureSettings {
-        extent: Extent::Rounds(0),
-        disks: false,
-        ..TortureSettings::new(directory("differs"))
-    };
+    let settings = short_torture("differs", 0);
     let richer = Replicated::new("richer", || Bank([101; 8]), transfer, balance);
     let result = seedfast_torture::machine(&settings, env!("CARGO_BIN_EXE_bank"), &richer);
     assert!(matches!(&result, Err(TortureError::Failed(why)) if why.starts_with("I14")), "{result:?}");
