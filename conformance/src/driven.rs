@@ -253,7 +253,7 @@ async fn a_dropped_connection_is_closed_and_frees_its_requests<R: Runtime>(
                 asked += 1;
                 connection.request(GROUP, SessionId(4), asked, Buffer::new());
             }
-            if asked != 4 || clients.under_way() != 4 {
+            if asked != 4 || clients.in_flight() != 4 {
                 others.borrow_mut().get_or_insert(format!("{asked} requests are in flight, not 4"));
             }
             if round % 2 == 0 {
@@ -263,14 +263,14 @@ async fn a_dropped_connection_is_closed_and_frees_its_requests<R: Runtime>(
                 }
             }
             drop(connection);
-            if clients.under_way() != 0 {
+            if clients.in_flight() != 0 {
                 others
                     .borrow_mut()
                     .get_or_insert("the requests of a dropped connection are still counted".into());
             }
         }
         pause(&inner, 2).await;
-        until(&inner, || clients.under_way() == 0).await;
+        until(&inner, || clients.in_flight() == 0).await;
         stop.ask();
     });
     let start = start(&runtime, &site, &ports);

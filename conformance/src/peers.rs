@@ -48,8 +48,8 @@ const GROUP: GroupId = GroupId(5);
 const LIMITS: Limits = Limits { frame: 1000, ..Limits::DEFAULT };
 
 /// The journal of the node under test. The other node always keeps its own.
-fn journal(serial: u64, standing: DeviceOrigin) -> JournalId {
-    JournalId { serial, standing }
+fn journal(serial: u64, origin: DeviceOrigin) -> JournalId {
+    JournalId { serial, origin }
 }
 
 /// Joins the mesh with this journal. The address and device of an earlier run may still be in use for a moment.

@@ -72,7 +72,7 @@ fn measure(geometry: Geometry, options: &Options, images: u64) -> (f64, u64) {
         group: EXPECTED.group,
         node: EXPECTED.node,
         serial: 0x5eed,
-        standing: DeviceOrigin::Founding,
+        origin: DeviceOrigin::Founding,
     };
     let mut image = vec![0; geometry.capacity as usize];
     for (at, bytes) in format(&identity, &geometry, options).expect("it fits") {

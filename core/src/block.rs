@@ -45,7 +45,7 @@ pub enum Wrote {
 }
 
 /// Maximum number of results without progress in one submission. One more is treated as an error of the device.
-const PATIENCE: u32 = 100;
+const MAX_RETRIES: u32 = 100;
 
 /// The progress of a submission. The chain must be the same in every call.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ pub struct Lowering {
     alignment: u32,
     /// The first step that was not started.
     step: usize,
-    under_way: usize,
+    in_flight: usize,
     syncing: bool,
     /// Whether everything that was written is synced.
     clean: bool,
@@ -70,7 +70,7 @@ impl Lowering {
             durability,
             alignment,
             step: 0,
-            under_way: 0,
+            in_flight: 0,
             syncing: false,
             clean: false,
             ended: false,
@@ -91,12 +91,12 @@ impl Lowering {
                     self.step += 1;
                     if !buffer.is_empty() {
                         self.clean = false;
-                        let then_sync = self.under_way == 0 && self.synced_next(chain);
-                        self.under_way += 1;
+                        let then_sync = self.in_flight == 0 && self.synced_next(chain);
+                        self.in_flight += 1;
                         return Some(Action::Write { step, from: 0, then_sync });
                     }
                 }
-                _ if self.under_way > 0 => return None,
+                _ if self.in_flight > 0 => return None,
                 Some(Step::Drain) => self.step += 1,
                 Some(Step::Barrier | Step::Persist(_)) => {
                     self.step += 1;
@@ -129,10 +129,10 @@ impl Lowering {
     /// # Panics
     /// If no write is in flight, or more was written than requested.
     pub fn written(&mut self, chain: &[Step], step: usize, from: usize, wrote: Wrote) -> Option<Action> {
-        self.under_way = self.under_way.checked_sub(1).expect("a write ended that had not begun");
+        self.in_flight = self.in_flight.checked_sub(1).expect("a write ended that had not begun");
         let length = match &chain[step] {
             Step::Write { buffer, .. } => buffer.len(),
-            other => panic!("{other:?} is no write"),
+            other => panic!("{other:?} is not a write"),
         };
         let progress = match wrote {
             Wrote::Failed(why) => {
@@ -151,14 +151,14 @@ impl Lowering {
         if next == from {
             self.idle += 1;
         }
-        if self.idle > PATIENCE {
+        if self.idle > MAX_RETRIES {
             self.failed.get_or_insert(Failure::Device);
         }
         if self.failed.is_some() {
             return None;
         }
-        let then_sync = self.under_way == 0 && self.synced_next(chain);
-        self.under_way += 1;
+        let then_sync = self.in_flight == 0 && self.synced_next(chain);
+        self.in_flight += 1;
         Some(Action::Write { step, from: next, then_sync })
     }
 
@@ -167,8 +167,8 @@ impl Lowering {
     /// # Panics
     /// If there is no such write.
     pub fn written_and_synced(&mut self, result: Result<(), Failure>) {
-        assert_eq!(self.under_way, 1, "a write that is synced with its sync stands alone");
-        self.under_way = 0;
+        assert_eq!(self.in_flight, 1, "a write that is synced with its sync stands alone");
+        self.in_flight = 0;
         // `next` finds its barrier after it and has nothing left to do there.
         self.synced(result);
     }
@@ -187,7 +187,7 @@ impl Lowering {
     /// Returns the result of the submission, once [`next`](Self::next) has nothing to start and nothing is in flight.
     pub fn completion(&self) -> Option<Completion> {
         match self.failed {
-            _ if self.under_way > 0 || self.syncing => None,
+            _ if self.in_flight > 0 || self.syncing => None,
             Some(why) => Some(Completion::Failed(why)),
             None => self.ended.then_some(Completion::Done),
         }
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(lowering.next(&chain), begin(1, 0, false));
         assert_eq!(lowering.next(&chain), None);
         assert_eq!(lowering.written(&chain, 1, 0, Wrote::Bytes(512)), None);
-        assert_eq!(lowering.next(&chain), None, "one is still under way");
+        assert_eq!(lowering.next(&chain), None, "one is still in flight");
         assert_eq!(lowering.written(&chain, 0, 0, Wrote::Bytes(512)), None);
         assert_eq!(lowering.next(&chain), Some(Action::Sync));
         assert_eq!(lowering.next(&chain), None, "nothing overtakes a barrier");
@@ -265,7 +265,7 @@ mod tests {
             tries += 1;
             action = lowering.written(&chain, 0, 0, Wrote::Bytes(100));
         }
-        assert_eq!(tries, PATIENCE + 1);
+        assert_eq!(tries, MAX_RETRIES + 1);
         assert_eq!(lowering.completion(), Some(Completion::Failed(Failure::Device)));
     }
 
@@ -349,18 +349,18 @@ mod tests {
             let durability = if durable { Durability::Durable } else { Durability::Visible };
             let mut lowering = Lowering::new(durability, 512);
             let mut choices = choices.into_iter().cycle();
-            let (mut under_way, mut done, mut synced) = (Vec::new(), vec![0; chain.len()], vec![false; chain.len()]);
+            let (mut in_flight, mut done, mut synced) = (Vec::new(), vec![0; chain.len()], vec![false; chain.len()]);
             loop {
                 while let Some(action) = lowering.next(&chain) {
-                    under_way.push(action);
+                    in_flight.push(action);
                 }
-                if under_way.is_empty() {
+                if in_flight.is_empty() {
                     break;
                 }
                 let choice = usize::from(choices.next().unwrap_or(0));
-                match under_way.swap_remove(choice % under_way.len()) {
+                match in_flight.swap_remove(choice % in_flight.len()) {
                     Action::Sync => {
-                        prop_assert!(under_way.is_empty(), "a sync runs alone");
+                        prop_assert!(in_flight.is_empty(), "a sync runs alone");
                         synced.iter_mut().zip(&done).for_each(|(synced, done)| *synced |= *done > 0);
                         lowering.synced(Ok(()));
                     }
@@ -371,11 +371,11 @@ mod tests {
                         let count = if choice % 3 == 0 { choice % (left + 1) } else { left };
                         done[step] = from + count;
                         if count == left && then_sync && linked {
-                            prop_assert!(under_way.is_empty());
+                            prop_assert!(in_flight.is_empty());
                             synced.iter_mut().zip(&done).for_each(|(synced, done)| *synced |= *done > 0);
                             lowering.written_and_synced(Ok(()));
                         } else {
-                            under_way.extend(lowering.written(&chain, step, from, Wrote::Bytes(count)));
+                            in_flight.extend(lowering.written(&chain, step, from, Wrote::Bytes(count)));
                         }
                     }
                 }

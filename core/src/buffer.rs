@@ -177,11 +177,11 @@ pub struct Pool {
 }
 
 /// A spare buffer above this capacity is given back to the allocator.
-const LARGEST_KEPT: usize = 64 << 10;
+const MAX_IDLE_CAPACITY: usize = 64 << 10;
 /// Maximum total capacity in bytes of a pool's spare buffers.
-const MOST_KEPT: usize = 16 << 20;
+const MAX_POOLED_BYTES: usize = 16 << 20;
 /// Capacity in bytes of a new buffer, enough for an ordinary frame or record.
-const FRESH: usize = 192;
+const INITIAL_CAPACITY: usize = 192;
 
 impl Pool {
     /// A pool that keeps at most `most` spare buffers.
@@ -192,7 +192,7 @@ impl Pool {
     /// An empty buffer to write into, a spare one if there is one.
     #[inline(always)]
     pub fn take(&mut self) -> BufferMut {
-        let Some(spare) = self.free.pop() else { return BufferMut::with_capacity(FRESH) };
+        let Some(spare) = self.free.pop() else { return BufferMut::with_capacity(INITIAL_CAPACITY) };
         self.capacity -= spare.capacity();
         spare
     }
@@ -217,9 +217,9 @@ impl Pool {
 
     fn keep(&mut self, spare: BufferMut) {
         let capacity = spare.capacity();
-        if (1..=LARGEST_KEPT).contains(&capacity)
+        if (1..=MAX_IDLE_CAPACITY).contains(&capacity)
             && self.free.len() < self.most
-            && self.capacity <= MOST_KEPT - capacity
+            && self.capacity <= MAX_POOLED_BYTES - capacity
         {
             self.capacity += capacity;
             self.free.push(spare.emptied());

@@ -97,7 +97,7 @@ pub fn run(
 }
 
 /// Maximum number of ranges that [`DirtyLines`] records.
-const NOTED: usize = 16;
+const MAX_DIRTY_RANGES: usize = 16;
 
 /// The cache lines of a device that this incarnation has stored to and not flushed yet, and whether a fence is pending.
 /// There is one for each device and incarnation: a new incarnation starts with an empty one, because it cannot know
@@ -108,12 +108,12 @@ const NOTED: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub struct DirtyLines {
     /// Ranges `first..last` in bytes, multiples of [`LINE`], disjoint, from the oldest to the newest.
-    noted: [(u64, u64); NOTED],
+    noted: [(u64, u64); MAX_DIRTY_RANGES],
     count: usize,
     /// Whether anything was flushed since the last fence.
     unfenced: bool,
     /// Whether a fence is needed before the next store.
-    owed: bool,
+    needs_fence: bool,
 }
 
 impl DirtyLines {
@@ -142,7 +142,7 @@ impl DirtyLines {
                 self.remove(index);
             }
         }
-        let evicted = if self.count == NOTED { Err(self.flush_oldest()) } else { Ok(()) };
+        let evicted = if self.count == MAX_DIRTY_RANGES { Err(self.flush_oldest()) } else { Ok(()) };
         self.noted[self.count] = (first, last);
         self.count += 1;
         evicted
@@ -203,7 +203,7 @@ impl Lowering {
         loop {
             match chain.get(self.step) {
                 Some(Step::Write { at, buffer }) if self.stored < buffer.len() => {
-                    if lines.owed {
+                    if lines.needs_fence {
                         return Some(fence(lines));
                     }
                     let from = self.stored;
@@ -237,7 +237,7 @@ impl Lowering {
                         (range.at / LINE * LINE, (range.at + range.length).div_ceil(LINE) * LINE);
                     if range.length > 0 {
                         lines.forget(first, last);
-                        (lines.unfenced, lines.owed) = (true, true);
+                        (lines.unfenced, lines.needs_fence) = (true, true);
                         return Some(Micro::Flush(Range { at: first, length: last - first }));
                     }
                 }
@@ -254,7 +254,7 @@ impl Lowering {
                     {
                         return Some(flush);
                     }
-                    return lines.owed.then(|| fence(lines));
+                    return lines.needs_fence.then(|| fence(lines));
                 }
             }
         }
@@ -267,12 +267,12 @@ fn barrier(lines: &mut DirtyLines) -> Option<Micro> {
     if lines.count > 0 {
         return Some(lines.flush_oldest());
     }
-    lines.owed |= lines.unfenced;
+    lines.needs_fence |= lines.unfenced;
     None
 }
 
 fn fence(lines: &mut DirtyLines) -> Micro {
-    (lines.unfenced, lines.owed) = (false, false);
+    (lines.unfenced, lines.needs_fence) = (false, false);
     Micro::Fence
 }
 

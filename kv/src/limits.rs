@@ -46,7 +46,7 @@ impl Limits {
         Ok(limits)
     }
 
-    pub(crate) fn under_the_ceiling(self) -> Self {
+    pub(crate) fn clamped(self) -> Self {
         Limits {
             key: self.key.min(Self::CEILING),
             value: self.value.min(Self::CEILING),

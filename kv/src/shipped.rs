@@ -13,14 +13,14 @@ use seedfast_core::{Geometry, GroupId, PeerSet};
 /// The smallest journal, in bytes.
 pub const SMALLEST: u64 = 16 << 20;
 /// The maximum size of the log, which otherwise takes a quarter of the journal: recovery reads it into memory.
-const LOG_MOST: u64 = 256 << 20;
+const MAX_LOG_BYTES: u64 = 256 << 20;
 
 /// Maximum number of bytes that the record of a batch takes in addition to it.
 const RECORD: u64 = 1 << 10;
 
 /// The size of the log in a journal of `size` bytes.
 fn log_of(size: u64) -> u64 {
-    (size / 4).min(LOG_MOST)
+    (size / 4).min(MAX_LOG_BYTES)
 }
 
 /// Returns the limits of the store on a journal of `size` bytes. It holds up to a quarter of what the log leaves,

@@ -232,7 +232,7 @@ pub(crate) fn freeze(table: &mut Table) {
 
 /// Appends the next bytes of the snapshot, at most `most`.
 pub(crate) fn chunk(table: &mut Table, most: usize, out: &mut Vec<u8>) -> Chunk {
-    let mut frozen = table.frozen.take().expect("chunks are asked of a frozen machine");
+    let mut frozen = table.frozen.take().expect("chunk() needs a frozen machine");
     if frozen.chunk(table, most, out) {
         return Chunk::Last;
     }

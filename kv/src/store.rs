@@ -37,7 +37,7 @@ impl Store {
 
     /// Returns an empty store with the given limits, which must be the same on every replica.
     pub fn with_limits(limits: Limits) -> Self {
-        Store { limits: limits.under_the_ceiling(), ..Self::default() }
+        Store { limits: limits.clamped(), ..Self::default() }
     }
 
     /// Returns the number of keys.

@@ -92,12 +92,12 @@ fn every_limit_is_listed_with_its_default() {
             line("bytes per read", bytes(read)),
         ],
     );
-    let clients::Limits { under_way, requests, responses, producing, total, patience } =
+    let clients::Limits { in_flight, requests, responses, producing, total, patience } =
         clients::Limits::SHIPPED;
     is_listed(
         "node |",
         &[
-            line("requests in progress on a connection", under_way.to_string()),
+            line("requests in progress on a connection", in_flight.to_string()),
             line(
                 "requests on a connection that wait for the replica; reading pauses at this size",
                 bytes(requests),

@@ -147,5 +147,5 @@ fn invalid_recordings_and_options_are_rejected() {
     seedfast(&["replay", &path, "--trace", "t"]).exits(2).notes("a recording has no data for --trace");
     seedfast(&["replay", &path, "--check"]).exits(2).notes("leave out --check");
     scratch.put("b.rec", b"something else");
-    seedfast(&["replay", scratch.path()]).exits(2).notes("b.rec: it is no recording").prints("SAME  ");
+    seedfast(&["replay", scratch.path()]).exits(2).notes("b.rec: it is not a recording").prints("SAME  ");
 }

@@ -88,7 +88,7 @@ fn look_up(name: &str) -> Resolved {
     let usable =
         name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
     if !usable {
-        return Err(Error::Invalid(format!("{name:?} is no address: write host:port")));
+        return Err(Error::Invalid(format!("{name:?} is not an address: write host:port")));
     }
     let found: Vec<SocketAddr> = match name.to_socket_addrs() {
         Ok(found) => found.collect(),

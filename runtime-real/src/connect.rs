@@ -75,7 +75,7 @@ pub(crate) fn explain(address: &str, why: &io::Error) -> Error {
         ConnectionRefused | ConnectionReset => Error::Refused(address),
         TimedOut | HostUnreachable | NetworkUnreachable => Error::Unreachable(address),
         AddrInUse => Error::InUse(address),
-        AddrNotAvailable => Error::Invalid(format!("{address} is no address of this machine")),
+        AddrNotAvailable => Error::Invalid(format!("{address} is not a local address")),
         PermissionDenied => Error::Denied(address),
         _ => Error::Other(format!("{address}: {why}")),
     }

@@ -85,7 +85,7 @@ impl Owner for ListenSocket {
                 // The other end gave up before its stream was accepted: `accept(2)` recommends to retry.
                 libc::ECONNABORTED | libc::EINTR | libc::EAGAIN | libc::EPROTO => self.accept(machine, state),
                 libc::EINVAL if machine.abilities().multishot => {
-                    machine.ring.borrow_mut().give_up_multishot();
+                    machine.ring.borrow_mut().disable_multishot();
                     self.accept(machine, state);
                 }
                 why => {

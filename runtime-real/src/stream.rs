@@ -27,7 +27,7 @@ const MOST_RECEIVED: usize = 256 << 10;
 /// Writes of up to this many bytes are attempted at once, and count as sent before they complete.
 const SMALL: usize = 64 << 10;
 /// The maximum capacity that an empty buffer keeps, in bytes.
-const LARGEST_KEPT: usize = 64 << 10;
+const MAX_IDLE_CAPACITY: usize = 64 << 10;
 /// Number of bytes received by one request where the kernel has no multishot receive.
 const RECEIVE: usize = 16 << 10;
 
@@ -209,7 +209,7 @@ impl Socket {
                 // Every buffer is in use for the moment; they are returned before the next submission.
                 libc::ENOBUFS | libc::EINTR | libc::EAGAIN => self.receive(machine, receiving),
                 libc::EINVAL if machine.abilities().multishot => {
-                    machine.ring.borrow_mut().give_up_multishot();
+                    machine.ring.borrow_mut().disable_multishot();
                     self.receive(machine, receiving);
                 }
                 _ => self.broken.set(true),
@@ -247,7 +247,7 @@ impl Socket {
             return self.send(machine, sending, bytes, from, false);
         }
         bytes.clear();
-        bytes.shrink_to(LARGEST_KEPT);
+        bytes.shrink_to(MAX_IDLE_CAPACITY);
         sending.spare = bytes;
         if sending.next.is_empty() {
             self.extend_limit(sending, false);
@@ -300,7 +300,7 @@ impl Stream for SocketStream {
                 receiving.read += count;
                 if receiving.read == receiving.bytes.len() {
                     receiving.bytes.clear();
-                    receiving.bytes.shrink_to(LARGEST_KEPT);
+                    receiving.bytes.shrink_to(MAX_IDLE_CAPACITY);
                     receiving.read = 0;
                 } else if receiving.read >= MOST_RECEIVED {
                     // A client that always sends more never lets the buffer become empty.

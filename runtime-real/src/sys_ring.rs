@@ -126,7 +126,7 @@ impl<S: Clone> Ring<S> {
     }
 
     /// Stops the use of multishot requests after the kernel refused one: from now on each request completes once.
-    pub(crate) fn give_up_multishot(&mut self) {
+    pub(crate) fn disable_multishot(&mut self) {
         self.abilities.multishot = false;
     }
 

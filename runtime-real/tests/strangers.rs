@@ -24,7 +24,7 @@ fn encoded(hello: &Hello) -> Vec<u8> {
     hello.encode(&mut bytes);
     // A hello of version 1 ends here.
     if hello.versions.0 > 1 {
-        let own = JournalId { serial: 7, standing: DeviceOrigin::Founding };
+        let own = JournalId { serial: 7, origin: DeviceOrigin::Founding };
         Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
     }
     bytes

@@ -50,7 +50,7 @@ impl AsyncClient {
             }
             ClientInput::Response { bytes, node, .. } => inner.chunk(Path::Server(node), &bytes),
             ClientInput::Closed { node, .. } => inner.break_path(Path::Server(node)),
-            ClientInput::Timer { .. } => inner.timer_struck(),
+            ClientInput::Timer { .. } => inner.timer_fired(),
         }
         let send = |path, bytes: Buffer| {
             if let Path::Server(node) = path {

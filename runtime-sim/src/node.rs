@@ -15,8 +15,8 @@ use std::rc::Rc;
 pub(crate) const STREAMS: (Kind, GroupId) = (Kind(0xfe), GroupId(u32::MAX));
 /// Identifier of the node's only timer in the world.
 const TIMER: TimerId = TimerId(0);
-/// Tasks run at the end of a burst, and after one in `EARLY_HARVEST` inputs before it.
-const EARLY_HARVEST: usize = 4;
+/// Tasks run at the end of a burst, and after one in `EARLY_RUN_ONE_IN` inputs before it.
+const EARLY_RUN_ONE_IN: usize = 4;
 
 type NodeMain = Pin<Box<dyn Future<Output = String>>>;
 type NodeFactory = Box<dyn FnOnce(SimRuntime, Start) -> NodeMain>;
@@ -37,7 +37,7 @@ pub struct AsyncNode {
     ended: Rc<RefCell<Option<String>>>,
     describe: Describe,
     control: Box<dyn Fn(Buffer)>,
-    looks_for_sleepers: bool,
+    detects_missed_wakes: bool,
 }
 
 impl AsyncNode {
@@ -54,7 +54,7 @@ impl AsyncNode {
             ended: Rc::default(),
             describe: |_, _| None,
             control: Box::new(drop),
-            looks_for_sleepers: false,
+            detects_missed_wakes: false,
         }
     }
 
@@ -79,7 +79,7 @@ impl AsyncNode {
     /// a delay.
     #[must_use]
     pub fn detecting_missed_wakes(mut self) -> Self {
-        self.looks_for_sleepers = true;
+        self.detects_missed_wakes = true;
         self
     }
 
@@ -90,7 +90,7 @@ impl AsyncNode {
         inner.incarnation.set(start.incarnation.0);
         inner.devices.borrow_mut().start(&start);
         inner.limit_chunks(start.frame_limit);
-        inner.looks_for_sleepers.set(self.looks_for_sleepers && inner.choices.below(2) == 0);
+        inner.detects_missed_wakes.set(self.detects_missed_wakes && inner.choices.below(2) == 0);
         if let Some(begin) = self.begin.take() {
             let (main, ended) = (begin(SimRuntime(inner.clone()), start), self.ended.clone());
             inner.spawned.spawn(async move {
@@ -107,7 +107,7 @@ impl AsyncNode {
 fn deliver(inner: &Inner, input: Input) {
     match input {
         Input::Receive { from, frame, .. } => inner.chunk(Path::Peer(from), &frame),
-        Input::Timer { .. } => inner.timer_struck(),
+        Input::Timer { .. } => inner.timer_fired(),
         Input::Completed { op, result } => inner.devices.borrow_mut().completed(op, result),
         Input::Request { connection, bytes, .. } => inner.chunk(Path::Client(connection), &bytes),
         Input::Closed { connection } => inner.break_path(Path::Client(connection)),
@@ -130,7 +130,7 @@ impl Process for AsyncNode {
                     Input::Control(command) => (self.control)(command.bytes),
                     input => deliver(&inner, input),
                 }
-                let run = end || inner.choices.below(EARLY_HARVEST) == 0;
+                let run = end || inner.choices.below(EARLY_RUN_ONE_IN) == 0;
                 (inner, run)
             }
         };

@@ -40,7 +40,7 @@ pub(crate) struct Inner {
     /// Current setting of the world's timer.
     timer: Cell<Option<Instant>>,
     /// Whether [`run`](Self::run) looks for tasks that wait although they could continue.
-    pub(crate) looks_for_sleepers: Cell<bool>,
+    pub(crate) detects_missed_wakes: Cell<bool>,
     /// How often code has read bytes from a stream or written some.
     used: Cell<u64>,
 }
@@ -61,7 +61,7 @@ impl Inner {
             devices: RefCell::default(),
             streams: RefCell::default(),
             timer: Cell::new(None),
-            looks_for_sleepers: Cell::new(false),
+            detects_missed_wakes: Cell::new(false),
             used: Cell::new(0),
         })
     }
@@ -74,7 +74,7 @@ impl Inner {
     }
 
     /// Records that the world's timer fired.
-    pub(crate) fn timer_struck(&self) {
+    pub(crate) fn timer_fired(&self) {
         self.timer.set(None);
     }
 
@@ -100,8 +100,8 @@ impl Inner {
         self.alarms.borrow_mut().fire(now);
         self.streams.borrow_mut().tick(now);
         self.run_until_idle(executor, now, &mut send);
-        if self.looks_for_sleepers.get() && self.choices.below(SEARCHED) == 0 {
-            self.find_sleeper(executor, now, &mut send);
+        if self.detects_missed_wakes.get() && self.choices.below(SEARCHED) == 0 {
+            self.find_missed_wake(executor, now, &mut send);
         }
         let earliest =
             self.alarms.borrow().earliest().into_iter().chain(self.streams.borrow().deadline()).min()?;
@@ -128,7 +128,7 @@ impl Inner {
     ///
     /// A task that waits until all it wrote is sent is not polled. It will be woken, but not for each part that is
     /// sent, and may already continue after a part.
-    fn find_sleeper(&self, executor: &mut Executor, now: Instant, send: &mut impl FnMut(Path, Buffer)) {
+    fn find_missed_wake(&self, executor: &mut Executor, now: Instant, send: &mut impl FnMut(Path, Buffer)) {
         let used = || (self.out.borrow().outputs().len(), self.used.get());
         for place in 0..executor.places() {
             let waits_to_send = |waker| self.streams.borrow().has_writer(waker);
@@ -181,7 +181,7 @@ impl SimRuntime {
         self.0.streams.borrow_mut()
     }
 
-    /// Counts an effect of the task that is polled, for [`Inner::find_sleeper`].
+    /// Counts an effect of the task that is polled, for [`Inner::find_missed_wake`].
     pub(crate) fn count_use(&self) {
         self.0.used.set(self.0.used.get() + 1);
     }

@@ -20,7 +20,7 @@ struct Pair([Rc<Cell<usize>>; 2]);
 async fn exchange(runtime: SimRuntime, cluster: ClusterId, me: NodeId, received: Rc<Cell<usize>>) -> String {
     let members = (0..2).map(|node| (NodeId(node), format!("n{node}:7002"))).collect();
     let membership = Membership { cluster, me, members };
-    let journal = JournalId { serial: 1 + u64::from(me.0), standing: DeviceOrigin::Founding };
+    let journal = JournalId { serial: 1 + u64::from(me.0), origin: DeviceOrigin::Founding };
     let identification = Identification { journal, registry: "disk0".into() };
     let mesh = Mesh::open_identified(&runtime, membership, Limits::DEFAULT, identification).await;
     let mut mesh = mesh.expect("the device is blank");

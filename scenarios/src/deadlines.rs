@@ -44,10 +44,10 @@ impl Deadlines {
         // If each slot holds one command, all requests in flight fit into the window and the open batch, and take no
         // more than a quarter of the memory for the log; otherwise even a healthy leader has to refuse some. Other
         // refusals end when a snapshot has been written.
-        let under_way = u64::from(schedule.clients) * workload.pipeline.max(1);
+        let in_flight = u64::from(schedule.clients) * workload.pipeline.max(1);
         let size = workload.padding + OVERHEAD;
-        let bytes = under_way * size;
-        let fits = under_way <= workload.window + workload.batch_commands
+        let bytes = in_flight * size;
+        let fits = in_flight <= workload.window + workload.batch_commands
             && bytes <= workload.window * size + u64::from(config.batch_bytes)
             && 4 * bytes <= config.log_bytes.min(narrowest.min().unwrap_or(u64::MAX))
             // A snapshot takes at least four syncs, and a small journal fills in the meantime.

@@ -139,7 +139,7 @@ pub fn must_refuse(kind: u64) -> bool {
 /// The identity of a device that replaces a lost one for the `time`-th time.
 pub fn replacement(founding: Identity, time: u32) -> Identity {
     let serial = !founding.serial ^ u64::from(time) << 32;
-    Identity { serial, standing: DeviceOrigin::Replacement, ..founding }
+    Identity { serial, origin: DeviceOrigin::Replacement, ..founding }
 }
 
 #[cfg(test)]

@@ -121,8 +121,8 @@ impl Bounds {
 }
 
 fn of_connections(ServerLimits { peers, clients, resp }: ServerLimits) -> Vec<(&'static str, u64)> {
-    let transport::Limits { frame, outgoing, incoming, hello, least_wait, most_wait } = peers;
-    let clients::Limits { under_way, requests, responses, producing, total, patience } = clients;
+    let transport::Limits { frame, outgoing, incoming, hello, min_delay, max_delay } = peers;
+    let clients::Limits { in_flight, requests, responses, producing, total, patience } = clients;
     let server::Limits { requests: parser, waiting, output, transaction, read } = resp;
     let resp::Limits { argument, arguments, line, request } = parser;
     vec![
@@ -130,9 +130,9 @@ fn of_connections(ServerLimits { peers, clients, resp }: ServerLimits) -> Vec<(&
         ("peers.outgoing", outgoing as u64),
         ("peers.incoming", incoming as u64),
         ("peers.hello", hello.as_nanos()),
-        ("peers.least_wait", least_wait.as_nanos()),
-        ("peers.most_wait", most_wait.as_nanos()),
-        ("clients.under_way", under_way as u64),
+        ("peers.min_delay", min_delay.as_nanos()),
+        ("peers.max_delay", max_delay.as_nanos()),
+        ("clients.in_flight", in_flight as u64),
         ("clients.requests", requests as u64),
         ("clients.responses", responses as u64),
         ("clients.producing", producing as u64),

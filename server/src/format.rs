@@ -38,7 +38,7 @@ pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<
     let identity = DirectoryIdentity {
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },
         version: compatible.unwrap_or(NEWEST_VERSION),
-        standing: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
+        origin: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
         ..DirectoryIdentity::founder(*id, cluster, name.as_deref(), *size, *groups, machine.name)
     };
     make(&identity, data)?;
@@ -173,8 +173,8 @@ pub(crate) fn empty(
     geometry: &Geometry,
     serial: u64,
 ) -> Result<Vec<(u64, Vec<u8>)>, FormatError> {
-    let DirectoryIdentity { cluster, node, standing, .. } = *identity;
-    let owner = core_journal::Identity { cluster, group, node, serial, standing };
+    let DirectoryIdentity { cluster, node, origin, .. } = *identity;
+    let owner = core_journal::Identity { cluster, group, node, serial, origin };
     core_journal::format(&owner, geometry, &layout(geometry))
 }
 

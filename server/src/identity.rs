@@ -70,7 +70,7 @@ pub(crate) struct DirectoryIdentity {
     pub(crate) groups: u8,
     /// The version that the groups have at least.
     pub(crate) version: u8,
-    pub(crate) standing: DeviceOrigin,
+    pub(crate) origin: DeviceOrigin,
     /// Whether the replica was added to a running cluster, so that only the log can make it a voter.
     pub(crate) joined: bool,
     /// The name of the state machine, unless it is the store.
@@ -82,9 +82,9 @@ pub(crate) fn journal(directory: &Path) -> PathBuf {
     directory.join(JOURNAL)
 }
 
-/// Returns the word for a standing in this file, in reports and in the log.
-pub(crate) fn standing_name(standing: DeviceOrigin) -> &'static str {
-    match standing {
+/// Returns the word for an origin in this file, in reports and in the log.
+pub(crate) fn origin_name(origin: DeviceOrigin) -> &'static str {
+    match origin {
         DeviceOrigin::Founding => "founding",
         DeviceOrigin::Replacement => "replacement",
     }
@@ -109,7 +109,7 @@ impl DirectoryIdentity {
             size,
             groups,
             version: NEWEST_VERSION,
-            standing: DeviceOrigin::Founding,
+            origin: DeviceOrigin::Founding,
             joined: false,
             machine: machine.map(str::to_owned),
         }
@@ -161,11 +161,11 @@ impl DirectoryIdentity {
             StorageKind::Disk => "disk",
             StorageKind::Nvm => "nvm",
         };
-        let standing = standing_name(self.standing);
+        let origin = origin_name(self.origin);
         let DirectoryIdentity { node, members, size, .. } = self;
         let _ = write!(
             text,
-            "node: {}\nmembers: {members}\nmedia: {media}\nsize: {size}\nstanding: {standing}\n",
+            "node: {}\nmembers: {members}\nmedia: {media}\nsize: {size}\nstanding: {origin}\n",
             node.0
         );
         if self.groups > 1 {
@@ -276,7 +276,7 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
         joined: field("joined").is_some(),
         machine: field("machine").map(str::to_owned),
         size: field("size")?.parse().ok()?,
-        standing: match field("standing")? {
+        origin: match field("standing")? {
             "founding" => DeviceOrigin::Founding,
             "replacement" => DeviceOrigin::Replacement,
             _ => return None,
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn it_is_decoded_unchanged() {
-        for (name, media, standing) in [
+        for (name, media, origin) in [
             (None, StorageKind::Disk, DeviceOrigin::Founding),
             (Some("orders"), StorageKind::Nvm, DeviceOrigin::Replacement),
         ] {
@@ -305,7 +305,7 @@ mod tests {
                 size: 77,
                 groups: 1 + media as u8,
                 version: 1 + media as u8,
-                standing,
+                origin,
                 joined: media == StorageKind::Disk,
                 machine: (media == StorageKind::Nvm).then(|| "bank".into()),
             };

@@ -23,7 +23,7 @@ const PASSWORD: Duration = Duration::from_secs(10);
 const RELEASE: Duration = Duration::from_secs(2);
 const GLANCE: Duration = Duration::from_millis(10);
 /// Delay before the next accept after a failed one.
-const BREATH: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Number of file descriptors that clients leave free, so that this replica can always reconnect to its peers and
 /// respond to monitoring.
 const RESERVED: u64 = 64;
@@ -45,7 +45,7 @@ pub(crate) async fn listen(
     address: &HostPort,
 ) -> Result<SecureListener, ExitError> {
     let address = address.to_string();
-    let listener = patiently(&runtime.real, || runtime.listen_for(audience, &address)).await;
+    let listener = retry_while_in_use(&runtime.real, || runtime.listen_for(audience, &address)).await;
     listener.map_err(|why| listen_error(whom, &address, &why))
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn listen_native(
 
 /// Retries `attempt` while its resource is in use. A killed process holds its addresses and files until the kernel has
 /// released its io_uring requests, and a restart right after that must not fail.
-pub(crate) async fn patiently<T, F: Future<Output = Result<T, Error>>>(
+pub(crate) async fn retry_while_in_use<T, F: Future<Output = Result<T, Error>>>(
     runtime: &RealRuntime,
     mut attempt: impl FnMut() -> F,
 ) -> Result<T, Error> {
@@ -206,7 +206,7 @@ fn accept_all(
                 // Most likely no descriptor is free. Clients that disconnect release theirs.
                 Err(why) => {
                     warn!("{whom} could not be accepted: {why}");
-                    host.sleep(host.now().monotonic + BREATH).await;
+                    host.sleep(host.now().monotonic + ACCEPT_RETRY_DELAY).await;
                 }
             }
         }

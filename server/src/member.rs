@@ -152,7 +152,7 @@ fn identity(join: &Join, status: &StatusDocument) -> Result<DirectoryIdentity, E
         size: status.journal_bytes,
         groups: status.groups.len() as u8,
         version: status.groups.iter().map(|group| group.version).fold(NEWEST_VERSION, u8::min),
-        standing: DeviceOrigin::Founding,
+        origin: DeviceOrigin::Founding,
         joined: true,
         machine: status.machine.clone(),
     })

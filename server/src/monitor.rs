@@ -4,7 +4,7 @@ mod changes;
 mod document;
 mod metrics;
 
-use crate::identity::{DirectoryIdentity, standing_name};
+use crate::identity::{DirectoryIdentity, origin_name};
 use crate::peers;
 use crate::roster::Roster;
 use crate::security::SecureRuntime;
@@ -323,11 +323,11 @@ impl Monitor {
     /// the system allows.
     pub(crate) fn introduce(&self, clients: &str, peers: &str) {
         let MonitorState { runtime, means, identity, .. } = &*self.0;
-        let standing = standing_name(identity.standing);
+        let origin = origin_name(identity.origin);
         info!(
             cluster = format_args!("{:032x}", identity.cluster.0),
             version = env!("CARGO_PKG_VERSION"),
-            standing,
+            origin,
             clients,
             peers,
             "the replica starts"

@@ -61,7 +61,7 @@ pub(crate) async fn read_range(device: &mut RealDevice, range: Range) -> Option<
     }
 }
 
-/// Reads the serial and the standing from the metadata of a journal.
+/// Reads the serial and the origin from the metadata of a journal.
 async fn read(device: &mut RealDevice) -> Result<JournalId, String> {
     let geometry = device.geometry();
     let (end, sector) = (geometry.capacity.min(2 * COPY_MAX), u64::from(geometry.alignment.max(512)));
@@ -75,7 +75,7 @@ async fn read(device: &mut RealDevice) -> Result<JournalId, String> {
         bytes.extend(read.unwrap_or_else(|| vec![0; range.length as usize]));
     }
     let metadata = survey::metadata(&bytes, &bad, &geometry).map_err(|why| why.to_string())?;
-    Ok(JournalId { serial: metadata.identity.serial, standing: metadata.identity.standing })
+    Ok(JournalId { serial: metadata.identity.serial, origin: metadata.identity.origin })
 }
 
 /// Returns the command that formats a replacement for `node`, whose directory `data` was lost.

@@ -128,7 +128,7 @@ async fn device(
     data: &Path,
 ) -> Result<RealDevice, ExitError> {
     let name = identity.device(data);
-    let device = listeners::patiently(runtime, || runtime.device(&name)).await;
+    let device = listeners::retry_while_in_use(runtime, || runtime.device(&name)).await;
     device.map_err(|why| match why {
         Error::InUse(_) => ExitError::usage(format!(
             "{} is in use by another process: each replica needs its own data directory; stop that process first",
@@ -184,7 +184,7 @@ async fn node(
     };
     let members = roster.0.iter().map(place).collect();
     let membership = Membership { cluster: identity.cluster, me: *id, members };
-    let endpoint = listeners::patiently(&runtime, || {
+    let endpoint = listeners::retry_while_in_use(&runtime, || {
         Mesh::open_identified(&secure, membership.clone(), Limits::DEFAULT, identification.clone())
     });
     let endpoint = endpoint.await;

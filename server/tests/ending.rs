@@ -13,10 +13,10 @@ fn a_replica_that_terminates_under_load_loses_no_acknowledged_write() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();
     let port = cluster.nodes[leader].clients;
-    let under_way = Arc::new(AtomicU64::new(0));
+    let in_flight = Arc::new(AtomicU64::new(0));
     let clients: Vec<_> = (0..4)
         .map(|client| {
-            let under_way = under_way.clone();
+            let in_flight = in_flight.clone();
             thread::spawn(move || {
                 let mut resp = Resp::connect(port).expect("it runs");
                 let (mut sent, mut acknowledged) = (0, Vec::new());
@@ -36,13 +36,13 @@ fn a_replica_that_terminates_under_load_loses_no_acknowledged_write() {
                             Err(_) => break 'connection,
                         }
                     }
-                    under_way.fetch_add(8, Ordering::Relaxed);
+                    in_flight.fetch_add(8, Ordering::Relaxed);
                 }
                 acknowledged
             })
         })
         .collect();
-    wait_until("load", || under_way.load(Ordering::Relaxed) > 400);
+    wait_until("load", || in_flight.load(Ordering::Relaxed) > 400);
     assert_eq!(cluster.terminate(leader), Some(0));
     let acknowledged: Vec<_> =
         clients.into_iter().flat_map(|client| client.join().expect("no thread panicked")).collect();

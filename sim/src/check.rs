@@ -7,7 +7,7 @@ use seedfast_core::Duration;
 /// A year, the maximum of any time in a schedule, so that no sum of times overflows.
 const LONGEST: u64 = 366 * 86_400 * 1_000_000_000;
 /// Maximum number of nodes and clients together.
-const MOST_ENDPOINTS: usize = 64;
+const MAX_ENDPOINTS: usize = 64;
 /// Certainty, in parts per million.
 const ALWAYS: Ppm = 1_000_000;
 
@@ -23,9 +23,9 @@ impl Schedule {
         if self.nodes == 0 {
             return Err("`nodes` is 0: there must be at least one".into());
         }
-        if endpoints > MOST_ENDPOINTS {
+        if endpoints > MAX_ENDPOINTS {
             return Err(format!(
-                "{} nodes and {} clients are more than {MOST_ENDPOINTS} endpoints",
+                "{} nodes and {} clients are more than {MAX_ENDPOINTS} endpoints",
                 self.nodes, self.clients
             ));
         }
@@ -154,11 +154,11 @@ fn network(network: &Network) -> Checked {
     ordered("latency_min", network.latency_min, "latency_max", network.latency_max)?;
     bounded("latency_max", network.latency_max)?;
     bounded("tail_max", network.tail_max)?;
-    probable("tail", network.tail)?;
-    probable("loss", network.loss)?;
-    probable("duplication", network.duplication)?;
-    probable("reordering", network.reordering)?;
-    probable("corruption", network.corruption)
+    check_probability("tail", network.tail)?;
+    check_probability("loss", network.loss)?;
+    check_probability("duplication", network.duplication)?;
+    check_probability("reordering", network.reordering)?;
+    check_probability("corruption", network.corruption)
 }
 
 fn disk(disk: &Disk) -> Checked {
@@ -167,8 +167,8 @@ fn disk(disk: &Disk) -> Checked {
     bounded("write_max", disk.write_max)?;
     bounded("sync_max", disk.sync_max)?;
     bounded("stall_max", disk.stall_max)?;
-    probable("stall", disk.stall)?;
-    disk.failures().into_iter().try_for_each(|(name, ppm)| probable(name, ppm))
+    check_probability("stall", disk.stall)?;
+    disk.failures().into_iter().try_for_each(|(name, ppm)| check_probability(name, ppm))
 }
 
 fn check_place(place: &Place) -> Checked {
@@ -182,7 +182,7 @@ fn check_place(place: &Place) -> Checked {
 }
 
 fn turns(turns: &Turns) -> Checked {
-    probable("burst", turns.burst)?;
+    check_probability("burst", turns.burst)?;
     bounded("burst_max", turns.burst_max)
 }
 
@@ -205,7 +205,7 @@ fn bounded(name: &str, time: u64) -> Checked {
     Err(format!("`{name}` is {}, longer than a year", Duration::from_nanos(time)))
 }
 
-fn probable(name: &str, ppm: Ppm) -> Checked {
+fn check_probability(name: &str, ppm: Ppm) -> Checked {
     if ppm <= ALWAYS {
         return Ok(());
     }

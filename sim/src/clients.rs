@@ -11,7 +11,7 @@
 //! incarnation it was made to; two connections with the same identifier.
 
 use crate::effects::Effect;
-use crate::event::{Cargo, QueuedEvent};
+use crate::event::{QueuedEvent, StreamPayload};
 use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene};
 use crate::timers::{NEVER, TimerCheck, Timers};
 use crate::trace::encode::Carried;
@@ -76,8 +76,8 @@ impl World {
 
     fn client_turn(&mut self, c: usize, input: ClientInput, scene: &mut dyn Scene) {
         self.moved = true;
-        self.turns_now += 1;
-        if self.turns_now > crate::world::TURNS_PER_INSTANT {
+        self.instant_turns += 1;
+        if self.instant_turns > crate::world::TURNS_PER_INSTANT {
             let what = format!("c{c} and its peers took too many turns while no time passed");
             self.violate(crate::scene::Violation { invariant: "livelock".into(), what });
             return;
@@ -113,7 +113,7 @@ impl World {
                     self.connections[connection as usize - 1].client_open = false;
                     let id = self.next_id();
                     self.trace.client_close(self.now, c as u8, to.0, connection, id);
-                    self.stream(endpoint, n, id, connection, 0, Cargo::Close);
+                    self.stream(endpoint, n, id, connection, 0, StreamPayload::Close);
                 }
             }
             ClientOutput::Timer { id, at } => {
@@ -139,8 +139,8 @@ impl World {
         let connection = self.connect(c, n);
         self.trace.client_request(self.now, c as u8, to.0, connection, session.0, sequence, id, &bytes);
         let length = bytes.len();
-        let cargo = Cargo::Request { session: session.0, sequence, is_control, bytes };
-        self.stream(endpoint, n, id, connection, length, cargo);
+        let payload = StreamPayload::Request { session: session.0, sequence, is_control, bytes };
+        self.stream(endpoint, n, id, connection, length, payload);
     }
 
     fn connect(&mut self, c: usize, n: usize) -> u64 {
@@ -160,15 +160,23 @@ impl World {
     }
 
     /// Sends bytes on a connection and writes their fate into the trace.
-    fn stream(&mut self, from: usize, to: usize, id: u64, connection: u64, length: usize, cargo: Cargo) {
+    fn stream(
+        &mut self,
+        from: usize,
+        to: usize,
+        id: u64,
+        connection: u64,
+        length: usize,
+        payload: StreamPayload,
+    ) {
         match self.stream_at(from, to, connection, length) {
             Ok(at) => {
-                self.trace.fate(fate::ON_ITS_WAY, at, 0);
-                self.queue.push(at, QueuedEvent::Stream { id, connection, cargo });
+                self.trace.fate(fate::IN_TRANSIT, at, 0);
+                self.queue.push(at, QueuedEvent::Stream { id, connection, payload });
             }
             Err(stopped) => {
                 self.trace.fate(stopped, 0, 0);
-                if let Cargo::Request { bytes, .. } | Cargo::Response { bytes } = cargo {
+                if let StreamPayload::Request { bytes, .. } | StreamPayload::Response { bytes } = payload {
                     self.out.pool().recycle(bytes);
                 }
             }
@@ -177,7 +185,7 @@ impl World {
 
     fn stream_at(&mut self, from: usize, to: usize, connection: u64, length: usize) -> Result<u64, u8> {
         let index = self.link(from, to);
-        if self.links[index].troubled && self.is_cut(from, to) {
+        if self.links[index].is_faulty && self.is_cut(from, to) {
             self.effects.count(Effect::PartitionStopped);
             return Err(fate::CUT);
         }
@@ -207,7 +215,7 @@ impl World {
             Some(known) => {
                 let client = self.node_count + usize::from(known.client);
                 let length = bytes.len();
-                self.stream(n, client, id, name.0, length, Cargo::Response { bytes });
+                self.stream(n, client, id, name.0, length, StreamPayload::Response { bytes });
             }
             None => {
                 self.trace.fate(fate::NO_RECEIVER, 0, 0);
@@ -222,7 +230,7 @@ impl World {
         known.node_open = false;
         let (from, to) = (usize::from(known.node), self.node_count + usize::from(known.client));
         if let Ok(at) = self.stream_at(from, to, connection, 0) {
-            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, cargo: Cargo::Broken });
+            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, payload: StreamPayload::Broken });
         }
     }
 
@@ -240,16 +248,22 @@ impl World {
 
     /// Delivers what was sent on a connection, unless a fault stops it.
     #[inline(never)]
-    pub(crate) fn stream_arrives(&mut self, id: u64, connection: u64, cargo: Cargo, scene: &mut dyn Scene) {
+    pub(crate) fn stream_arrives(
+        &mut self,
+        id: u64,
+        connection: u64,
+        payload: StreamPayload,
+        scene: &mut dyn Scene,
+    ) {
         let known = &self.connections[connection as usize - 1];
         let (c, n) = (usize::from(known.client), usize::from(known.node));
         let client = self.node_count + c;
-        let (from, to) = match cargo {
-            Cargo::Request { .. } | Cargo::Close => (client, n),
-            Cargo::Response { .. } | Cargo::Broken => (n, client),
+        let (from, to) = match payload {
+            StreamPayload::Request { .. } | StreamPayload::Close => (client, n),
+            StreamPayload::Response { .. } | StreamPayload::Broken => (n, client),
         };
         let index = self.link(from, to);
-        if self.links[index].troubled {
+        if self.links[index].is_faulty {
             if self.is_cut(from, to) {
                 self.effects.count(Effect::PartitionStopped);
                 self.trace.stopped(self.now, id, stop::CUT);
@@ -258,12 +272,12 @@ impl World {
             if self.links[index].clogged {
                 self.effects.count(Effect::Clogged);
                 self.trace.stopped(self.now, id, stop::CLOGGED);
-                self.held.push((index, QueuedEvent::Stream { id, connection, cargo }));
+                self.held.push((index, QueuedEvent::Stream { id, connection, payload }));
                 return;
             }
         }
-        match cargo {
-            Cargo::Request { session, sequence, is_control, bytes } => {
+        match payload {
+            StreamPayload::Request { session, sequence, is_control, bytes } => {
                 let node = &self.nodes[n];
                 let known = &mut self.connections[connection as usize - 1];
                 if known.incarnation == 0 && node.process.is_some() {
@@ -289,7 +303,7 @@ impl World {
                 };
                 self.arrive(n, input, Carried { id, changed: false }, scene);
             }
-            Cargo::Close => {
+            StreamPayload::Close => {
                 let known = &mut self.connections[connection as usize - 1];
                 let node = &self.nodes[n];
                 if known.node_open && node.process.is_some() && known.incarnation == node.incarnation {
@@ -300,7 +314,7 @@ impl World {
                     self.trace.stopped(self.now, id, stop::CONNECTION_GONE);
                 }
             }
-            Cargo::Response { bytes } => {
+            StreamPayload::Response { bytes } => {
                 if self.connections[connection as usize - 1].client_open {
                     self.trace.client_response(self.now, c as u8, connection, id);
                     let (connection, node) = (ConnectionId(connection), NodeId(n as u8));
@@ -310,7 +324,7 @@ impl World {
                     self.out.pool().recycle(bytes);
                 }
             }
-            Cargo::Broken => {
+            StreamPayload::Broken => {
                 let known = &mut self.connections[connection as usize - 1];
                 if known.client_open {
                     known.client_open = false;
@@ -335,7 +349,7 @@ impl World {
 
     #[inline(never)]
     pub(crate) fn check_client_timer(&mut self, c: usize, slot: u16, scene: &mut dyn Scene) {
-        match self.clients[c].timers.strike(slot, self.now, self.now) {
+        match self.clients[c].timers.on_check(slot, self.now, self.now) {
             TimerCheck::Stale => {}
             TimerCheck::Later(due) => self.arm_client(c, slot, due),
             TimerCheck::Due(id, _) => {

@@ -29,7 +29,7 @@ use nvm::Cache;
 use seedfast_core::{Buffer, Geometry, Media, OperationId, Pool, Range};
 
 /// Maximum number of volatile writes; beyond that the oldest becomes durable, as a kernel's write-back would make it.
-const MOST_VOLATILE: usize = 1024;
+const MAX_VOLATILE: usize = 1024;
 
 /// A write that is not yet durable.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ pub(crate) struct DeviceModel {
     /// power loss or of replacing the device depends on the written pages and not on the capacity.
     written: Vec<bool>,
     volatile: Vec<VolatileWrite>,
-    flights: Vec<WriteInFlight>,
+    in_flight: Vec<WriteInFlight>,
     counter: u64,
     /// Pending stores in the caches in front of NVM.
     cache: Cache,
@@ -104,7 +104,7 @@ pub(crate) struct DeviceModel {
 /// The length of a page, in bytes.
 const PAGE: usize = 4096;
 /// Maximum size of an atomic unit, in bytes, as a sanity check.
-const WIDEST: u32 = 1 << 20;
+const MAX_ATOMIC_UNIT: u32 = 1 << 20;
 
 /// The parts of `first..last` that lie on written pages.
 fn written_in(
@@ -121,7 +121,7 @@ impl DeviceModel {
     /// Formats the device, reusing the memory of the former one.
     pub(crate) fn format(&mut self, geometry: Geometry, contents: &[(u64, Vec<u8>)]) {
         assert!(
-            geometry.atomic.is_power_of_two() && geometry.atomic <= WIDEST,
+            geometry.atomic.is_power_of_two() && geometry.atomic <= MAX_ATOMIC_UNIT,
             "an atomic unit is a power of two"
         );
         assert!(geometry.alignment.is_power_of_two(), "an alignment is a power of two");
@@ -133,7 +133,7 @@ impl DeviceModel {
         self.erase();
         self.geometry = Some(geometry);
         self.volatile.clear();
-        self.flights.clear();
+        self.in_flight.clear();
         self.counter = 0;
         self.cache.clear();
         self.damages.clear();
@@ -147,8 +147,8 @@ impl DeviceModel {
     }
 
     /// Faults that wait for the next operation they apply to.
-    pub(crate) fn tricks(&mut self) -> &mut Vec<ArmedFault> {
-        &mut self.damages.tricks
+    pub(crate) fn armed_faults(&mut self) -> &mut Vec<ArmedFault> {
+        &mut self.damages.armed_faults
     }
 
     /// Writes that may later turn out to be lost or misdirected.
@@ -201,7 +201,7 @@ impl DeviceModel {
     }
 
     /// Resets the visible contents to the durable ones.
-    fn forget_volatile(&mut self) {
+    fn discard_volatile(&mut self) {
         for place in written_in(&self.written, 0, self.extent as usize) {
             self.visible[place.clone()].copy_from_slice(&self.durable[place]);
         }
@@ -221,7 +221,7 @@ impl DeviceModel {
         let overlap = |flight: &&WriteInFlight| {
             !flight.orphan && flight.at < end && at < flight.at + flight.buffer.len() as u64
         };
-        if let Some(other) = self.flights.iter().find(overlap) {
+        if let Some(other) = self.in_flight.iter().find(overlap) {
             return Err(format!(
                 "the write at {at}..{end} of operation {} overlaps the one at {}..{} of operation {}, still in flight",
                 op.number,
@@ -230,20 +230,30 @@ impl DeviceModel {
                 other.op.number
             ));
         }
-        self.flights.push(WriteInFlight { submission, op, step, at, buffer, orphan: false, behind_durable });
+        self.in_flight.push(WriteInFlight {
+            submission,
+            op,
+            step,
+            at,
+            buffer,
+            orphan: false,
+            behind_durable,
+        });
         Ok(())
     }
 
     /// Lands a write, which makes it visible. Returns whether the process that submitted it is gone, or `None` if the
     /// write has vanished meanwhile.
     pub(crate) fn land(&mut self, submission: u32, step: u16, pool: &mut Pool) -> Option<bool> {
-        let index =
-            self.flights.iter().position(|flight| flight.submission == submission && flight.step == step)?;
-        let WriteInFlight { op, step, at, buffer, orphan, behind_durable, .. } = self.flights.remove(index);
+        let index = self
+            .in_flight
+            .iter()
+            .position(|flight| flight.submission == submission && flight.step == step)?;
+        let WriteInFlight { op, step, at, buffer, orphan, behind_durable, .. } = self.in_flight.remove(index);
         let end = at + buffer.len() as u64;
         self.reach(at, end);
         self.visible[at as usize..end as usize].copy_from_slice(&buffer);
-        self.mend(Range { at, length: end - at });
+        self.repair(Range { at, length: end - at });
         self.counter += 1;
         let completed = if orphan { self.counter } else { u64::MAX };
         self.volatile.push(VolatileWrite {
@@ -255,7 +265,7 @@ impl DeviceModel {
             completed,
             behind_durable,
         });
-        if self.volatile.len() > MOST_VOLATILE {
+        if self.volatile.len() > MAX_VOLATILE {
             let oldest = self.volatile.remove(0);
             self.make_durable(&oldest);
             pool.recycle(oldest.buffer);
@@ -351,7 +361,7 @@ impl DeviceModel {
         into.reserve(range.length as usize);
         self.read_landed(range, into);
         let (unit, last) = (self.unit(), range.at + range.length);
-        for flight in &self.flights {
+        for flight in &self.in_flight {
             let end = (flight.at + flight.buffer.len() as u64).min(last);
             let mut at = flight.at.max(range.at);
             while at < end {
@@ -369,7 +379,7 @@ impl DeviceModel {
     /// Whether nothing was ever written to a range, and no write is in flight.
     pub(crate) fn is_blank(&self, range: Range) -> bool {
         let (first, last) = (range.at as usize, (range.at + range.length) as usize);
-        self.flights.is_empty() && written_in(&self.written, first, last).next().is_none()
+        self.in_flight.is_empty() && written_in(&self.written, first, last).next().is_none()
     }
 
     /// Zeroes the device, because its memory survives no crash.
@@ -401,7 +411,7 @@ impl DeviceModel {
         for write in &mut self.volatile {
             write.completed = write.completed.min(self.counter);
         }
-        self.flights.retain_mut(|flight| {
+        self.in_flight.retain_mut(|flight| {
             if flight.orphan {
                 return true;
             }
@@ -416,7 +426,7 @@ impl DeviceModel {
 
     /// Number of writes of former incarnations that are still in flight.
     pub(crate) fn orphans(&self) -> usize {
-        self.flights.iter().filter(|flight| flight.orphan).count()
+        self.in_flight.iter().filter(|flight| flight.orphan).count()
     }
 
     /// Handles a power loss: of the writes that were not durable, each unit survives if `keeps` returns true, and a
@@ -427,7 +437,7 @@ impl DeviceModel {
         keeps: impl Fn(OperationId, u16, u64) -> bool,
     ) -> Vec<SurvivingWrite> {
         let unit = self.unit();
-        for flight in core::mem::take(&mut self.flights) {
+        for flight in core::mem::take(&mut self.in_flight) {
             self.counter += 1;
             self.reach(flight.at, flight.at + flight.buffer.len() as u64);
             self.volatile.push(VolatileWrite {
@@ -480,7 +490,7 @@ impl DeviceModel {
             report.push(kept);
         }
         report.reverse();
-        self.forget_volatile();
+        self.discard_volatile();
         report
     }
 }

@@ -26,7 +26,7 @@ impl MessageInTransit {
 
 /// What is in transit on a client's connection.
 #[derive(Debug)]
-pub(crate) enum Cargo {
+pub(crate) enum StreamPayload {
     Request {
         session: u64,
         sequence: u64,
@@ -48,7 +48,7 @@ pub(crate) enum Cargo {
 #[repr(u8)]
 pub(crate) enum QueuedEvent {
     Deliver(MessageInTransit),
-    Stream { id: u64, connection: u64, cargo: Cargo },
+    Stream { id: u64, connection: u64, payload: StreamPayload },
     Timer { endpoint: u8, slot: u16, incarnation: u32 },
     BurstEnd { node: u8, burst: u32 },
     SlowTurnEnd { node: u8, incarnation: u32 },

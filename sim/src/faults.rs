@@ -23,7 +23,7 @@ pub(crate) struct Active {
 }
 
 impl World {
-    fn aim(&self, target: Target, scene: &dyn Scene) -> usize {
+    fn resolve_target(&self, target: Target, scene: &dyn Scene) -> usize {
         let node = match target {
             Target::Node(node) => node,
             Target::Focus => scene.focus().unwrap_or_default().0,
@@ -33,9 +33,9 @@ impl World {
 
     /// Makes a fault strike.
     #[cold]
-    pub(crate) fn strike(&mut self, number: u32, scene: &mut dyn Scene) {
+    pub(crate) fn inject_fault(&mut self, number: u32, scene: &mut dyn Scene) {
         let fault = self.faults[number as usize].clone();
-        let target = fault.target().map(|target| self.aim(target, scene));
+        let target = fault.target().map(|target| self.resolve_target(target, scene));
         self.trace.fault(self.now, number, target.map_or(255, |n| n as u8), &fault.to_string());
         let n = target.unwrap_or_default();
         match &fault {
@@ -81,7 +81,7 @@ impl World {
             | Fault::Misdirect { .. }
             | Fault::Unreadable { .. }
             | Fault::Rot { .. }
-            | Fault::LoseDevices { .. } => self.strike_device(n, &fault, scene),
+            | Fault::LoseDevices { .. } => self.inject_device_fault(n, &fault, scene),
         }
     }
 
@@ -109,7 +109,7 @@ impl World {
         }
         let touched = Touched::by(&fault);
         self.active.push(Active { number, target, since: self.now, fault });
-        self.work_out(touched, target);
+        self.recompute(touched, target);
     }
 
     /// Ends a fault that lasted, unless it was replaced or healed before.
@@ -118,7 +118,7 @@ impl World {
         let Some(index) = self.active.iter().position(|active| active.number == number) else { return };
         let ended = self.active.remove(index);
         self.trace.fault_ended(self.now, number);
-        self.work_out(Touched::by(&ended.fault), ended.target);
+        self.recompute(Touched::by(&ended.fault), ended.target);
         if let Fault::Impair { how, .. } = ended.fault {
             self.impairment_ends(ended.target, how, scene);
         }
@@ -152,15 +152,15 @@ impl World {
         self.network.duplication = 0;
         self.network.corruption = 0;
         self.disk = self.disk.sound();
-        self.work_out(Touched::Links, 0);
+        self.recompute(Touched::Links, 0);
         for n in 0..self.node_count {
-            self.work_out(Touched::Node, n);
+            self.recompute(Touched::Node, n);
             self.nodes[n].clock.drift(self.now, 0);
             self.rearm(n);
             self.nodes[n].pending_crash = None;
             let node = &mut self.nodes[n];
             node.incarnation_at_heal = node.process.is_some().then_some(node.incarnation);
-            self.nodes[n].devices().iter_mut().for_each(|device| device.end_passing_errors());
+            self.nodes[n].devices().iter_mut().for_each(|device| device.end_transient_errors());
         }
         scene.healed(Instant::from_nanos(self.now));
         self.moved = true;
@@ -212,19 +212,19 @@ impl World {
         }
     }
 
-    fn work_out(&mut self, touched: Touched, n: usize) {
+    fn recompute(&mut self, touched: Touched, n: usize) {
         match touched {
-            Touched::Links => self.work_out_links(),
-            Touched::Node => self.work_out_node(n),
+            Touched::Links => self.recompute_links(),
+            Touched::Node => self.recompute_node(n),
             Touched::Both => {
-                self.work_out_links();
-                self.work_out_node(n);
+                self.recompute_links();
+                self.recompute_node(n);
             }
         }
     }
 
     /// Recomputes pauses, slow turns, the frozen clock and the devices of one node.
-    fn work_out_node(&mut self, n: usize) {
+    fn recompute_node(&mut self, n: usize) {
         let (mut paused, mut slow, mut frozen) = (false, 0, false);
         let (mut disk, mut full) = (self.disk, 0);
         let (mut kept_down, mut hangs) = (false, false);
@@ -253,11 +253,11 @@ impl World {
         node.clock.freeze(self.now, frozen);
         self.rearm(n);
         if !hangs {
-            self.go_on_storing(n);
+            self.resume_storage(n);
         }
     }
 
-    fn work_out_links(&mut self) {
+    fn recompute_links(&mut self) {
         let endpoints = self.endpoints();
         self.starving = self.active.iter().any(|active| matches!(active.fault, Fault::Starve { .. }));
         for from in 0..endpoints {
@@ -304,9 +304,9 @@ impl World {
                     }
                 }
                 let link = &mut self.links[from * endpoints + to];
-                link.behave(&network);
+                link.configure(&network);
                 (link.cut, link.clogged, link.flapping) = (cut, clogged, flapping);
-                link.troubled = cut | clogged | flapping;
+                link.is_faulty = cut | clogged | flapping;
             }
         }
         self.unclog();

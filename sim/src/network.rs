@@ -51,7 +51,7 @@ pub(crate) struct Link {
     /// The highest message id delivered so far.
     pub(crate) newest: u64,
     /// Whether any of the three flags below is set, which selects the slow path.
-    pub(crate) troubled: bool,
+    pub(crate) is_faulty: bool,
     pub(crate) cut: bool,
     pub(crate) clogged: bool,
     pub(crate) flapping: bool,
@@ -67,7 +67,7 @@ impl Link {
     }
 
     /// Makes the link behave like `network` from now on. Messages in transit are not affected.
-    pub(crate) fn behave(&mut self, network: &Network) {
+    pub(crate) fn configure(&mut self, network: &Network) {
         self.min = network.latency_min;
         self.span = network.latency_max.saturating_sub(network.latency_min).saturating_add(1);
         self.loss = threshold(network.loss);
@@ -90,7 +90,7 @@ impl Link {
     }
 
     #[inline]
-    fn ordinary(&self, bits: u64) -> u64 {
+    fn base_latency(&self, bits: u64) -> u64 {
         self.min + scale(bits, self.span)
     }
 
@@ -116,7 +116,7 @@ impl Link {
                 || hits(second & 0xffff_ffff, self.reordering)
                 || (self.corruption != 0 && hits(draws.bits(3) >> 32, self.corruption));
         }
-        let at = now + self.ordinary(draws.bits(0));
+        let at = now + self.base_latency(draws.bits(0));
         if is_disturbed {
             LinkDecision::Disturbed(self.disturb(draws, now, at, length))
         } else {
@@ -143,7 +143,7 @@ impl Link {
             }
             let bits = draws.bits(2);
             if hits(bits >> 32, self.duplication) {
-                delivery.copy = now + self.ordinary(draws.bits(6));
+                delivery.copy = now + self.base_latency(draws.bits(6));
             }
             if hits(bits & 0xffff_ffff, self.reordering) {
                 delivery.held_back = true;
@@ -204,7 +204,7 @@ mod tests {
     fn link(network: Network) -> Link {
         let mut link = Link::default();
         link.reset(99);
-        link.behave(&network);
+        link.configure(&network);
         link
     }
 

@@ -92,7 +92,7 @@ pub(crate) struct Node {
     /// Whether the burst ends as soon as the inbox is empty.
     pub(crate) close_due: bool,
     /// Number of inputs in this burst so far.
-    pub(crate) harvested: u32,
+    pub(crate) burst_inputs: u32,
 
     pub(crate) pending_crash: Option<PendingCrash>,
     /// Incarnation that was running when faults ended.
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// Replaces the node's devices by freshly formatted ones.
-    pub(crate) fn equip(&mut self, devices: &Formatted) {
+    pub(crate) fn install_devices(&mut self, devices: &Formatted) {
         self.device_count = devices.len();
         self.devices.resize_with(self.devices.len().max(devices.len()), Default::default);
         for (device, (geometry, contents)) in self.devices.iter_mut().zip(devices) {
@@ -144,7 +144,7 @@ impl Node {
         self.sampling = false;
         self.burst_open = false;
         self.close_due = false;
-        self.harvested = 0;
+        self.burst_inputs = 0;
         self.pending_crash = None;
         self.has_sent = false;
     }
@@ -177,7 +177,7 @@ impl Node {
     /// Counts the faults of the clocks that a turn sees for the first time, and returns the turn's reading: `now`, or
     /// the one from before a pause.
     #[cold]
-    pub(crate) fn notice_clock_faults(&mut self, now: Now, effects: &mut EffectCounters) -> Now {
+    pub(crate) fn observe_clock_faults(&mut self, now: Now, effects: &mut EffectCounters) -> Now {
         let faults = [
             (unseen::DRIFT, Effect::Drift),
             (unseen::STEP, Effect::ClockStep),

@@ -25,17 +25,17 @@ fn is_effect(output: &Output) -> bool {
 impl World {
     /// Carries out the outputs of one turn, or only those before the crash that cuts it.
     #[inline(always)]
-    pub(crate) fn carry_out(&mut self, n: usize, scene: &mut dyn Scene) {
+    pub(crate) fn execute_outputs(&mut self, n: usize, scene: &mut dyn Scene) {
         if self.nodes[n].pending_crash.is_some() {
-            self.carry_out_until_crash(n, scene);
+            self.execute_until_crash(n, scene);
         } else {
-            self.carry_out_all(n, scene);
+            self.execute_all(n, scene);
         }
     }
 
     /// Carries out all outputs, up to a halt. Returns whether the process is still running.
     #[inline(never)]
-    fn carry_out_all(&mut self, n: usize, scene: &mut dyn Scene) -> bool {
+    fn execute_all(&mut self, n: usize, scene: &mut dyn Scene) -> bool {
         // Outputs are large, so they stay in the list, and only their buffers are moved out.
         let mut index = 0;
         while let Some(output) = self.out.outputs_mut().get_mut(index) {
@@ -94,12 +94,12 @@ impl World {
 
     /// Carries out the outputs of a node that is to crash in its next suitable turn.
     #[cold]
-    fn carry_out_until_crash(&mut self, n: usize, scene: &mut dyn Scene) {
+    fn execute_until_crash(&mut self, n: usize, scene: &mut dyn Scene) {
         let total = self.out.outputs().len();
         let crash =
             self.nodes[n].pending_crash.and_then(|crash| Some((crash, self.outputs_before(n, crash)?)));
         self.out.outputs_mut().truncate(crash.map_or(total, |(_, kept)| kept));
-        if self.carry_out_all(n, scene)
+        if self.execute_all(n, scene)
             && let Some((crash, kept)) = crash
         {
             if kept < total {

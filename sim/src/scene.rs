@@ -76,7 +76,7 @@ impl Devices<'_> {
     /// If the node has no such device.
     pub fn contents(&self, device: DeviceId) -> Vec<u8> {
         let device = &self.all[usize::from(device.0)];
-        device.shown(self.locate(Range { at: 0, length: device.geometry().capacity }))
+        device.read_visible(self.locate(Range { at: 0, length: device.geometry().capacity }))
     }
 }
 

@@ -353,7 +353,7 @@ impl World {
     }
 
     /// Resumes the steps that were due while the devices of `n` hung.
-    pub(crate) fn go_on_storing(&mut self, n: usize) {
+    pub(crate) fn resume_storage(&mut self, n: usize) {
         for (_, event) in self.hanging.extract_if(.., |(node, _)| *node == n) {
             self.queue.push(self.now, event);
         }
@@ -393,14 +393,14 @@ impl World {
         if node.process.is_some() {
             self.effects.count(Effect::LateLanding);
         }
-        self.orphan_went_on(s);
+        self.on_orphan_step(s);
         if self.nodes[n].devices[d].orphans() == 0 {
             self.drained(n, d);
         }
     }
 
     /// Completes or discards an operation of a crashed process after one of its steps.
-    fn orphan_went_on(&mut self, s: usize) {
+    fn on_orphan_step(&mut self, s: usize) {
         let submission = &self.submissions[s];
         if submission.outstanding > 0 || submission.phase == SubmissionPhase::Syncing {
             return;
@@ -442,7 +442,7 @@ impl World {
             _ => device.sync(submission.mark, op, step, self.out.pool()),
         }
         self.trace.storage(tag::DURABLE, self.now, n as u8, d as u8, op, step);
-        self.strike_suspects(n, d, scene);
+        self.apply_suspect_damage(n, d, scene);
         let submission = &mut self.submissions[s];
         submission.phase = SubmissionPhase::Writing;
         if usize::from(step) >= submission.chain.len() {
@@ -451,7 +451,7 @@ impl World {
         } else {
             submission.step += 1;
         }
-        if submission.orphan { self.orphan_went_on(s) } else { self.advance(s) }
+        if submission.orphan { self.on_orphan_step(s) } else { self.advance(s) }
     }
 
     fn reported(&mut self, s: usize, scene: &mut dyn Scene) {

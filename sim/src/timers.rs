@@ -75,7 +75,7 @@ impl Timers {
 
     /// Handles a check queued for true time `now` while the endpoint's clock reads `local`.
     #[inline]
-    pub(crate) fn strike(&mut self, slot: u16, now: u64, local: u64) -> TimerCheck {
+    pub(crate) fn on_check(&mut self, slot: u16, now: u64, local: u64) -> TimerCheck {
         let Some(slot) = self.0.get_mut(slot as usize) else { return TimerCheck::Stale };
         if slot.check != now {
             return TimerCheck::Stale;

@@ -20,7 +20,7 @@ use seedfast_core::{
 };
 
 /// Maximum number of inputs in a burst, even if more are waiting.
-const LARGEST_BURST: u32 = 64;
+const MAX_BURST: u32 = 64;
 
 impl World {
     /// Starts a new incarnation of `n`. Does nothing if a process is running or if the node is kept down.
@@ -70,7 +70,7 @@ impl World {
     pub(crate) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &self.nodes[n];
         if node.is_blocked() || !node.inbox.is_empty() {
-            return self.keep_waiting(n, &input, carried);
+            return self.enqueue_input(n, &input, carried);
         }
         self.take(n, &input, carried, scene);
         self.out.recycle_input(input);
@@ -79,7 +79,7 @@ impl World {
 
     /// Queues an input for a node that takes none now.
     #[cold]
-    fn keep_waiting(&mut self, n: usize, input: &Input, carried: Carried) {
+    fn enqueue_input(&mut self, n: usize, input: &Input, carried: Carried) {
         let node = &mut self.nodes[n];
         if node.paused {
             self.effects.count(Effect::Paused);
@@ -99,12 +99,12 @@ impl World {
             if self.over || node.process.is_none() || node.is_blocked() {
                 return;
             }
-            if node.harvested < LARGEST_BURST && !node.inbox.is_empty() {
-                self.take_waiting(n, scene);
-            } else if node.close_due || node.harvested >= LARGEST_BURST {
+            if node.burst_inputs < MAX_BURST && !node.inbox.is_empty() {
+                self.run_queued_input(n, scene);
+            } else if node.close_due || node.burst_inputs >= MAX_BURST {
                 node.close_due = false;
                 node.burst_open = false;
-                node.harvested = 0;
+                node.burst_inputs = 0;
                 self.turn(n, &Input::EndOfBurst, Carried::default(), scene);
             } else {
                 return;
@@ -114,7 +114,7 @@ impl World {
 
     /// Runs the turn of the input that has waited longest, unless it is a timer that was set again meanwhile.
     #[cold]
-    fn take_waiting(&mut self, n: usize, scene: &mut dyn Scene) {
+    fn run_queued_input(&mut self, n: usize, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
         let Some((input, carried)) = node.inbox.pop_front() else { return };
         if matches!(input, Input::Timer { id } if !node.timers.is_current(id.0, carried.id as u32)) {
@@ -129,7 +129,7 @@ impl World {
     #[inline(always)]
     fn take(&mut self, n: usize, input: &Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
-        node.harvested += 1;
+        node.burst_inputs += 1;
         if !node.burst_open && !node.close_due {
             node.close_due = true;
             if self.turns.burst != 0 {
@@ -167,14 +167,14 @@ impl World {
     /// Runs one turn. Each caller has its own copy of this function, in which the kind of the input is known.
     #[inline(always)]
     fn turn(&mut self, n: usize, input: &Input, carried: Carried, scene: &mut dyn Scene) {
-        if self.turns_now >= TURNS_PER_INSTANT {
+        if self.instant_turns >= TURNS_PER_INSTANT {
             return self.livelock(n);
         }
-        self.turns_now += 1;
+        self.instant_turns += 1;
         let node = &mut self.nodes[n];
         let mut now = node.clock.read(self.now);
         if node.process.is_some() && (node.stale.is_some() || node.unseen != 0) {
-            now = node.notice_clock_faults(now, &mut self.effects);
+            now = node.observe_clock_faults(now, &mut self.effects);
         }
         let Some(process) = node.process.as_deref_mut() else { return };
         self.trace.turn(self.now, n as u8, node.incarnation, now, input, carried);
@@ -197,7 +197,7 @@ impl World {
             return self.begin_slow_turn(n);
         }
         if !self.out.outputs().is_empty() {
-            self.carry_out(n, scene);
+            self.execute_outputs(n, scene);
         }
         if self.checks {
             self.check_turn(n, scene);
@@ -244,7 +244,7 @@ impl World {
             self.effects.count(Effect::Slowed);
         }
         self.trace.slow_turn_ended(self.now, n as u8, incarnation);
-        self.carry_out(n, scene);
+        self.execute_outputs(n, scene);
         if self.checks {
             self.check_turn(n, scene);
         }
@@ -292,7 +292,7 @@ impl World {
         if node.incarnation != incarnation || node.process.is_none() {
             return;
         }
-        match node.timers.strike(slot, self.now, node.clock.monotonic(self.now)) {
+        match node.timers.on_check(slot, self.now, node.clock.monotonic(self.now)) {
             TimerCheck::Stale => {}
             TimerCheck::Later(due) => self.arm(n, slot, due),
             TimerCheck::Due(id, generation) => {

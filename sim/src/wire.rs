@@ -21,7 +21,7 @@ impl World {
     pub(crate) fn send(&mut self, from: usize, to: PeerSet, kind: Kind, group: GroupId, frame: Buffer) {
         self.nodes[from].has_sent = true;
         if frame.len() > self.frame_limit as usize {
-            return self.sent_too_much(from, frame.len());
+            return self.report_oversized(from, frame.len());
         }
         let to = to.without(NodeId(from as u8));
         self.trace.send(to, kind, group, self.messages + 1, &frame);
@@ -33,7 +33,7 @@ impl World {
             }
             let index = self.link(from, to);
             let draws = self.links[index].identify(self.now);
-            if (self.links[index].troubled || self.starving)
+            if (self.links[index].is_faulty || self.starving)
                 && let Some(stopped) = self.stopped_at_send(from, to, kind)
             {
                 self.trace.fate(stopped, 0, 0);
@@ -50,7 +50,7 @@ impl World {
             };
             match self.links[index].decide(draws, self.now, frame.len()) {
                 LinkDecision::Deliver(at) => {
-                    self.trace.fate(fate::ON_ITS_WAY, at, 0);
+                    self.trace.fate(fate::IN_TRANSIT, at, 0);
                     self.queue.push_with(at, || QueuedEvent::Deliver(message()));
                 }
                 LinkDecision::Disturbed(delivery) => self.send_disturbed(message(), delivery, draws),
@@ -65,7 +65,7 @@ impl World {
     }
 
     #[cold]
-    fn sent_too_much(&mut self, from: usize, length: usize) {
+    fn report_oversized(&mut self, from: usize, length: usize) {
         let what = format!("n{from} sent a frame of {length} bytes; the limit is {}", self.frame_limit);
         self.violate(Violation { invariant: "boundary".into(), what });
     }
@@ -80,10 +80,10 @@ impl World {
             self.effects.count(Effect::Throttled);
         }
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
-        let encoded = fate::ON_ITS_WAY
+        let encoded = fate::IN_TRANSIT
             | flag(delivery.held_back, fate::HELD_BACK)
             | flag(delivery.corrupt, fate::CORRUPT)
-            | flag(delivery.copy != NEVER, fate::DOUBLED)
+            | flag(delivery.copy != NEVER, fate::DUPLICATED)
             | flag(delivery.copy != NEVER && delivery.corrupt_copy, fate::COPY_CORRUPT);
         self.trace.fate(encoded, delivery.at, delivery.copy);
         let mut queue = |at: u64, is_copy: bool, is_corrupt: bool| {
@@ -122,7 +122,7 @@ impl World {
     pub(crate) fn deliver(&mut self, message: MessageInTransit, scene: &mut dyn Scene) {
         let (from, to) = (usize::from(message.from), usize::from(message.to));
         let index = self.link(from, to);
-        if self.links[index].troubled {
+        if self.links[index].is_faulty {
             if self.is_cut(from, to) {
                 self.effects.count(Effect::PartitionStopped);
                 self.trace.stopped(self.now, message.id, stop::CUT);

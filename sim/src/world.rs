@@ -81,7 +81,7 @@ pub struct World {
     pub(crate) damaged: u64,
 
     pub(crate) checks: bool,
-    pub(crate) turns_now: u32,
+    pub(crate) instant_turns: u32,
     /// The node whose turn is running, to be named if it panics.
     pub(crate) running: Option<u8>,
     pub(crate) delivered: u64,
@@ -135,7 +135,7 @@ impl World {
             starving: false,
             damaged: 0,
             checks: false,
-            turns_now: 0,
+            instant_turns: 0,
             running: None,
             delivered: 0,
             probes: BTreeMap::new(),
@@ -171,7 +171,7 @@ impl World {
             for to in 0..endpoints {
                 let link = &mut self.links[from * endpoints + to];
                 link.reset(self.draw.key(Purpose::Network, (from << 8 | to) as u64));
-                link.behave(&self.network);
+                link.configure(&self.network);
             }
         }
         self.nodes.resize_with(self.nodes.len().max(self.node_count), Node::default);
@@ -179,7 +179,7 @@ impl World {
             let clock = schedule.clocks.get(index).copied().unwrap_or_default();
             node.reset(clock, self.draw.key(Purpose::Burst, index as u64), self.disk);
             let devices = scene.devices(NodeId(index as u8));
-            node.equip(&devices);
+            node.install_devices(&devices);
         }
         self.clients.resize_with(self.clients.len().max(self.client_count), ClientEndpoint::default);
         for client in &mut self.clients[..self.client_count] {
@@ -223,7 +223,7 @@ impl World {
         self.active.clear();
         self.starving = false;
         self.damaged = 0;
-        self.turns_now = 0;
+        self.instant_turns = 0;
         self.running = None;
         self.delivered = 0;
         self.probes.clear();
@@ -247,10 +247,10 @@ impl World {
         }
         if at != self.now {
             self.now = at;
-            self.turns_now = 0;
+            self.instant_turns = 0;
         }
         let event = self.queue.remove(first);
-        self.happen(event, scene);
+        self.handle_event(event, scene);
         self.settle(scene, trace)
     }
 
@@ -270,15 +270,15 @@ impl World {
     }
 
     #[inline(always)]
-    fn happen(&mut self, event: QueuedEvent, scene: &mut dyn Scene) {
+    fn handle_event(&mut self, event: QueuedEvent, scene: &mut dyn Scene) {
         match event {
             QueuedEvent::Deliver(message) => self.deliver(message, scene),
             QueuedEvent::Timer { endpoint, slot, incarnation } => {
                 self.check_timer(endpoint, slot, incarnation, scene);
             }
             QueuedEvent::BurstEnd { node, burst } => self.burst_end(usize::from(node), burst, scene),
-            QueuedEvent::Stream { id, connection, cargo } => {
-                self.stream_arrives(id, connection, cargo, scene)
+            QueuedEvent::Stream { id, connection, payload } => {
+                self.stream_arrives(id, connection, payload, scene)
             }
             QueuedEvent::Storage { submission, generation, milestone } => {
                 self.storage_event(submission, generation, milestone, scene);
@@ -288,7 +288,7 @@ impl World {
             }
             QueuedEvent::Remote(event) => self.remote_event(event, scene),
             QueuedEvent::Restart { node, incarnation } => self.restart(usize::from(node), incarnation, scene),
-            QueuedEvent::Fault(number) => self.strike(number, scene),
+            QueuedEvent::Fault(number) => self.inject_fault(number, scene),
             QueuedEvent::FaultEnd(number) => self.fault_ends(number, scene),
         }
     }
@@ -300,7 +300,7 @@ impl World {
         }
         if !self.over && self.now < at.as_nanos() {
             self.now = at.as_nanos();
-            self.turns_now = 0;
+            self.instant_turns = 0;
         }
     }
 
@@ -308,7 +308,7 @@ impl World {
     pub fn inject(&mut self, fault: Fault, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
         let number = self.faults.len() as u32;
         self.faults.push(fault);
-        self.strike(number, scene);
+        self.inject_fault(number, scene);
         self.settle(scene, trace);
     }
 

@@ -23,7 +23,7 @@ pub const SERIAL: u64 = 0xfeed_f00d_dead_beef;
 pub const EXPECTED: ExpectedOwner = ExpectedOwner { cluster: CLUSTER, group: GROUP, node: NODE };
 /// The identity with which devices are formatted.
 pub const IDENTITY: Identity =
-    Identity { cluster: CLUSTER, group: GROUP, node: NODE, serial: SERIAL, standing: DeviceOrigin::Founding };
+    Identity { cluster: CLUSTER, group: GROUP, node: NODE, serial: SERIAL, origin: DeviceOrigin::Founding };
 
 /// A record that recovery returned.
 #[derive(Clone, Debug, PartialEq, Eq)]

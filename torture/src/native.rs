@@ -31,8 +31,8 @@ impl Native {
         let (least, most) = ATTEMPT_MILLIS;
         let patience = Patience {
             attempt: Span::from_millis(least + random.below(most - least)),
-            least_wait: Span::from_millis(1),
-            most_wait: Span::from_millis(PAUSE_MILLIS),
+            min_delay: Span::from_millis(1),
+            max_delay: Span::from_millis(PAUSE_MILLIS),
         };
         Native { client: Client::with_patience(addresses, patience), random }
     }

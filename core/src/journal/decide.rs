@@ -229,11 +229,11 @@ impl Scan<'_, '_> {
             if header.incarnation < incarnation {
                 break;
             }
-            let sane = header.version == VERSION
+            let is_plausible = header.version == VERSION
                 && header.mark < header.number
                 && header.kind != frame::RecordKind::Piece as u8
                 && found.is_well_formed(self.view.rest(at));
-            if !sane {
+            if !is_plausible {
                 return Err(Refusal::Malformed { number: header.number, offset });
             }
             for copy in &self.view.copies {
@@ -407,8 +407,8 @@ impl Scan<'_, '_> {
             return Err(Refusal::NewerRecord { version: header.version, offset });
         }
         self.end.mark = self.end.mark.max(header.mark);
-        let stands = header.position % self.view.layout.lap() == position % self.view.layout.lap();
-        if !stands || header.position >> 62 != 0 {
+        let is_in_place = header.position % self.view.layout.lap() == position % self.view.layout.lap();
+        if !is_in_place || header.position >> 62 != 0 {
             self.rows.meet(Row::MisplacedRecord);
             self.note(position, ScanFinding::Torn);
             return Ok(header.padded());

@@ -40,7 +40,7 @@ pub struct Identity {
     /// for a record.
     pub serial: u64,
     /// Whether the device is the node's first one or a replacement.
-    pub standing: DeviceOrigin,
+    pub origin: DeviceOrigin,
 }
 
 /// The options for formatting a device.
@@ -155,8 +155,8 @@ impl Layout {
     /// used.
     pub(super) fn check(&self) -> Result<(), FormatError> {
         let Layout { unit, copy, area, segment, segments } = *self;
-        let sane = unit.is_power_of_two() && (GRAIN..=COPY_MAX).contains(&unit);
-        if !sane || !copy.is_power_of_two() || !(COPY_MIN.max(unit)..=COPY_MAX).contains(&copy) {
+        let is_plausible = unit.is_power_of_two() && (GRAIN..=COPY_MAX).contains(&unit);
+        if !is_plausible || !copy.is_power_of_two() || !(COPY_MIN.max(unit)..=COPY_MAX).contains(&copy) {
             return Err(FormatError::Copy);
         }
         // Sums of these must not overflow.

@@ -98,7 +98,7 @@ impl Metadata {
         bytes.u64(0);
         bytes.u32(METADATA_MAGIC);
         bytes.u8(super::frame::VERSION);
-        bytes.u8(match self.identity.standing {
+        bytes.u8(match self.identity.origin {
             DeviceOrigin::Founding => 1,
             DeviceOrigin::Replacement => 2,
         });
@@ -158,7 +158,7 @@ impl Metadata {
 
     /// Decodes a copy with a valid checksum. Returns `None` if its fields are inconsistent.
     fn fields(bytes: &[u8]) -> Option<Metadata> {
-        let standing = match bytes[13] {
+        let origin = match bytes[13] {
             1 => DeviceOrigin::Founding,
             2 => DeviceOrigin::Replacement,
             _ => return None,
@@ -185,7 +185,7 @@ impl Metadata {
             _ => return None,
         };
         let configuration = bytes[FIXED as usize..].to_vec();
-        let sane = bytes[12] > 0
+        let is_plausible = bytes[12] > 0
             && word(bytes, 48) < 256
             && word(bytes, 196) as usize == configuration.len()
             && head.number > 0
@@ -193,13 +193,13 @@ impl Metadata {
             && head.position < 1 << 62
             && layout.end() <= long(bytes, 64)
             && snapshot.is_none_or(|snapshot| snapshot.bytes <= layout.area);
-        sane.then_some(Metadata {
+        is_plausible.then_some(Metadata {
             identity: Identity {
                 cluster: ClusterId(u128::from(long(bytes, 24)) | u128::from(long(bytes, 32)) << 64),
                 group: GroupId(word(bytes, 20)),
                 node: NodeId(bytes[48]),
                 serial: long(bytes, 40),
-                standing,
+                origin,
             },
             layout,
             capacity: long(bytes, 64),

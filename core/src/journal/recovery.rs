@@ -35,7 +35,7 @@ use repair::{erase, rewrite_marks};
 const CHUNK: u64 = 512 << 10;
 const _: () = assert!(CHUNK >= 2 * COPY_MAX);
 /// An interrupted transfer is read up to this many bytes, or up to the size of the log if that is larger.
-const LEAST_PARTIAL: u64 = 16 << 20;
+const MIN_PARTIAL_LIMIT: u64 = 16 << 20;
 /// The number of the first operation of a run. It starts just below 2^32, so that every run exercises the
 /// wrap-around, and not only one that was busy for a week.
 const FIRST_OPERATION: u32 = u32::MAX - 24;
@@ -151,7 +151,7 @@ impl Recovery {
                     let alignment = u64::from(self.setting.geometry.alignment.max(1));
                     let length = self.setting.geometry.capacity.min(CHUNK) / alignment * alignment;
                     if length == 0 {
-                        return self.settle_front(each, out);
+                        return self.process_metadata(each, out);
                     }
                     self.image.add(Range { at: 0, length });
                     self.read(Range { at: 0, length }, out);
@@ -162,11 +162,11 @@ impl Recovery {
             Stage::Front | Stage::Rest => match result {
                 Completion::Data(bytes) => {
                     self.take(bytes);
-                    self.go_on(each, out)
+                    self.advance(each, out)
                 }
                 Completion::Failed(Failure::Media) => {
                     self.narrow();
-                    self.go_on(each, out)
+                    self.advance(each, out)
                 }
                 _ => RecoveryStatus::Refused(Refusal::Device),
             },
@@ -200,12 +200,12 @@ impl Recovery {
         let count = bytes.len().min(length as usize);
         self.image.store(at, &bytes.slice(0, count));
         if count < length as usize {
-            self.give_up(Range { at: at + count as u64, length: length - count as u64 });
+            self.mark_unreadable(Range { at: at + count as u64, length: length - count as u64 });
         }
     }
 
     /// Records that a range is unreadable. Zeros take its place.
-    fn give_up(&mut self, range: Range) {
+    fn mark_unreadable(&mut self, range: Range) {
         self.image.store(range.at, &Buffer::from(vec![0; range.length as usize]));
         self.bad.push(range);
     }
@@ -219,24 +219,28 @@ impl Recovery {
             .as_ref()
             .map_or(unit_of(&self.setting.geometry), |device| device.metadata.layout.unit);
         if length <= unit {
-            return self.give_up(self.reading);
+            return self.mark_unreadable(self.reading);
         }
         let half = (length / 2).next_multiple_of(unit);
         self.pending.push(Range { at: at + half, length: length - half });
         self.pending.push(Range { at, length: half });
     }
 
-    fn go_on(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
+    fn advance(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
         if let Some(range) = self.pending.pop() {
             self.read(range, out);
             return RecoveryStatus::More;
         }
-        if self.stage == Stage::Front { self.settle_front(each, out) } else { self.settle_rest(each, out) }
+        if self.stage == Stage::Front {
+            self.process_metadata(each, out)
+        } else {
+            self.process_log(each, out)
+        }
     }
 
     /// Selects the valid metadata after the first bytes were read, then reads the parts of the journal that it
     /// describes.
-    fn settle_front(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
+    fn process_metadata(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
         let (geometry, expected) = (&self.setting.geometry, Some(&self.setting.expected));
         let read = self.image.take();
         let found = match decide::device(&read, &self.bad, geometry, expected, &mut self.rows) {
@@ -250,7 +254,7 @@ impl Recovery {
         let front = read.len() as u64;
         if front >= layout.end() {
             (self.inactive, self.image.whole) = (layout.area, Some(read));
-            return self.settle_rest(each, out);
+            return self.process_log(each, out);
         }
         let inactive = layout.snapshot(inactive_area(snapshot));
         self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
@@ -265,7 +269,7 @@ impl Recovery {
             self.want(front, range);
         }
         self.image.store(0, &read);
-        self.go_on(each, out)
+        self.advance(each, out)
     }
 
     /// Schedules reads for the part of `range` that lies after the first `front` bytes, in chunks.
@@ -280,7 +284,7 @@ impl Recovery {
     }
 
     /// Decides about the log and the snapshots after everything was read, repairs them, and returns the records.
-    fn settle_rest(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
+    fn process_log(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
         let Some(device) = &self.device else { return RecoveryStatus::Refused(Refusal::Device) };
         let metadata = &device.metadata;
         let layout = metadata.layout;
@@ -291,14 +295,14 @@ impl Recovery {
         let later = metadata.snapshot.is_none_or(|snapshot| draft.slot() > snapshot.slot);
         // A transfer can continue after any piece. Its first ones are sufficient, because all that is read stays in
         // memory until recovery ends.
-        let is_wanted = later && self.inactive < layout.lap().max(LEAST_PARTIAL);
+        let is_wanted = later && self.inactive < layout.lap().max(MIN_PARTIAL_LIMIT);
         if more && (is_wanted || draft.is_empty()) {
             // Each time as much again, because all pieces are verified anew.
             let length = self.inactive.max(CHUNK).min(layout.area - self.inactive);
             self.want(0, Range { at: layout.snapshot(area) + self.inactive, length });
             self.image.extend(layout.snapshot(area), length);
             self.inactive += length;
-            return self.go_on(each, out);
+            return self.advance(each, out);
         }
         let draft = (later && !draft.is_empty()).then_some(draft);
         self.decide(draft, each, out)
@@ -346,7 +350,7 @@ impl Recovery {
         if draft.is_some() {
             self.rows.meet(Row::PartialSnapshot);
         }
-        hand_out(&view, &end, each);
+        emit_records(&view, &end, each);
 
         let highest = end.incarnation.max(metadata.incarnation);
         let own = self.setting.incarnation.0;
@@ -357,7 +361,7 @@ impl Recovery {
             "this incarnation writes as {writer}, and the journal has records of {highest}"
         );
         let restored = Restored {
-            standing: identity.standing,
+            origin: identity.origin,
             promised: metadata.promised,
             decided: metadata.decided,
             last: end.tail.last,
@@ -375,7 +379,7 @@ impl Recovery {
             bytes.resize(padded as usize, 0);
             chain.push(Step::Write { at, buffer: bytes.freeze() });
         }
-        let remarked = rewrite_marks(&metadata, &copies, &end, writer, &mut chain, out);
+        let marks_rewritten = rewrite_marks(&metadata, &copies, &end, writer, &mut chain, out);
         erase(&view, &end, &mut chain, out);
 
         // The next mark replaces the older copy. One that was just rewritten names the last record.
@@ -385,7 +389,7 @@ impl Recovery {
             _ => 0,
         };
         let mark_copy = u64::from(number(&copies[1]) < number(&copies[0]));
-        let marked = if remarked { end.tail.last } else { end.mark };
+        let marked = if marks_rewritten { end.tail.last } else { end.mark };
         let repair = !chain.is_empty();
         if repair {
             self.waiting.number = self.waiting.number.wrapping_add(1);
@@ -447,7 +451,7 @@ fn inactive_area(snapshot: Option<Snapshot>) -> u64 {
 }
 
 /// Passes the records of the log to `each`. They were verified before.
-fn hand_out(view: &LogView<'_>, end: &LogEnd, each: &mut dyn FnMut(Record<'_>)) {
+fn emit_records(view: &LogView<'_>, end: &LogEnd, each: &mut dyn FnMut(Record<'_>)) {
     let (mut at, mut previous) = (view.head.position, view.head.previous);
     for number in view.head.number..=end.tail.last {
         let Some((position, header)) = view.taken(at, number, previous) else { return };

@@ -113,7 +113,7 @@ impl fmt::Display for Refusal {
                  back a device of the kind that it was formatted on"
             ),
             Refusal::NotAJournal => f.write_str(
-                "the device holds something that is no journal: check which device this is before formatting it",
+                "the device holds data that is not a journal: check which device this is before formatting it",
             ),
             Refusal::NewerFormat { version } => write!(
                 f,

@@ -101,7 +101,7 @@ fn aside(view: &LogView<'_>, from: u64, to: u64, each: &mut dyn FnMut(SurveyedFr
             at += GRAIN;
             continue;
         };
-        let stands =
+        let is_in_place =
             header.position % view.layout.lap() == at % view.layout.lap() && header.position >> 62 == 0;
         let fate = if !view.is_ours(&header) {
             Fate::Foreign
@@ -109,7 +109,7 @@ fn aside(view: &LogView<'_>, from: u64, to: u64, each: &mut dyn FnMut(SurveyedFr
             Fate::Unreadable
         } else if header.version > frame::VERSION {
             Fate::Newer
-        } else if !stands {
+        } else if !is_in_place {
             Fate::Misdirected
         } else if header.position < at {
             Fate::EarlierLap

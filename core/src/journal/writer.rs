@@ -269,7 +269,7 @@ impl Journal {
     }
 
     /// Whether the log is idle, and the device does not store yet how far it is durable.
-    pub fn wants_rest(&self) -> bool {
+    pub fn needs_idle_mark(&self) -> bool {
         // Records in the open group do not count as activity, because they may have to wait for a long time.
         let resting = self.group.is_none() && self.mark.is_none();
         resting && self.marked < self.durable
@@ -279,7 +279,7 @@ impl Journal {
     /// called at the end of a burst, after [`commit`](Self::commit), or some time later. The older of the two copies is
     /// overwritten. The write needs no sync, and no reply waits for it.
     pub fn rest(&mut self, out: &mut Outbox) {
-        if !self.wants_rest() || !self.may_submit(1) {
+        if !self.needs_idle_mark() || !self.may_submit(1) {
             return;
         }
         let mark = Mark {

@@ -219,7 +219,7 @@ impl Acceptor {
             Allowance::Message { reserved } if !again && slot != self.log.decided() => {
                 turn.has_room_beside(reserved, entry.value.len())
             }
-            _ => turn.has_room_at_all(vote_of((!again).then_some(entry.value.len()))),
+            _ => turn.fits_with_reserve(vote_of((!again).then_some(entry.value.len()))),
         };
         if !has_room {
             turn.out.sometimes(true, "acceptor-without-room");
@@ -320,7 +320,7 @@ impl Acceptor {
             ensures!(
                 "I7",
                 cell.position <= turn.storage.durable(),
-                "slot {slot} is spoken of before it is durable"
+                "slot {slot} is acknowledged before it is durable"
             );
             ensures!(
                 "I4",

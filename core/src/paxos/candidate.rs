@@ -40,7 +40,7 @@ struct PromiseProgress {
     asked: Instant,
     /// Retransmission timeout for the current part. It doubles each time, so that retransmissions do not congest a
     /// slow link.
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// What a promise message contributed.
@@ -77,15 +77,15 @@ impl Candidate {
 
     /// Sends the first prepare (phase 1a; "Paxos Made Simple", section 2.2) to all voters.
     pub(crate) fn send_prepare(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
-        let (asked, patience) = (turn.now.monotonic, prepare_interval(&acceptor.config));
+        let (asked, timeout) = (turn.now.monotonic, prepare_interval(&acceptor.config));
         // Slots that were decided and discarded while this promise became durable are not open any more, and their
         // votes could not be reported.
         self.from = self.from.max(acceptor.log.first());
         let from = self.from;
         let peers = acceptor.config.peers(acceptor.me);
-        self.reports = peers.iter().map(|node| PromiseProgress { node, to: from, asked, patience }).collect();
+        self.reports = peers.iter().map(|node| PromiseProgress { node, to: from, asked, timeout }).collect();
         self.prepare(acceptor, acceptor.config.voters, from, turn);
-        turn.out.timer(Timer::Retransmit.id(), Some(asked + patience));
+        turn.out.timer(Timer::Retransmit.id(), Some(asked + timeout));
     }
 
     /// Requests the votes from `from` on.
@@ -107,8 +107,8 @@ impl Candidate {
         let most = config.election_min.over(2);
         let mut late = Vec::new();
         for report in self.reports.iter_mut().filter(|report| report.to < Slot::END) {
-            if report.asked + report.patience <= now {
-                (report.asked, report.patience) = (now, report.patience.times(2).min(most));
+            if report.asked + report.timeout <= now {
+                (report.asked, report.timeout) = (now, report.timeout.times(2).min(most));
                 // Slots that were decided here meanwhile need no votes any more.
                 late.push((report.node, report.to.max(decided)));
             }
@@ -146,7 +146,7 @@ impl Candidate {
         if to <= report.to {
             return PromiseOutcome::Nothing;
         }
-        (report.to, report.asked, report.patience) =
+        (report.to, report.asked, report.timeout) =
             (to, turn.now.monotonic, prepare_interval(&acceptor.config));
         self.count_votes(votes);
         if to < Slot::END {

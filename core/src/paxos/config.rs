@@ -9,11 +9,11 @@ use core::fmt;
 
 /// Maximum length of a snapshot's pieces: half of what a transfer has in flight, which would otherwise stop when a part
 /// of a piece is lost.
-const LONGEST_PIECE: u64 = 512 << 10;
+const MAX_PIECE_BYTES: u64 = 512 << 10;
 /// Maximum of [`Config::clock_drift`]. With more, little of a lease would remain.
-const MOST_DRIFT: u32 = 250_000;
+const MAX_DRIFT: u32 = 250_000;
 /// Maximums of [`Config::sessions`], [`Config::session_window`] and [`Config::session_bytes`].
-pub(crate) const MOST_SESSION_LIMITS: [u32; 3] = [1 << 24, 1 << 16, 1 << 30];
+pub(crate) const MAX_SESSION_LIMITS: [u32; 3] = [1 << 24, 1 << 16, 1 << 30];
 
 /// The settings of one replica. [`Config::new`] returns the server's defaults. Every field may be changed afterwards,
 /// because [`validate`](Config::validate) checks them before the replica starts.
@@ -171,17 +171,17 @@ impl Config {
             ("batch_bytes", self.batch_bytes.into(), 4 << 20),
             ("snapshot_slots", self.snapshot_slots, u64::MAX),
             ("snapshot_bytes", self.snapshot_bytes, u64::MAX),
-            ("piece_bytes", self.piece_bytes.into(), LONGEST_PIECE),
+            ("piece_bytes", self.piece_bytes.into(), MAX_PIECE_BYTES),
             ("waiting", self.waiting.into(), 1 << 24),
-            ("sessions", self.sessions.into(), MOST_SESSION_LIMITS[0].into()),
-            ("session_window", self.session_window.into(), MOST_SESSION_LIMITS[1].into()),
-            ("session_bytes", self.session_bytes.into(), MOST_SESSION_LIMITS[2].into()),
+            ("sessions", self.sessions.into(), MAX_SESSION_LIMITS[0].into()),
+            ("session_window", self.session_window.into(), MAX_SESSION_LIMITS[1].into()),
+            ("session_bytes", self.session_bytes.into(), MAX_SESSION_LIMITS[2].into()),
         ];
         match limits.iter().find(|(_, value, most)| *value == 0 || value > most) {
             Some((name, ..)) => Err(ConfigError::Limit(name)),
             // A snapshot is due when half of the log is in use, and until then every batch must fit.
             None if self.log_bytes / 2 < self.batch_bytes.into() => Err(ConfigError::Limit("log_bytes")),
-            None if self.clock_drift > MOST_DRIFT => Err(ConfigError::Limit("clock_drift")),
+            None if self.clock_drift > MAX_DRIFT => Err(ConfigError::Limit("clock_drift")),
             None if self.newest_version > NEWEST_VERSION => Err(ConfigError::Limit("newest_version")),
             None if !(FIRST_VERSION..=self.newest_version).contains(&self.least_version) => {
                 Err(ConfigError::Limit("least_version"))
@@ -193,7 +193,7 @@ impl Config {
     /// Maximum size in bytes of the session table in a snapshot. A snapshot area must hold it in addition to the
     /// state.
     pub fn session_table_bytes(&self) -> u64 {
-        Sessions::most_encoded(self.sessions, self.session_window, self.session_bytes)
+        Sessions::max_encoded_len(self.sessions, self.session_window, self.session_bytes)
     }
 
     /// Number of slots above its decided prefix in which an acceptor votes. It exceeds a leader's window, because the

@@ -114,7 +114,7 @@ pub(crate) fn run(
     }
     let mut status = Status::Done;
     match Control::parse(&command.bytes) {
-        Some(Control::Snapshot) => snapshots.want_newest(applied),
+        Some(Control::Snapshot) => snapshots.request_newest(applied),
         Some(Control::Transfer(to)) => status = transfer(paxos, turn, to),
         Some(Control::Drain) => {
             paxos.steering.drained_since.get_or_insert(turn.now.monotonic);

@@ -85,12 +85,12 @@ impl DeviceCheck {
     /// Refused commands do not count, because requests without room wait outside the replica, and their clients may
     /// give up earlier.
     pub(crate) fn is_too_slow(&mut self, now: Now, is_full: bool, config: &Config) -> bool {
-        let patience = config.election_max.times(2);
+        let threshold = config.election_max.times(2);
         let shortage = &mut self.shortage;
         shortage.heartbeats += 1;
         shortage.without_room += u32::from(is_full);
         let mut is_short = false;
-        if shortage.since + patience <= now.monotonic && shortage.votes >= ENOUGH_VOTES {
+        if shortage.since + threshold <= now.monotonic && shortage.votes >= ENOUGH_VOTES {
             // The lag of this leader's votes shows whether the other devices are faster. A few late votes do not: every
             // device has such moments, and a quorum is always as fast as its fastest devices.
             is_short = shortage.without_room * 2 > shortage.heartbeats && shortage.lag >= config.heartbeat;
@@ -102,8 +102,8 @@ impl DeviceCheck {
         // Without room there are no new votes to compare. The last one was late, and nothing is decided, so the group
         // loses nothing if another leader tries.
         let is_blocked =
-            self.had_room + patience.times(2) <= now.monotonic && self.last_lag >= config.heartbeat;
+            self.had_room + threshold.times(2) <= now.monotonic && self.last_lag >= config.heartbeat;
         let oldest = self.outpaced.front();
-        is_short || is_blocked || oldest.is_some_and(|(_, since)| self.lag(now, *since) >= patience)
+        is_short || is_blocked || oldest.is_some_and(|(_, since)| self.lag(now, *since) >= threshold)
     }
 }

@@ -26,7 +26,7 @@ use crate::time::{Duration, Instant, Now};
 use alloc::boxed::Box;
 
 /// Limit of the campaign timeout's exponential backoff: at most 2 to the power of this, times the election timeout.
-const MOST_DOUBLINGS: u32 = 3;
+const MAX_DOUBLINGS: u32 = 3;
 /// How long a leader that stepped down because of its slow device does not campaign, in multiples of `election_max`.
 const ABSTENTION: u64 = 16;
 /// Such a node campaigns earlier if it has received nothing from a leader or candidate for this time, in multiples of
@@ -59,7 +59,7 @@ pub(crate) struct Election {
     /// When this node last gave up leadership because of its device or its links, so that others could lead.
     abstains_since: Option<Instant>,
     /// Number of terms that this node gave up because its links carried less than clients wrote.
-    pub(crate) narrow_terms: u32,
+    pub(crate) slow_link_terms: u32,
     /// The decided prefix when this node last had no room in its journal to become leader, and how many bytes it would
     /// have needed. The number is valid only while the prefix is the same.
     needed: (Slot, u64),
@@ -76,7 +76,7 @@ impl Election {
             spent: promised,
             failed_campaigns: 0,
             abstains_since: None,
-            narrow_terms: 0,
+            slow_link_terms: 0,
             needed: (Slot(0), 0),
         }
     }
@@ -128,7 +128,7 @@ impl Election {
         if reason != Resignation::Unreachable {
             self.abstains_since = Some(now.monotonic);
         }
-        self.narrow_terms += u32::from(reason == Resignation::NarrowLinks);
+        self.slow_link_terms += u32::from(reason == Resignation::SlowLinks);
     }
 
     /// Whether this node still does not campaign because it stepped down with a slow device. It waits no longer if it
@@ -198,7 +198,7 @@ impl Paxos {
             let peers = self.acceptor.config.peers(self.acceptor.me);
             let chosen = self.election.random.below(peers.len().max(1) as u64) as usize;
             if let Some(peer) = peers.iter().nth(chosen) {
-                self.ask_to_catch_up(turn, peer);
+                self.request_catch_up(turn, peer);
             }
             return;
         }
@@ -296,7 +296,7 @@ impl Paxos {
         if decided > self.acceptor.log.decided() {
             self.note_commit(turn, from, decided);
             if !self.repair.is_awaiting(turn.now) {
-                self.ask_to_catch_up(turn, from);
+                self.request_catch_up(turn, from);
             }
         }
         let Role::PreVote(pre_vote) = &mut self.role else { return self.count_reached(turn, from, reply) };
@@ -353,7 +353,7 @@ impl Paxos {
         self.role = Role::Candidate(Candidate::new(turn.now, ballot, self.acceptor.log.decided()));
         // At least two devices have to make the promise durable within this timeout, after the writes already in
         // progress. That time is not known in advance, so each failed campaign doubles the timeout.
-        let times = 1 << self.election.failed_campaigns.min(MOST_DOUBLINGS);
+        let times = 1 << self.election.failed_campaigns.min(MAX_DOUBLINGS);
         self.election.arm_times(times, turn.now, &self.acceptor.config, turn.out);
         self.reply_when_durable(turn, position, PendingReply::OwnPromise { ballot });
     }
@@ -436,7 +436,7 @@ impl Paxos {
         requires!(
             "I6",
             candidate.promises.len() >= self.acceptor.config.voters.majority(),
-            "{:?} is no quorum",
+            "{:?} is not a quorum",
             candidate.promises
         );
         requires!("I4", promised == ballot, "leading under {ballot} while {promised} is promised");

@@ -41,7 +41,7 @@ impl Paxos {
         // An equal ballot is a repeated prepare, a request for the next part of a long report, or another attempt of a
         // candidate whose campaign timed out. The journal already holds this promise, so it costs no write.
         if ballot > self.acceptor.promised {
-            self.notice_take_over(turn);
+            self.note_take_over(turn);
             self.promise(turn, ballot);
             turn.persist(AcceptorRecord::Promise(ballot));
         }
@@ -83,7 +83,7 @@ impl Paxos {
         // A quorum has promised this ballot, although its prepare may not have reached this node. Its first accept or
         // heartbeat therefore counts as a prepare, and the promise is recorded before the votes.
         self.follow(turn, from, ballot);
-        let allowance = self.notice_accept();
+        let allowance = self.note_accept();
         let settled = self.vote_for_all(turn, ballot, &entries, allowance);
         self.acceptor.recycle_entries(entries);
         self.advance_commit(turn, from, ballot, commit);
@@ -221,7 +221,7 @@ impl Paxos {
             self.acceptor.send(PeerSet::one(from), &Message::LeaseGrant(grant), turn.out);
         }
         // A grant is also a reply, but not to a leader whose build is older than leases.
-        if self.grantor.understood != ballot {
+        if self.grantor.acked_ballot != ballot {
             self.acceptor.send(
                 PeerSet::one(from),
                 &Message::HeartbeatReply(HeartbeatReply { ballot, round }),

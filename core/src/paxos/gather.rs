@@ -12,7 +12,7 @@ use crate::ensures;
 use crate::time::{Duration, Instant};
 
 /// Maximum number of consecutive batches that do not wait.
-const SELDOM: u32 = 64;
+const MAX_SKIPS: u32 = 64;
 
 pub(crate) struct Gather {
     /// Number of commands that received responses since the last call of `wait_until`.
@@ -22,14 +22,14 @@ pub(crate) struct Gather {
     /// Time at which the open batch stops waiting.
     until: Instant,
     /// Number of commands in the open batch from which on the wait was useful.
-    worthwhile: u32,
+    useful_size: u32,
     /// Whether the open batch is waiting.
     waiting: bool,
     /// Number of the next batches that do not wait.
-    pass: u32,
+    skips_left: u32,
     /// Number of batches that are skipped after a useless wait. It doubles with each useless wait and halves with each
     /// useful one.
-    vain: u32,
+    backoff: u32,
     /// When a batch was last proposed.
     proposed: Instant,
 }
@@ -40,10 +40,10 @@ impl Gather {
             answered: 0,
             wanted: 0,
             until: now,
-            worthwhile: 0,
+            useful_size: 0,
             waiting: false,
-            pass: 0,
-            vain: 0,
+            skips_left: 0,
+            backoff: 0,
             proposed: now,
         }
     }
@@ -67,11 +67,11 @@ impl Gather {
             // Another slot was decided meanwhile. The batch now waits for the commands of its clients too, but not
             // longer than before.
             self.wanted = self.wanted.saturating_add(answered);
-        } else if answered > 0 && self.pass > 0 {
-            (self.pass, self.wanted) = (self.pass - 1, 0);
+        } else if answered > 0 && self.skips_left > 0 {
+            (self.skips_left, self.wanted) = (self.skips_left - 1, 0);
         } else if answered > 0 {
             self.wanted = held.saturating_add(answered);
-            self.worthwhile = held.saturating_add(answered.div_ceil(2));
+            self.useful_size = held.saturating_add(answered.div_ceil(2));
             self.until = now + now.since(self.proposed).min(most);
             ensures!(
                 "I19",
@@ -87,15 +87,15 @@ impl Gather {
             self.waiting = true;
             return Some(self.until);
         }
-        self.end(held >= self.worthwhile);
+        self.end(held >= self.useful_size);
         None
     }
 
     /// Ends the wait, if there is one. `came` states whether it was useful.
     fn end(&mut self, came: bool) {
         if self.waiting {
-            self.vain = if came { self.vain / 2 } else { (self.vain * 2).clamp(1, SELDOM) };
-            self.pass = if came { 0 } else { self.vain };
+            self.backoff = if came { self.backoff / 2 } else { (self.backoff * 2).clamp(1, MAX_SKIPS) };
+            self.skips_left = if came { 0 } else { self.backoff };
         }
         (self.waiting, self.wanted) = (false, 0);
     }
@@ -159,7 +159,7 @@ mod tests {
         gather.proposed(at(400));
         assert_eq!(gather.wait_until(at(400), 1, MOST), None, "what begins behind it does not wait");
         gather.answered(3);
-        assert!(gather.wait_until(at(700), 1, MOST).is_some(), "and it was not in vain");
+        assert!(gather.wait_until(at(700), 1, MOST).is_some(), "the wait was useful");
     }
 
     /// Returns which of `rounds` batches waited. `back` states whether clients that receive responses send another

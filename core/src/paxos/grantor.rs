@@ -30,7 +30,7 @@ pub(crate) struct Grantor {
     granted: (Ballot, u64),
     until: Instant,
     /// The last ballot whose leader has replied to a grant.
-    pub(crate) understood: Ballot,
+    pub(crate) acked_ballot: Ballot,
     /// Once the slots below this one are applied, the state contains every write acknowledged before this time.
     pending: Option<(Slot, Instant)>,
     /// The state contains every write that was acknowledged before this time.
@@ -50,7 +50,7 @@ impl Grantor {
             clock_offset,
             granted: (Ballot::ZERO, 0),
             until: started,
-            understood: Ballot::ZERO,
+            acked_ballot: Ballot::ZERO,
             pending: None,
             current_at: None,
         }
@@ -102,7 +102,7 @@ impl Paxos {
         let granted = Instant::from_nanos(clock.wrapping_sub(self.grantor.clock_offset));
         if ballot == self.acceptor.promised && (self.grantor.started..=turn.now.monotonic).contains(&granted)
         {
-            self.grantor.understood = ballot;
+            self.grantor.acked_ballot = ballot;
             // An earlier index is kept. A follower that is always a little behind would never reach the latest one.
             self.grantor.pending.get_or_insert((commit, granted));
             self.advance_commit(turn, from, ballot, commit);

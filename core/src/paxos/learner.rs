@@ -22,7 +22,7 @@ const LEARN_BYTES: usize = 256 << 10;
 const LEARN_SLOTS: usize = 512;
 /// Maximum number of learn messages in response to one request: 20 MB/s over a link with a round trip of 100 ms. A
 /// replica that learns more slowly than clients write would never vote again.
-const MOST_MESSAGES: u8 = 8;
+const MAX_MESSAGES: u8 = 8;
 
 /// The requests for decided values that this replica lacks.
 ///
@@ -49,7 +49,7 @@ pub(crate) struct Repair {
     /// When the last request was sent, or a message of its response arrived.
     active: Instant,
     /// How long after that a message is expected at the latest, judging by the last ones.
-    patience: Duration,
+    timeout: Duration,
     /// When the response is overdue.
     overdue: Instant,
 }
@@ -78,7 +78,7 @@ impl Repair {
             messages: 1,
             awaited: 0,
             active: Instant::ZERO,
-            patience: config.retransmit,
+            timeout: config.retransmit,
             overdue: Instant::ZERO,
         }
     }
@@ -90,7 +90,7 @@ impl Repair {
 
     /// Begins to wait for the next of `messages` messages.
     fn expect(&mut self, now: Now, messages: u8) {
-        (self.active, self.overdue, self.awaited) = (now.monotonic, now.monotonic + self.patience, messages);
+        (self.active, self.overdue, self.awaited) = (now.monotonic, now.monotonic + self.timeout, messages);
     }
 
     /// Returns when `peer` may be asked again.
@@ -116,7 +116,7 @@ impl Repair {
         }
         let (since, delay) = match self.end_backoff(peer) {
             Some(last) => (last.since, last.delay.times(2).min(config.election_max.times(4))),
-            None => (now, self.patience),
+            None => (now, self.timeout),
         };
         self.backoffs.push(PeerBackoff { peer, since, delay, until: now + delay });
     }
@@ -145,15 +145,15 @@ impl Repair {
             // This may be the response to the first of several requests or to the last one. The estimate assumes the
             // first and grows in limited steps, so that it adapts to a slow link but hardly to a partition.
             let gap = now.monotonic.since(asked.unwrap_or(self.active));
-            let patience = gap.times(2).clamp(self.patience.over(2), self.patience.times(4));
-            self.patience = patience.max(config.retransmit).min(config.election_max.times(4));
+            let timeout = gap.times(2).clamp(self.timeout.over(2), self.timeout.times(4));
+            self.timeout = timeout.max(config.retransmit).min(config.election_max.times(4));
             self.expect(now, self.awaited.saturating_sub(1));
             if self.awaited == 0 {
                 // The time between two messages of one response shows what the link carries. A heartbeat must not wait
                 // for long behind a response.
                 let is_narrow = self.messages > 1 && gap.times(self.messages.into()) > config.heartbeat;
                 self.messages =
-                    if is_narrow { self.messages / 2 } else { (self.messages * 2).min(MOST_MESSAGES) };
+                    if is_narrow { self.messages / 2 } else { (self.messages * 2).min(MAX_MESSAGES) };
             }
         }
         self.awaited == 0
@@ -183,7 +183,7 @@ impl Paxos {
             let value = cell.vote.clone();
             acceptor.decide(slot, value, turn.out);
         }
-        self.notice_commit(commit);
+        self.note_region_commit(commit);
         self.note_commit(turn, from, commit);
     }
 
@@ -234,12 +234,12 @@ impl Paxos {
         let other = config.peers(acceptor.me).iter().min_by_key(|peer| repair.available(*peer));
         let is_available = |peer: &NodeId| repair.available(*peer) <= turn.now.monotonic;
         if let Some(peer) = source.into_iter().chain(other).find(is_available) {
-            self.ask_to_catch_up(turn, peer);
+            self.request_catch_up(turn, peer);
         }
     }
 
     /// Requests what this replica lacks from `source`.
-    pub(crate) fn ask_to_catch_up(&mut self, turn: &mut Turn<'_>, source: NodeId) {
+    pub(crate) fn request_catch_up(&mut self, turn: &mut Turn<'_>, source: NodeId) {
         turn.out.sometimes(true, "catch-up-requested");
         self.repair.asked(turn.now, source, &self.acceptor.config);
         self.acceptor.send(PeerSet::one(source), &self.catch_up(self.repair.messages), turn.out);
@@ -273,7 +273,7 @@ impl Paxos {
         }
         let decided = acceptor.log.decided();
         let mut at = slot;
-        for _ in 0..messages.min(MOST_MESSAGES) {
+        for _ in 0..messages.min(MAX_MESSAGES) {
             let (mut frame, mut entries) = (Filling::new(LEARN_BYTES, acceptor.frame_limit), Vec::new());
             while at < decided && entries.len() < LEARN_SLOTS {
                 let Some(value) = acceptor.log.chosen(at).filter(|value| frame.take(value.bytes.len()))
@@ -305,7 +305,7 @@ impl Paxos {
         let before = self.acceptor.log.decided();
         let mut is_full = false;
         let most =
-            before.plus(self.acceptor.config.votes_ahead() + u64::from(MOST_MESSAGES) * LEARN_SLOTS as u64);
+            before.plus(self.acceptor.config.votes_ahead() + u64::from(MAX_MESSAGES) * LEARN_SLOTS as u64);
         for entry in &entries {
             let slot = entry.slot;
             if slot < self.acceptor.log.first() || self.acceptor.log.is_chosen(slot) {
@@ -318,14 +318,14 @@ impl Paxos {
             }
             // This must happen before the slot is decided here. Requests wait for slots and not for values, so this
             // leader's clients would receive the results of the other batch (I14).
-            if self.is_succeeded(slot, entry.id) {
+            if self.is_superseded(slot, entry.id) {
                 turn.out.sometimes(true, "leader-learned-other-value");
                 self.step_down(turn);
             }
             requires!(
                 "I14",
-                !self.is_succeeded(slot, entry.id),
-                "a leader takes another leader's value in slot {slot} for its own"
+                !self.is_superseded(slot, entry.id),
+                "a leader treats another leader's value in slot {slot} as its own"
             );
             let acceptor = &mut self.acceptor;
             let vote = acceptor.log.vote_for(slot, entry.id).cloned();
@@ -364,7 +364,7 @@ impl Paxos {
             self.repair.awaited = 0;
             self.repair.backoffs.clear();
         } else if is_complete {
-            self.ask_to_catch_up(turn, from);
+            self.request_catch_up(turn, from);
         }
     }
 
@@ -372,7 +372,7 @@ impl Paxos {
     /// proposal can be decided in a slot. This leader's clients must not receive the result of another client's
     /// command. If the decided value is the one that this leader proposed, the results belong to its clients, whichever
     /// leader decided it.
-    fn is_succeeded(&self, slot: Slot, decided: ValueId) -> bool {
+    fn is_superseded(&self, slot: Slot, decided: ValueId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let own = self.acceptor.log.get(slot).filter(|cell| cell.ballot == leader.ballot);
         own.is_none_or(|cell| cell.vote.id != decided)

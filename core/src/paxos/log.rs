@@ -45,7 +45,7 @@ pub(crate) struct Cell {
     /// Leader only: the latest heartbeat round that had begun by then.
     pub(crate) round: u64,
     /// Leader only: how long to wait for votes before the proposal is sent again.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Cell {
@@ -132,9 +132,9 @@ impl Log {
         self.first = self.first.next();
         // If the vote is also the decided value, both handles refer to one buffer, and only the last one returns it.
         if let Some(chosen) = cell.chosen {
-            self.buffers.put_back(chosen.bytes);
+            self.buffers.recycle(chosen.bytes);
         }
-        self.buffers.put_back(cell.vote.bytes);
+        self.buffers.recycle(cell.vote.bytes);
         true
     }
 
@@ -160,7 +160,7 @@ impl Log {
     /// Votes in later slots are kept, whatever their ballots: slots are independent, and a late accept for this one
     /// proves nothing about those after it.
     pub(crate) fn vote(&mut self, slot: Slot, ballot: Ballot, value: Value, position: u64) {
-        requires!("I4", slot >= self.first, "slot {slot} is forgotten and cannot be voted in");
+        requires!("I4", slot >= self.first, "slot {slot} is trimmed and cannot be voted in");
         let epoch = self.epoch;
         let cell = self.cell(slot);
         requires!("I4", cell.ballot <= ballot, "slot {slot}: vote {ballot} after {}", cell.ballot);
@@ -184,7 +184,7 @@ impl Log {
 
     /// Records that `slot` was decided. The decided prefix grows over every slot already known.
     pub(crate) fn choose(&mut self, slot: Slot, value: Value) {
-        requires!("I3", slot >= self.first, "slot {slot} is forgotten and cannot be decided");
+        requires!("I3", slot >= self.first, "slot {slot} is trimmed and cannot be decided");
         let before = self.decided;
         let cell = self.cell(slot);
         match &cell.chosen {
@@ -227,7 +227,7 @@ impl Log {
     /// reports it to a candidate.
     pub(crate) fn trim(&mut self, slot: Slot) {
         while self.first < slot.min(self.decided) && self.forget() {}
-        ensures!("I3", self.first <= self.decided, "an undecided slot was forgotten");
+        ensures!("I3", self.first <= self.decided, "an undecided slot was trimmed");
     }
 
     /// Discards everything below `slot`, because a snapshot covers it, and keeps the votes and decided values above.
@@ -238,7 +238,7 @@ impl Log {
         self.first = self.first.max(slot);
         self.decided = self.decided.max(slot);
         self.extend_prefix();
-        ensures!("I3", self.first <= self.decided, "an undecided slot was forgotten");
+        ensures!("I3", self.first <= self.decided, "an undecided slot was trimmed");
     }
 
     /// The slots from `from` on in which this acceptor has voted. Decided slots are included, whether or not the vote

@@ -15,9 +15,9 @@ use alloc::vec::Vec;
 use core::fmt;
 
 /// Maximum length of an address in bytes.
-const LONGEST_ADDRESS: usize = u8::MAX as usize;
+const MAX_ADDRESS_LEN: usize = u8::MAX as usize;
 /// Maximum length of the encoding in bytes.
-pub(crate) const LONGEST_MEMBERS: usize = 55 + MAX_NODES * (2 + LONGEST_ADDRESS);
+pub(crate) const MAX_MEMBERS_LEN: usize = 55 + MAX_NODES * (2 + MAX_ADDRESS_LEN);
 /// No cluster reaches this round. A stop-sign of a faulty peer must leave rounds for later elections.
 const HIGHEST_ROUND: u64 = 3 << 54;
 const NO_NODE: u8 = u8::MAX;
@@ -116,7 +116,7 @@ impl Members {
 
     /// Whether `node` is or ever was a member.
     #[inline]
-    pub(crate) fn has_had(&self, node: NodeId) -> bool {
+    pub(crate) fn was_ever_member(&self, node: NodeId) -> bool {
         self.voters.contains(node) || self.learner == Some(node) || self.retired.contains(node)
     }
 
@@ -235,7 +235,7 @@ impl MemberChange {
             _ => return None,
         };
         let change = MemberChange::Add { node: node(new)?, address: address.into(), replaces };
-        (1..=LONGEST_ADDRESS).contains(&address.len()).then_some(change)
+        (1..=MAX_ADDRESS_LEN).contains(&address.len()).then_some(change)
     }
 }
 

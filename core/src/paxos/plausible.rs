@@ -38,8 +38,9 @@ impl Acceptor {
         // A reply carries the ballot of its request, which is this node's own.
         let own = |ballot: Ballot| ballot.node() == self.me && known(ballot);
         // The promise that a peer reports may be to any present or former voter, or there may be none yet.
-        let other =
-            |ballot: Ballot| ballot == Ballot::ZERO || (self.members.has_had(ballot.node()) && known(ballot));
+        let other = |ballot: Ballot| {
+            ballot == Ballot::ZERO || (self.members.was_ever_member(ballot.node()) && known(ballot))
+        };
         let within = |slot: Slot| slot <= SLOTS;
         // The round in a heartbeat reply is not checked here: only the leader can compare it with its latest round.
         match message {
@@ -49,11 +50,11 @@ impl Acceptor {
             }
             Message::Prepare(Prepare { ballot, from }) => theirs(*ballot) && within(*from),
             Message::Promise(Promise { ballot, from, votes, .. }) => {
-                own(*ballot) && within(*from) && votes.iter().all(is_sound)
+                own(*ballot) && within(*from) && votes.iter().all(is_well_formed)
             }
             Message::Reject(Reject { promised }) => other(*promised),
             Message::Accept(Accept { ballot, commit, entries }) => {
-                theirs(*ballot) && within(*commit) && entries.iter().all(is_sound)
+                theirs(*ballot) && within(*commit) && entries.iter().all(is_well_formed)
             }
             Message::Accepted(Accepted { ballot, first, .. }) => own(*ballot) && within(*first),
             Message::Heartbeat(Heartbeat { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
@@ -67,7 +68,9 @@ impl Acceptor {
             Message::RegionOffer(RegionOffer { ballot, .. }) => own(*ballot),
             Message::RegionBroken(RegionBroken { ballot, .. }) => theirs(*ballot),
             Message::CatchUp(CatchUp { from, .. }) => within(*from),
-            Message::Learn(Learn { decided, entries }) => within(*decided) && entries.iter().all(is_sound),
+            Message::Learn(Learn { decided, entries }) => {
+                within(*decided) && entries.iter().all(is_well_formed)
+            }
             Message::Snapshot(SnapshotOffer { name, decided, .. }) => within(name.slot) && within(*decided),
             Message::Fetch(Fetch { name, .. }) | Message::Piece(SnapshotPiece { name, .. }) => {
                 within(name.slot)
@@ -80,7 +83,7 @@ impl Acceptor {
     /// Raises the highest round seen by a limited step if a refused message reports a ballot that is too far ahead. Two
     /// forged prepares can bring one voter further ahead than [`ROUNDS`]. If the other nodes ignored its rejects, they
     /// could never lead it again.
-    pub(crate) fn approach(&mut self, from: NodeId, message: &Message) {
+    pub(crate) fn raise_highest_seen(&mut self, from: NodeId, message: &Message) {
         let reported = match message {
             Message::PreVote(PreVote { ballot, .. }) if ballot.node() == from => *ballot,
             Message::PreVoteReply(PreVoteReply { promised, .. }) | Message::Reject(Reject { promised }) => {
@@ -98,7 +101,7 @@ impl Acceptor {
 /// Whether the entry holds a well-formed batch. Every replica has to apply it once it is decided. A malformed one has
 /// to be refused before any vote for it. Once it is decided, every replica would stop at its slot, and again after each
 /// restart.
-fn is_sound(entry: &Entry) -> bool {
+fn is_well_formed(entry: &Entry) -> bool {
     let begins_after = |members| Members::decode(members).is_ok_and(|next| next.first == entry.slot.next());
     entry.slot <= SLOTS
         && stop_sign(&entry.value).is_none_or(begins_after)

@@ -108,7 +108,7 @@ impl Paxos {
         let (members, epoch) = (&acceptor.members, epoch_of(frame));
         // A node that is behind may have to catch up from a member that was added since.
         let is_newcomer = epoch > members.epoch && usize::from(from.0) < MAX_NODES;
-        if !(members.has_had(from) || is_newcomer) || from == acceptor.me {
+        if !(members.was_ever_member(from) || is_newcomer) || from == acceptor.me {
             return Err(FrameError::Sender);
         }
         let address = Address { epoch, ..acceptor.address() };
@@ -127,7 +127,7 @@ impl Paxos {
         }
         if !acceptor.is_plausible(from, message) {
             // The ballot in it may be real all the same.
-            acceptor.approach(from, message);
+            acceptor.raise_highest_seen(from, message);
             return Err(FrameError::Implausible);
         }
         self.versions.note(from, newest_of(frame));
@@ -253,7 +253,7 @@ impl Paxos {
     #[inline]
     pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
         if self.region.is_some() {
-            self.tend_region(turn);
+            self.advance_region(turn);
         }
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);

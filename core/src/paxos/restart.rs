@@ -168,7 +168,7 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be read
     // first.
     acceptor.has_state = snapshot.is_none();
-    acceptor.amnesiac = restored.standing == DeviceOrigin::Replacement;
+    acceptor.amnesiac = restored.origin == DeviceOrigin::Replacement;
     acceptor
 }
 

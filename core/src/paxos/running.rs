@@ -87,7 +87,7 @@ impl Running {
             }
             Input::Timer { id } => match Timer::of(id) {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
-                Some(Timer::Rest) => turn.storage.on_rest_timer(turn.out),
+                Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
                 Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
                 Some(timer) => turn.step(|turn| on_timer(paxos, &service.machine, turn, timer)),
                 None => {}
@@ -109,7 +109,7 @@ impl Running {
                 let ended = turn.storage.end_burst(now, decided, &acceptor.config, turn.out);
                 return ended.map_err(|_| HaltReason::Full);
             }
-            Input::Landed { .. } => paxos.notice_remote_writes(),
+            Input::Landed { .. } => paxos.note_remote_writes(),
             // `Writable` and `Closed` need no action: lost frames are sent again after a timeout, and the driver
             // discards responses to a closed connection.
             _ => {}
@@ -353,7 +353,7 @@ impl Running {
         }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {
-            snapshots.want_newest(service.applied());
+            snapshots.request_newest(service.applied());
         }
         if let Some((peer, least)) = tasks.offer_snapshot {
             snapshots.offer(
@@ -436,11 +436,7 @@ impl Running {
         let (slot, digest) = (head.slot, service.digest());
         // The replica that took the snapshot made the header from its state at that slot. It has the digest, and also the
         // members and settings, which this replica must pass on with its own snapshots.
-        ensures!(
-            "I21",
-            service.head() == head,
-            "what came out of the snapshot below {slot} is another state"
-        );
+        ensures!("I21", service.head() == head, "the state restored from the snapshot below {slot} differs");
         observe(out, || Observation::Install { slot, digest });
         self.apply(service, now, out);
     }
@@ -461,7 +457,7 @@ impl Running {
         }
         // The remaining reads need another burst, and there may be no other input that starts one.
         if service.is_busy() {
-            snapshots.go_on_soon(paxos, turn);
+            snapshots.schedule_turn(paxos, turn);
         }
     }
 }

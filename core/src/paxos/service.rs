@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 const ANSWERED: usize = 1 << 20;
 /// Limit in bytes of the responses to requests in the log in one burst. Queries above it are refused, and commands get
 /// no reply.
-const MOST_ANSWERED: usize = 64 << 20;
+const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Replies of up to this many bytes do not count towards these limits.
 const SHORT_REPLY: usize = 1 << 10;
 /// Maximum number of spare vectors that are kept for the requests of later slots.
@@ -263,7 +263,7 @@ impl<M: ChunkedMachine> Service<M> {
                 Verb::QueryInLog if waiter.is_none() => {}
                 // Many queries may be in the log for a value that was small when they were accepted. Their responses
                 // could together exceed the memory of this node, so the client has to send the rest again.
-                Verb::QueryInLog if self.answered >= MOST_ANSWERED => {
+                Verb::QueryInLog if self.answered >= MAX_REPLY_BYTES => {
                     answer(Status::Overloaded, &[]);
                 }
                 Verb::QueryInLog => {
@@ -344,7 +344,7 @@ fn drop_if_over_limit(answered: &mut usize, waiter: Option<Waiter>, reply: &mut 
     if waiter.is_none() || reply.len() <= SHORT_REPLY {
         return false;
     }
-    let is_over_limit = *answered >= MOST_ANSWERED;
+    let is_over_limit = *answered >= MAX_REPLY_BYTES;
     if is_over_limit {
         reply.clear();
     }

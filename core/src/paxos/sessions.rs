@@ -90,7 +90,7 @@ pub(crate) struct Sessions {
     /// Maximum number of unacknowledged commands of a session.
     window: u64,
     /// Limit and current total of the kept replies' bytes.
-    most_bytes: u64,
+    max_bytes: u64,
     bytes: u64,
     digest: u64,
     frozen: Option<Box<FrozenSessions>>,
@@ -109,16 +109,16 @@ struct FrozenSessions {
 
 impl Sessions {
     /// Creates an empty table of at most `most` sessions with at most `window` unacknowledged commands each. The kept
-    /// replies take at most `most_bytes` bytes in total. All replicas of a group need the same limits, because these
+    /// replies take at most `max_bytes` bytes in total. All replicas of a group need the same limits, because these
     /// determine which commands are executed (I15).
-    pub(crate) fn new(most: u32, window: u32, most_bytes: u32) -> Self {
-        let (window, most_bytes) = (window.into(), most_bytes.into());
-        Sessions { places: Vec::new(), most, window, most_bytes, bytes: 0, digest: 0, frozen: None }
+    pub(crate) fn new(most: u32, window: u32, max_bytes: u32) -> Self {
+        let (window, max_bytes) = (window.into(), max_bytes.into());
+        Sessions { places: Vec::new(), most, window, max_bytes, bytes: 0, digest: 0, frozen: None }
     }
 
     /// Replaces the three limits of [`new`](Self::new).
-    pub(crate) fn set_limits(&mut self, [most, window, most_bytes]: [u32; 3]) {
-        (self.most, self.window, self.most_bytes) = (most, window.into(), most_bytes.into());
+    pub(crate) fn set_limits(&mut self, [most, window, max_bytes]: [u32; 3]) {
+        (self.most, self.window, self.max_bytes) = (most, window.into(), max_bytes.into());
     }
 
     /// Returns the place in the table and the generation that a session's id consists of.
@@ -214,9 +214,9 @@ impl Sessions {
         // Which replies are kept depends on the table alone, and not on this machine's memory, because snapshots
         // contain them and must be equal on all replicas (I15).
         let length = bytes.len() as u64;
-        let kept = length <= self.most_bytes / SHARE;
-        while kept && self.bytes + length > self.most_bytes {
-            self.forget_oldest();
+        let kept = length <= self.max_bytes / SHARE;
+        while kept && self.bytes + length > self.max_bytes {
+            self.evict_oldest_replies();
         }
         self.keep(index);
         let place = &mut self.places[index];
@@ -237,12 +237,12 @@ impl Sessions {
         }
         self.digest = mix(self.digest ^ session.0.rotate_left(17) ^ sequence) ^ bytes.len() as u64;
         ensures!("I18", place.replies.len() as u64 <= self.window, "{session:?} keeps too many replies");
-        ensures!("I18", self.bytes <= self.most_bytes, "sessions keep {} bytes of replies", self.bytes);
+        ensures!("I18", self.bytes <= self.max_bytes, "sessions keep {} bytes of replies", self.bytes);
     }
 
     /// Discards the replies of the least recently used session that has any. The sequence numbers stay, so that none of
     /// these commands is executed again (I13).
-    fn forget_oldest(&mut self) {
+    fn evict_oldest_replies(&mut self) {
         let places = self.places.iter().enumerate();
         let holds = |place: &Session| place.replies.iter().any(|reply| reply.kept && !reply.bytes.is_empty());
         let oldest =
@@ -254,9 +254,9 @@ impl Sessions {
 
     /// Maximum size in bytes of a table with these limits in a snapshot. A session takes 28 bytes without its replies,
     /// and a reply 13 bytes without its contents.
-    pub(crate) fn most_encoded(most: u32, window: u32, most_bytes: u32) -> u64 {
+    pub(crate) fn max_encoded_len(most: u32, window: u32, max_bytes: u32) -> u64 {
         let session = 28 + u64::from(window) * 13;
-        12 + u64::from(most) * session + u64::from(most_bytes)
+        12 + u64::from(most) * session + u64::from(max_bytes)
     }
 
     /// Returns the reply of a command that took effect and is not acknowledged, if the reply was kept. This changes
@@ -304,7 +304,7 @@ impl Sessions {
 
     /// Appends whole sessions until `most` bytes were appended or more.
     pub(crate) fn chunk(&mut self, most: usize, out: &mut Vec<u8>) -> Chunk {
-        let frozen = self.frozen.as_mut().expect("chunks are asked of a frozen table");
+        let frozen = self.frozen.as_mut().expect("chunk() needs a frozen table");
         let end = out.len() + most;
         let mut index = frozen.next.unwrap_or_else(|| {
             out.u32(frozen.count as u32);
@@ -333,9 +333,9 @@ impl Sessions {
     }
 
     /// Creates an empty table with the limits of this one, to be filled from a snapshot.
-    pub(crate) fn coming(&self) -> Coming {
-        let table = Sessions::new(self.most, self.window as u32, self.most_bytes as u32);
-        Coming { table, left: None, bytes: Vec::new() }
+    pub(crate) fn decoder(&self) -> SessionsDecoder {
+        let table = Sessions::new(self.most, self.window as u32, self.max_bytes as u32);
+        SessionsDecoder { table, left: None, bytes: Vec::new() }
     }
 }
 
@@ -399,7 +399,7 @@ const SESSION: u64 = 28;
 const REPLY: u64 = 13;
 
 /// A table that is being read from a snapshot, in pieces that may end anywhere.
-pub(crate) struct Coming {
+pub(crate) struct SessionsDecoder {
     table: Sessions,
     /// Number of sessions still to be read; `None` before the table's header was read.
     left: Option<u32>,
@@ -407,7 +407,7 @@ pub(crate) struct Coming {
     bytes: Vec<u8>,
 }
 
-impl Coming {
+impl SessionsDecoder {
     /// Reads the next bytes. Once the table is complete, returns how many of the last bytes do not belong to it.
     ///
     /// # Errors
@@ -431,7 +431,7 @@ impl Coming {
                     let session = Session::decode(session, self.table.window)?;
                     self.table.bytes +=
                         session.replies.iter().map(|reply| reply.bytes.len() as u64).sum::<u64>();
-                    require(self.table.bytes <= self.table.most_bytes)?;
+                    require(self.table.bytes <= self.table.max_bytes)?;
                     self.table.places.push(session);
                     self.left = Some(left - 1);
                 }
@@ -441,7 +441,7 @@ impl Coming {
         self.bytes = bytes;
         self.bytes.drain(..whole);
         // A session with a forged length would be collected in memory until the snapshot ends (I18).
-        require(self.bytes.len() as u64 <= self.table.most_bytes + SESSION + REPLY * self.table.window)?;
+        require(self.bytes.len() as u64 <= self.table.max_bytes + SESSION + REPLY * self.table.window)?;
         Ok(None)
     }
 

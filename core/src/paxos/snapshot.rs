@@ -11,8 +11,8 @@
 //! is not part of these bytes, so a transfer can continue from another peer.
 
 use super::Slot;
-use super::members::{LONGEST_MEMBERS, Members};
-use super::sessions::{Coming, Sessions};
+use super::members::{MAX_MEMBERS_LEN, Members};
+use super::sessions::{Sessions, SessionsDecoder};
 use super::versions::{GroupSettings, LONGEST_SETTINGS};
 use super::wire::SnapshotName;
 use crate::codec::{Malformed, Reader, Write};
@@ -86,7 +86,7 @@ fn header_length(front: &[u8]) -> Result<usize, Malformed> {
     match front.first() {
         None | Some(&VERSION) => Ok(HEAD),
         Some(&(WITH_MEMBERS | WITH_SETTINGS))
-            if length as usize <= 4 + LONGEST_SETTINGS + LONGEST_MEMBERS =>
+            if length as usize <= 4 + LONGEST_SETTINGS + MAX_MEMBERS_LEN =>
         {
             Ok(HEAD + 4 + length as usize)
         }
@@ -195,7 +195,7 @@ pub(crate) struct SnapshotReader {
     cluster: ClusterId,
     front: Vec<u8>,
     head: Option<SnapshotHeader>,
-    coming: Option<Coming>,
+    decoder: Option<SessionsDecoder>,
     sessions: Option<Sessions>,
     bytes: u64,
     /// It is boxed, because its state is large and the snapshot task is moved in each step.
@@ -210,7 +210,7 @@ impl SnapshotReader {
             cluster,
             front: Vec::new(),
             head: None,
-            coming: Some(sessions.coming()),
+            decoder: Some(sessions.decoder()),
             sessions: None,
             bytes: 0,
             hash: Box::default(),
@@ -240,16 +240,16 @@ impl SnapshotReader {
             if let Some(GroupSettings { sessions: [most, window, bytes], machine: settings, .. }) =
                 &head.settings
             {
-                self.coming = Some(Sessions::new(*most, *window, *bytes).coming());
+                self.decoder = Some(Sessions::new(*most, *window, *bytes).decoder());
                 machine.configure(settings);
             }
         }
-        if let Some(coming) = &mut self.coming {
+        if let Some(decoder) = &mut self.decoder {
             // Only the encoding of the session table shows where it ends. The remaining bytes are those of the state
             // machine.
-            let Some(behind) = coming.take(rest)? else { return Ok(()) };
+            let Some(behind) = decoder.take(rest)? else { return Ok(()) };
             rest = &rest[rest.len() - behind..];
-            self.sessions = self.coming.take().map(Coming::end).transpose()?;
+            self.sessions = self.decoder.take().map(SessionsDecoder::end).transpose()?;
         }
         if rest.is_empty() { Ok(()) } else { machine.restore_chunk(rest) }
     }

@@ -27,7 +27,7 @@ use crate::time::{Instant, Now};
 /// a bad device or bad links.
 const CLAIM_DELAY: u64 = 8;
 /// Maximum number of times that this delay doubles.
-const MOST_DOUBLINGS: u32 = 8;
+const MAX_DOUBLINGS: u32 = 8;
 
 /// What an operator has set for this incarnation of a replica, and its part in a planned change of the leader.
 #[derive(Default)]
@@ -76,7 +76,7 @@ impl Steering {
 
 impl Paxos {
     /// Whether this node follows the leader of `ballot`, and could take its place.
-    fn may_succeed(&mut self, turn: &mut Turn<'_>, ballot: Ballot) -> bool {
+    fn can_take_over(&mut self, turn: &mut Turn<'_>, ballot: Ballot) -> bool {
         let follows =
             matches!(self.role, Role::Follower) && self.leader.is_some() && ballot == self.acceptor.promised;
         follows && self.steering.drained_since.is_none() && self.may_campaign(turn)
@@ -84,7 +84,7 @@ impl Paxos {
 
     /// Processes a leader's question whether this node can lead. A node that cannot does not reply.
     pub(crate) fn on_nominate(&mut self, turn: &mut Turn<'_>, nominate: Nominate) {
-        if self.may_succeed(turn, nominate.ballot) {
+        if self.can_take_over(turn, nominate.ballot) {
             self.check_quorum(turn);
         }
     }
@@ -92,7 +92,7 @@ impl Paxos {
     /// Volunteers without a nomination if this node has a priority. Only the leader can compare it with its own.
     pub(crate) fn claim_leadership(&mut self, turn: &mut Turn<'_>) {
         let is_due = self.steering.priority > 0 && self.steering.claims_from <= turn.now.monotonic;
-        if is_due && self.may_succeed(turn, self.acceptor.promised) {
+        if is_due && self.can_take_over(turn, self.acceptor.promised) {
             self.check_quorum(turn);
         }
     }
@@ -142,14 +142,14 @@ impl Paxos {
         if take_over.expires <= turn.now.monotonic.as_nanos()
             || !self.steering.reaches_quorum(turn.now, &self.acceptor.config)
             || self.grantor.is_bound(turn.now, &self.acceptor.config)
-            || !self.may_succeed(turn, take_over.ballot)
+            || !self.can_take_over(turn, take_over.ballot)
         {
             return turn.out.sometimes(true, "take-over-ignored");
         }
         // Phase 1 would otherwise report the last values, and this node would propose them again.
         self.advance_commit(turn, from, take_over.ballot, take_over.commit);
         let (steering, config) = (&mut self.steering, &self.acceptor.config);
-        let delay = config.election_max.times(CLAIM_DELAY << steering.takeovers.min(MOST_DOUBLINGS));
+        let delay = config.election_max.times(CLAIM_DELAY << steering.takeovers.min(MAX_DOUBLINGS));
         (steering.check, steering.claims_from) = (None, turn.now.monotonic + delay);
         steering.takeovers = steering.takeovers.saturating_add(1);
         steering.expect_leader(turn, config);
@@ -159,7 +159,7 @@ impl Paxos {
 
     /// Lets requests wait if a prepare arrives although the leader is alive. Only its successor campaigns then, and
     /// will lead in a moment.
-    pub(crate) fn notice_take_over(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn note_take_over(&mut self, turn: &mut Turn<'_>) {
         let config = &self.acceptor.config;
         let is_recent = |at| turn.now.monotonic < at + config.election_min;
         if self.leader.is_some() && self.election.last_contact.is_some_and(is_recent) {

@@ -33,7 +33,7 @@ const DECIDED_LAG: u64 = 64;
 pub fn founding(cluster: ClusterId, group: GroupId, node: NodeId) -> Identity {
     let name = cluster.0 as u64 ^ mix((cluster.0 >> 64) as u64);
     let serial = mix(name ^ mix(u64::from(group.0) << 8 | u64::from(node.0)));
-    Identity { cluster, group, node, serial, standing: DeviceOrigin::Founding }
+    Identity { cluster, group, node, serial, origin: DeviceOrigin::Founding }
 }
 
 /// A change of an acceptor's state that has to survive a restart.
@@ -82,7 +82,7 @@ pub(crate) struct Storage {
     /// How long operations usually take: the longest of the last times.
     usual: Duration,
     /// Whether the timer is set that writes the mark of an idle journal.
-    resting: bool,
+    is_idle_timer_set: bool,
     /// The configuration that new records belong to.
     epoch: u32,
     /// The one-sided operations in flight, oldest first.
@@ -97,7 +97,7 @@ impl Storage {
             pending: VecDeque::new(),
             waiting_since: None,
             usual: Duration::ZERO,
-            resting: false,
+            is_idle_timer_set: false,
             epoch: 0,
             operations: VecDeque::new(),
         }
@@ -212,8 +212,8 @@ impl Storage {
         }
         if config.rest == Duration::ZERO {
             self.journal.rest(out);
-        } else if !self.resting && self.journal.wants_rest() {
-            self.resting = true;
+        } else if !self.is_idle_timer_set && self.journal.needs_idle_mark() {
+            self.is_idle_timer_set = true;
             out.timer(Timer::Rest.id(), Some(now.monotonic + config.rest));
         }
         Ok(())
@@ -221,8 +221,8 @@ impl Storage {
 
     /// Writes the mark of a journal that has been idle for a while. If the journal is writing again, nothing happens,
     /// and the timer is set again when it is idle.
-    pub(crate) fn on_rest_timer(&mut self, out: &mut Outbox) {
-        self.resting = false;
+    pub(crate) fn on_idle_timer(&mut self, out: &mut Outbox) {
+        self.is_idle_timer_set = false;
         self.journal.rest(out);
     }
 
@@ -276,12 +276,12 @@ impl Storage {
     }
 
     /// Whether `records` bytes of records fit after `staged` bytes of others, if they may use the reserve.
-    pub(crate) fn has_room_at_all(&self, staged: u64, records: u64) -> bool {
-        self.journal.has_room_at_all(staged + records)
+    pub(crate) fn fits_with_reserve(&self, staged: u64, records: u64) -> bool {
+        self.journal.fits_with_reserve(staged + records)
     }
 
     /// Returns how many bytes of votes a new leader has room for if only one segment of the log is in use.
-    pub(crate) fn most_to_lead(&self) -> u64 {
+    pub(crate) fn new_leader_capacity(&self) -> u64 {
         self.journal.largest_group().saturating_sub(own_slot())
     }
 

@@ -98,14 +98,14 @@ impl Turn<'_> {
     }
 
     /// Whether `records` bytes of records fit if they may use the reserve.
-    pub(crate) fn has_room_at_all(&self, records: u64) -> bool {
-        self.storage.has_room_at_all(self.effects.record_bytes, records)
+    pub(crate) fn fits_with_reserve(&self, records: u64) -> bool {
+        self.storage.fits_with_reserve(self.effects.record_bytes, records)
     }
 
     /// Whether `records` bytes of records fit, with a promise and a no-op in addition. They may use the reserve,
     /// because deciding slots is what frees space.
     pub(crate) fn has_room_to_lead(&self, records: u64) -> bool {
-        self.has_room_at_all(records + super::storage::own_slot())
+        self.fits_with_reserve(records + super::storage::own_slot())
     }
 }
 

@@ -12,43 +12,43 @@ use alloc::vec::Vec;
 const SMALLEST: usize = 64;
 /// Number of buffers. A buffer on the last one can hold the largest batch of the default configuration; larger buffers
 /// are not kept.
-const SHELVES: usize = 25;
+const SIZE_CLASSES: usize = 25;
 /// Maximum total capacity of the spare buffers in bytes: the default limit of a log's values.
 const MOST: usize = 64 << 20;
 
 /// Buffers that no slot of the log needs any more.
 #[derive(Default)]
 pub(crate) struct ValueBuffers {
-    buffers: [Vec<BufferMut>; SHELVES],
+    buffers: [Vec<BufferMut>; SIZE_CLASSES],
     /// Total capacity of the spare buffers in bytes.
     bytes: usize,
 }
 
 /// Returns the capacity in bytes of the buffers on a shelf.
-fn room(shelf: usize) -> usize {
-    (SMALLEST << (shelf / 2)) / 2 * (2 + shelf % 2)
+fn room(class: usize) -> usize {
+    (SMALLEST << (class / 2)) / 2 * (2 + class % 2)
 }
 
 /// Returns the last shelf whose buffers have a capacity of at most `bytes` bytes.
 fn below(bytes: usize) -> Option<usize> {
     let doublings = (bytes / SMALLEST).checked_ilog2()? as usize;
-    let shelf = 2 * doublings;
-    Some(shelf + usize::from(bytes >= room(shelf + 1)))
+    let class = 2 * doublings;
+    Some(class + usize::from(bytes >= room(class + 1)))
 }
 
 impl ValueBuffers {
     /// Copies `bytes` into a spare buffer, or into a new one if there is none.
     pub(crate) fn copy_of(&mut self, bytes: &[u8]) -> Buffer {
-        let shelf = below(bytes.len().saturating_sub(1)).map_or(0, |shelf| shelf + 1);
-        if shelf >= SHELVES {
+        let class = below(bytes.len().saturating_sub(1)).map_or(0, |class| class + 1);
+        if class >= SIZE_CLASSES {
             return Buffer::copy_from(bytes);
         }
-        let mut buffer = match self.buffers[shelf].pop() {
+        let mut buffer = match self.buffers[class].pop() {
             Some(spare) => {
-                self.bytes -= room(shelf);
+                self.bytes -= room(class);
                 spare
             }
-            None => BufferMut::with_capacity(room(shelf)),
+            None => BufferMut::with_capacity(room(class)),
         };
         buffer.extend_from_slice(bytes);
         buffer.freeze()
@@ -56,14 +56,14 @@ impl ValueBuffers {
 
     /// Takes a buffer back unless it has other references. Above the limit, buffers are deallocated from the shelf with
     /// the largest total capacity, so that there is room for other sizes when the sizes of new values change.
-    pub(crate) fn put_back(&mut self, buffer: Buffer) {
+    pub(crate) fn recycle(&mut self, buffer: Buffer) {
         let Ok(spare) = BufferMut::try_from(buffer) else { return };
-        let Some(shelf) = below(spare.capacity()).filter(|shelf| *shelf < SHELVES) else { return };
-        self.buffers[shelf].push(spare);
-        self.bytes += room(shelf);
+        let Some(class) = below(spare.capacity()).filter(|class| *class < SIZE_CLASSES) else { return };
+        self.buffers[class].push(spare);
+        self.bytes += room(class);
         while self.bytes > MOST {
-            let fullest = (0..SHELVES).max_by_key(|shelf| self.buffers[*shelf].len() * room(*shelf));
-            let Some(fullest) = fullest.filter(|shelf| self.buffers[*shelf].pop().is_some()) else { return };
+            let fullest = (0..SIZE_CLASSES).max_by_key(|class| self.buffers[*class].len() * room(*class));
+            let Some(fullest) = fullest.filter(|class| self.buffers[*class].pop().is_some()) else { return };
             self.bytes -= room(fullest);
         }
     }
@@ -79,16 +79,16 @@ mod tests {
         let mut buffers = ValueBuffers::default();
         let first = buffers.copy_of(&[1; 128]);
         let address = first.as_ptr();
-        buffers.put_back(first);
+        buffers.recycle(first);
         let small = buffers.copy_of(&[2; 96]);
         assert_ne!(small.as_ptr(), address, "it would waste the rest");
         let second = buffers.copy_of(&[3; 97]);
         assert_eq!((second.as_ptr(), &second[..]), (address, &[3; 97][..]));
-        assert_eq!([0, 1, 2, 3, SHELVES - 1].map(room), [64, 96, 128, 192, 256 << 10]);
-        for shelf in 0..SHELVES {
-            assert_eq!(below(room(shelf)), Some(shelf));
-            assert_eq!(below(room(shelf) - 1), shelf.checked_sub(1));
-            assert!(buffers.copy_of(&vec![0; room(shelf)]).len() == room(shelf));
+        assert_eq!([0, 1, 2, 3, SIZE_CLASSES - 1].map(room), [64, 96, 128, 192, 256 << 10]);
+        for class in 0..SIZE_CLASSES {
+            assert_eq!(below(room(class)), Some(class));
+            assert_eq!(below(room(class) - 1), class.checked_sub(1));
+            assert!(buffers.copy_of(&vec![0; room(class)]).len() == room(class));
         }
         assert_eq!(buffers.copy_of(&[]).len(), 0);
     }
@@ -97,7 +97,7 @@ mod tests {
     fn a_buffer_with_other_handles_is_not_reused() {
         let mut buffers = ValueBuffers::default();
         let first = buffers.copy_of(&[1; 100]);
-        buffers.put_back(first.clone());
+        buffers.recycle(first.clone());
         let second = buffers.copy_of(&[2; 100]);
         assert_ne!(first.as_ptr(), second.as_ptr());
         assert_eq!(&first[..], &[1; 100]);
@@ -106,17 +106,17 @@ mod tests {
     #[test]
     fn unused_buffers_are_limited_and_other_sizes_are_evicted() {
         let mut buffers = ValueBuffers::default();
-        let held = |buffers: &ValueBuffers, shelf: usize| buffers.buffers[shelf].len();
-        let large = room(SHELVES - 1);
+        let held = |buffers: &ValueBuffers, class: usize| buffers.buffers[class].len();
+        let large = room(SIZE_CLASSES - 1);
         for _ in 0..MOST / large + 3 {
-            buffers.put_back(Buffer::from(vec![0; large]));
+            buffers.recycle(Buffer::from(vec![0; large]));
         }
-        assert_eq!((buffers.bytes, held(&buffers, SHELVES - 1)), (MOST, MOST / large));
-        buffers.put_back(Buffer::from(vec![0; 64]));
-        assert_eq!((held(&buffers, 0), held(&buffers, SHELVES - 1)), (1, MOST / large - 1));
+        assert_eq!((buffers.bytes, held(&buffers, SIZE_CLASSES - 1)), (MOST, MOST / large));
+        buffers.recycle(Buffer::from(vec![0; 64]));
+        assert_eq!((held(&buffers, 0), held(&buffers, SIZE_CLASSES - 1)), (1, MOST / large - 1));
         assert!(buffers.bytes <= MOST);
-        buffers.put_back(Buffer::from(vec![0; 2 * large]));
-        buffers.put_back(Buffer::from(vec![0; 63]));
+        buffers.recycle(Buffer::from(vec![0; 2 * large]));
+        buffers.recycle(Buffer::from(vec![0; 63]));
         assert_eq!(buffers.bytes, MOST - large + 64, "neither fits a shelf");
     }
 }

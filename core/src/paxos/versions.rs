@@ -14,7 +14,7 @@
 //! ```
 //! In the log these bytes follow the last command of a batch. Later versions may append fields.
 
-use super::config::{Config, MOST_SESSION_LIMITS};
+use super::config::{Config, MAX_SESSION_LIMITS};
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{ClusterId, MAX_NODES, NodeId};
@@ -78,7 +78,7 @@ impl GroupSettings {
             && settings
                 .sessions
                 .iter()
-                .zip(MOST_SESSION_LIMITS)
+                .zip(MAX_SESSION_LIMITS)
                 .all(|(limit, most)| (1..=most).contains(limit));
         if is_valid { Ok(settings) } else { Err(Malformed) }
     }
@@ -110,7 +110,7 @@ impl Versions {
     }
 
     /// What a batch has to contain to raise the version to `version`.
-    pub(crate) fn raising(&self, version: u8) -> Vec<u8> {
+    pub(crate) fn encode_upgrade(&self, version: u8) -> Vec<u8> {
         GroupSettings { version, ..self.own.clone() }.encode()
     }
 

@@ -74,7 +74,7 @@ impl From<Malformed> for FrameError {
 }
 
 /// Maximum size of a piece message without the snapshot's bytes: the header, the snapshot's name, offset and length.
-pub(crate) const AROUND_PIECE: usize = HEADER + 36;
+pub(crate) const PIECE_OVERHEAD: usize = HEADER + 36;
 
 /// The configuration that a frame names, before anything in it is checked.
 pub(crate) fn epoch_of(frame: &[u8]) -> u32 {

@@ -56,7 +56,7 @@ impl<E: fmt::Display> fmt::Display for Unreadable<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unreadable::Source(why) => write!(f, "it cannot be read: {why}"),
-            Unreadable::NotOne => f.write_str("it is no recording: it does not begin like one"),
+            Unreadable::NotOne => f.write_str("it is not a recording: it does not begin like one"),
             Unreadable::Version(version) => {
                 write!(f, "it is a recording of format {version}, and this build reads format {}", MAGIC[7])
             }

@@ -63,11 +63,11 @@ impl fmt::Display for RecordingEnd {
         f.write_str(match self {
             RecordingEnd::Stopped => "the replica was asked to end",
             RecordingEnd::Halted => "the replica halted",
-            RecordingEnd::Full => "the recording had reached its limit; the replica went on",
+            RecordingEnd::Full => "the recording had reached its limit; the replica continued",
             RecordingEnd::TooSlow => {
-                "the recording could not be written as fast as the replica ran; the replica went on"
+                "the recording could not be written as fast as the replica ran; the replica continued"
             }
-            RecordingEnd::Failed => "the recording could not be written; the replica went on",
+            RecordingEnd::Failed => "the recording could not be written; the replica continued",
         })
     }
 }

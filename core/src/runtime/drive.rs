@@ -23,11 +23,11 @@ use core::future::poll_fn;
 use core::task::{Context, Poll, Waker};
 
 /// Maximum number of inputs from one source in a burst, so that an open batch never waits long.
-const MOST_INPUTS: usize = 1024;
+const MAX_INPUTS: usize = 1024;
 /// Maximum number of bursts without a wait before the other tasks of the thread run. A process whose next input is
 /// always available at once (from memory, from a timer that is already due, from an operation that is not supported)
 /// would otherwise starve them.
-const MOST_BURSTS: u32 = 4;
+const MAX_BURSTS: u32 = 4;
 
 /// The connections of a driven process to the outside world.
 pub struct Ports<R: Runtime> {
@@ -81,7 +81,7 @@ impl Stop {
         }
     }
 
-    fn is_asked(&self, cx: &Context<'_>) -> bool {
+    fn is_requested(&self, cx: &Context<'_>) -> bool {
         let mut state = self.0.borrow_mut();
         if !state.asked {
             remember(&mut state.driver, cx);
@@ -168,18 +168,18 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
     drive.inputs.push(Input::Start(start));
     loop {
         drive.burst(process, tap);
-        drive.carry_out(ports, tap);
+        drive.execute_outputs(ports, tap);
         if let Some(why) = drive.halted.take() {
             return DriveEnd::Halted(why);
         }
-        if poll_fn(|cx| drive.poll_harvest(cx, &*process, ports)).await == Harvest::Stop {
+        if poll_fn(|cx| drive.poll_inputs(cx, &*process, ports)).await == PollOutcome::Stop {
             return DriveEnd::Stopped;
         }
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Harvest {
+enum PollOutcome {
     Inputs,
     Stop,
 }
@@ -201,29 +201,29 @@ struct Drive<'a, R: Runtime> {
 impl<R: Runtime> Drive<'_, R> {
     /// Collects the available inputs. The completions of operations that are not supported are already there and come
     /// first. Ready if there is any input, or a timer is due.
-    fn poll_harvest(
+    fn poll_inputs(
         &mut self,
         cx: &mut Context<'_>,
         process: &(impl Process + ?Sized),
         ports: &mut Ports<R>,
-    ) -> Poll<Harvest> {
-        if ports.stop.is_asked(cx) {
-            return Poll::Ready(Harvest::Stop);
+    ) -> Poll<PollOutcome> {
+        if ports.stop.is_requested(cx) {
+            return Poll::Ready(PollOutcome::Stop);
         }
-        if self.bursts == MOST_BURSTS {
+        if self.bursts == MAX_BURSTS {
             self.bursts = 0;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         for device in &mut ports.devices {
-            let _ = device.poll_completed(cx, &mut self.inputs, MOST_INPUTS);
+            let _ = device.poll_completed(cx, &mut self.inputs, MAX_INPUTS);
         }
-        let _ = ports.endpoint.poll_receive(cx, &mut self.inputs, MOST_INPUTS);
+        let _ = ports.endpoint.poll_receive(cx, &mut self.inputs, MAX_INPUTS);
         self.poll_clients(cx, process, &ports.clients);
         let due = self.alarm.poll_due(cx).is_ready();
         if due || !self.inputs.is_empty() {
             self.bursts += 1;
-            return Poll::Ready(Harvest::Inputs);
+            return Poll::Ready(PollOutcome::Inputs);
         }
         self.bursts = 0;
         Poll::Pending
@@ -236,13 +236,8 @@ impl<R: Runtime> Drive<'_, R> {
             clients.stop_waiting(self.runtime.now().monotonic);
         }
         let response_size = |group, request: &[u8]| process.response_size(group, request);
-        let _ = clients.poll_within(
-            cx,
-            &mut self.inputs,
-            MOST_INPUTS,
-            |group| process.room(group),
-            response_size,
-        );
+        let _ =
+            clients.poll_within(cx, &mut self.inputs, MAX_INPUTS, |group| process.room(group), response_size);
         let shut = clients.update_waits(|| self.runtime.now().monotonic);
         if core::mem::replace(&mut self.shut, shut) != shut {
             self.alarm.set(self.timers.earliest().into_iter().chain(self.shut).min());
@@ -260,7 +255,7 @@ impl<R: Runtime> Drive<'_, R> {
         self.inputs = inputs;
         // Timers come last, because an input of this burst may have changed or cancelled them. Their number is bounded,
         // because a timer may set itself to an instant that has passed; the alarm triggers the others.
-        for _ in 0..MOST_INPUTS {
+        for _ in 0..MAX_INPUTS {
             let Some(id) = self.timers.take_due(now.monotonic) else { break };
             any = true;
             self.turn(now, Input::Timer { id }, process, tap);
@@ -292,7 +287,7 @@ impl<R: Runtime> Drive<'_, R> {
     }
 
     /// Carries out the outputs of the burst.
-    fn carry_out(&mut self, ports: &mut Ports<R>, tap: &mut (impl Tap + ?Sized)) {
+    fn execute_outputs(&mut self, ports: &mut Ports<R>, tap: &mut (impl Tap + ?Sized)) {
         for device in &mut ports.devices {
             device.reclaim(&mut self.out);
         }
@@ -301,7 +296,7 @@ impl<R: Runtime> Drive<'_, R> {
         self.out.swap(&mut outputs);
         tap.burst();
         for output in outputs.drain(..) {
-            self.carry_out_one(output, ports);
+            self.execute_output(output, ports);
             if self.halted.is_some() {
                 break;
             }
@@ -311,7 +306,7 @@ impl<R: Runtime> Drive<'_, R> {
         self.alarm.set(self.timers.earliest().into_iter().chain(self.shut).min());
     }
 
-    fn carry_out_one(&mut self, output: Output, ports: &mut Ports<R>) {
+    fn execute_output(&mut self, output: Output, ports: &mut Ports<R>) {
         match output {
             Output::Send { to, kind, group, frame } => ports.endpoint.send(to, kind, group, frame),
             // It was set at the end of the turn.

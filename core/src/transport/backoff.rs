@@ -18,12 +18,12 @@ impl Backoff {
         Backoff { least, most, failures: 0 }
     }
 
-    /// Returns the delay after the end of a connection that lasted for `lived` (zero if it was never established).
+    /// Returns the delay after the end of a connection that lasted for `uptime` (zero if it was never established).
     ///
     /// Only a connection that lasted longer than the longest delay counts as a success, so that a peer that accepts
     /// connections and closes them at once is not contacted again and again without a pause.
-    pub fn ended(&mut self, lived: Duration, random: &mut Random) -> Duration {
-        if lived > self.most {
+    pub fn ended(&mut self, uptime: Duration, random: &mut Random) -> Duration {
+        if uptime > self.most {
             self.failures = 0;
         }
         let doubled = self.least.as_nanos().saturating_mul(1 << self.failures.min(32));

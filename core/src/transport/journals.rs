@@ -10,7 +10,7 @@
 //!
 //! ```text
 //!  0 serial of the sender's journal u64 | 8 serial that the sender has recorded for the receiver u64
-//! 16 standing of the first u8 | 17 standing of the second u8, 0 if there is no record
+//! 16 origin of the first u8 | 17 origin of the second u8, 0 if there is no record
 //! 18 u8: 1 if the receiver was removed from the cluster | 19 five zeros | 24 checksum u64 over bytes 0..24
 //! ```
 
@@ -32,14 +32,14 @@ pub struct JournalId {
     /// Drawn when the journal was formatted.
     pub serial: u64,
     /// Whether the journal was formatted with the cluster or replaces a lost one.
-    pub standing: DeviceOrigin,
+    pub origin: DeviceOrigin,
 }
 
 impl JournalId {
     /// Whether a node with this journal may participate if the peer has `recorded` for it. A replacement always may,
     /// because it learns and never votes.
     pub fn may_follow(self, recorded: Option<JournalId>) -> bool {
-        self.standing == DeviceOrigin::Replacement || recorded.is_none_or(|recorded| recorded == self)
+        self.origin == DeviceOrigin::Replacement || recorded.is_none_or(|recorded| recorded == self)
     }
 
     /// Returns the journal to record after a node has connected with this one. A founding journal stays on record
@@ -47,41 +47,41 @@ impl JournalId {
     /// the replacement never did. Also, an impostor that claims to be a replacement leaves no record that would lock
     /// out the node itself.
     pub fn recorded_after(self, recorded: Option<JournalId>) -> JournalId {
-        recorded.filter(|recorded| recorded.standing == DeviceOrigin::Founding).unwrap_or(self)
+        recorded.filter(|recorded| recorded.origin == DeviceOrigin::Founding).unwrap_or(self)
     }
 }
 
 impl fmt::Display for JournalId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let standing = match self.standing {
+        let origin = match self.origin {
             DeviceOrigin::Founding => "founding",
             DeviceOrigin::Replacement => "replacement",
         };
-        write!(f, "{:016x} ({standing})", self.serial)
+        write!(f, "{:016x} ({origin})", self.serial)
     }
 }
 
-/// Encodes a journal's standing; 0 stands for no journal.
-pub(super) fn standing_to_byte(id: Option<JournalId>) -> u8 {
-    match id.map(|id| id.standing) {
+/// Encodes a journal's origin; 0 stands for no journal.
+pub(super) fn origin_to_byte(id: Option<JournalId>) -> u8 {
+    match id.map(|id| id.origin) {
         None => 0,
         Some(DeviceOrigin::Founding) => 1,
         Some(DeviceOrigin::Replacement) => 2,
     }
 }
 
-/// Decodes a journal's identity from its serial and encoded standing.
+/// Decodes a journal's identity from its serial and encoded origin.
 ///
 /// # Errors
-/// The standing is unknown to this version.
-pub(super) fn from_parts(serial: u64, standing: u8) -> Result<Option<JournalId>, Refused> {
-    let standing = match standing {
+/// The origin is unknown to this version.
+pub(super) fn from_parts(serial: u64, origin: u8) -> Result<Option<JournalId>, Refused> {
+    let origin = match origin {
         0 => return Ok(None),
         1 => DeviceOrigin::Founding,
         2 => DeviceOrigin::Replacement,
         _ => return Err(Refused::Damaged),
     };
-    Ok(Some(JournalId { serial, standing }))
+    Ok(Some(JournalId { serial, origin }))
 }
 
 /// The journals that one end of a connection announces.
@@ -101,8 +101,8 @@ impl Journals {
         let start = into.len();
         into.u64(self.own.serial);
         into.u64(self.recorded.map_or(0, |recorded| recorded.serial));
-        into.u8(standing_to_byte(Some(self.own)));
-        into.u8(standing_to_byte(self.recorded));
+        into.u8(origin_to_byte(Some(self.own)));
+        into.u8(origin_to_byte(self.recorded));
         into.bytes(&[self.is_removed.into(), 0, 0, 0, 0, 0]);
         let checksum = xxh3_64_with_seed(&into[start..], SEED);
         into.u64(checksum);
@@ -129,9 +129,9 @@ impl Journals {
 mod tests {
     use super::*;
 
-    const FOUNDER: JournalId = JournalId { serial: 7, standing: DeviceOrigin::Founding };
-    const OTHER: JournalId = JournalId { serial: 8, standing: DeviceOrigin::Founding };
-    const REPLACEMENT: JournalId = JournalId { serial: 9, standing: DeviceOrigin::Replacement };
+    const FOUNDER: JournalId = JournalId { serial: 7, origin: DeviceOrigin::Founding };
+    const OTHER: JournalId = JournalId { serial: 8, origin: DeviceOrigin::Founding };
+    const REPLACEMENT: JournalId = JournalId { serial: 9, origin: DeviceOrigin::Replacement };
 
     #[test]
     fn a_founding_journal_is_accepted_only_if_it_or_none_is_recorded() {

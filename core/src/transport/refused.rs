@@ -84,7 +84,7 @@ impl fmt::Display for Refused {
             Refused::Node { expected, found } => {
                 write!(f, "{found} was named where {expected} was expected; check the list of members")
             }
-            Refused::NotAMember(node) => write!(f, "{node} is no member of this cluster"),
+            Refused::NotAMember(node) => write!(f, "{node} is not a member of this cluster"),
             Refused::PeerReformatted { node, recorded, found } => write!(
                 f,
                 "{node} has journal {found}, but {recorded} is recorded for it: it was reformatted and has lost its \

@@ -4,11 +4,11 @@
 //!
 //! ```text
 //!  0 checksum u64 over bytes 8..608, seeded with the cluster | 8 "SFPEERS1" | 16 generation u64
-//! 24 the standing of each node's journal, 64 bytes, 0 if there is no record | 88 the serial of each, 64 x u64
+//! 24 the origin of each node's journal, 64 bytes, 0 if there is no record | 88 the serial of each, 64 x u64
 //! 600 zero u64 | 608 zeros
 //! ```
 
-use super::journals::{JournalId, from_parts, standing_to_byte};
+use super::journals::{JournalId, from_parts, origin_to_byte};
 use crate::buffer::Buffer;
 use crate::codec::{Reader, Write};
 use crate::id::{ClusterId, Incarnation, MAX_NODES, OperationId};
@@ -48,7 +48,7 @@ fn encode(cluster: ClusterId, generation: u64, recorded: &PeerJournals) -> Vec<u
     bytes.u64(0);
     bytes.bytes(MAGIC);
     bytes.u64(generation);
-    recorded.iter().for_each(|id| bytes.u8(standing_to_byte(*id)));
+    recorded.iter().for_each(|id| bytes.u8(origin_to_byte(*id)));
     recorded.iter().for_each(|id| bytes.u64(id.map_or(0, |id| id.serial)));
     bytes.u64(0);
     debug_assert_eq!(bytes.len(), USED);
@@ -69,10 +69,10 @@ fn decode(cluster: ClusterId, bytes: &[u8]) -> RegistryCopy {
             return None;
         }
         let generation = reader.u64().ok()?;
-        let standings = reader.bytes(MAX_NODES).ok()?;
+        let origins = reader.bytes(MAX_NODES).ok()?;
         let mut recorded = Box::new([None; MAX_NODES]);
-        for (id, standing) in recorded.iter_mut().zip(standings) {
-            *id = from_parts(reader.u64().ok()?, *standing).ok()?;
+        for (id, origin) in recorded.iter_mut().zip(origins) {
+            *id = from_parts(reader.u64().ok()?, *origin).ok()?;
         }
         Some(RegistryCopy::Whole { generation, recorded })
     };
@@ -187,8 +187,8 @@ mod tests {
     #[test]
     fn a_copy_is_decoded_unchanged_and_any_damage_is_detected() {
         let mut recorded = [None; MAX_NODES];
-        recorded[0] = Some(JournalId { serial: 7, standing: DeviceOrigin::Founding });
-        recorded[63] = Some(JournalId { serial: u64::MAX, standing: DeviceOrigin::Replacement });
+        recorded[0] = Some(JournalId { serial: 7, origin: DeviceOrigin::Founding });
+        recorded[63] = Some(JournalId { serial: u64::MAX, origin: DeviceOrigin::Replacement });
         let good = encode(CLUSTER, 3, &recorded);
         assert_eq!(good.len() as u64, COPY);
         assert_eq!(

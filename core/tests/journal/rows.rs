@@ -192,7 +192,7 @@ fn unreadable() {
 fn replacement() {
     let mut device = JournalHost::by_hand();
     device.both_copies(&metadata(|bytes| bytes[13] = 2));
-    assert_eq!(recovers(&mut device, Row::Replacement).restored.standing, DeviceOrigin::Replacement);
+    assert_eq!(recovers(&mut device, Row::Replacement).restored.origin, DeviceOrigin::Replacement);
 }
 
 /// A snapshot of two pieces at slot 40 in area A (or B), and metadata that refers to it.

@@ -186,7 +186,7 @@ fn a_full_log_keeps_room_for_promises_and_then_returns_full() {
 fn votes_that_may_use_the_reserve_leave_room_for_promises() {
     let (mut device, mut journal) = opened(Geometry::disk(64 << 10), &Options { segment: 4096, ..DISK });
     let mut slot = 0;
-    while journal.has_room_at_all(200) {
+    while journal.fits_with_reserve(200) {
         vote(&mut journal, slot, 50, &mut device);
         commit(&mut journal, 0, &mut device);
         slot += 1;

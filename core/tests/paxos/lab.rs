@@ -79,7 +79,7 @@ impl Lab {
         self.cluster.crash(id);
         let founding = founding(CLUSTER, GROUP, NodeId(id as u8));
         let identity =
-            Identity { serial: founding.serial ^ 99, standing: DeviceOrigin::Replacement, ..founding };
+            Identity { serial: founding.serial ^ 99, origin: DeviceOrigin::Replacement, ..founding };
         let device = MemoryDevice::formatted(&identity, Geometry::disk(CAPACITY), &OPTIONS);
         self.cluster.nodes[id].device = MemoryDevice { durable: Some(device.bytes.clone()), ..device };
         self.members[id] = Member::default();

@@ -277,15 +277,15 @@ fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
 #[test]
 fn an_accepted_of_an_earlier_ballot_is_ignored() {
     let (mut cluster, leader) = elected(3, |_| {});
-    let standing = cluster.status(leader);
-    let ballot = standing.leads.expect("it leads");
+    let current = cluster.status(leader);
+    let ballot = current.leads.expect("it leads");
     cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
     let request = cluster.nodes[leader].inbox.pop_front().expect("the request");
     cluster.turn(leader, request);
     cluster.turn(leader, Input::EndOfBurst);
     let own = cluster.nodes[leader].inbox.pop_front().expect("its own write");
     cluster.turn(leader, own);
-    let (peer, first) = ((leader as u8 + 1) % 3, standing.decided);
+    let (peer, first) = ((leader as u8 + 1) % 3, current.decided);
     let accepted = |ballot| Message::Accepted(Accepted { ballot, first, count: 1 });
     let earlier = Ballot::new(ballot.round() - 1, ballot.node());
     deliver(&mut cluster, leader, peer, &accepted(earlier));

@@ -30,9 +30,9 @@ pub(crate) struct Node(pub(crate) TestCluster);
 
 impl Node {
     /// Creates a replica that has read its empty journal.
-    fn new(standing: DeviceOrigin) -> Self {
+    fn new(origin: DeviceOrigin) -> Self {
         let mut cluster = TestCluster::new(3, |_| {});
-        let identity = Identity { standing, ..founding(CLUSTER, GROUP, NodeId(0)) };
+        let identity = Identity { origin, ..founding(CLUSTER, GROUP, NodeId(0)) };
         let device = &mut cluster.nodes[0].device;
         *device = MemoryDevice::formatted(&identity, device.geometry, &OPTIONS);
         cluster.settle_node(0);

@@ -18,7 +18,7 @@ pub struct Client<R: Runtime> {
     addresses: Vec<(NodeId, String)>,
     state: ClientState,
     stream: Option<(NodeId, R::Stream)>,
-    came: Vec<u8>,
+    received: Vec<u8>,
 }
 
 impl<R: Runtime> Client<R> {
@@ -29,7 +29,7 @@ impl<R: Runtime> Client<R> {
     pub fn new(runtime: R, addresses: Vec<(NodeId, String)>, patience: Patience) -> Self {
         let nodes = addresses.iter().map(|(node, _)| *node).collect();
         let state = ClientState::new(nodes, patience, &runtime.entropy());
-        Client { runtime, addresses, state, stream: None, came: Vec::new() }
+        Client { runtime, addresses, state, stream: None, received: Vec::new() }
     }
 
     /// Sends a request and returns the state machine's reply. `sent` is called before each attempt, including those to
@@ -88,18 +88,18 @@ impl<R: Runtime> Client<R> {
     async fn attempt(&mut self, node: NodeId, bytes: &mut Vec<u8>) -> Result<(), String> {
         if self.stream.as_ref().is_none_or(|(to, _)| *to != node) {
             self.stream = None;
-            self.came.clear();
+            self.received.clear();
             let address = self.addresses.iter().find(|(known, _)| *known == node);
             let (_, address) = address.expect("the state machine selects from the given nodes");
             let stream = self.runtime.connect(address).await.map_err(|why| why.to_string())?;
             self.stream = Some((node, stream));
         }
-        let Client { stream, came, state, .. } = self;
+        let Client { stream, received, state, .. } = self;
         let Some((_, stream)) = stream else { return Ok(()) };
         stream.write(bytes);
         bytes.clear();
         loop {
-            match state.receive(came) {
+            match state.receive(received) {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
                 Err(_) => return Err("the received bytes are not a valid response".into()),
@@ -107,7 +107,7 @@ impl<R: Runtime> Client<R> {
             let read = poll_fn(|cx| {
                 // Continue to flush the request while waiting for the response.
                 let _ = stream.poll_flush(cx);
-                stream.poll_read(cx, came, READ)
+                stream.poll_read(cx, received, READ)
             });
             match read.await {
                 Ok(0) => return Err("the stream was closed".into()),

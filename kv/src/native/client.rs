@@ -24,18 +24,18 @@ const HINTS: u32 = 2;
 pub struct Patience {
     /// Timeout of one attempt, including the connection setup, after which the client tries another replica.
     pub attempt: Duration,
-    /// The first delay before a retry. Delays double up to `most_wait`.
-    pub least_wait: Duration,
+    /// The first delay before a retry. Delays double up to `max_delay`.
+    pub min_delay: Duration,
     /// The longest delay before a retry.
-    pub most_wait: Duration,
+    pub max_delay: Duration,
 }
 
 impl Default for Patience {
     fn default() -> Self {
         Patience {
             attempt: Duration::from_secs(1),
-            least_wait: Duration::from_millis(20),
-            most_wait: Duration::from_millis(500),
+            min_delay: Duration::from_millis(20),
+            max_delay: Duration::from_millis(500),
         }
     }
 }
@@ -153,7 +153,7 @@ pub struct ClientState {
     patience: Patience,
     backoff: Backoff,
     random: Random,
-    senseless: u64,
+    invalid_frames: u64,
     call: Option<PendingCall>,
 }
 
@@ -170,7 +170,7 @@ impl ClientState {
         let outside = SessionId(1 << 63 | random.next() >> 1);
         // Distinct from the numbers of commands, whose responses may arrive late, and from those of other clients.
         let numbers = 1 << 62 | random.next() >> 2;
-        let backoff = Backoff::new(patience.least_wait, patience.most_wait);
+        let backoff = Backoff::new(patience.min_delay, patience.max_delay);
         ClientState {
             nodes,
             at,
@@ -181,14 +181,14 @@ impl ClientState {
             patience,
             backoff,
             random,
-            senseless: 0,
+            invalid_frames: 0,
             call: None,
         }
     }
 
     /// Starts a request with the deadline `until`. A request in progress is abandoned.
     pub fn begin(&mut self, verb: Verb, payload: &[u8], until: Instant) {
-        self.backoff = Backoff::new(self.patience.least_wait, self.patience.most_wait);
+        self.backoff = Backoff::new(self.patience.min_delay, self.patience.max_delay);
         self.call = Some(PendingCall {
             verb,
             payload: payload.to_vec(),
@@ -213,7 +213,7 @@ impl ClientState {
     /// # Panics
     /// If no request is in progress.
     pub fn name(&self) -> (Verb, SessionId, u64) {
-        let call = self.call.as_ref().expect("a request is under way");
+        let call = self.call.as_ref().expect("a request is in flight");
         match call.name {
             Some((session, number)) => (call.verb, session, number),
             None => (Verb::OpenSession, SessionId::NONE, call.opening),
@@ -290,19 +290,19 @@ impl ClientState {
     /// # Errors
     /// The bytes violate the protocol, so the rest of the stream cannot be decoded either: drop the stream and call
     /// [`unanswered`](Self::unanswered).
-    pub fn receive(&mut self, came: &mut Vec<u8>) -> Result<bool, InvalidFrame> {
-        let result = self.find_answer(came);
-        self.senseless += u64::from(result.is_err());
+    pub fn receive(&mut self, received: &mut Vec<u8>) -> Result<bool, InvalidFrame> {
+        let result = self.find_answer(received);
+        self.invalid_frames += u64::from(result.is_err());
         result
     }
 
     /// Returns the number of times that a replica violated the protocol.
     pub fn invalid_frames(&self) -> u64 {
-        self.senseless
+        self.invalid_frames
     }
 
-    fn find_answer(&mut self, came: &mut Vec<u8>) -> Result<bool, InvalidFrame> {
-        while let Some(answer) = take_answer(came)? {
+    fn find_answer(&mut self, received: &mut Vec<u8>) -> Result<bool, InvalidFrame> {
+        while let Some(answer) = take_answer(received)? {
             let response = Response::decode(&answer).map_err(|_| InvalidFrame)?;
             if self.is_answer(&response) {
                 self.answered(&response);

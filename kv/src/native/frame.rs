@@ -48,37 +48,40 @@ pub fn put_answer(out: &mut Vec<u8>, bytes: &[u8]) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidFrame;
 
-/// Returns the contents of the first frame in `came`, if it is complete.
-fn whole(came: &[u8], longest: usize) -> Result<Option<&[u8]>, InvalidFrame> {
-    let Ok(length) = Reader::new(came).u32() else { return Ok(None) };
+/// Returns the contents of the first frame in `received`, if it is complete.
+fn whole(received: &[u8], longest: usize) -> Result<Option<&[u8]>, InvalidFrame> {
+    let Ok(length) = Reader::new(received).u32() else { return Ok(None) };
     let length = length as usize;
     if length > longest {
         return Err(InvalidFrame);
     }
-    Ok(came[LENGTH..].get(..length))
+    Ok(received[LENGTH..].get(..length))
 }
 
-/// Finds the first complete request in `came`, and returns it with the length of its frame. The request is copied into
+/// Finds the first complete request in `received`, and returns it with the length of its frame. The request is copied into
 /// a buffer of `pool`.
 ///
 /// # Errors
 /// The bytes are not a valid frame, so the rest of the stream cannot be decoded either.
-pub fn find_request(came: &[u8], pool: &mut Pool) -> Result<Option<(FramedRequest, usize)>, InvalidFrame> {
-    let Some(frame) = whole(came, LONGEST_REQUEST)? else { return Ok(None) };
+pub fn find_request(
+    received: &[u8],
+    pool: &mut Pool,
+) -> Result<Option<(FramedRequest, usize)>, InvalidFrame> {
+    let Some(frame) = whole(received, LONGEST_REQUEST)? else { return Ok(None) };
     let mut fields = Reader::new(frame);
     let (Ok(session), Ok(sequence)) = (fields.u64(), fields.u64()) else { return Err(InvalidFrame) };
     let bytes = pool.copy_from(&frame[fields.position()..]);
     Ok(Some((FramedRequest { session: SessionId(session), sequence, bytes }, LENGTH + frame.len())))
 }
 
-/// Removes the first complete response from `came` and returns it.
+/// Removes the first complete response from `received` and returns it.
 ///
 /// # Errors
 /// The bytes are not a valid frame, so the rest of the stream cannot be decoded either.
-pub fn take_answer(came: &mut Vec<u8>) -> Result<Option<Buffer>, InvalidFrame> {
-    let Some(frame) = whole(came, LONGEST_ANSWER)? else { return Ok(None) };
+pub fn take_answer(received: &mut Vec<u8>) -> Result<Option<Buffer>, InvalidFrame> {
+    let Some(frame) = whole(received, LONGEST_ANSWER)? else { return Ok(None) };
     let (answer, end) = (Buffer::copy_from(frame), LENGTH + frame.len());
-    came.drain(..end);
+    received.drain(..end);
     Ok(Some(answer))
 }
 
@@ -93,18 +96,18 @@ mod tests {
         let mut bytes = Vec::new();
         put_request(&mut bytes, SessionId(3), 9, b"first");
         put_request(&mut bytes, SessionId(4), 1, b"");
-        let (mut came, mut requests, mut pool) = (Vec::new(), Vec::new(), Pool::new(1));
+        let (mut received, mut requests, mut pool) = (Vec::new(), Vec::new(), Pool::new(1));
         for byte in bytes {
-            came.push(byte);
-            if let Some((request, length)) = find_request(&came, &mut pool).expect("it makes sense") {
-                came.drain(..length);
+            received.push(byte);
+            if let Some((request, length)) = find_request(&received, &mut pool).expect("it makes sense") {
+                received.drain(..length);
                 requests.push(request);
             }
         }
         let (bytes, empty) = (Buffer::copy_from(b"first"), Buffer::new());
         let first = FramedRequest { session: SessionId(3), sequence: 9, bytes };
         assert_eq!(requests, [first, FramedRequest { session: SessionId(4), sequence: 1, bytes: empty }]);
-        assert!(came.is_empty());
+        assert!(received.is_empty());
     }
 
     #[test]

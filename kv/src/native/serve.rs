@@ -15,7 +15,7 @@ use seedfast_core::runtime::{Runtime, Stream};
 /// The maximum number of bytes per read.
 const READ: usize = 16 << 10;
 /// The capacity, in bytes, that an empty buffer may keep.
-const LARGEST_KEPT: usize = 16 << 10;
+const MAX_IDLE_CAPACITY: usize = 16 << 10;
 /// The maximum number of spare buffers of a connection. Buffers of responses are reused for requests.
 const SPARE: usize = 256;
 
@@ -58,7 +58,7 @@ pub async fn serve<R: Runtime>(
         }
         came.drain(..taken);
         if came.is_empty() {
-            came.shrink_to(LARGEST_KEPT);
+            came.shrink_to(MAX_IDLE_CAPACITY);
         }
         if stopping && owed == 0 {
             let _ = poll_fn(|cx| stream.poll_flush(cx)).await;
@@ -111,7 +111,7 @@ pub async fn serve<R: Runtime>(
                     pool.recycle(answer);
                 }
                 stream.write(&mut out);
-                out.shrink_to(LARGEST_KEPT);
+                out.shrink_to(MAX_IDLE_CAPACITY);
             }
             Either::Second(Ok(end)) => ended |= end,
             Either::Second(Err(_)) => return,

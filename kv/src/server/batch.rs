@@ -28,8 +28,8 @@ pub(super) struct Batch {
     submitted: usize,
     in_log: bool,
     /// The number of queries outside the log in progress, of this and of earlier batches.
-    questions_under_way: usize,
-    logged_under_way: usize,
+    queries_in_flight: usize,
+    logged_in_flight: usize,
     /// Bytes of the writes submitted since the log last had no command of this connection in progress.
     written: usize,
 }
@@ -81,7 +81,7 @@ impl Batch {
 
     /// Decides the route of the batch, which is complete.
     pub(super) fn close(&mut self) {
-        self.in_log = self.logged_under_way > 0 || self.commands.iter().any(|command| command.asked.write);
+        self.in_log = self.logged_in_flight > 0 || self.commands.iter().any(|command| command.asked.write);
     }
 
     /// Submits as many commands as the connection has space for. Returns whether there was any.
@@ -91,7 +91,7 @@ impl Batch {
         replies: &mut Replies,
         service: &RespService,
     ) -> bool {
-        if self.is_empty() || self.in_log && self.questions_under_way > 0 {
+        if self.is_empty() || self.in_log && self.queries_in_flight > 0 {
             return false;
         }
         let before = self.submitted;
@@ -130,10 +130,10 @@ impl Batch {
         let handed = self.submitted - before;
         service.add(Counter::Writes, writes);
         if self.in_log {
-            self.logged_under_way += handed;
+            self.logged_in_flight += handed;
             service.add(Counter::ReadsInLog, questions);
         } else {
-            self.questions_under_way += handed;
+            self.queries_in_flight += handed;
             service.add(Counter::Reads, questions);
         }
         if self.is_empty() {
@@ -148,9 +148,9 @@ impl Batch {
     /// Records that a submitted command has its response.
     #[inline]
     pub(super) fn answered(&mut self, in_log: bool) {
-        let under_way = if in_log { &mut self.logged_under_way } else { &mut self.questions_under_way };
-        *under_way -= 1;
-        if self.logged_under_way == 0 {
+        let in_flight = if in_log { &mut self.logged_in_flight } else { &mut self.queries_in_flight };
+        *in_flight -= 1;
+        if self.logged_in_flight == 0 {
             self.written = 0;
         }
     }

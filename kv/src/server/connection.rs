@@ -29,7 +29,7 @@ pub async fn serve<S: Stream>(service: RespService, stream: S, connection: Conne
         starved: true,
         requests: 0,
         finished: false,
-        is_stranger: true,
+        is_unauthenticated: true,
     };
     poll_fn(|cx| task.poll(cx)).await;
 }
@@ -50,7 +50,7 @@ struct ConnectionTask<S> {
     /// Whether the client has closed its half.
     finished: bool,
     /// Whether the client was never admitted. After a `RESET` it may still be owed large replies.
-    is_stranger: bool,
+    is_unauthenticated: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ enum ConnectionPhase {
     /// All replies were sent and this half is closed. Further bytes of the client are read and discarded, because
     /// closing a socket with unread bytes resets the connection, and the client could lose the last replies.
     Lingering {
-        thrown_away: usize,
+        discarded: usize,
     },
 }
 
@@ -74,9 +74,9 @@ const ROUNDS: usize = 4;
 /// The maximum number of bytes that are read and discarded after this end has closed.
 const LINGER: usize = 1 << 20;
 /// The maximum number of bytes of requests and replies that are held for a client without a password.
-const STRANGER: usize = 16 << 10;
+const UNAUTHENTICATED_LIMIT: usize = 16 << 10;
 /// The capacity, in bytes, above which an empty buffer is released.
-const LARGEST_KEPT: usize = 16 << 10;
+const MAX_IDLE_CAPACITY: usize = 16 << 10;
 
 impl<S: Stream> ConnectionTask<S> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -158,8 +158,10 @@ impl<S: Stream> ConnectionTask<S> {
         progress |= self.take_requests();
         progress |= self.send(cx)?;
         // A few strangers could otherwise use up the memory for clients, and evict those that have a password.
-        self.is_stranger &= !self.handler.client.is_admitted.get();
-        if self.is_stranger && self.input.len() + self.parser.held() + self.stream.backlog() > STRANGER {
+        self.is_unauthenticated &= !self.handler.client.is_admitted.get();
+        if self.is_unauthenticated
+            && self.input.len() + self.parser.held() + self.stream.backlog() > UNAUTHENTICATED_LIMIT
+        {
             self.stream.abort();
             return Err(Over);
         }
@@ -258,7 +260,7 @@ impl<S: Stream> ConnectionTask<S> {
         }
         if start == self.input.len() {
             self.input.clear();
-            self.input.shrink_to(LARGEST_KEPT);
+            self.input.shrink_to(MAX_IDLE_CAPACITY);
         } else {
             self.input.drain(..start);
         }
@@ -272,7 +274,7 @@ impl<S: Stream> ConnectionTask<S> {
             service.add(Counter::BytesOut, out.len());
             self.stream.write(out);
             out.clear();
-            out.shrink_to(LARGEST_KEPT);
+            out.shrink_to(MAX_IDLE_CAPACITY);
         }
         let flushed = match self.stream.poll_flush(cx) {
             Poll::Ready(Err(_)) => return Err(Over),
@@ -285,7 +287,7 @@ impl<S: Stream> ConnectionTask<S> {
             if self.finished {
                 return Err(Over);
             }
-            self.phase = ConnectionPhase::Lingering { thrown_away: 0 };
+            self.phase = ConnectionPhase::Lingering { discarded: 0 };
             return Ok(true);
         }
         // If writing was blocked, waiting replies and requests can now continue.
@@ -307,10 +309,10 @@ impl<S: Stream> ConnectionTask<S> {
             Poll::Ready(Ok(count)) => count,
         };
         match &mut self.phase {
-            ConnectionPhase::Lingering { thrown_away } => {
-                *thrown_away += count;
+            ConnectionPhase::Lingering { discarded } => {
+                *discarded += count;
                 self.input.clear();
-                if count == 0 || *thrown_away > LINGER {
+                if count == 0 || *discarded > LINGER {
                     return Err(Over);
                 }
             }

@@ -17,7 +17,7 @@ use core::fmt;
 use seedfast_core::Duration;
 
 /// The capacity, in bytes, above which scratch memory is released.
-const LARGEST_KEPT: usize = 16 << 10;
+const MAX_IDLE_CAPACITY: usize = 16 << 10;
 /// The reply to a command of the store if the replicas run another state machine.
 const NO_STORE: &str = "ERR this server has no key-value store: send commands with the native protocol";
 
@@ -121,7 +121,7 @@ impl RequestHandler {
     #[inline]
     fn release_scratch(&mut self) {
         self.scratch.clear();
-        self.scratch.shrink_to(LARGEST_KEPT);
+        self.scratch.shrink_to(MAX_IDLE_CAPACITY);
     }
 
     /// Whether one group serves all keys of a request, and of the transaction that it belongs to.
@@ -263,10 +263,10 @@ impl RequestHandler {
             self.transaction.forget();
         }
         let (service, client) = (self.service.clone(), self.client.clone());
-        let mut next = AfterCommand::GoOn;
+        let mut next = AfterCommand::Continue;
         self.reply_with(|out| next = local::answer(spec.verb, args, &service, &client, out));
         match next {
-            AfterCommand::GoOn => After::KeepOpen,
+            AfterCommand::Continue => After::KeepOpen,
             AfterCommand::Close => After::Close,
             AfterCommand::Wait(operated) => {
                 self.replies.later(self.client.version.get(), operated);
@@ -282,7 +282,7 @@ impl RequestHandler {
             return After::Close;
         }
         self.transaction.refuse();
-        if CHANGES_WHAT_FOLLOWS.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes())) {
+        if MODAL_COMMANDS.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes())) {
             self.reply(|out| out.error(format_args!("{}; the connection ends here", Unknown(args))));
             return After::Close;
         }
@@ -333,7 +333,7 @@ impl Drop for RequestHandler {
 
 /// Unsupported commands that would change the meaning of the following ones, or how the client assigns their replies.
 /// The client may have pipelined further commands, none of which must be executed, so the connection is closed.
-const CHANGES_WHAT_FOLLOWS: [&str; 7] =
+const MODAL_COMMANDS: [&str; 7] =
     ["subscribe", "psubscribe", "ssubscribe", "monitor", "swapdb", "sync", "psync"];
 
 struct WrongWords(&'static str);

@@ -96,7 +96,7 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
         "HTTP/1.1" if hosts == 1 => {}
         "HTTP/1.0" if hosts <= 1 => {}
         "HTTP/1.0" | "HTTP/1.1" => return malformed(),
-        _ => return HttpResponse::plain("505 HTTP Version Not Supported", "only HTTP/1.1 is spoken here"),
+        _ => return HttpResponse::plain("505 HTTP Version Not Supported", "only HTTP/1.1 is supported"),
     }
     if !["GET", "HEAD"].contains(&method) {
         return HttpResponse::plain("405 Method Not Allowed", "only GET and HEAD are answered here");

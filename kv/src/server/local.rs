@@ -16,7 +16,7 @@ use seedfast_core::runtime::Ends;
 /// The state of the connection after a command.
 pub(super) enum AfterCommand {
     /// The reply was written, and the connection stays open.
-    GoOn,
+    Continue,
     /// The reply was written, and the connection closes after it.
     Close,
     /// The reply will be available once this future completes.
@@ -38,7 +38,7 @@ pub(super) fn answer(
 ) -> AfterCommand {
     if verb == CommandName::Hello {
         hello(args, service, client, out);
-        return AfterCommand::GoOn;
+        return AfterCommand::Continue;
     }
     if verb == CommandName::Reset {
         client.version.set(RespVersion::Resp2);
@@ -90,7 +90,7 @@ pub(super) fn answer(
         CommandName::Seedfast => return seedfast(args, service, out),
         other => panic!("{other:?} is for the replicas"),
     }
-    AfterCommand::GoOn
+    AfterCommand::Continue
 }
 
 /// `HELLO [version [AUTH user password] [SETNAME name]]`
@@ -236,7 +236,7 @@ fn client(
     } else {
         subcommand(("CLIENT", &CLIENT_HELP), args, out);
     }
-    AfterCommand::GoOn
+    AfterCommand::Continue
 }
 
 /// Returns whether these are the arguments of `CLIENT LIST ID <number> ...`.
@@ -375,7 +375,7 @@ fn seedfast(args: Args<'_>, service: &RespService, out: &mut ReplyWriter<'_>) ->
         Some(operated) => AfterCommand::Wait(operated),
         None => {
             subcommand(("SEEDFAST", &service.operations()), args, out);
-            AfterCommand::GoOn
+            AfterCommand::Continue
         }
     }
 }

@@ -62,7 +62,7 @@ impl ChunkedMachine for Store {
     }
 
     fn configure(&mut self, settings: &[u8]) {
-        self.limits = Limits::decode(settings).map_or(self.limits, Limits::under_the_ceiling);
+        self.limits = Limits::decode(settings).map_or(self.limits, Limits::clamped);
     }
 
     fn version_of(&self, command: &[u8]) -> u8 {

@@ -226,13 +226,13 @@ pub(crate) fn service(limits: Limits) -> RespService {
 }
 
 impl Bench {
-    pub(crate) fn new(limits: Limits, under_way: usize) -> Self {
-        Self::with(service(limits), Rc::default(), under_way)
+    pub(crate) fn new(limits: Limits, in_flight: usize) -> Self {
+        Self::with(service(limits), Rc::default(), in_flight)
     }
 
     /// Creates a connection to a service and a store that other connections may share.
-    pub(crate) fn with(service: RespService, store: Rc<RefCell<Store>>, under_way: usize) -> Self {
-        let limits = clients::Limits { under_way, ..clients::Limits::SHIPPED };
+    pub(crate) fn with(service: RespService, store: Rc<RefCell<Store>>, in_flight: usize) -> Self {
+        let limits = clients::Limits { in_flight, ..clients::Limits::SHIPPED };
         Self::within(service, store, limits)
     }
 

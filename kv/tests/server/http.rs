@@ -74,7 +74,7 @@ fn other_requests_are_refused() {
     ] {
         check(&service, request, "400 Bad Request", bad);
     }
-    let version = "only HTTP/1.1 is spoken here\n";
+    let version = "only HTTP/1.1 is supported\n";
     check(&service, "GET /live HTTP/2.0\r\nHost: a\r\n\r\n", "505 HTTP Version Not Supported", version);
     let long = format!("GET /live HTTP/1.1\r\nHost: {}", "a".repeat(9000));
     let why = "the request is longer than 8 KiB\n";

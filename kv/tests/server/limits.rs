@@ -116,7 +116,7 @@ fn a_client_that_exceeds_the_shared_memory_limit_is_disconnected() {
         assert_eq!(bench.service.count(Counter::Evicted), u64::from(!fits));
         assert_eq!(bench.service.connected(), usize::from(fits));
         assert_eq!(bench.clients.held() > 0, fits);
-        assert_eq!(bench.clients.under_way(), 0);
+        assert_eq!(bench.clients.in_flight(), 0);
     }
 }
 

@@ -106,7 +106,7 @@ proptest! {
         picks in proptest::collection::vec(0..COMMANDS.len(), 1..40),
         cuts in proptest::collection::vec(1..200usize, 1..6),
         choices in proptest::collection::vec(any::<u8>(), 1..40),
-        under_way in 1..10usize,
+        in_flight in 1..10usize,
         window in 1..60usize,
         lazy in any::<bool>(),
     ) {
@@ -114,7 +114,7 @@ proptest! {
         let expected = one_by_one(&commands);
         // `waiting` and `output` are so small that the server often has to stop reading.
         let limits = Limits { waiting: 8, output: 40, ..Limits::DEFAULT };
-        let mut bench = Bench::new(limits, under_way);
+        let mut bench = Bench::new(limits, in_flight);
         bench.wire.0.borrow_mut().window = 0;
         bench.wire.0.borrow_mut().lazy = lazy;
         let mut choices = Choices(choices.into());

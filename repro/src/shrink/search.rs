@@ -155,8 +155,9 @@ impl<'a> Search<'a> {
                     other
                 })
             });
-        let standing = standing(case, seen);
-        let hit = lab.first(&mut cases, &mut |looked_at| tick(SearchProgress { looked_at, ..standing }))?;
+        let search_progress = search_progress(case, seen);
+        let hit =
+            lab.first(&mut cases, &mut |looked_at| tick(SearchProgress { looked_at, ..search_progress }))?;
         drop(cases);
         let Some(hit) = hit else { return Ok(None) };
         self.take(hit.case, hit.seen);
@@ -189,7 +190,7 @@ fn grace(case: &Trial, seen: &TrialResult) -> Nanos {
     if seen.at >= end { end } else { end.max((seen.at + seen.at / 2 + GRACE).div_ceil(TENTH) * TENTH) }
 }
 
-fn standing(case: &Trial, seen: &TrialResult) -> SearchProgress {
+fn search_progress(case: &Trial, seen: &TrialResult) -> SearchProgress {
     let schedule = &case.plan.schedule;
     SearchProgress { looked_at: 0, faults: schedule.faults.len(), nodes: schedule.nodes, at: seen.at }
 }

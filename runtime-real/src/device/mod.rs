@@ -155,7 +155,7 @@ fn open_alone(name: &str, direct: bool) -> Result<(File, u64, bool), Error> {
 
 /// Opens an existing file for direct writes of whole pages, which bypass the page cache. Returns `None` if its file
 /// system does not support that, or if it cannot be opened at all.
-pub fn past_the_cache(path: &Path) -> Option<File> {
+pub fn open_uncached(path: &Path) -> Option<File> {
     OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(path).ok()
 }
 

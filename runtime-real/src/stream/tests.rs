@@ -105,7 +105,7 @@ fn received_bytes_are_counted_until_they_are_read_and_their_memory_is_released()
             assert_eq!(read(&mut stream, &mut bytes, MOST_RECEIVED / 2).await, Ok(MOST_RECEIVED / 2));
         }
         assert_eq!(stream.unread(), 0);
-        assert!(stream.socket.receiving.borrow().bytes.capacity() <= LARGEST_KEPT);
+        assert!(stream.socket.receiving.borrow().bytes.capacity() <= MAX_IDLE_CAPACITY);
     });
 }
 

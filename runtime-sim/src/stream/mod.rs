@@ -40,7 +40,7 @@ pub struct SimListener {
 pub(crate) fn parse(address: &str) -> Result<(NodeId, u16), Error> {
     let parts = address.strip_prefix('n').and_then(|rest| rest.split_once(':'));
     let parsed = parts.and_then(|(node, port)| Some((NodeId(node.parse().ok()?), port.parse().ok()?)));
-    parsed.ok_or_else(|| Error::Invalid(format!("`{address}` is no address: write `n3:7000` for node 3")))
+    parsed.ok_or_else(|| Error::Invalid(format!("`{address}` is not an address: write `n3:7000` for node 3")))
 }
 
 impl SimStream {

@@ -134,7 +134,7 @@ impl Pipe {
         if chunk.has(flag::OPEN | flag::PROBE) {
             self.acknowledge_at = Some(now);
         }
-        news | self.take_in(chunk, now)
+        news | self.ingest(chunk, now)
     }
 
     /// Applies the chunk's acknowledgement and credit to this end's half.
@@ -148,7 +148,7 @@ impl Pipe {
             self.acknowledged += bytes as u64;
             self.end_acknowledged |= chunk.received > end;
             self.duplicates = 0;
-            self.resend_at = self.waits_for_an_answer().then_some(now + FIRST_RESEND);
+            self.resend_at = self.awaits_ack().then_some(now + FIRST_RESEND);
             news = true;
         } else if chunk.received == self.acknowledged && chunk.payload.is_empty() && self.sent > 0 {
             self.duplicates += 1;
@@ -170,7 +170,7 @@ impl Pipe {
     }
 
     /// Takes the chunk's bytes, and buffers them if they are after a gap.
-    fn take_in(&mut self, chunk: &StreamChunk<'_>, now: Instant) -> bool {
+    fn ingest(&mut self, chunk: &StreamChunk<'_>, now: Instant) -> bool {
         let end = chunk.at + chunk.payload.len() as u64;
         let is_end = chunk.has(flag::END);
         if chunk.payload.is_empty() && !is_end {
@@ -218,7 +218,7 @@ impl Pipe {
         whole
     }
 
-    fn waits_for_an_answer(&self) -> bool {
+    fn awaits_ack(&self) -> bool {
         let end_in_transit = self.end_sent && !self.end_acknowledged;
         self.opening || !self.confirmed || end_in_transit || !self.outgoing.is_empty()
     }
@@ -337,7 +337,7 @@ impl Pipe {
         let (stream, port, received, limit) = (self.stream, self.port, self.received(), self.advertised);
         let payload = &self.outgoing.make_contiguous()[sent..sent + count];
         StreamChunk { flags, port, stream, at, received, limit, payload }.encode(out);
-        if self.resend_at.is_none() && self.waits_for_an_answer() {
+        if self.resend_at.is_none() && self.awaits_ack() {
             self.resend_at = Some(now + self.patience());
         }
         true

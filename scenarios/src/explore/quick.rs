@@ -26,7 +26,7 @@ pub(super) fn identity(seed: u64) -> Identity {
         group: GroupId(7),
         node: NodeId(1),
         serial: seedfast_core::random::mix(seed ^ 0x5e41_a100_0000_0000) | 1,
-        standing: DeviceOrigin::Founding,
+        origin: DeviceOrigin::Founding,
     }
 }
 

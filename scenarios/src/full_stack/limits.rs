@@ -88,10 +88,10 @@ impl ServerLimits {
             (frame, outgoing * frame as usize, incoming * frame as usize);
         if choose(4) == 0 {
             peers.hello = Duration::from_secs(2);
-            (peers.least_wait, peers.most_wait) = (Duration::from_millis(5), Duration::from_millis(500));
+            (peers.min_delay, peers.max_delay) = (Duration::from_millis(5), Duration::from_millis(500));
         }
         if choose(4) == 0 {
-            (clients.under_way, clients.responses) = (3, 8 << 10);
+            (clients.in_flight, clients.responses) = (3, 8 << 10);
         }
         if choose(4) == 0 {
             clients.requests = 1 + choose(4 << 10);

@@ -3,7 +3,7 @@
 //! refusal.
 
 use super::server::resp_address;
-use seedfast_core::runtime::clients::LONGEST_WAIT;
+use seedfast_core::runtime::clients::MAX_WAIT;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Runtime, Stream, read};
 use seedfast_core::{Duration, Instant, NodeId};
@@ -29,7 +29,7 @@ pub async fn run<R: Runtime>(runtime: R, number: u64, node: NodeId, until: Insta
         let pause = Duration::from_micros(runtime.choose(50_000) as u64);
         runtime.sleep(runtime.now().monotonic + pause).await;
         let sent = runtime.now().monotonic;
-        let late = sent + LONGEST_WAIT + SLACK;
+        let late = sent + MAX_WAIT + SLACK;
         if late >= until {
             break;
         }

@@ -83,8 +83,8 @@ pub async fn work<R: Runtime>(
     // The default timeouts, or shorter ones, so that more requests time out in a run.
     let hasty = Patience {
         attempt: Duration::from_millis(workload.attempt_millis),
-        least_wait: Duration::from_millis(1),
-        most_wait: Duration::from_millis(100),
+        min_delay: Duration::from_millis(1),
+        max_delay: Duration::from_millis(100),
     };
     let patience = if random.below(2) == 0 { Patience::default() } else { hasty };
     let mut caller = Client::new(runtime.clone(), addresses.clone(), patience);

@@ -302,7 +302,7 @@ impl Scene for StoryScene {
     fn replacement_devices(&mut self, node: NodeId, _: &[Geometry]) -> Formatted {
         self.judge.struck(node);
         let founding = founding(CLUSTER, GROUP, node);
-        let identity = Identity { serial: !founding.serial, standing: DeviceOrigin::Replacement, ..founding };
+        let identity = Identity { serial: !founding.serial, origin: DeviceOrigin::Replacement, ..founding };
         self.device(&identity)
     }
 

@@ -21,8 +21,8 @@ const LIMITS: Limits = Limits {
     outgoing: 64 << 10,
     incoming: 32 << 10,
     hello: Duration::from_millis(300),
-    least_wait: Duration::from_millis(5),
-    most_wait: Duration::from_millis(300),
+    min_delay: Duration::from_millis(5),
+    max_delay: Duration::from_millis(300),
 };
 /// The maximum amount in flight to a node that reads nothing: the sender's queue and the additional part that short
 /// frames may use, the receiver's queue with one read of 64 KiB beyond its limit, and the window of the stream.
@@ -178,11 +178,11 @@ impl<R: Runtime> TransportNode<R> {
             false => cluster,
         };
         let members = (0..self.setup.nodes).map(|node| (NodeId(node), address(node))).collect();
-        let mut journal = JournalId { serial: 1000 + u64::from(self.me.0), standing: DeviceOrigin::Founding };
+        let mut journal = JournalId { serial: 1000 + u64::from(self.me.0), origin: DeviceOrigin::Founding };
         if self.is_formatted_again() && now >= REFORMATTED {
             journal.serial += 1000;
             if self.is(replaced) {
-                journal.standing = DeviceOrigin::Replacement;
+                journal.origin = DeviceOrigin::Replacement;
             } else {
                 self.ledger.borrow_mut().reformatted(self.me);
             }

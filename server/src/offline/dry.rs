@@ -105,9 +105,9 @@ pub(crate) enum DryRunOutcome {
     Failed,
 }
 
-/// Recovers the journal of `expected` from the medium of `hands`, and passes every record to `each`.
+/// Recovers the journal of `expected` from the medium of `driver`, and passes every record to `each`.
 pub(crate) fn recover<M: WritableSource>(
-    hands: &mut SyncDriver<M>,
+    driver: &mut SyncDriver<M>,
     expected: ExpectedOwner,
     each: &mut dyn FnMut(Record<'_>),
 ) -> (Rows, DryRunOutcome) {
@@ -115,12 +115,12 @@ pub(crate) fn recover<M: WritableSource>(
         expected,
         incarnation: Incarnation(1),
         device: DeviceId(0),
-        geometry: geometry(&hands.medium),
+        geometry: geometry(&driver.medium),
         queue_depth: 64,
     };
-    let mut recovery = Recovery::begin(setting, &mut hands.out);
-    while let Some((op, result)) = hands.next() {
-        let step = recovery.step(op, &result, each, &mut hands.out);
+    let mut recovery = Recovery::begin(setting, &mut driver.out);
+    while let Some((op, result)) = driver.next() {
+        let step = recovery.step(op, &result, each, &mut driver.out);
         let rows = recovery.rows();
         match step {
             RecoveryStatus::Ignored | RecoveryStatus::More => {}
@@ -137,12 +137,12 @@ pub(crate) fn recover<M: WritableSource>(
 
 /// Reads one piece of the current snapshot. The first piece has the number 1.
 pub(crate) fn piece<M: WritableSource>(
-    hands: &mut SyncDriver<M>,
+    driver: &mut SyncDriver<M>,
     journal: &mut Journal,
     number: u32,
 ) -> Option<seedfast_core::Buffer> {
-    journal.read_piece(number, &mut hands.out).ok()?;
-    let happened = hands.settle(journal).ok()?;
+    journal.read_piece(number, &mut driver.out).ok()?;
+    let happened = driver.settle(journal).ok()?;
     happened.into_iter().find_map(|happened| match happened {
         JournalEvent::Piece { payload, .. } => Some(payload),
         _ => None,

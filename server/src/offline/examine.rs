@@ -4,7 +4,7 @@ use super::dry::{self, DryRunOutcome, SyncDriver, range};
 use super::figures::{LogStatistics, listed};
 use super::medium::{JournalSource, Shielded, read_around};
 use super::report::{self, ByteRange, RecordReport, Report};
-use crate::identity::standing_name;
+use crate::identity::origin_name;
 use seedfast_core::journal::layout::{COPY_MAX, COPY_MIN};
 use seedfast_core::journal::mark::{MARK, Mark, MarkCopy};
 use seedfast_core::journal::metadata::MetadataCopy;
@@ -44,15 +44,15 @@ pub(crate) fn examine(
     let found = survey::metadata(&front, &bad, &geometry);
     let mut report =
         Report { report: 1, path: path.to_owned(), length: source.length(), ..Report::default() };
-    let mut hands = SyncDriver::new(Shielded::new(source));
+    let mut driver = SyncDriver::new(Shielded::new(source));
     let any_owner =
         ExpectedOwner { cluster: Default::default(), group: Default::default(), node: Default::default() };
-    let (mut rows, mut outcome) = dry::recover(&mut hands, expected.unwrap_or(any_owner), &mut |_| ());
+    let (mut rows, mut outcome) = dry::recover(&mut driver, expected.unwrap_or(any_owner), &mut |_| ());
     // Without an expected identity, recovery runs again with the identity in the journal.
     if let (None, &DryRunOutcome::Refused(Refusal::Foreign { cluster, group, node })) = (expected, &outcome) {
-        (rows, outcome) = dry::recover(&mut hands, ExpectedOwner { cluster, group, node }, &mut |_| ());
+        (rows, outcome) = dry::recover(&mut driver, ExpectedOwner { cluster, group, node }, &mut |_| ());
     }
-    report.recovery.repairs = hands.medium.writes().map(ByteRange::from).collect();
+    report.recovery.repairs = driver.medium.writes().map(ByteRange::from).collect();
     report.recovery.rows = rows.iter().map(described).collect();
     report.recovery.recovers = matches!(outcome, DryRunOutcome::Recovered(..));
     report.recovery.unreadable = bad.iter().copied().map(ByteRange::from).collect();
@@ -150,7 +150,7 @@ fn look(
         group: metadata.identity.group.0,
         node: metadata.identity.node.0,
         serial: format!("{:016x}", metadata.identity.serial),
-        standing: standing_name(metadata.identity.standing),
+        standing: origin_name(metadata.identity.origin),
         format: frame::VERSION,
         layout: report::LayoutReport {
             capacity: metadata.capacity,
@@ -247,7 +247,7 @@ fn judge(rows: &Rows, outcome: &DryRunOutcome, metadata: Option<&Metadata>, repo
             {
                 report.problems.push(format!("the snapshot below slot {} is damaged", snapshot.slot));
             }
-            if restored.standing == DeviceOrigin::Replacement {
+            if restored.origin == DeviceOrigin::Replacement {
                 report.notes.push(
                     "the device took the place of a lost one: its replica learns, and never votes".to_owned(),
                 );

@@ -42,31 +42,31 @@ pub(crate) fn condense(
         return Ok(());
     }
     // The first backup may be of a replacement, which never votes. The replica started here has the whole history.
-    let source = &DirectoryIdentity { standing: DeviceOrigin::Founding, ..source.clone() };
+    let source = &DirectoryIdentity { origin: DeviceOrigin::Founding, ..source.clone() };
     let path = directory.join(TEMPORARY);
     let made = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
     let file =
         made.map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", path.display())))?;
-    let mut hands = SyncDriver::new(Fresh(file, dry::range(0, source.size)));
+    let mut driver = SyncDriver::new(Fresh(file, dry::range(0, source.size)));
     let former = "a journal of the former size";
-    format::empty(source, group, &dry::geometry(&hands.medium), 0)
+    format::empty(source, group, &dry::geometry(&driver.medium), 0)
         .map_err(|why| ExitError::wrong(format!("{former} cannot be created: {why}")))?
         .into_iter()
-        .try_for_each(|(at, bytes)| hands.medium.write(at, &Buffer::from(bytes)))
+        .try_for_each(|(at, bytes)| driver.medium.write(at, &Buffer::from(bytes)))
         .map_err(|why| ExitError::usage(format!("{} cannot be written: {why:?}", path.display())))?;
-    let metadata = restore::fill(&mut hands, former, source, group, history)?;
+    let metadata = restore::fill(&mut driver, former, source, group, history)?;
     let replayed = quietly(|| {
-        let (mut replica, standing) = OfflineReplica::begin(hands.medium, &metadata, machine)?;
-        if standing.applied.0 != history.end {
-            return Err(format!("it has applied the slots below {}", standing.applied.0));
+        let (mut replica, current) = OfflineReplica::begin(driver.medium, &metadata, machine)?;
+        if current.applied.0 != history.end {
+            return Err(format!("it has applied the slots below {}", current.applied.0));
         }
         let bytes = replica.store(Store::bytes) as u64;
         let snapshot =
             ControlCommand { connection: ConnectionId(0), bytes: control::Control::Snapshot.encode() };
-        let standing = replica.process(Input::Control(snapshot))?;
-        if standing.snapshot.0 != history.end {
-            return Err(format!("its snapshot is of slots below {}", standing.snapshot.0));
+        let current = replica.process(Input::Control(snapshot))?;
+        if current.snapshot.0 != history.end {
+            return Err(format!("its snapshot is of slots below {}", current.snapshot.0));
         }
         Ok((replica.end(), bytes))
     });
@@ -84,12 +84,12 @@ pub(crate) fn condense(
             size::print(size)
         )));
     }
-    let mut hands = SyncDriver::new(medium);
+    let mut driver = SyncDriver::new(medium);
     let expected = ExpectedOwner { cluster: source.cluster, group, node: source.node };
     if let (_, DryRunOutcome::Recovered(mut journal, restored)) =
-        dry::recover(&mut hands, expected, &mut |_| ())
+        dry::recover(&mut driver, expected, &mut |_| ())
         && let SnapshotFound::Whole(snapshot) = restored.snapshot
-        && let Some(pieces) = history::pieces(&mut hands, &mut journal, &snapshot)
+        && let Some(pieces) = history::pieces(&mut driver, &mut journal, &snapshot)
     {
         history.snapshot = Some((snapshot.slot, snapshot.digest, pieces));
         history.values.clear();

@@ -27,7 +27,7 @@ enum SlotState {
 /// The contents of one journal.
 struct Contents {
     snapshot: Option<(Snapshot, Vec<Buffer>)>,
-    standing: DeviceOrigin,
+    origin: DeviceOrigin,
     /// All slots below this one are decided.
     decided: u64,
     slots: BTreeMap<u64, SlotState>,
@@ -83,7 +83,7 @@ pub(crate) fn read(archives: &[Archive], index: usize) -> Result<MergedBackups, 
     let voters = archives
         .iter()
         .zip(&all)
-        .filter(|(_, contents)| contents.standing == DeviceOrigin::Founding)
+        .filter(|(_, contents)| contents.origin == DeviceOrigin::Founding)
         .map(|(archive, _)| archive.identity.node)
         .collect();
     let history = combine(all)?;
@@ -133,36 +133,36 @@ fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
 fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> Result<Contents, String> {
     let (expected, range) = archive.identity.journals().nth(index).ok_or("it has too few groups")?;
     let journal = GroupJournal(archive, range);
-    let mut hands = SyncDriver::new(Shielded::new(&journal));
+    let mut driver = SyncDriver::new(Shielded::new(&journal));
     let mut slots = Slots::default();
-    let (_, outcome) = dry::recover(&mut hands, expected, &mut |record| slots.take(&record));
+    let (_, outcome) = dry::recover(&mut driver, expected, &mut |record| slots.take(&record));
     let (mut journal, restored) = match outcome {
         DryRunOutcome::Recovered(journal, restored) => (journal, restored),
         DryRunOutcome::Refused(refusal) => return Err(refusal.to_string()),
         DryRunOutcome::Failed => return Err("it cannot be read".to_owned()),
     };
     members.extend(Members::decode(&restored.configuration));
-    let Restored { snapshot, standing, .. } = restored;
+    let Restored { snapshot, origin, .. } = restored;
     let snapshot = match snapshot {
         SnapshotFound::None => None,
         SnapshotFound::Damaged(_) => return Err("its snapshot is damaged".to_owned()),
         SnapshotFound::Whole(snapshot) => {
-            let pieces = pieces(&mut hands, &mut journal, &snapshot);
+            let pieces = pieces(&mut driver, &mut journal, &snapshot);
             Some((snapshot, pieces.ok_or("its snapshot cannot be read")?))
         }
     };
     let first = snapshot.as_ref().map_or(0, |(snapshot, _)| snapshot.slot);
     let (decided, slots) = slots.end(first.max(journal.metadata().decided), first);
-    Ok(Contents { snapshot, standing, decided, slots })
+    Ok(Contents { snapshot, origin, decided, slots })
 }
 
 /// Reads the pieces of the current snapshot. Returns `None` if one of them cannot be read.
 pub(crate) fn pieces<M: WritableSource>(
-    hands: &mut SyncDriver<M>,
+    driver: &mut SyncDriver<M>,
     journal: &mut Journal,
     snapshot: &Snapshot,
 ) -> Option<Vec<Buffer>> {
-    (1..=snapshot.pieces).map(|number| piece(hands, journal, number)).collect()
+    (1..=snapshot.pieces).map(|number| piece(driver, journal, number)).collect()
 }
 
 /// Values by slot, collected from the records.
@@ -240,7 +240,7 @@ mod tests {
             slots.take(&record(RecordKind::Vote, *slot, *ballot, 0, value.as_bytes()));
         }
         let (decided, slots) = slots.end(decided, 0);
-        Contents { snapshot: None, standing: DeviceOrigin::Founding, decided, slots }
+        Contents { snapshot: None, origin: DeviceOrigin::Founding, decided, slots }
     }
 
     fn together(all: Vec<Contents>) -> (String, u64, u64) {

@@ -118,16 +118,16 @@ impl InspectedJournal {
         report.problems.extend(self.refusal.iter().map(ExitError::to_string));
         report.recovery.recovers &= self.refusal.is_none();
         if let (Some(identity), Some(metadata)) = (&self.identity, &examination.metadata)
-            && identity.standing != metadata.identity.standing
+            && identity.origin != metadata.identity.origin
         {
-            let name = |standing| match standing {
+            let name = |origin| match origin {
                 DeviceOrigin::Founding => "founding",
                 DeviceOrigin::Replacement => "a replacement",
             };
             report.problems.push(format!(
                 "the device is {} according to the file `identity` and {} according to the journal, which takes precedence",
-                name(identity.standing),
-                name(metadata.identity.standing)
+                name(identity.origin),
+                name(metadata.identity.origin)
             ));
         }
         report.sound = report.problems.is_empty();

@@ -64,7 +64,7 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
         let at = journal.display();
         for (index, (ExpectedOwner { group, .. }, range)) in identity.journals().enumerate() {
             let history = history::read(&archives, index).map_err(ExitError::wrong)?;
-            let founding = identity.standing == DeviceOrigin::Founding;
+            let founding = identity.origin == DeviceOrigin::Founding;
             let mut history = if founding { history } else { history.decided_only() };
             if identity.size != source.size {
                 former::condense(&mut history, &source, group, directory, identity.size, machine)?;
@@ -120,8 +120,8 @@ fn identity(
             source.members
         )));
     }
-    let (members, standing) = (cluster.clone(), DeviceOrigin::Replacement);
-    Ok(DirectoryIdentity { node: *id, members, media, standing, joined: false, ..source.clone() })
+    let (members, origin) = (cluster.clone(), DeviceOrigin::Replacement);
+    Ok(DirectoryIdentity { node: *id, members, media, origin, joined: false, ..source.clone() })
 }
 
 /// Returns the name of the new cluster. It contains a digest of the backups, so that replicas restored from other files
@@ -138,7 +138,7 @@ fn founded(name: &str, archives: &[Archive]) -> String {
 /// the lowest number had been the leader. The values are written as votes because a candidate that lacks a value
 /// receives it only with a vote, and not if it is merely known to be decided. A replacement has no votes.
 fn ballot(identity: &DirectoryIdentity) -> Option<Ballot> {
-    let founding = identity.standing == DeviceOrigin::Founding;
+    let founding = identity.origin == DeviceOrigin::Founding;
     identity.members.voters().iter().next().filter(|_| founding).map(|lowest| Ballot::new(1, lowest))
 }
 
@@ -147,18 +147,18 @@ fn ballot(identity: &DirectoryIdentity) -> Option<Ballot> {
 /// # Errors
 /// The history does not fit, or the device fails.
 pub(crate) fn fill(
-    hands: &mut SyncDriver<Fresh>,
+    driver: &mut SyncDriver<Fresh>,
     at: &str,
     identity: &DirectoryIdentity,
     group: GroupId,
     history: &MergedBackups,
 ) -> Result<Metadata, ExitError> {
     let expected = ExpectedOwner { cluster: identity.cluster, group, node: identity.node };
-    let (_, outcome) = dry::recover(hands, expected, &mut |_| ());
+    let (_, outcome) = dry::recover(driver, expected, &mut |_| ());
     let DryRunOutcome::Recovered(mut journal, _) = outcome else {
         return Err(ExitError::usage(format!("{at} cannot be read back")));
     };
-    write(hands, &mut journal, history, ballot(identity)).map_err(|why| {
+    write(driver, &mut journal, history, ballot(identity)).map_err(|why| {
         ExitError::usage(match why {
             Unwritten::Room => format!(
                 "the state does not fit a journal of {}: give a larger --size",
@@ -189,7 +189,7 @@ impl From<NotNow> for Unwritten {
 }
 
 fn write(
-    hands: &mut SyncDriver<Fresh>,
+    driver: &mut SyncDriver<Fresh>,
     journal: &mut Journal,
     history: &MergedBackups,
     ballot: Option<Ballot>,
@@ -198,11 +198,11 @@ fn write(
     if let Some((slot, digest, pieces)) = &history.snapshot {
         journal.begin_snapshot(*slot, 0)?;
         for (index, piece) in pieces.iter().enumerate() {
-            journal.write_piece(&[piece], index + 1 == pieces.len(), &mut hands.out)?;
-            hands.settle(journal)?;
+            journal.write_piece(&[piece], index + 1 == pieces.len(), &mut driver.out)?;
+            driver.settle(journal)?;
         }
-        journal.finish_snapshot(*digest, &mut hands.out)?;
-        durable = hands.settle(journal)?.into_iter().find_map(|happened| match happened {
+        journal.finish_snapshot(*digest, &mut driver.out)?;
+        durable = driver.settle(journal)?.into_iter().find_map(|happened| match happened {
             JournalEvent::SnapshotDurable(snapshot) => Some(snapshot),
             _ => None,
         });
@@ -214,34 +214,34 @@ fn write(
     // The ballot is in both copies of the metadata, so that it is not used again even by a replica that loses its log.
     let checkpoint =
         Checkpoint { promised, decided: first, snapshot: durable, covered: first, configuration };
-    journal.checkpoint(&checkpoint, &mut hands.out)?;
-    hands.settle(journal)?;
+    journal.checkpoint(&checkpoint, &mut driver.out)?;
+    driver.settle(journal)?;
     let kind = if ballot.is_some() { RecordKind::Vote } else { RecordKind::Learned };
     let mut gathered = 0;
     for (slot, value) in (history.first()..).zip(&history.values) {
         if value.len() > journal.largest() {
             return Err(Unwritten::Room);
         }
-        journal.append(kind, slot, promised, 0, &[value], &mut hands.out);
+        journal.append(kind, slot, promised, 0, &[value], &mut driver.out);
         gathered += value.len();
         if gathered >= GROUP {
-            commit(hands, journal, slot + 1)?;
+            commit(driver, journal, slot + 1)?;
             gathered = 0;
         }
     }
-    commit(hands, journal, history.end)?;
-    journal.rest(&mut hands.out);
-    hands.settle(journal)?;
-    hands.medium.sync()?;
+    commit(driver, journal, history.end)?;
+    journal.rest(&mut driver.out);
+    driver.settle(journal)?;
+    driver.medium.sync()?;
     Ok(())
 }
 
 /// Writes all appended records, in as many groups as necessary.
-fn commit(hands: &mut SyncDriver<Fresh>, journal: &mut Journal, decided: u64) -> Result<(), Unwritten> {
+fn commit(driver: &mut SyncDriver<Fresh>, journal: &mut Journal, decided: u64) -> Result<(), Unwritten> {
     while journal.durable() < journal.position() {
         let before = journal.durable();
-        journal.commit(decided, false, &mut hands.out).map_err(|_| Unwritten::Room)?;
-        hands.settle(journal)?;
+        journal.commit(decided, false, &mut driver.out).map_err(|_| Unwritten::Room)?;
+        driver.settle(journal)?;
         if journal.durable() == before {
             return Err(Unwritten::Device(Failure::Device));
         }
@@ -264,7 +264,7 @@ fn check(
     let Some(metadata) = examined.metadata.filter(|_| examined.report.sound) else {
         return Err(ExitError::wrong(format!("{at} was restored and fails verification: report this bug")));
     };
-    debug_assert_eq!(metadata.identity.standing, identity.standing, "formatted as asked");
+    debug_assert_eq!(metadata.identity.origin, identity.origin, "formatted as asked");
     let start = startup::start(&source, &metadata, machine);
     match start.halted {
         Some(why) => Err(ExitError::wrong(format!(
@@ -284,7 +284,7 @@ fn print_summary(options: &cli::Restore, identity: &DirectoryIdentity, groups: &
     let data = options.data.display();
     print_line!("{data}: replica {} of cluster {:032x}", identity.node.0, identity.cluster.0);
     groups.iter().for_each(|line| print_line!("{line}"));
-    if identity.standing == DeviceOrigin::Replacement {
+    if identity.origin == DeviceOrigin::Replacement {
         print_line!("it takes the place of a lost replica: it learns from the others, and never votes");
         return;
     }

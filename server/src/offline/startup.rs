@@ -55,7 +55,7 @@ pub(crate) fn quietly<T>(act: impl FnOnce() -> Result<T, String>) -> Result<T, S
 /// A replica that runs on a medium.
 pub(crate) struct OfflineReplica<M> {
     replica: Replica<BoxedMachine>,
-    hands: SyncDriver<M>,
+    driver: SyncDriver<M>,
 }
 
 impl<M: WritableSource> OfflineReplica<M> {
@@ -85,7 +85,7 @@ impl<M: WritableSource> OfflineReplica<M> {
             queue_depth: 64,
             frame_limit: 16 << 20,
         };
-        let mut replica = OfflineReplica { replica, hands: SyncDriver::new(medium) };
+        let mut replica = OfflineReplica { replica, driver: SyncDriver::new(medium) };
         let status = replica.process(Input::Start(start))?;
         Ok((replica, status))
     }
@@ -97,12 +97,12 @@ impl<M: WritableSource> OfflineReplica<M> {
     /// The reason why the replica halted.
     pub(crate) fn process(&mut self, input: Input) -> Result<ReplicaStatus, String> {
         self.turn(input);
-        while self.hands.halted.is_none()
-            && let Some((op, result)) = self.hands.next()
+        while self.driver.halted.is_none()
+            && let Some((op, result)) = self.driver.next()
         {
             self.turn(Input::Completed { op, result });
         }
-        if let Some(why) = self.hands.halted.take() {
+        if let Some(why) = self.driver.halted.take() {
             return Err(why);
         }
         self.replica
@@ -113,8 +113,8 @@ impl<M: WritableSource> OfflineReplica<M> {
     fn turn(&mut self, input: Input) {
         let now = Now { monotonic: Instant::from_nanos(1), wall: WallTime(1) };
         for input in [input, Input::EndOfBurst] {
-            self.replica.turn(now, input, &mut self.hands.out);
-            self.hands.collect();
+            self.replica.turn(now, input, &mut self.driver.out);
+            self.driver.collect();
         }
     }
 
@@ -125,6 +125,6 @@ impl<M: WritableSource> OfflineReplica<M> {
 
     /// Stops the replica and returns its medium.
     pub(crate) fn end(self) -> M {
-        self.hands.medium
+        self.driver.medium
     }
 }

@@ -150,12 +150,12 @@ fn render_start(start: &StartReport, text: &mut String) {
     match &start.halted {
         Some(why) => line(text, "start", &format!("a replica ends at once: {why}")),
         None => {
-            let standing = if start.amnesiac { ", and never votes" } else { "" };
+            let votes = if start.amnesiac { ", and never votes" } else { "" };
             line(
                 text,
                 "start",
                 &format!(
-                    "promised {}, decided below {}, applied below {}, {} keys, state {}{standing}",
+                    "promised {}, decided below {}, applied below {}, {} keys, state {}{votes}",
                     start.promised, start.decided, start.applied, start.keys, start.digest
                 ),
             );

@@ -139,7 +139,7 @@ mod tests {
         grow("placed", direct, front);
         grow("elsewhere", direct, |_, length| length as usize % 11);
         grow("plain", |_| None, |_, _| 0);
-        grow("past", |path| seedfast_runtime_real::device::past_the_cache(path), front);
+        grow("past", |path| seedfast_runtime_real::device::open_uncached(path), front);
     }
 
     #[test]

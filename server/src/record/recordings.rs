@@ -2,7 +2,7 @@
 
 use crate::exit_error::ExitError;
 use seedfast_core::NodeId;
-use seedfast_runtime_real::device::past_the_cache;
+use seedfast_runtime_real::device::open_uncached;
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io;
@@ -61,7 +61,7 @@ impl RecordingDirectory {
                 "the recording {at} cannot be created: {why}; name another directory with --record"
             ))
         })?;
-        let direct = past_the_cache(&path);
+        let direct = open_uncached(&path);
         Ok((path, file, direct))
     }
 
@@ -69,7 +69,7 @@ impl RecordingDirectory {
     ///
     /// # Errors
     /// No file can be created.
-    pub(super) fn try_out(&self) -> Result<(), ExitError> {
+    pub(super) fn check_writable(&self) -> Result<(), ExitError> {
         let (path, ..) = self.create()?;
         let _ = fs::remove_file(path);
         Ok(())

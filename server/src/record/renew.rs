@@ -66,7 +66,7 @@ impl Renewal {
                 continue;
             }
             match RecordingDirectory::open(directory, self.node, self.options.limit)
-                .and_then(|recordings| recordings.try_out())
+                .and_then(|recordings| recordings.check_writable())
             {
                 Ok(()) => return,
                 Err(why) => {

@@ -76,7 +76,7 @@ async fn format(device: &mut RealDevice, node: NodeId) {
         group: GROUP,
         node,
         serial: u64::from(node.0),
-        standing: DeviceOrigin::Founding,
+        origin: DeviceOrigin::Founding,
     };
     let contents = journal::format(&owner, &device.geometry(), &LOG).expect("it fits");
     let steps = contents.into_iter().map(|(at, bytes)| Step::Write { at, buffer: Buffer::from(bytes) });

@@ -109,8 +109,8 @@ fn a_lost_replica_is_replaced_from_a_backup_and_never_votes() {
     let (saved, data) = (save(&cluster, 0), cluster.directory.path("replacement"));
     let words = "restore {} --data {} --id 3 --cluster {} --replace";
     command(words, &[&saved, &data, &cluster.list]).ended(0).with("never votes");
-    let standing = std::fs::read_to_string(format!("{data}/identity")).expect("it is there");
-    assert!(standing.contains("standing: replacement"), "{standing}");
+    let identity = std::fs::read_to_string(format!("{data}/identity")).expect("it is there");
+    assert!(identity.contains("standing: replacement"), "{identity}");
     let outcome = command("verify {}", &[&data]).ended(0).with("and never votes").with(" learned");
     assert!(!outcome.with("promised 0.0").out.contains(" votes,"), "a replacement must not have votes");
     cluster.nodes[2].data = data;

@@ -198,7 +198,7 @@ fn verify_starts_a_replica_and_reports_if_it_halts() {
     assert_eq!(code, 1);
     assert_eq!(report["recovery"]["recovers"], true);
     assert!(report["start"]["halted"].as_str().expect("a sentence").contains("malformed"), "{report}");
-    let empty = Image::new(&Identity { standing: DeviceOrigin::Replacement, ..IDENTITY });
+    let empty = Image::new(&Identity { origin: DeviceOrigin::Replacement, ..IDENTITY });
     let (code, report) = json("verify --json {}", &empty.host.bytes);
     assert_eq!(code, 0, "{report}");
     assert_eq!((&report["start"]["amnesiac"], &report["start"]["ready"]), (&true.into(), &true.into()));

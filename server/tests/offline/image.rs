@@ -12,7 +12,7 @@ pub(crate) const IDENTITY: Identity = Identity {
     group: GroupId(1),
     node: NodeId(2),
     serial: 0x5eed,
-    standing: DeviceOrigin::Founding,
+    origin: DeviceOrigin::Founding,
 };
 const OPTIONS: Options = Options { copy: 512, area: 4096, segment: 4096, segments: 4 };
 

@@ -50,7 +50,7 @@ pub(crate) enum SuspectState {
 /// Damage to a device's blocks.
 #[derive(Debug, Default)]
 pub(crate) struct Damages {
-    pub(crate) tricks: Vec<ArmedFault>,
+    pub(crate) armed_faults: Vec<ArmedFault>,
     pub(crate) suspects: Vec<Suspect>,
     /// Blocks that cannot be read, each with the time at which that ends.
     unreadable: Vec<(u64, u64)>,
@@ -60,7 +60,7 @@ pub(crate) struct Damages {
 
 impl Damages {
     pub(super) fn clear(&mut self) {
-        self.tricks.clear();
+        self.armed_faults.clear();
         self.suspects.clear();
         self.unreadable.clear();
         self.wrong.clear();
@@ -79,9 +79,9 @@ impl DeviceModel {
     }
 
     /// Removes one waiting fault of this kind. Returns whether there was one.
-    pub(crate) fn take_trick(&mut self, trick: ArmedFault) -> bool {
-        let index = self.damages.tricks.iter().position(|other| *other == trick);
-        index.map(|index| self.damages.tricks.remove(index)).is_some()
+    pub(crate) fn take_armed_fault(&mut self, armed: ArmedFault) -> bool {
+        let index = self.damages.armed_faults.iter().position(|other| *other == armed);
+        index.map(|index| self.damages.armed_faults.remove(index)).is_some()
     }
 
     /// End of the highest range that was ever written or formatted, in bytes.
@@ -98,7 +98,7 @@ impl DeviceModel {
     }
 
     /// The visible contents of a range.
-    pub(crate) fn shown(&self, range: Range) -> Vec<u8> {
+    pub(crate) fn read_visible(&self, range: Range) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.read_landed(range, &mut bytes);
         bytes
@@ -108,8 +108,8 @@ impl DeviceModel {
     pub(crate) fn is_at_rest(&self, range: Range) -> bool {
         let meets = |at: u64, length: usize| at < range.at + range.length && range.at < at + length as u64;
         !self.volatile.iter().any(|write| meets(write.at, write.buffer.len()))
-            && !self.flights.iter().any(|flight| meets(flight.at, flight.buffer.len()))
-            && !self.cache.pends_in(range)
+            && !self.in_flight.iter().any(|flight| meets(flight.at, flight.buffer.len()))
+            && !self.cache.has_pending_in(range)
     }
 
     /// The order of the newest durable write in a range, and of the newest one elsewhere.
@@ -164,7 +164,7 @@ impl DeviceModel {
     }
 
     /// The current state of a suspect.
-    pub(crate) fn standing(&self, suspect: &Suspect) -> SuspectState {
+    pub(crate) fn suspect_state(&self, suspect: &Suspect) -> SuspectState {
         let unit = self.unit();
         let range = suspect.range;
         if !self.is_at_rest(range) {
@@ -187,7 +187,7 @@ impl DeviceModel {
         self.durable[place].copy_from_slice(bytes);
     }
 
-    fn mark_wrong(&mut self, range: Range, why: Effect) {
+    fn mark_corrupt(&mut self, range: Range, why: Effect) {
         let range = self.whole_blocks(range);
         for block in range.at / self.block()..(range.at + range.length) / self.block() {
             self.damages.wrong.retain(|(other, _)| *other != block);
@@ -196,14 +196,14 @@ impl DeviceModel {
     }
 
     /// Makes the damage of a lost or misdirected write strike.
-    pub(crate) fn find_out(&mut self, suspect: &Suspect) {
-        let written = self.shown(suspect.range);
+    pub(crate) fn apply_damage(&mut self, suspect: &Suspect) {
+        let written = self.read_visible(suspect.range);
         self.put(suspect.range.at, &suspect.old);
         let why = if suspect.to.is_some() { Effect::MisdirectedRead } else { Effect::StaleRead };
-        self.mark_wrong(suspect.range, why);
+        self.mark_corrupt(suspect.range, why);
         if let Some(to) = suspect.to {
             self.put(to, &written);
-            self.mark_wrong(Range { at: to, length: suspect.range.length }, why);
+            self.mark_corrupt(Range { at: to, length: suspect.range.length }, why);
         }
     }
 
@@ -227,11 +227,11 @@ impl DeviceModel {
                 self.durable[byte] ^= mask;
             }
         }
-        self.mark_wrong(range, Effect::RotRead);
+        self.mark_corrupt(range, Effect::RotRead);
     }
 
     /// Makes the blocks of a range unreadable until the time `until`, or until they are rewritten.
-    pub(crate) fn forbid_reading(&mut self, range: Range, until: u64) {
+    pub(crate) fn mark_unreadable(&mut self, range: Range, until: u64) {
         let block = self.block();
         for number in range.at / block..(range.at + range.length).div_ceil(block) {
             self.damages.unreadable.retain(|(other, end)| *other != number || *end > until);
@@ -240,9 +240,9 @@ impl DeviceModel {
     }
 
     /// Ends transient errors; lasting damage stays.
-    pub(crate) fn end_passing_errors(&mut self) {
+    pub(crate) fn end_transient_errors(&mut self) {
         self.damages.unreadable.retain(|(_, until)| *until == u64::MAX);
-        self.damages.tricks.clear();
+        self.damages.armed_faults.clear();
     }
 
     /// Whether a range can be read.
@@ -254,7 +254,7 @@ impl DeviceModel {
     }
 
     /// The causes of wrong data in a range that is being read, each once.
-    pub(crate) fn wrongs_in(&self, range: Range) -> Vec<Effect> {
+    pub(crate) fn corruptions_in(&self, range: Range) -> Vec<Effect> {
         let block = self.block();
         let mut found = Vec::new();
         for (number, why) in &self.damages.wrong {
@@ -267,7 +267,7 @@ impl DeviceModel {
     }
 
     /// Repairs, after a write to a range, the blocks that the range covers completely.
-    pub(crate) fn mend(&mut self, range: Range) {
+    pub(crate) fn repair(&mut self, range: Range) {
         if self.damages.is_clean() {
             return;
         }

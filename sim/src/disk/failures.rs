@@ -75,14 +75,19 @@ impl DeviceModel {
 
     /// Fails a write in flight: only the units for which `written` returns true will land. Returns whether there are
     /// any.
-    pub(crate) fn spoil(&mut self, submission: u32, step: u16, written: impl Fn(u64) -> bool) -> bool {
+    pub(crate) fn fail_in_flight(
+        &mut self,
+        submission: u32,
+        step: u16,
+        written: impl Fn(u64) -> bool,
+    ) -> bool {
         let unit = self.unit();
-        let Some(index) = self.flights.iter().position(|f| f.submission == submission && f.step == step)
+        let Some(index) = self.in_flight.iter().position(|f| f.submission == submission && f.step == step)
         else {
             return false;
         };
-        let (at, buffer) = (self.flights[index].at, self.flights[index].buffer.clone());
-        let mut bytes = self.shown(Range { at, length: buffer.len() as u64 });
+        let (at, buffer) = (self.in_flight[index].at, self.in_flight[index].buffer.clone());
+        let mut bytes = self.read_visible(Range { at, length: buffer.len() as u64 });
         let mut some = false;
         for (number, place) in bytes.chunks_mut(unit as usize).enumerate() {
             if written(number as u64) {
@@ -92,9 +97,9 @@ impl DeviceModel {
             }
         }
         if some {
-            self.flights[index].buffer = bytes.into();
+            self.in_flight[index].buffer = bytes.into();
         } else {
-            self.flights.remove(index);
+            self.in_flight.remove(index);
         }
         some
     }

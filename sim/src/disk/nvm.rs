@@ -23,7 +23,7 @@ use seedfast_core::{OperationId, Range};
 use std::collections::VecDeque;
 
 /// Maximum number of lines with pending stores; beyond that the cache evicts the line with the oldest one.
-const MOST_LINES: usize = 4096;
+const MAX_LINES: usize = 4096;
 
 /// Stores of one write to adjacent words of a line, in ascending order, with no other store between them.
 #[derive(Clone, Copy, Debug)]
@@ -171,7 +171,7 @@ impl Cache {
     }
 
     /// Whether a store is pending in a range.
-    pub(super) fn pends_in(&self, range: Range) -> bool {
+    pub(super) fn has_pending_in(&self, range: Range) -> bool {
         let (first, end) = (range.at / LINE, range.at + range.length);
         self.lines
             .range(first..end.div_ceil(LINE))
@@ -255,7 +255,7 @@ impl DeviceModel {
     }
 
     /// Discards the flushes of a process that crashed. The caches survive, but no later fence covers those flushes.
-    pub(crate) fn forget_flushes(&mut self) {
+    pub(crate) fn discard_flushes(&mut self) {
         self.cache.noted = DirtyLines::default();
         for line in self.cache.flushed.drain(..) {
             if let Some(line) = self.cache.lines.get_mut(line) {
@@ -283,7 +283,7 @@ impl DeviceModel {
         while !rest.is_empty() {
             let name = at / LINE;
             let (here, behind) = rest.split_at(rest.len().min((LINE - at % LINE) as usize));
-            if self.cache.lines.len() >= MOST_LINES && self.cache.lines.place(name).is_none() {
+            if self.cache.lines.len() >= MAX_LINES && self.cache.lines.place(name).is_none() {
                 self.evict_oldest();
             }
             let (order, words) = (self.counter + 1, here.len() as u64 / WORD);
@@ -416,7 +416,7 @@ impl DeviceModel {
         }
         self.cache.lines = lines;
         self.cache.clear();
-        self.forget_volatile();
+        self.discard_volatile();
         report
     }
 }

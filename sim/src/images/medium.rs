@@ -72,7 +72,7 @@ pub struct Medium {
     pub(super) newest: Option<u32>,
     flushed: Vec<u32>,
     /// Units that a failed sync discarded: visible, but neither durable nor in flight.
-    forgotten: Vec<u32>,
+    discarded: Vec<u32>,
 }
 
 impl Medium {
@@ -94,7 +94,7 @@ impl Medium {
             counter: 0,
             newest: None,
             flushed: Vec::new(),
-            forgotten: Vec::new(),
+            discarded: Vec::new(),
         }
     }
 
@@ -132,7 +132,7 @@ impl Medium {
         self.pending.clone_from(&other.pending);
         self.arena.clone_from(&other.arena);
         self.flushed.clone_from(&other.flushed);
-        self.forgotten.clone_from(&other.forgotten);
+        self.discarded.clone_from(&other.discarded);
         self.counter = other.counter;
         self.newest = other.newest;
     }
@@ -145,7 +145,7 @@ impl Medium {
             unit.flushed = 0;
         }
         self.flushed.clear();
-        self.forgotten.clear();
+        self.discarded.clear();
         self.arena.clear();
         self.newest = None;
     }
@@ -282,7 +282,7 @@ impl Medium {
                 let before = versions.len();
                 versions.retain(|version| !covered(version));
                 if versions.len() < before {
-                    self.forgotten.push(index);
+                    self.discarded.push(index);
                 }
             }
         }
@@ -300,7 +300,7 @@ impl Medium {
                 self.settle(index, |version| version.landed);
             }
         }
-        for index in std::mem::take(&mut self.forgotten) {
+        for index in std::mem::take(&mut self.discarded) {
             let (at, width) = (index as usize * width as usize, width as usize);
             if (at as u64) < end && (at + width) as u64 > range.at {
                 let visible = &self.visible[at..at + width];
@@ -308,7 +308,7 @@ impl Medium {
                     hash(at as u64, &self.durable[at..at + width]) ^ hash(at as u64, visible);
                 self.durable[at..at + width].copy_from_slice(visible);
             } else {
-                self.forgotten.push(index);
+                self.discarded.push(index);
             }
         }
         self.tidy();

@@ -33,7 +33,7 @@ impl World {
                 |op, step| survives && operation_draws(key, op).part(u64::from(step)).bits(0) & 1 == 0;
             let mut vanished = Vec::new();
             device.orphan(lands, |s, op, step| vanished.push((s, op, step)));
-            device.forget_flushes();
+            device.discard_flushes();
             if !survives {
                 device.wipe();
             }

@@ -106,7 +106,7 @@ impl World {
     pub(super) fn executed(&mut self, s: usize, scene: &mut dyn Scene) {
         self.execute(s, u64::MAX);
         let submission = &self.submissions[s];
-        self.strike_suspects(usize::from(submission.node), usize::from(submission.device), scene);
+        self.apply_suspect_damage(usize::from(submission.node), usize::from(submission.device), scene);
         self.begin_report(s);
     }
 
@@ -254,7 +254,7 @@ impl World {
         let device = &mut self.nodes[usize::from(n)].devices[usize::from(d)];
         if device.close_write(open.write) {
             self.trace.storage(tag::WRITE_LANDED, self.now, n, d, op, open.step as u16);
-            device.mend(open.range);
+            device.repair(open.range);
             if let Some((old, to)) = open.suspect {
                 let until = device.mark();
                 device.suspects().push(Suspect { range: open.range, to, old, after: open.write, until });

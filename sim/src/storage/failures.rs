@@ -40,17 +40,17 @@ impl World {
         if submission.orphan || !device.is_disk() {
             return None;
         }
-        let tricked = device.take_trick(ArmedFault::FailWrite);
-        if !tricked && !full && disk.write_error == 0 && disk.no_space == 0 {
+        let is_armed = device.take_armed_fault(ArmedFault::FailWrite);
+        if !is_armed && !full && disk.write_error == 0 && disk.no_space == 0 {
             return None;
         }
         let draws = self.storage_draws(s, Purpose::Damage, u64::from(step));
         let units = draws.part(draw::UNITS);
-        if tricked || draws.chance(draw::FAILS, disk.write_error) {
+        if is_armed || draws.chance(draw::FAILS, disk.write_error) {
             self.effects.count(Effect::WriteError);
             let some = draws.bits(draw::SHARE) & 1 == 0;
             let device = &mut self.nodes[n].devices[d];
-            let landed = device.spoil(s as u32, step, |unit| some && units.bits(unit) & 1 == 0);
+            let landed = device.fail_in_flight(s as u32, step, |unit| some && units.bits(unit) & 1 == 0);
             return Some((Failure::Media, landed));
         }
         let full_draws = self.storage_draws(s, Purpose::Damage, FULL);
@@ -70,7 +70,7 @@ impl World {
         let fits =
             if before == first && draws.bits(draw::SHARE) & 1 == 0 { draws.below(draw::FAILS, 4) } else { 0 };
         let device = &mut self.nodes[n].devices[d];
-        let landed = device.spoil(s as u32, step, |unit| unit < fits);
+        let landed = device.fail_in_flight(s as u32, step, |unit| unit < fits);
         Some((Failure::NoSpace, landed))
     }
 
@@ -90,12 +90,12 @@ impl World {
         if submission.orphan || !device.is_disk() {
             return false;
         }
-        let tricked = device.take_trick(ArmedFault::FailSync);
-        if !tricked && often == 0 {
+        let is_armed = device.take_armed_fault(ArmedFault::FailSync);
+        if !is_armed && often == 0 {
             return false;
         }
         let draws = self.storage_draws(s, Purpose::Damage, SYNC | u64::from(step));
-        if !tricked && !draws.chance(draw::FAILS, often) {
+        if !is_armed && !draws.chance(draw::FAILS, often) {
             return false;
         }
         self.effects.count(Effect::FailedSync);
@@ -129,7 +129,7 @@ impl World {
         if fails {
             self.effects.count(Effect::ReadError);
         } else {
-            for wrong in device.wrongs_in(range) {
+            for wrong in device.corruptions_in(range) {
                 self.effects.count(wrong);
             }
         }
@@ -146,8 +146,8 @@ impl World {
         if submission.orphan || range.length == 0 {
             return None;
         }
-        let lose = device.take_trick(ArmedFault::LoseWrite);
-        let misdirect = !lose && device.take_trick(ArmedFault::Misdirect);
+        let lose = device.take_armed_fault(ArmedFault::LoseWrite);
+        let misdirect = !lose && device.take_armed_fault(ArmedFault::Misdirect);
         if !lose && !misdirect && disk.lost_write == 0 && disk.misdirected == 0 {
             return None;
         }
@@ -155,24 +155,24 @@ impl World {
         let draws = self.storage_draws(s, Purpose::Damage, u64::from(step));
         let device = &self.nodes[n].devices[d];
         if lose || (!misdirect && draws.chance(draw::LOST, disk.lost_write)) {
-            return Some((device.shown(range), None));
+            return Some((device.read_visible(range), None));
         }
         if misdirect || draws.chance(draw::MISDIRECTED, disk.misdirected) {
             let to = device.draw_elsewhere(range, draws.part(draw::ELSEWHERE))?;
-            return Some((device.shown(range), Some(to)));
+            return Some((device.read_visible(range), Some(to)));
         }
         None
     }
 
     /// Makes the damage of suspects strike where that is now possible, after something became durable.
-    pub(super) fn strike_suspects(&mut self, n: usize, d: usize, scene: &dyn Scene) {
+    pub(super) fn apply_suspect_damage(&mut self, n: usize, d: usize, scene: &dyn Scene) {
         if self.nodes[n].devices[d].suspects().is_empty() {
             return;
         }
         let mut suspects = core::mem::take(self.nodes[n].devices[d].suspects());
         suspects.retain(|suspect| {
             let device = &self.nodes[n].devices[d];
-            let later = match device.standing(suspect) {
+            let later = match device.suspect_state(suspect) {
                 SuspectState::Gone => return false,
                 SuspectState::Volatile => return true,
                 SuspectState::AtRest { later } => later,
@@ -188,7 +188,7 @@ impl World {
                     && self.atlas_allows(n, d, kind, elsewhere, later, scene);
             }
             if allowed {
-                self.nodes[n].devices[d].find_out(suspect);
+                self.nodes[n].devices[d].apply_damage(suspect);
                 self.damages_node(n);
                 return false;
             }
@@ -227,15 +227,15 @@ impl World {
             return true;
         }
         let device = &self.nodes[n].devices[d];
-        let bytes = if kind == DamageKind::DeviceLost { Vec::new() } else { device.shown(range) };
+        let bytes = if kind == DamageKind::DeviceLost { Vec::new() } else { device.read_visible(range) };
         let (node, device) = (NodeId(n as u8), DeviceId(d as u8));
         self.atlas_allows_node(n)
             && scene.may_damage(&Damage { node, device, kind, range, bytes: &bytes, later })
     }
 
     /// Makes a fault of a device strike.
-    pub(crate) fn strike_device(&mut self, n: usize, fault: &Fault, scene: &mut dyn Scene) {
-        let trick = match fault {
+    pub(crate) fn inject_device_fault(&mut self, n: usize, fault: &Fault, scene: &mut dyn Scene) {
+        let armed = match fault {
             Fault::FailSync { device, .. } => (ArmedFault::FailSync, *device),
             Fault::FailWrite { device, .. } => (ArmedFault::FailWrite, *device),
             Fault::LoseWrite { device, .. } => (ArmedFault::LoseWrite, *device),
@@ -255,8 +255,8 @@ impl World {
             Fault::LoseDevices { restart_after, .. } => return self.lose_devices(n, *restart_after, scene),
             _ => return,
         };
-        if let Some(device) = self.nodes[n].devices().get_mut(usize::from(trick.1)) {
-            device.tricks().push(trick.0);
+        if let Some(device) = self.nodes[n].devices().get_mut(usize::from(armed.1)) {
+            device.armed_faults().push(armed.0);
         }
     }
 
@@ -268,12 +268,12 @@ impl World {
         lasts: Option<u64>,
         scene: &mut dyn Scene,
     ) {
-        let passing = lasts.is_some();
-        let Some((range, _)) = self.find_place(n, d, place, DamageKind::Unreadable, passing, scene) else {
+        let transient = lasts.is_some();
+        let Some((range, _)) = self.find_place(n, d, place, DamageKind::Unreadable, transient, scene) else {
             return;
         };
         let until = lasts.map_or(u64::MAX, |lasts| self.now.saturating_add(lasts));
-        self.nodes[n].devices[d].forbid_reading(range, until);
+        self.nodes[n].devices[d].mark_unreadable(range, until);
         if lasts.is_none() {
             self.damages_node(n);
         }
@@ -286,7 +286,7 @@ impl World {
         d: usize,
         place: Place,
         kind: DamageKind,
-        passing: bool,
+        transient: bool,
         scene: &dyn Scene,
     ) -> Option<(Range, KeyedDraws)> {
         if d >= self.nodes[n].device_count {
@@ -306,7 +306,7 @@ impl World {
             };
             let Some(range) = range else { break };
             let later = device.has_later(range);
-            if passing || self.atlas_allows(n, d, kind, range, later, scene) {
+            if transient || self.atlas_allows(n, d, kind, range, later, scene) {
                 return Some((range, draws));
             }
             spared = true;
@@ -331,7 +331,7 @@ impl World {
         self.crash(n, Loss::Power, restart_after, 0, scene);
         let lost: Vec<Geometry> = self.nodes[n].devices().iter().map(|device| device.geometry()).collect();
         let devices = scene.replacement_devices(NodeId(n as u8), &lost);
-        self.nodes[n].equip(&devices);
+        self.nodes[n].install_devices(&devices);
         self.damaged |= 1 << n;
         self.effects.count(Effect::DeviceLost);
     }

@@ -92,15 +92,15 @@ impl<'a> TraceReader<'a> {
     fn sent(&mut self, message: u64, to: u8) -> Result<SendOutcome, Malformed> {
         let bits = self.fields.u8()?;
         let mut sent = SendOutcome { message, to, at: None, copy: None, fate: "" };
-        if bits & 0x0f == fate::ON_ITS_WAY {
+        if bits & 0x0f == fate::IN_TRANSIT {
             sent.at = Some(self.at()?);
-            if bits & fate::DOUBLED != 0 {
+            if bits & fate::DUPLICATED != 0 {
                 sent.copy = Some(self.at()?);
             }
         }
         let damaged = bits & (fate::CORRUPT | fate::COPY_CORRUPT) != 0;
         sent.fate = match bits & 0x0f {
-            fate::ON_ITS_WAY => match (damaged, bits & fate::HELD_BACK != 0) {
+            fate::IN_TRANSIT => match (damaged, bits & fate::HELD_BACK != 0) {
                 (false, false) => "on its way",
                 (true, false) => "damaged",
                 (false, true) => "held back",

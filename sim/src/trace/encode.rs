@@ -242,9 +242,9 @@ impl Trace {
     #[inline]
     pub(crate) fn fate(&mut self, fate: u8, at: u64, copy: u64) {
         let mut fields = self.buffer.fields::<17>(fate);
-        if fate & 0x0f == super::fate::ON_ITS_WAY {
+        if fate & 0x0f == super::fate::IN_TRANSIT {
             fields.u64(at);
-            if fate & super::fate::DOUBLED != 0 {
+            if fate & super::fate::DUPLICATED != 0 {
                 fields.u64(copy);
             }
         }

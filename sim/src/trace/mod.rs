@@ -61,13 +61,13 @@ pub(crate) mod tag {
 
 /// Initial fates of a message: the low four bits of a fate byte; the flags above them can be added.
 pub(crate) mod fate {
-    pub(crate) const ON_ITS_WAY: u8 = 0;
+    pub(crate) const IN_TRANSIT: u8 = 0;
     pub(crate) const LOST: u8 = 1;
     pub(crate) const CUT: u8 = 2;
     pub(crate) const STARVED: u8 = 3;
     pub(crate) const NO_RECEIVER: u8 = 4;
     pub(crate) const CORRUPT: u8 = 0x10;
-    pub(crate) const DOUBLED: u8 = 0x20;
+    pub(crate) const DUPLICATED: u8 = 0x20;
     pub(crate) const COPY_CORRUPT: u8 = 0x40;
     pub(crate) const HELD_BACK: u8 = 0x80;
 }

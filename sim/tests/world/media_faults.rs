@@ -209,8 +209,8 @@ fn reads_of_unreadable_sectors_fail_until_a_rewrite_or_the_end_of_the_fault() {
     let (reports, outcome) = once(&struck(&[(1, lasting)]), scripts);
     assert_eq!(reports, [vec![1], b"media".to_vec(), b"media".to_vec(), vec![1, 2, 1]]);
     assert_eq!((count(&outcome, Effect::ReadError), count(&outcome, Effect::Damaged)), (2, 1));
-    let passing = Fault::Unreadable { target: NODE, device: 0, place, lasts: Some(20 * MS) };
-    let (reports, outcome) = once(&struck(&[(1, passing)]), scripts);
+    let transient = Fault::Unreadable { target: NODE, device: 0, place, lasts: Some(20 * MS) };
+    let (reports, outcome) = once(&struck(&[(1, transient)]), scripts);
     assert_eq!(reports, [vec![1], b"media".to_vec(), vec![1, 1], vec![1, 2, 1]]);
     assert_eq!((count(&outcome, Effect::ReadError), count(&outcome, Effect::Damaged)), (1, 0));
 }
@@ -366,13 +366,13 @@ fn heal_ends_temporary_faults_and_leaves_damage() {
     let place = Place::Range { at: 0, length: 1 };
     let scripts: Scripts = &[&[Write(0, 1, 1), Write(1, 1, 1), Read(2)]];
     let long = 900 * MS;
-    let passing = [
+    let transient = [
         Fault::DiskFull { target: NODE, device: 0, lasts: long },
         Fault::FailSync { target: NODE, device: 0 },
         Fault::FailWrite { target: NODE, device: 0 },
         Fault::Unreadable { target: NODE, device: 0, place, lasts: Some(long) },
     ];
-    for fault in passing {
+    for fault in transient {
         let (reports, _) = once(&struck(&[(1, fault.clone()), (1, Fault::Heal)]), scripts);
         assert_eq!(reports, [[1, 1]], "{fault}");
     }

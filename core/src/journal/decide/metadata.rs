@@ -125,7 +125,7 @@ pub(crate) fn device(
     if decided.stale.is_some() {
         rows.meet(Row::OneMetadataCopy);
     }
-    if identity.standing == DeviceOrigin::Replacement {
+    if identity.origin == DeviceOrigin::Replacement {
         rows.meet(Row::Replacement);
     }
     Ok(decided)

@@ -43,7 +43,7 @@ pub enum SnapshotFound {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// Whether the device is the node's first one or a replacement.
-    pub standing: DeviceOrigin,
+    pub origin: DeviceOrigin,
     /// The promised ballot that the metadata stores. The records may contain a higher one.
     pub promised: u64,
     /// The decided prefix that the metadata stores. The values below it are in the snapshot or in the records, and the

@@ -60,7 +60,7 @@ impl Journal {
             (metadata.epoch, metadata.configuration) = (epoch, bytes.to_vec());
         }
         let mut freed = 0;
-        while let Some(next) = self.behind_covered(freed, new.covered) {
+        while let Some(next) = self.first_after_covered(freed, new.covered) {
             metadata.head = next;
             freed += 1;
         }
@@ -76,14 +76,14 @@ impl Journal {
 
     /// Returns the first record after segment `index` if [`checkpoint`](Self::checkpoint) may release that segment. It
     /// must keep the segment that is being written, and segments with a record that is not durable.
-    fn behind_covered(&self, index: usize, covered: u64) -> Option<Head> {
+    fn first_after_covered(&self, index: usize, covered: u64) -> Option<Head> {
         let (segment, next) = (self.segments.get(index)?, self.segments.get(index + 1)?);
         (segment.above <= covered && next.first.number <= self.durable + 1).then_some(next.first)
     }
 
     /// Whether a [`checkpoint`](Self::checkpoint) could be written now and would release a segment.
-    pub fn can_give_up(&self, covered: u64) -> bool {
-        self.update.is_none() && self.may_submit(1) && self.behind_covered(0, covered).is_some()
+    pub fn can_release(&self, covered: u64) -> bool {
+        self.update.is_none() && self.may_submit(1) && self.first_after_covered(0, covered).is_some()
     }
 
     pub(super) fn submit_update(&mut self, bytes: &Buffer, out: &mut Outbox) -> OperationId {

@@ -65,7 +65,7 @@ impl Journal {
         }
         let padded = group.len().next_multiple_of(GRAIN as usize);
         group.resize(padded, 0);
-        self.latest_end = self.end_behind(0);
+        self.latest_end = self.end_after(0);
         self.appended
     }
 

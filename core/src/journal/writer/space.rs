@@ -6,7 +6,7 @@ use crate::journal::layout::GRAIN;
 use crate::journal::metadata::Metadata;
 
 /// Maximum size in bytes of the part of the log that is reserved for promises.
-const KEPT_BACK: u64 = 64 << 10;
+const MAX_RESERVE: u64 = 64 << 10;
 
 /// Returns how many bytes of the log a record with a payload of `bytes` bytes takes.
 pub fn record_of(bytes: usize) -> u64 {
@@ -31,8 +31,8 @@ impl Journal {
         (self.layout.lap() - self.free(), self.layout.lap())
     }
 
-    fn kept_back(&self) -> u64 {
-        self.layout.padded((self.layout.lap() / 8).min(KEPT_BACK))
+    fn reserve_bytes(&self) -> u64 {
+        self.layout.padded((self.layout.lap() / 8).min(MAX_RESERVE))
     }
 
     /// Whether the log has room for a record with a payload of `bytes` bytes without using the reserve for promises,
@@ -47,25 +47,25 @@ impl Journal {
         if record > self.layout.segment || self.is_stuck() {
             return false;
         }
-        self.end_behind(staged + record) + self.kept_back() <= self.limit
+        self.end_after(staged + record) + self.reserve_bytes() <= self.limit
     }
 
     /// Whether the log has room for records of `records` bytes in total, each with the size that [`record_of`] returns,
     /// if they may use half of the reserve. The other half remains for promises, because a replica that cannot append
     /// one must stop.
-    pub fn has_room_at_all(&self, records: u64) -> bool {
-        !self.is_stuck() && self.end_behind(records) + self.kept_back() / 2 <= self.limit
+    pub fn fits_with_reserve(&self, records: u64) -> bool {
+        !self.is_stuck() && self.end_after(records) + self.reserve_bytes() / 2 <= self.limit
     }
 
     /// Whether half of the reserve remains after another record of `length` bytes.
     pub(super) fn leaves_reserve(&self, length: usize) -> bool {
         let record = (length as u64).next_multiple_of(GRAIN);
-        self.end_behind(record) + self.kept_back() / 2 <= self.limit
+        self.end_after(record) + self.reserve_bytes() / 2 <= self.limit
     }
 
     /// Returns an upper bound of the position at which the log ends if `records` bytes of records are added to the open
     /// group.
-    pub(super) fn end_behind(&self, records: u64) -> u64 {
+    pub(super) fn end_after(&self, records: u64) -> u64 {
         let open = self.open.as_ref().map_or(0, |group| group.len() as u64) + records;
         let left = self.layout.segment - self.tail % self.layout.segment;
         let padded = self.layout.padded(open);
@@ -79,11 +79,11 @@ impl Journal {
         }
     }
 
-    /// Returns how many bytes of records [`has_room_at_all`](Self::has_room_at_all) allows in a log of this layout if
+    /// Returns how many bytes of records [`fits_with_reserve`](Self::fits_with_reserve) allows in a log of this layout if
     /// only one segment is in use, wherever that segment ends.
     pub fn largest_group(&self) -> u64 {
         let segment = self.layout.segment;
-        let others = self.layout.lap() - segment - self.layout.padded(self.kept_back() / 2);
+        let others = self.layout.lap() - segment - self.layout.padded(self.reserve_bytes() / 2);
         let split = others.saturating_sub(segment) / 2;
         (split - split % self.layout.unit()).max(others.min(segment))
     }
@@ -96,7 +96,7 @@ impl Journal {
         }
         let segment = self.layout.segment;
         let left = segment - self.tail % segment;
-        let most = self.limit.saturating_sub(self.kept_back()).saturating_sub(self.tail);
+        let most = self.limit.saturating_sub(self.reserve_bytes()).saturating_sub(self.tail);
         let split = most.saturating_sub(left + segment) / 2;
         let group =
             if split > segment { split } else { most.min(left).max(most.saturating_sub(left).min(segment)) };

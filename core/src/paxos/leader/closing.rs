@@ -72,7 +72,7 @@ impl Leader {
             (next.first, next.ballot) = (self.next.next(), self.ballot);
             let (id, bytes) = batch::seal_stop_sign(acceptor.tick(turn.now), &next.encode());
             if turn.has_room_to_lead(vote_of(Some(bytes.len()))) {
-                (self.closing, self.wants_time) = (ChangePhase::Stopped, false);
+                (self.closing, self.needs_timestamp) = (ChangePhase::Stopped, false);
                 self.propose(acceptor, turn, self.next, Value { id, bytes: bytes.into() });
                 return self.send_proposals(acceptor, turn);
             }

@@ -1,7 +1,7 @@
 //! Heartbeat rounds. They show that this leader still reaches a quorum, which confirms reads, and are the occasion to
 //! check whether another node should lead.
 
-use super::{FIRST_ROUND, Leader, MOST_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
+use super::{FIRST_ROUND, Leader, MAX_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
 use crate::ensures;
 use crate::outbox::Outbox;
 use crate::paxos::acceptor::Acceptor;
@@ -30,8 +30,8 @@ impl Leader {
         // node from campaigning again, and after the others a longer pause (`Election::resigned`).
         let reason = if 1 + self.responsive(turn.now, config.election_max) < config.voters.majority() {
             Resignation::Unreachable
-        } else if self.has_narrow_links(acceptor, turn.now, election.narrow_terms) {
-            Resignation::NarrowLinks
+        } else if self.has_slow_links(acceptor, turn.now, election.slow_link_terms) {
+            Resignation::SlowLinks
         } else if self.lacks_votes(acceptor, turn) {
             Resignation::NoVotes
         } else if self.has_slow_device(acceptor, turn) {
@@ -44,7 +44,7 @@ impl Leader {
         };
         let (out, is) = (&mut *turn.out, |other| reason == other);
         out.sometimes(is(Resignation::Unreachable), "leader-without-quorum");
-        out.sometimes(is(Resignation::NarrowLinks), "leader-with-narrow-links");
+        out.sometimes(is(Resignation::SlowLinks), "leader-with-narrow-links");
         out.sometimes(is(Resignation::NoVotes), "leader-without-votes");
         out.sometimes(is(Resignation::SlowDevice), "leader-with-slow-device");
         Some(reason)
@@ -58,9 +58,9 @@ impl Leader {
     /// Whether the links to a quorum have been carrying less than the clients write for so long that another leader
     /// should have its turn. The links of all nodes may be as narrow, so this leader waits twice as long after each
     /// term that ended like this.
-    fn has_narrow_links(&self, acceptor: &Acceptor, now: Now, terms: u32) -> bool {
-        let patience = acceptor.config.election_max.times(4 << terms.min(MOST_DOUBLINGS));
-        self.pace.limited_since().is_some_and(|since| since + patience <= now.monotonic)
+    fn has_slow_links(&self, acceptor: &Acceptor, now: Now, terms: u32) -> bool {
+        let threshold = acceptor.config.election_max.times(4 << terms.min(MAX_DOUBLINGS));
+        self.pace.limited_since().is_some_and(|since| since + threshold <= now.monotonic)
     }
 
     /// Whether proposals have been open for long without a decision while some voter does not respond. Heartbeats are
@@ -76,9 +76,9 @@ impl Leader {
         if self.next <= decided || self.progress.0 != decided {
             self.progress = (decided, now.monotonic);
         }
-        let own = turn.storage.usual().min(timeout.times(1 << MOST_DOUBLINGS));
-        let patience = timeout.max(self.device.usual()).max(own).times(4);
-        self.responsive(now, timeout) < self.peers.len() && self.progress.1 + patience <= now.monotonic
+        let own = turn.storage.usual().min(timeout.times(1 << MAX_DOUBLINGS));
+        let threshold = timeout.max(self.device.usual()).max(own).times(4);
+        self.responsive(now, timeout) < self.peers.len() && self.progress.1 + threshold <= now.monotonic
     }
 
     /// Whether this leader's device is so much slower than those of a quorum that the group is better off with another
@@ -89,9 +89,9 @@ impl Leader {
             return false;
         }
         let is_full = turn.storage.is_full(acceptor.log.bytes(), config);
-        let patience = config.election_max.times(2).max(self.device.usual().times(4));
+        let threshold = config.election_max.times(2).max(self.device.usual().times(4));
         // Without room nothing is proposed, so no late vote would reveal that the device hangs.
-        (is_full && turn.storage.is_stalled(turn.now, patience))
+        (is_full && turn.storage.is_stalled(turn.now, threshold))
             || self.device.is_too_slow(turn.now, is_full, config)
     }
 
@@ -99,7 +99,7 @@ impl Leader {
     /// a reply confirms all earlier rounds too.
     pub(super) fn begin_round(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
         self.round += 1;
-        self.wants_round = false;
+        self.needs_round = false;
         self.lease.begun(turn.now.monotonic, self.round, &acceptor.config);
         // A group of one has no links, and no peer confirms the round.
         if !self.peers.is_empty() {
@@ -146,7 +146,7 @@ impl Leader {
             return ReadPoint { round: FIRST_ROUND, index };
         }
         let (round, ballot) = (self.round + 1, self.ballot);
-        self.wants_round = true;
+        self.needs_round = true;
         // Replies to a round that has begun may have been sent before this read arrived, and before another node was
         // elected.
         ensures!("I16", round > self.round, "a read waits for round {round}, which has begun");

@@ -36,7 +36,7 @@ use upgrade::PendingUpgrade;
 /// so only reads under a lease name it: all others wait for a later one.
 const FIRST_ROUND: u64 = u32::MAX as u64 - 8;
 /// Maximum number of times that a leader doubles one of its delays.
-const MOST_DOUBLINGS: u32 = 6;
+const MAX_DOUBLINGS: u32 = 6;
 
 /// The state of a leader under one ballot.
 pub(crate) struct Leader {
@@ -54,13 +54,13 @@ pub(crate) struct Leader {
     /// The batch that is proposed next.
     open: BatchBuilder,
     /// Whether the open batch is proposed even without commands, because its timestamp is needed.
-    wants_time: bool,
+    needs_timestamp: bool,
     /// The slots that were proposed in this burst and not sent yet.
     unsent: Vec<Slot>,
     /// The latest heartbeat round that was started.
     round: u64,
     /// Whether reads wait for a round that has not started.
-    wants_round: bool,
+    needs_round: bool,
     peers: Vec<PeerProgress>,
     pace: Pace,
     device: DeviceCheck,
@@ -95,7 +95,7 @@ pub(crate) enum Resignation {
     /// Fewer voters than a quorum reply.
     Unreachable,
     /// The links to a quorum carry less than the clients write.
-    NarrowLinks,
+    SlowLinks,
     /// Nothing is decided, and voters that this leader does not reach may form a quorum with another one.
     NoVotes,
     /// The device is slower than those of the other voters.
@@ -150,10 +150,10 @@ impl Leader {
             next: from,
             barrier: end,
             open: BatchBuilder::new(),
-            wants_time: false,
+            needs_timestamp: false,
             unsent: Vec::new(),
             round: FIRST_ROUND,
-            wants_round: false,
+            needs_round: false,
             peers: config.peers(acceptor.me).iter().map(fresh).collect(),
             // Followers must receive heartbeats in time, so a queue may delay them by half an election timeout at most.
             pace: Pace::new(config.election_min.over(2)),
@@ -286,7 +286,7 @@ impl Leader {
             let mut slot = acceptor.log.decided();
             while slot < next {
                 if let Some(cell) = acceptor.log.get_mut(slot) {
-                    cell.patience = config.retransmit;
+                    cell.timeout = config.retransmit;
                 }
                 slot = slot.next();
             }

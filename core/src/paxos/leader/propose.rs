@@ -66,7 +66,7 @@ impl Leader {
         acceptor.log.vote(slot, ballot, value, position);
         if let Some(cell) = acceptor.log.get_mut(slot) {
             (cell.proposed, cell.sent) = (turn.now.monotonic, turn.now.monotonic);
-            cell.patience = acceptor.config.retransmit;
+            cell.timeout = acceptor.config.retransmit;
         }
         // The leader's vote is one like any other: it counts only when it is durable (I7).
         turn.hold(position, PendingReply::OwnAccept { ballot, slot });
@@ -94,8 +94,8 @@ impl Leader {
         if command.payload.len() > batch::largest_payload(batch_bytes) {
             return Err(Status::Malformed);
         }
-        let most_bytes = self.pace.limit().min(batch_bytes.into()) as usize;
-        let full = self.open.count() >= batch_commands || self.open.len() + size > most_bytes;
+        let max_bytes = self.pace.limit().min(batch_bytes.into()) as usize;
+        let full = self.open.count() >= batch_commands || self.open.len() + size > max_bytes;
         if full {
             self.close_batch(acceptor, turn);
         }
@@ -118,7 +118,7 @@ impl Leader {
     pub(crate) fn advance_time(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Slot> {
         let bytes = self.open.len();
         let fits = acceptor.log.bytes() + bytes as u64 <= acceptor.config.log_bytes && turn.has_room(bytes);
-        self.wants_time |= fits;
+        self.needs_timestamp |= fits;
         fits.then_some(self.next)
     }
 
@@ -128,15 +128,15 @@ impl Leader {
         let config = &acceptor.config;
         let (count, held) = (self.open.count() as usize, self.open.len());
         let most = config.batch_commands as usize;
-        let most_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
+        let max_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
         let largest = REQUEST_HEADER + batch::largest_payload(config.batch_bytes);
         let (requests, bytes) = match self.window_left(acceptor, storage) as usize {
             // While the window is full, commands can only join the open batch.
-            0 => (most.saturating_sub(count), most_bytes.saturating_sub(held)),
+            0 => (most.saturating_sub(count), max_bytes.saturating_sub(held)),
             // A command that does not fit into the open batch starts the next one, so each batch may be only half full.
             // There is always room for a command of the maximum size: the driver passes on requests in order, and one
             // without room holds up all requests behind it.
-            batches => ((batches * most / 2).max(1), (batches * most_bytes / 2).max(largest + Room::EACH)),
+            batches => ((batches * most / 2).max(1), (batches * max_bytes / 2).max(largest + Room::EACH)),
         };
         // The open batch is in neither the log nor the journal yet, but will need room in both.
         let log = config.log_bytes.saturating_sub(acceptor.log.bytes()).saturating_sub(held as u64);
@@ -159,7 +159,7 @@ impl Leader {
         }
         // A new leader may have voted for another value in each of these slots, and counts a no-op for each.
         let votes = |bytes: usize| vote_of(Some(bytes)) + vote_of(None);
-        let (batch, most) = (votes(config.batch_bytes as usize), storage.most_to_lead());
+        let (batch, most) = (votes(config.batch_bytes as usize), storage.new_leader_capacity());
         // The first batch is always allowed. In a journal of two segments that are hardly larger than a batch, this
         // limit is below one batch, and nothing would ever be proposed.
         if in_flight == 0 || u64::from(config.window) * batch <= most {
@@ -178,7 +178,7 @@ impl Leader {
     /// Proposes the open batch if the window has room for it. Otherwise the batch stays open. Its commands keep the
     /// slot that `submit` returned for them, because no other batch can be proposed before this one.
     fn close_batch(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
-        if self.open.count() == 0 && !self.wants_time {
+        if self.open.count() == 0 && !self.needs_timestamp {
             return;
         }
         if self.window_left(acceptor, turn.storage) == 0 {
@@ -189,7 +189,7 @@ impl Leader {
         }
         // The room was checked when the commands arrived. Records written since then may have left the end of a segment
         // too short for the batch, which then waits until a snapshot frees space.
-        if !turn.has_room_at_all(vote_of(Some(self.open.len()))) {
+        if !turn.fits_with_reserve(vote_of(Some(self.open.len()))) {
             return;
         }
         let (slot, decided) = (self.next, acceptor.log.decided());
@@ -200,7 +200,7 @@ impl Leader {
             slot.0 - decided.0 < u64::from(acceptor.config.window),
             "slot {slot} lies outside the window"
         );
-        self.wants_time = false;
+        self.needs_timestamp = false;
         self.attach_upgrade(acceptor, turn);
         let time = acceptor.tick(turn.now);
         let (id, bytes) = self.open.seal(time, |bytes| acceptor.log.keep(bytes));
@@ -232,7 +232,7 @@ impl Leader {
             self.close_batch(acceptor, turn);
         }
         self.send_proposals(acceptor, turn);
-        if self.wants_round {
+        if self.needs_round {
             self.begin_round(acceptor, turn);
         }
     }
@@ -310,7 +310,7 @@ impl Leader {
         let mut slot = acceptor.log.decided();
         while slot < self.next && due.len() < RESEND {
             let cell = acceptor.log.get_mut(slot).filter(|cell| cell.chosen.is_none());
-            if let Some(cell) = cell.filter(|cell| cell.sent + cell.patience.max(usual) <= now) {
+            if let Some(cell) = cell.filter(|cell| cell.sent + cell.timeout.max(usual) <= now) {
                 // A proposal is lost only if the peer has confirmed a later heartbeat. Otherwise it may still wait in
                 // front of a slow link, and copies would make this queue longer.
                 let reached = self.peers.iter().filter(|peer| peer.round > cell.round).map(|peer| peer.node);
@@ -319,7 +319,7 @@ impl Leader {
                     .collect();
                 if !to.is_empty() {
                     // The wait doubles: copies of large values must not load slow acceptors even more.
-                    cell.patience = cell.patience.times(2).min(config.election_max.times(4));
+                    cell.timeout = cell.timeout.times(2).min(config.election_max.times(4));
                     due.push((slot, to));
                 }
             }

@@ -3,7 +3,7 @@
 //! The leader stays in office until its successor has promised a higher ballot. If that does not happen in time, it
 //! serves again without an election. A successor that fails later than that costs an ordinary election.
 
-use super::{ChangePhase, Leader, MOST_DOUBLINGS};
+use super::{ChangePhase, Leader, MAX_DOUBLINGS};
 use crate::id::{NodeId, PeerSet};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::steering::Steering;
@@ -135,7 +135,7 @@ impl Leader {
                 // Clients have waited in vain. A peer that volunteers again and again without taking over must not stop
                 // them most of the time.
                 let delay = config.election_max.times(RETRY_DELAY << self.failed_transfers);
-                self.failed_transfers = MOST_DOUBLINGS.min(self.failed_transfers + 1);
+                self.failed_transfers = MAX_DOUBLINGS.min(self.failed_transfers + 1);
                 self.transfer = LeaderTransfer::None { not_before: now + delay };
             }
             LeaderTransfer::Chosen { .. } => {}

@@ -55,11 +55,15 @@ impl Leader {
             return Err(ChangeRefused::Silent(peer));
         }
         let (round, until) = (self.round + 1, now.monotonic + config.election_max.times(2));
-        self.upgrade =
-            Some(PendingUpgrade { round, awaited, until, settings: versions.raising(config.newest_version) });
-        self.wants_round = true;
+        self.upgrade = Some(PendingUpgrade {
+            round,
+            awaited,
+            until,
+            settings: versions.encode_upgrade(config.newest_version),
+        });
+        self.needs_round = true;
         // Without a peer to wait for, no confirmation will ask for the batch that carries the settings.
-        self.wants_time |= awaited.is_empty();
+        self.needs_timestamp |= awaited.is_empty();
         Ok(())
     }
 
@@ -69,7 +73,7 @@ impl Leader {
         if let Some(upgrade) = self.upgrade.as_mut().filter(|upgrade| upgrade.round <= round) {
             upgrade.awaited = upgrade.awaited.without(from);
             // The settings need a batch even if no client writes.
-            self.wants_time |= upgrade.awaited.is_empty() && may_propose;
+            self.needs_timestamp |= upgrade.awaited.is_empty() && may_propose;
         }
     }
 
@@ -77,7 +81,7 @@ impl Leader {
     pub(super) fn attach_upgrade(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
         self.upgrade.take_if(|upgrade| upgrade.until <= turn.now.monotonic);
         let fits = |bytes| {
-            bytes <= acceptor.config.batch_bytes as usize && turn.has_room_at_all(vote_of(Some(bytes)))
+            bytes <= acceptor.config.batch_bytes as usize && turn.fits_with_reserve(vote_of(Some(bytes)))
         };
         let is_ready = |upgrade: &mut PendingUpgrade| {
             upgrade.awaited.is_empty() && fits(self.open.len() + upgrade.settings.len())
@@ -87,6 +91,6 @@ impl Leader {
             self.open.end_with(&upgrade.settings);
         }
         // If the commands left no room, the next batch may be an empty one.
-        self.wants_time |= self.upgrade.is_some() && self.open.count() > 0 && !self.is_finishing();
+        self.needs_timestamp |= self.upgrade.is_some() && self.open.count() > 0 && !self.is_finishing();
     }
 }

@@ -38,9 +38,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// The device of the region.
 const DEVICE: DeviceId = DeviceId(1);
 /// Maximum size of the ring in bytes. Every change of the leader waits until all of it was read.
-const LARGEST_RING: u64 = 4 << 20;
+const MAX_RING_BYTES: u64 = 4 << 20;
 /// Maximum time between two attempts to grant the region, in multiples of `election_max`.
-const LONGEST_BACKOFF: u64 = 16;
+const MAX_BACKOFF: u64 = 16;
 
 /// An operation on this node's region, or on that of a peer.
 pub(crate) enum RegionOperation {
@@ -151,7 +151,7 @@ pub(crate) struct Region {
 impl Region {
     /// Returns the region on `device` after a start, or `None` if that is not addressable in small enough units.
     pub(crate) fn new(device: &Geometry, serial: u64) -> Option<Self> {
-        let ring = device.capacity.min(LARGEST_RING) / GRAIN * GRAIN;
+        let ring = device.capacity.min(MAX_RING_BYTES) / GRAIN * GRAIN;
         (ring > 0 && u64::from(device.alignment) <= GRAIN).then(|| Region {
             ring,
             serial,
@@ -178,7 +178,7 @@ impl Region {
     /// Delays the next grant. A leader without RDMA fails every write, and each attempt costs a sync.
     fn back_off(&mut self, now: Instant, config: &Config) {
         let delay =
-            self.backoff.1.times(2).max(config.retransmit).min(config.election_max.times(LONGEST_BACKOFF));
+            self.backoff.1.times(2).max(config.retransmit).min(config.election_max.times(MAX_BACKOFF));
         self.backoff = (now + delay, delay);
     }
 }
@@ -220,7 +220,7 @@ impl Paxos {
 
     /// Records that an accept came as a message, and returns what its votes may take.
     #[inline]
-    pub(crate) fn notice_accept(&mut self) -> Allowance {
+    pub(crate) fn note_accept(&mut self) -> Allowance {
         let Some(region) = &mut self.region else { return Allowance::Message { reserved: 0 } };
         region.progress.is_bypassed = true;
         Allowance::Message { reserved: region.progress.until.saturating_sub(region.progress.head) }
@@ -228,19 +228,19 @@ impl Paxos {
 
     /// Records a commit index of the promised ballot. If this node lacks votes below it, they may be in the ring.
     #[inline]
-    pub(crate) fn notice_commit(&mut self, commit: Slot) {
+    pub(crate) fn note_region_commit(&mut self, commit: Slot) {
         if let Some(region) = &mut self.region
             && commit > region.progress.commit
         {
             region.progress.commit = commit;
             if commit > self.acceptor.log.decided() {
-                self.notice_remote_writes();
+                self.note_remote_writes();
             }
         }
     }
 
     /// Records that there may be new records in the ring.
-    pub(crate) fn notice_remote_writes(&mut self) {
+    pub(crate) fn note_remote_writes(&mut self) {
         if let Some(region) = &mut self.region {
             region.progress.wanted.get_or_insert(reading::FIRST_READ);
         }
@@ -298,7 +298,7 @@ impl Paxos {
 /// The steps of a grant.
 impl Paxos {
     /// Does everything with the region that has become possible. This ends every burst.
-    pub(crate) fn tend_region(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn advance_region(&mut self, turn: &mut Turn<'_>) {
         self.vote_for_pending(turn);
         let (acceptor, now) = (&self.acceptor, turn.now.monotonic);
         let Some(region) = self.region.as_deref_mut() else { return };

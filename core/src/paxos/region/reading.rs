@@ -103,7 +103,7 @@ impl Region {
             self.progress.head += header.size();
             at += header.size() as usize;
         }
-        self.progress.wanted = Some(wanted.clamp(FIRST_READ, super::LARGEST_RING));
+        self.progress.wanted = Some(wanted.clamp(FIRST_READ, super::MAX_RING_BYTES));
     }
 
     /// Takes every whole record of the promised ballot, wherever it is. After a restart the head is unknown, and after

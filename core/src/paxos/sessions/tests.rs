@@ -97,14 +97,14 @@ fn decoded(bytes: &[u8], size: usize) -> Result<Sessions, Malformed> {
 }
 
 fn decoded_as(bytes: &[u8], size: usize, limits: impl Fn() -> Sessions) -> Result<Sessions, Malformed> {
-    let mut coming = limits().coming();
+    let mut decoder = limits().decoder();
     let mut over = None;
     for chunk in bytes.chunks(size) {
         require(over.is_none())?;
-        over = coming.take(chunk)?;
+        over = decoder.take(chunk)?;
     }
     require(over.is_none_or(|over| over == 0))?;
-    coming.end()
+    decoder.end()
 }
 
 /// Applies one of several changes that a decided command can make to the table.
@@ -169,7 +169,7 @@ proptest::proptest! {
         }
         bytes.push(0);
         proptest::prop_assert!(decoded(&bytes, size).is_err());
-        let whole = Sessions::new(4, 4, 256).coming().take(&bytes);
+        let whole = Sessions::new(4, 4, 256).decoder().take(&bytes);
         proptest::prop_assert_eq!(whole, Ok(Some(1)), "what stands behind it is not its own");
     }
 }

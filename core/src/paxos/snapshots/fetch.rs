@@ -23,13 +23,13 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 /// Number of requests without a response after which all peers are asked.
-const PATIENCE: u32 = 3;
+const BROADCAST_AFTER: u32 = 3;
 /// Number of requests without a response after which the transfer is given up, about a minute. Until then this replica
 /// takes no snapshot of its own, so an offer of a faulty peer must not keep it from doing so for good.
-const HOPELESS: u32 = 64;
+const ABORT_AFTER: u32 = 64;
 /// How long offers of a peer are ignored after a transfer from it was given up. This replica can take a snapshot of its
 /// own in that time, even if a faulty peer repeats an offer for ever.
-const DISTRUST: Duration = Duration::from_secs(10);
+const IGNORE_PERIOD: Duration = Duration::from_secs(10);
 /// Maximum number of bytes that are in flight to this replica or wait for its device: 50 MB/s over a link with a
 /// round-trip time of 20 ms. A transfer has to be faster than the log fills, or it starts over with each new snapshot
 /// and never ends. A transfer begins with less, because a slow link would take seconds for this much, and requests for
@@ -45,11 +45,11 @@ const FAST: u64 = 1 << 20;
 /// The longest time between responses that postpones the deadline of the next ones. A longer one means that the peer
 /// was unreachable, and not that its link is slow: after two seconds of isolation, a lost request would otherwise be
 /// repeated only after eight.
-const LONGEST_GAP: Duration = Duration::from_millis(500);
+const MAX_GAP: Duration = Duration::from_millis(500);
 /// Maximum number of bytes that the first request of a transfer asks for.
 const FIRST_WINDOW: u64 = 64 << 10;
 /// Minimum number of bytes that are requested ahead.
-const LEAST_WINDOW: u64 = 4 << 10;
+const MIN_WINDOW: u64 = 4 << 10;
 
 /// A snapshot that a peer holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,12 +95,12 @@ pub(super) struct Fetching {
     /// When the transfer began.
     since: Instant,
     /// How long it has to show that its source is not slow.
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Fetching {
     /// Creates a transfer that first requests one piece of `piece` bytes.
-    fn new(now: Now, offer: Offer, patience: Duration, piece: u32) -> Self {
+    fn new(now: Now, offer: Offer, timeout: Duration, piece: u32) -> Self {
         let Offer { from, name, digest } = offer;
         Fetching {
             name,
@@ -119,14 +119,14 @@ impl Fetching {
             silent: 0,
             in_time: 0,
             since: now.monotonic,
-            patience,
+            timeout,
         }
     }
 
     /// Creates a transfer that takes the place of this one. It continues with what is known about the link: under load
     /// the snapshots of peers may change so often that a transfer which begins slowly would never end.
-    fn replaced(&self, now: Now, offer: Offer, patience: Duration) -> Self {
-        Fetching { window: self.window, gap: self.gap, ..Fetching::new(now, offer, patience, 0) }
+    fn replaced(&self, now: Now, offer: Offer, timeout: Duration) -> Self {
+        Fetching { window: self.window, gap: self.gap, ..Fetching::new(now, offer, timeout, 0) }
     }
 
     /// Whether the source is so slow that the snapshot of another peer is likely to arrive earlier.
@@ -134,7 +134,7 @@ impl Fetching {
         let expected = SLOW_RATE * (now.monotonic.since(self.since).as_nanos() / 1_000_000_000);
         // The second half has its own deadline, because a source can become slow at any time.
         let halves = if self.arrived() < self.name.bytes / 2 { 1 } else { 2 };
-        self.since + self.patience.times(halves) <= now.monotonic
+        self.since + self.timeout.times(halves) <= now.monotonic
             && self.arrived() < expected.min(self.name.bytes)
     }
 
@@ -151,21 +151,21 @@ impl Fetching {
     /// The time at which requested bytes are overdue, if any are outstanding. The timeout depends on the time between
     /// earlier responses and doubles each time, because the link may be slow.
     fn deadline(&self, retransmit: Duration) -> Option<Instant> {
-        let patience = retransmit.max(self.gap.times(4)).times(1 << self.silent.min(4));
-        (self.begun && self.requested > self.arrived()).then_some(self.active + patience)
+        let timeout = retransmit.max(self.gap.times(4)).times(1 << self.silent.min(4));
+        (self.begun && self.requested > self.arrived()).then_some(self.active + timeout)
     }
 
     /// Requests the outstanding bytes again, from the current source. Fewer are requested at once, because they may
     /// only be late, and copies would make a slow link slower.
-    fn ask_again(&mut self) {
+    fn request_again(&mut self) {
         self.requested = self.arrived();
-        self.window = (self.window / 2).max(LEAST_WINDOW);
+        self.window = (self.window / 2).max(MIN_WINDOW);
         self.in_time = 0;
     }
 
     /// Records that requested bytes arrived.
     fn note_response(&mut self, now: Instant) {
-        self.gap = now.since(self.responded).max(self.gap.over(2)).min(LONGEST_GAP);
+        self.gap = now.since(self.responded).max(self.gap.over(2)).min(MAX_GAP);
         (self.active, self.responded, self.silent) = (now, now, 0);
     }
 
@@ -192,9 +192,9 @@ impl Fetching {
     /// their way again. A snapshot of a megabyte then takes only a few round trips more than one of a kilobyte. Larger
     /// ones are limited by the memory for them, and a gap is closed first.
     fn is_fast(&self) -> bool {
-        let on_their_way = self.requested - self.arrived();
+        let in_flight = self.requested - self.arrived();
         let is_all = self.requested == self.name.bytes || !self.early.is_empty();
-        is_all || self.name.bytes > FAST || 4 * on_their_way >= 3 * self.in_time
+        is_all || self.name.bytes > FAST || 4 * in_flight >= 3 * self.in_time
     }
 
     /// The next range to request, if it is time for a request. It is either a large step, so that not every piece
@@ -260,11 +260,11 @@ impl Snapshots {
         work: SnapshotTask,
     ) -> SnapshotTask {
         let now = turn.now;
-        let distrusted = |offer: &Offer| match self.distrusted {
+        let ignored_peer = |offer: &Offer| match self.ignored_peer {
             Some((peer, until)) => peer == offer.from && now.monotonic < until,
             None => false,
         };
-        let Some(offer) = self.offer.take().filter(|offer| !distrusted(offer)) else { return work };
+        let Some(offer) = self.offer.take().filter(|offer| !ignored_peer(offer)) else { return work };
         let piece = paxos.acceptor.config.piece_bytes;
         match work {
             SnapshotTask::Idle => SnapshotTask::Fetching(Fetching::new(now, offer, SLOW, piece)),
@@ -279,22 +279,20 @@ impl Snapshots {
                 // are in flight.
                 if fetching.silent > 0 {
                     fetching.source = offer.from;
-                    fetching.ask_again();
+                    fetching.request_again();
                 }
                 SnapshotTask::Fetching(fetching)
             }
             // The source has replaced its snapshot with a newer one, or does not respond.
             SnapshotTask::Fetching(fetching)
-                if !fetching.writing && (fetching.source == offer.from || fetching.silent >= PATIENCE) =>
+                if !fetching.writing
+                    && (fetching.source == offer.from || fetching.silent >= BROADCAST_AFTER) =>
             {
                 turn.storage.journal.abandon_snapshot();
                 // If the last offer brought no bytes, its failed requests still count. Otherwise a faulty peer could
                 // make this transfer go on for ever with new offers.
                 let silent = if fetching.arrived() == 0 { fetching.silent } else { 0 };
-                SnapshotTask::Fetching(Fetching {
-                    silent,
-                    ..fetching.replaced(now, offer, fetching.patience)
-                })
+                SnapshotTask::Fetching(Fetching { silent, ..fetching.replaced(now, offer, fetching.timeout) })
             }
             // Another peer may have a faster device or link. Each time the new transfer gets twice as long, so that one
             // of them completes even if all peers are slow.
@@ -302,7 +300,7 @@ impl Snapshots {
                 if !fetching.writing && offer.name.slot > fetching.name.slot && fetching.is_slow(now) =>
             {
                 turn.storage.journal.abandon_snapshot();
-                SnapshotTask::Fetching(fetching.replaced(now, offer, fetching.patience.times(2)))
+                SnapshotTask::Fetching(fetching.replaced(now, offer, fetching.timeout.times(2)))
             }
             // A transfer that makes progress, and a snapshot that is complete and about to be used, take precedence.
             // The peer repeats its offer if it is still needed.
@@ -330,7 +328,7 @@ impl Snapshots {
     }
 
     /// Requests the next bytes, or reads the snapshot back once all of it was received.
-    pub(super) fn go_on_fetching<M: ChunkedMachine>(
+    pub(super) fn continue_fetching<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
@@ -379,7 +377,7 @@ impl Snapshots {
         ensures!(
             "I30",
             fetching.is_fast(),
-            "after {} bytes in time only {} are on their way, and the snapshot has {}",
+            "after {} bytes in time only {} are in flight, and the snapshot has {}",
             fetching.in_time,
             fetching.requested - fetching.arrived(),
             name.bytes
@@ -409,11 +407,11 @@ impl Snapshots {
     pub(super) fn fetch_is_late(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let (now, retransmit) = (turn.now.monotonic, paxos.acceptor.config.retransmit);
         if let SnapshotTask::Fetching(fetching) = &self.work
-            && fetching.silent >= HOPELESS
+            && fetching.silent >= ABORT_AFTER
             && !fetching.writing
         {
             turn.out.sometimes(true, "transfer-given-up");
-            self.distrusted = Some((fetching.source, now + DISTRUST));
+            self.ignored_peer = Some((fetching.source, now + IGNORE_PERIOD));
             turn.storage.journal.abandon_snapshot();
             self.work = SnapshotTask::Idle;
         }
@@ -421,11 +419,11 @@ impl Snapshots {
             SnapshotTask::Fetching(fetching) => {
                 let late = fetching.deadline(retransmit).is_some_and(|deadline| deadline <= now);
                 if late {
-                    fetching.ask_again();
+                    fetching.request_again();
                     fetching.silent += 1;
                     fetching.active = now;
                 }
-                late && fetching.silent >= PATIENCE
+                late && fetching.silent >= BROADCAST_AFTER
             }
             SnapshotTask::Idle => !paxos.acceptor.has_state,
             _ => false,

@@ -31,23 +31,23 @@ pub(super) struct ReadingBack {
 }
 
 /// A snapshot whose pieces are all written, and which is being made durable.
-pub(super) struct Referring {
+pub(super) struct Persisting {
     held: StoredSnapshot,
     /// The configuration at its slot, which the metadata takes over from the stop-sign in the log.
     members: Option<Members>,
     /// The decoded state of a fetched snapshot, which replaces the current state when the snapshot is durable.
     reading: Option<SnapshotReader>,
-    step: Referral,
+    step: PersistPhase,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Referral {
+enum PersistPhase {
     /// The pieces must be synced.
     Sync,
     /// The pieces are being synced.
     Syncing,
     /// The metadata must be updated to refer to the pieces.
-    Refer(Snapshot),
+    UpdateMetadata(Snapshot),
     /// The metadata is being updated. A crash may leave the old or the new version, so what either refers to must be
     /// kept.
     Updating,
@@ -79,24 +79,24 @@ impl ReadingBack {
     }
 }
 
-impl Referring {
+impl Persisting {
     pub(super) fn new(
         held: StoredSnapshot,
         members: Option<Members>,
         reading: Option<SnapshotReader>,
     ) -> Self {
-        Referring { held, members, reading, step: Referral::Sync }
+        Persisting { held, members, reading, step: PersistPhase::Sync }
     }
 
     /// Records that the pieces are durable.
     pub(super) fn synced(&mut self, snapshot: Snapshot) {
-        self.step = Referral::Refer(snapshot);
+        self.step = PersistPhase::UpdateMetadata(snapshot);
     }
 
     /// Records that a metadata update is durable. It may be one that only released segments.
     pub(super) fn updated(&mut self) {
-        if self.step == Referral::Updating {
-            self.step = Referral::Done;
+        if self.step == PersistPhase::Updating {
+            self.step = PersistPhase::Done;
         }
     }
 }
@@ -104,7 +104,7 @@ impl Referring {
 impl Snapshots {
     /// Decodes the piece that was read and requests the next one. Returns the header of the snapshot if its state was
     /// installed.
-    pub(super) fn go_on_reading<M: ChunkedMachine>(
+    pub(super) fn continue_reading<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
@@ -174,7 +174,7 @@ impl Snapshots {
         }
         let held = StoredSnapshot { name, digest, ends: back.ends };
         if back.fetched.is_some() {
-            return (SnapshotTask::Referring(Referring::new(held, head.members, Some(back.reading))), None);
+            return (SnapshotTask::Persisting(Persisting::new(held, head.members, Some(back.reading))), None);
         }
         requires!(
             "C1",
@@ -215,7 +215,7 @@ impl Snapshots {
         requires!(
             "I22",
             head.slot <= self.durable,
-            "what is below slot {} is installed and not durable",
+            "the snapshot at slot {} is installed but not durable",
             head.slot
         );
         service.installed(&head);
@@ -234,23 +234,24 @@ impl Snapshots {
     ///
     /// The journal may refuse a step for the moment. Another operation is in flight then, and its completion causes the
     /// turn in which the step is tried again.
-    pub(super) fn go_on_referring<M: ChunkedMachine>(
+    pub(super) fn continue_persisting<M: ChunkedMachine>(
         &mut self,
         paxos: &mut Paxos,
         service: &mut Service<M>,
         turn: &mut StorageTurn<'_>,
-        mut referring: Referring,
+        mut persisting: Persisting,
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
-        let (slot, digest) = (referring.held.name.slot, referring.held.digest);
+        let (slot, digest) = (persisting.held.name.slot, persisting.held.digest);
         // One sync makes all pieces durable, because it is submitted only after their writes have completed.
-        if referring.step == Referral::Sync && turn.storage.journal.finish_snapshot(digest, turn.out).is_ok()
+        if persisting.step == PersistPhase::Sync
+            && turn.storage.journal.finish_snapshot(digest, turn.out).is_ok()
         {
-            referring.step = Referral::Syncing;
+            persisting.step = PersistPhase::Syncing;
         }
         // The metadata refers to the pieces only after they are durable, so it never refers to a snapshot that a power
         // loss could destroy.
-        if let Referral::Refer(snapshot) = referring.step {
-            let members = referring.members.as_mut().map(|members| {
+        if let PersistPhase::UpdateMetadata(snapshot) = persisting.step {
+            let members = persisting.members.as_mut().map(|members| {
                 // The rest fits into the smallest metadata, and the snapshot has the addresses too.
                 if FIXED + members.encode().len() as u64 > turn.storage.journal.layout().copy {
                     members.addresses.clear();
@@ -267,24 +268,24 @@ impl Snapshots {
                 configuration: members.as_ref().map(|(epoch, bytes)| (*epoch, &bytes[..])),
             };
             if turn.storage.journal.checkpoint(&checkpoint, turn.out).is_ok() {
-                referring.step = Referral::Updating;
+                persisting.step = PersistPhase::Updating;
             }
         }
-        if referring.step != Referral::Done {
-            return (SnapshotTask::Referring(referring), None);
+        if persisting.step != PersistPhase::Done {
+            return (SnapshotTask::Persisting(persisting), None);
         }
         requires!("I22", slot >= self.durable, "the durable snapshot got older: {slot}");
         // From here on, `trim_log` may discard the slots below this one.
         self.durable = slot;
-        self.misfits = 0;
-        self.held = Some(referring.held);
+        self.oversized_count = 0;
+        self.held = Some(persisting.held);
         // A request for a later slot remains. It arrived while this snapshot was being written.
         self.wanted = self.wanted.filter(|wanted| *wanted > slot);
         observe(turn.out, || Observation::Snapshot { slot, digest });
         // While a snapshot was read back and made durable, this replica may have applied later slots from the log of a
         // peer. The snapshot would then move its state back (I11).
         let is_useful = !paxos.acceptor.has_state || slot > service.applied();
-        let installed = referring.reading.filter(|_| is_useful).and_then(|reading| {
+        let installed = persisting.reading.filter(|_| is_useful).and_then(|reading| {
             turn.out.sometimes(true, "snapshot-installed");
             // Requests of a leader wait for slots that the snapshot replaces, and would never get a response.
             turn.step(|turn| paxos.step_down(turn));

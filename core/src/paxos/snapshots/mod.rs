@@ -31,13 +31,13 @@ use crate::time::{Duration, Instant};
 use crate::{invariant, requires};
 use alloc::vec::Vec;
 use fetch::{Fetching, Offer};
-use install::{ReadingBack, Referring};
+use install::{Persisting, ReadingBack};
 use serve::Serving;
 use take::Taking;
 
 /// The longest time for which a replica may put off a snapshot because earlier ones did not fit: its log fills
 /// meanwhile.
-const LONGEST_DELAY: Duration = Duration::from_secs(64);
+const MAX_DELAY: Duration = Duration::from_secs(64);
 
 /// The durable snapshot of this replica, once all of its bytes were written or read back in this run.
 struct StoredSnapshot {
@@ -55,7 +55,7 @@ enum SnapshotTask {
     Taking(Taking),
     Fetching(Fetching),
     ReadingBack(ReadingBack),
-    Referring(Referring),
+    Persisting(Persisting),
 }
 
 /// The state of a replica's snapshot management.
@@ -67,7 +67,7 @@ pub(crate) struct Snapshots {
     /// A snapshot that a peer has offered and that was not considered yet.
     offer: Option<Offer>,
     /// A peer that did not send the snapshot which it had offered, and the time until which its offers are ignored.
-    distrusted: Option<(NodeId, Instant)>,
+    ignored_peer: Option<(NodeId, Instant)>,
     /// The slot of the snapshot that the device's metadata refers to.
     durable: Slot,
     /// The lowest slot of a snapshot that was requested: because a peer needs a newer one, the current one cannot be
@@ -78,7 +78,7 @@ pub(crate) struct Snapshots {
     /// No snapshot is begun before this time, because the last one did not fit.
     not_before: Option<Instant>,
     /// Number of consecutive snapshots that did not fit.
-    misfits: u32,
+    oversized_count: u32,
     /// Number of pieces of the current snapshot, if this run still has to read its state from them.
     state: Option<u32>,
     /// Whether the task needs another turn soon. A timer causes it, because there may be no other input.
@@ -116,7 +116,7 @@ impl Snapshots {
     }
 
     /// Requests a snapshot of everything below `applied`, unless there is one.
-    pub(crate) fn want_newest(&mut self, applied: Slot) {
+    pub(crate) fn request_newest(&mut self, applied: Slot) {
         if applied > self.durable {
             self.want(applied);
         }
@@ -132,10 +132,10 @@ impl Snapshots {
         match (&mut self.work, happened) {
             (SnapshotTask::Taking(taking), JournalEvent::PieceWritten(_)) => taking.written(),
             (SnapshotTask::Fetching(fetching), JournalEvent::PieceWritten(_)) => fetching.written(),
-            (SnapshotTask::Referring(referring), JournalEvent::SnapshotDurable(snapshot)) => {
-                referring.synced(snapshot)
+            (SnapshotTask::Persisting(persisting), JournalEvent::SnapshotDurable(snapshot)) => {
+                persisting.synced(snapshot)
             }
-            (SnapshotTask::Referring(referring), JournalEvent::Checkpointed) => referring.updated(),
+            (SnapshotTask::Persisting(persisting), JournalEvent::Checkpointed) => persisting.updated(),
             (SnapshotTask::ReadingBack(back), JournalEvent::Piece { payload, .. }) if back.is_waiting() => {
                 back.arrived(Some(payload));
             }
@@ -177,22 +177,24 @@ impl Snapshots {
             let work = core::mem::take(&mut self.work);
             (self.work, installed) = match self.take_offer(paxos, service, turn, work) {
                 SnapshotTask::Idle => (SnapshotTask::Idle, None),
-                SnapshotTask::Taking(taking) => (self.go_on_taking(paxos, service, turn, taking), None),
+                SnapshotTask::Taking(taking) => (self.continue_taking(paxos, service, turn, taking), None),
                 SnapshotTask::Fetching(fetching) => {
-                    (self.go_on_fetching(paxos, service, turn, fetching), None)
+                    (self.continue_fetching(paxos, service, turn, fetching), None)
                 }
-                SnapshotTask::ReadingBack(back) => self.go_on_reading(paxos, service, turn, back),
-                SnapshotTask::Referring(referring) => self.go_on_referring(paxos, service, turn, referring),
+                SnapshotTask::ReadingBack(back) => self.continue_reading(paxos, service, turn, back),
+                SnapshotTask::Persisting(persisting) => {
+                    self.continue_persisting(paxos, service, turn, persisting)
+                }
             };
         }
         // The task comes first, because it may have made a snapshot durable: what that snapshot covers is then
         // discarded in the same turn.
-        self.give_up_segments(paxos, turn);
+        self.release_segments(paxos, turn);
         self.serve(paxos, turn);
         self.trim_log(paxos, turn);
         self.set_timer(paxos, turn);
         self.check_progress(turn);
-        self.is_settled = self.timer.is_none() && !self.is_called_for(paxos, turn.storage, service.applied());
+        self.is_settled = self.timer.is_none() && !self.is_needed(paxos, turn.storage, service.applied());
         installed
     }
 
@@ -212,22 +214,22 @@ impl Snapshots {
     fn check_progress(&self, turn: &StorageTurn<'_>) {
         invariant!(
             "I18",
-            !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_give_up(self.durable.0),
+            !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_release(self.durable.0),
             "half of the journal is in use, and it keeps a segment that the durable snapshot at slot {} covers",
             self.durable
         );
         invariant!(
             "I19",
-            self.not_before.is_none_or(|at| at <= turn.now.monotonic + LONGEST_DELAY),
-            "no snapshot is tried for more than {LONGEST_DELAY:?}"
+            self.not_before.is_none_or(|at| at <= turn.now.monotonic + MAX_DELAY),
+            "no snapshot is tried for more than {MAX_DELAY:?}"
         );
     }
 
     /// Releases journal segments that the durable snapshot already covers, once half of the ring is in use. Without a
     /// leader there is no new snapshot to release them, and promises alone would fill the ring.
-    fn give_up_segments(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
+    fn release_segments(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let covered = self.durable.0;
-        if !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_give_up(covered) {
+        if !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_release(covered) {
             return;
         }
         // The metadata takes over the highest promise, because the record of it may be in a segment that is released
@@ -256,7 +258,7 @@ impl Snapshots {
         requires!(
             "I22",
             below <= durable,
-            "slots below {below} go, and the durable snapshot ends at {durable}"
+            "trimming below {below}, but the durable snapshot ends at {durable}"
         );
         if below > log.first() {
             log.trim(below);
@@ -283,7 +285,7 @@ impl Snapshots {
 
     /// Causes another turn soon, even without other inputs. The replica also needs this for reads that exceed the limit
     /// of one burst.
-    pub(crate) fn go_on_soon(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
+    pub(crate) fn schedule_turn(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         self.soon = true;
         self.set_timer(paxos, turn);
     }

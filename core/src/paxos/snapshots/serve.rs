@@ -10,7 +10,7 @@ use crate::journal::NotNow;
 use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
 use crate::paxos::turn::StorageTurn;
-use crate::paxos::wire::{AROUND_PIECE, CatchUp, Fetch, Message, SnapshotOffer, SnapshotPiece};
+use crate::paxos::wire::{CatchUp, Fetch, Message, PIECE_OVERHEAD, SnapshotOffer, SnapshotPiece};
 use crate::requires;
 use crate::time::{Duration, Instant, Now};
 use alloc::collections::VecDeque;
@@ -22,7 +22,7 @@ const KEPT: u64 = 8;
 /// Clients may be refused meanwhile. The time in which the new snapshot is written is a part of it.
 const WAIT: Duration = Duration::from_secs(2);
 /// After a transfer that exceeded [`WAIT`], a full log does not wait for any transfer for this time.
-const IMPATIENCE: Duration = Duration::from_secs(60);
+const NO_WAIT_PERIOD: Duration = Duration::from_secs(60);
 
 /// The range of the snapshot that a peer requested.
 struct RequestedRange {
@@ -46,7 +46,7 @@ pub(super) struct Serving {
     /// Since when a full log has been waiting for a transfer to complete.
     waits: Option<Instant>,
     /// The log does not wait for transfers before this time.
-    impatient: Option<Instant>,
+    no_wait_until: Option<Instant>,
     /// How long it took to write this replica's last snapshot.
     pub(super) write_time: Duration,
 }
@@ -65,18 +65,18 @@ impl Serving {
         if !is_filled || !self.may_wait(now) || !self.is_busy(now, retransmit) {
             self.waits = None;
         } else if *self.waits.get_or_insert(now.monotonic) + WAIT <= now.monotonic {
-            (self.waits, self.impatient) = (None, Some(now.monotonic + IMPATIENCE));
+            (self.waits, self.no_wait_until) = (None, Some(now.monotonic + NO_WAIT_PERIOD));
         }
     }
 
     fn may_wait(&self, now: Now) -> bool {
-        !self.behind.is_empty() && self.impatient.is_none_or(|until| until <= now.monotonic)
+        !self.behind.is_empty() && self.no_wait_until.is_none_or(|until| until <= now.monotonic)
     }
 
     /// Whether the snapshot that a full log needs is put off for a transfer. The current snapshot is served until the
     /// next one is written, so writing starts early enough to end with the wait. Clients would otherwise be refused
     /// for the sum of both times.
-    pub(super) fn is_patient(&self, now: Now) -> bool {
+    pub(super) fn defers_snapshot(&self, now: Now) -> bool {
         self.may_wait(now) && self.waits.is_none_or(|since| now.monotonic + self.write_time < since + WAIT)
     }
 
@@ -221,7 +221,7 @@ impl Snapshots {
         if (start..end).contains(&asked.range.start) {
             turn.out.sometimes(true, "snapshot-served");
             // A piece on the device may be longer than a frame.
-            let most = u64::from(paxos.acceptor.frame_limit) - AROUND_PIECE as u64;
+            let most = u64::from(paxos.acceptor.frame_limit) - PIECE_OVERHEAD as u64;
             while asked.range.start < end {
                 let (offset, next) = (asked.range.start, end.min(asked.range.start + most));
                 let bytes = payload.slice((offset - start) as usize, (next - start) as usize);

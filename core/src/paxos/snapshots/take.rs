@@ -3,7 +3,7 @@
 //! The state is frozen at one slot, and then encoded and written piece by piece, each after the completion of the one
 //! before. So neither the duration of a turn nor the memory for encoded bytes depends on the size of the state.
 
-use super::install::Referring;
+use super::install::Persisting;
 use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::ensures;
 use crate::journal::NotNow;
@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 /// attempt freezes the whole state. The delay is a time and not a number of slots, since a full log decides nothing.
 const BACK_OFF: Duration = Duration::from_secs(1);
 /// Maximum number of times that [`BACK_OFF`] doubles.
-const MOST_DOUBLINGS: u32 = 6;
+const MAX_DOUBLINGS: u32 = 6;
 
 /// A snapshot of this replica's own state that is being written.
 pub(super) struct Taking {
@@ -66,14 +66,14 @@ impl Snapshots {
         }
         // A peer is fetching the current snapshot: keep it while the log has room, and for a limited time after that.
         let is_fetched = self.held.is_some() && self.serving.is_busy(turn.now, config.retransmit);
-        if is_fetched && (self.serving.is_patient(turn.now) || !is_filled(3)) {
+        if is_fetched && (self.serving.defers_snapshot(turn.now) || !is_filled(3)) {
             return false;
         }
-        self.is_called_for(paxos, storage, applied)
+        self.is_needed(paxos, storage, applied)
     }
 
     /// Whether there is a reason for a snapshot of the applied state, even if it has to wait.
-    pub(super) fn is_called_for(&self, paxos: &Paxos, storage: &Storage, applied: Slot) -> bool {
+    pub(super) fn is_needed(&self, paxos: &Paxos, storage: &Storage, applied: Slot) -> bool {
         let config = &paxos.acceptor.config;
         let is_filled = |quarters| storage.is_filled(quarters, paxos.acceptor.log.bytes(), config);
         // Half of a ring of two segments is always in use. That must not cause a snapshot at every slot.
@@ -99,9 +99,9 @@ impl Snapshots {
         bytes: usize,
     ) -> bool {
         self.applied_bytes += bytes as u64;
-        let is_called_for = self.is_called_for(paxos, storage, applied);
-        self.is_settled &= !is_called_for;
-        is_called_for
+        let is_needed = self.is_needed(paxos, storage, applied);
+        self.is_settled &= !is_needed;
+        is_needed
     }
 
     /// Freezes the current state and starts to write it. The caller has checked that a snapshot is due, and `head`
@@ -133,13 +133,13 @@ impl Snapshots {
     /// never end.
     fn back_off(&mut self, turn: &mut StorageTurn<'_>) {
         turn.out.sometimes(true, "snapshot-too-large");
-        let delay = BACK_OFF.times(1 << self.misfits.min(MOST_DOUBLINGS));
+        let delay = BACK_OFF.times(1 << self.oversized_count.min(MAX_DOUBLINGS));
         self.not_before = Some(turn.now.monotonic + delay);
-        self.misfits += 1;
+        self.oversized_count += 1;
     }
 
     /// Writes the next piece if the previous one is written.
-    pub(super) fn go_on_taking<M: ChunkedMachine>(
+    pub(super) fn continue_taking<M: ChunkedMachine>(
         &mut self,
         paxos: &Paxos,
         service: &mut Service<M>,
@@ -158,7 +158,7 @@ impl Snapshots {
                 ends: taking.ends,
             };
             // The pieces are written but not durable, so the log that they replace must be kept for now (I22).
-            return SnapshotTask::Referring(Referring::new(held, taking.writing.head.members, None));
+            return SnapshotTask::Persisting(Persisting::new(held, taking.writing.head.members, None));
         }
         let room = turn.storage.journal.piece_room().min(paxos.acceptor.config.piece_bytes as usize);
         // Only one piece is encoded in a turn, so that a large state does not delay heartbeats.

@@ -22,21 +22,21 @@ pub(super) const ENTRY: usize = 28;
 
 /// Maximum size of a message without its entries: the header and a promise's fields. Of the messages with entries, a
 /// promise has the longest fields.
-const AROUND: usize = HEADER + 28;
+const OVERHEAD: usize = HEADER + 28;
 
-/// Decides how many values go into one frame: as many as reach the target size `wished`, within the transport's limit
+/// Decides how many values go into one frame: as many as reach the target size `preferred`, within the transport's limit
 /// `most`. A frame may exceed the target by a part of its last value, but never the limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Filling {
     pub(super) bytes: usize,
-    pub(super) wished: usize,
+    pub(super) preferred: usize,
     pub(super) most: usize,
 }
 
 impl Filling {
     /// Creates an empty frame for a transport with a frame limit of `limit` bytes.
-    pub(crate) fn new(wished: usize, limit: u32) -> Self {
-        Filling { bytes: AROUND, wished, most: limit as usize }
+    pub(crate) fn new(preferred: usize, limit: u32) -> Self {
+        Filling { bytes: OVERHEAD, preferred, most: limit as usize }
     }
 
     /// Size of the frame in bytes so far.
@@ -49,7 +49,7 @@ impl Filling {
     /// ([`least_frame_limit`]).
     pub(crate) fn take(&mut self, value: usize) -> bool {
         let after = self.bytes + ENTRY + value;
-        let taken = self.bytes == AROUND || (self.bytes < self.wished && after <= self.most);
+        let taken = self.bytes == OVERHEAD || (self.bytes < self.preferred && after <= self.most);
         if taken {
             self.bytes = after;
         }
@@ -60,5 +60,5 @@ impl Filling {
 /// The lowest frame limit of a transport with which replicas start, if their batches have at most `batch` bytes. Each
 /// frame can then hold at least one value, so every proposal and every report of votes can be sent.
 pub const fn least_frame_limit(batch: u32) -> u32 {
-    (AROUND + ENTRY) as u32 + batch
+    (OVERHEAD + ENTRY) as u32 + batch
 }

@@ -1,7 +1,7 @@
 //! Passes waiting requests to the process, as far as their groups have room. A group without room holds up only the
 //! connections whose next request is for it.
 
-use super::line::{Handed, QueuedRequest, Scheduling};
+use super::line::{DispatchResult, QueuedRequest, Scheduling};
 use super::{ClientTable, Clients};
 use crate::client::is_query;
 use crate::id::{ConnectionId, GroupId};
@@ -15,7 +15,7 @@ use core::task::{Context, Poll};
 
 /// Maximum time that requests wait for room in the process. After it they are passed on, and the process has to refuse
 /// them.
-pub const LONGEST_WAIT: Duration = Duration::from_secs(5);
+pub const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// The admission of requests to one group.
 pub(super) struct GroupGate {
@@ -62,9 +62,9 @@ impl Clients {
     ) -> Poll<()> {
         let mut shared = self.0.borrow_mut();
         let shared = &mut *shared;
-        let (before, news) = (into.len(), shared.news.len().min(most));
+        let (before, notifications) = (into.len(), shared.notifications.len().min(most));
         let most = before.saturating_add(most);
-        into.extend(shared.news.drain(..news));
+        into.extend(shared.notifications.drain(..notifications));
         for gate in &mut shared.gates {
             gate.room =
                 if gate.refusing > 0 || shared.turns.is_empty() { Room::ANY } else { room(gate.group) };
@@ -76,15 +76,15 @@ impl Clients {
             && shared.gates.iter().any(|gate| gate.room.requests > 0)
             && let Some(place) = shared.turns.get(blocked).copied()
         {
-            match shared.hand_over(place, into, most, producing, &response_size) {
-                Handed::All => _ = shared.turns.remove(blocked),
-                Handed::Most => {
+            match shared.dispatch(place, into, most, producing, &response_size) {
+                DispatchResult::All => _ = shared.turns.remove(blocked),
+                DispatchResult::Most => {
                     shared.turns.remove(blocked);
                     shared.turns.push_back(place);
                 }
-                Handed::NoRoom => blocked += 1,
+                DispatchResult::NoRoom => blocked += 1,
                 // Only small responses of other groups may overtake this one.
-                Handed::Busy => (blocked, producing) = (blocked + 1, 0),
+                DispatchResult::Busy => (blocked, producing) = (blocked + 1, 0),
             }
         }
         if into.len() == before {
@@ -94,12 +94,12 @@ impl Clients {
         Poll::Ready(())
     }
 
-    /// Lets the next polls pass on the requests that have waited for [`LONGEST_WAIT`] by `now`, without room.
+    /// Lets the next polls pass on the requests that have waited for [`MAX_WAIT`] by `now`, without room.
     pub fn stop_waiting(&self, now: Instant) {
-        let ClientTable { gates, under_way, .. } = &mut *self.0.borrow_mut();
+        let ClientTable { gates, in_flight, .. } = &mut *self.0.borrow_mut();
         for gate in gates {
             if gate.deadline.take_if(|deadline| *deadline <= now).is_some() {
-                gate.refusing = *under_way;
+                gate.refusing = *in_flight;
             }
         }
     }
@@ -120,8 +120,7 @@ impl Clients {
             *refusing = if turns.is_empty() { 0 } else { refusing.saturating_sub(poll.passed) };
             // Requests that need no room, such as queries, do not show that the others find room again.
             let is_moving = poll.had_room || (poll.passed > 0 && !poll.lacked_room);
-            *deadline =
-                (poll.is_awaited && !is_moving).then(|| deadline.unwrap_or_else(|| now() + LONGEST_WAIT));
+            *deadline = (poll.is_awaited && !is_moving).then(|| deadline.unwrap_or_else(|| now() + MAX_WAIT));
         }
         gates.iter().filter_map(|gate| gate.deadline).min()
     }
@@ -139,14 +138,14 @@ impl ClientTable {
 
     /// Passes the requests of one connection to the process, as far as there is room. `producing` limits the bytes of
     /// all responses in production.
-    fn hand_over(
+    fn dispatch(
         &mut self,
         place: u32,
         into: &mut Vec<Input>,
         most: usize,
         producing: usize,
         response_size: &impl Fn(GroupId, &[u8]) -> usize,
-    ) -> Handed {
+    ) -> DispatchResult {
         let (line, before) = (&mut self.lines[place as usize], into.len());
         let connection = ConnectionId(u64::from(line.generation) << 32 | u64::from(place));
         while line.evicted.is_none()
@@ -154,29 +153,29 @@ impl ClientTable {
         {
             let GroupGate { group, room, poll, refusing, .. } = &mut self.gates[request.gate];
             if into.len() == most || room.requests == 0 {
-                return if into.len() > before { Handed::Most } else { Handed::NoRoom };
+                return if into.len() > before { DispatchResult::Most } else { DispatchResult::NoRoom };
             }
             let (weight, is_query) = (request.weight(), is_query(&request.bytes));
             // Requests that are to be refused get small responses. Queries are still served.
             let response = if *refusing > 0 && !is_query { 0 } else { response_size(*group, &request.bytes) };
             if !line.takes(response, &self.limits) {
                 line.turn = Scheduling::Blocked(response);
-                return Handed::All;
+                return DispatchResult::All;
             }
             if response > 0 && self.producing > 0 && self.producing + response > producing {
                 // With unlimited room, requests are passed on to be refused, and small responses need not wait.
                 if poll.is_unlimited {
                     poll.lacked_room = true;
-                    return Handed::NoRoom;
+                    return DispatchResult::NoRoom;
                 }
                 room.requests = 0;
-                return Handed::Busy;
+                return DispatchResult::Busy;
             }
             if !is_query && request.bytes.len() <= room.largest {
                 if weight > room.bytes {
                     // Only queries pass from now on, so that small requests do not overtake this one again and again.
                     (room.bytes, poll.lacked_room) = (0, true);
-                    return Handed::NoRoom;
+                    return DispatchResult::NoRoom;
                 }
                 (room.bytes, poll.had_room) = (room.bytes - weight, true);
             }
@@ -203,6 +202,6 @@ impl ClientTable {
             into.push(Input::Request { group: *group, connection, session, sequence, bytes });
         }
         line.turn = Scheduling::Idle;
-        Handed::All
+        DispatchResult::All
     }
 }

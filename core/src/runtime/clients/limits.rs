@@ -6,7 +6,7 @@ use crate::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum number of requests of one connection without a response.
-    pub under_way: usize,
+    pub in_flight: usize,
     /// Requests of one connection that wait for the process. At this limit the node stops reading from the
     /// connection.
     pub requests: usize,
@@ -27,7 +27,7 @@ pub struct Limits {
 impl Limits {
     /// The defaults of the shipped server.
     pub const SHIPPED: Limits = Limits {
-        under_way: 1024,
+        in_flight: 1024,
         requests: 1 << 20,
         responses: 256 << 10,
         producing: 2 << 20,

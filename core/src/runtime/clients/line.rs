@@ -64,7 +64,7 @@ pub(super) enum Scheduling {
 }
 
 /// Result of a connection's turn.
-pub(super) enum Handed {
+pub(super) enum DispatchResult {
     /// All requests that may be passed on now were.
     All,
     /// The batch is full. The connection has more requests, and the others take their turns first.
@@ -81,7 +81,7 @@ pub(super) enum Handed {
 pub(super) struct ConnectionState {
     pub(super) generation: u32,
     pub(super) open: bool,
-    pub(super) under_way: usize,
+    pub(super) in_flight: usize,
     pub(super) requests: VecDeque<QueuedRequest>,
     /// Bytes of `requests`.
     pub(super) waiting: usize,
@@ -132,13 +132,13 @@ impl ConnectionState {
 
     /// Releases the memory that a long pipeline of requests needed.
     pub(super) fn shrink(&mut self) {
-        give_back(&mut self.requests);
-        give_back(&mut self.expected);
-        give_back(&mut self.responses);
+        release_capacity(&mut self.requests);
+        release_capacity(&mut self.expected);
+        release_capacity(&mut self.responses);
     }
 }
 
-fn give_back<T>(queue: &mut VecDeque<T>) {
+fn release_capacity<T>(queue: &mut VecDeque<T>) {
     if queue.is_empty() && queue.capacity() > KEPT {
         *queue = VecDeque::new();
     }

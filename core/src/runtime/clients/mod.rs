@@ -16,7 +16,7 @@ mod line;
 #[cfg(test)]
 mod tests;
 
-pub use gate::LONGEST_WAIT;
+pub use gate::MAX_WAIT;
 pub use limits::Limits;
 pub use line::{BufferedBytes, Evicted};
 
@@ -45,7 +45,7 @@ pub struct Clients(Rc<RefCell<ClientTable>>);
 struct ClientTable {
     limits: Limits,
     /// Inputs that need no room: closed connections and operators' commands.
-    news: VecDeque<Input>,
+    notifications: VecDeque<Input>,
     /// The indices of the connections that are queued for their turn.
     turns: VecDeque<u32>,
     driver: Option<Waker>,
@@ -54,7 +54,7 @@ struct ClientTable {
     lines: Vec<ConnectionState>,
     free: Vec<u32>,
     /// Requests without a response over all connections. A shutdown waits until there is none.
-    under_way: usize,
+    in_flight: usize,
     /// Expected bytes of the responses that the process has yet to send, over all connections.
     producing: usize,
     /// Bytes that all connections hold, as [`Limits::total`] counts them.
@@ -74,26 +74,26 @@ impl Clients {
     /// response that each connection may have.
     ///
     /// # Panics
-    /// Panics if `under_way` is zero.
-    pub fn new(under_way: usize) -> Self {
-        Self::with_limits(Limits { under_way, ..Limits::SHIPPED })
+    /// Panics if `in_flight` is zero.
+    pub fn new(in_flight: usize) -> Self {
+        Self::with_limits(Limits { in_flight, ..Limits::SHIPPED })
     }
 
     /// Creates an empty set of connections with these limits.
     ///
     /// # Panics
-    /// Panics if `limits.under_way` is zero.
+    /// Panics if `limits.in_flight` is zero.
     pub fn with_limits(limits: Limits) -> Self {
-        assert!(limits.under_way > 0, "a connection must be allowed a request");
+        assert!(limits.in_flight > 0, "a connection must be allowed a request");
         Clients(Rc::new(RefCell::new(ClientTable {
             limits,
-            news: VecDeque::new(),
+            notifications: VecDeque::new(),
             turns: VecDeque::new(),
             driver: None,
             gates: Vec::new(),
             lines: Vec::new(),
             free: Vec::new(),
-            under_way: 0,
+            in_flight: 0,
             producing: 0,
             total: 0,
             steps: 0,
@@ -136,18 +136,18 @@ impl Clients {
                 line.delivered += bytes.len();
                 line.responses.push_back(bytes);
             }
-            let answered = line.under_way.min(1);
-            line.under_way -= answered;
+            let answered = line.in_flight.min(1);
+            line.in_flight -= answered;
             line.wake();
             (answered, expected)
         });
-        shared.under_way -= answered;
+        shared.in_flight -= answered;
         shared.producing -= produced;
     }
 
     /// Number of requests without a response, over all connections.
-    pub fn under_way(&self) -> usize {
-        self.0.borrow().under_way
+    pub fn in_flight(&self) -> usize {
+        self.0.borrow().in_flight
     }
 
     /// Bytes that all connections hold together, as [`Limits::total`] counts them.
@@ -252,7 +252,7 @@ impl Connection {
         self.with(|shared, place| {
             let (line, limits) = (&shared.lines[place], &shared.limits);
             let is_light = line.waiting < limits.requests && shared.total < limits.total / 2;
-            line.under_way == 0 || line.under_way < limits.under_way && is_light
+            line.in_flight == 0 || line.in_flight < limits.in_flight && is_light
         })
     }
 
@@ -261,12 +261,12 @@ impl Connection {
     pub fn request(&self, group: GroupId, session: SessionId, sequence: u64, bytes: Buffer) {
         self.with(|shared, place| {
             let (active, gate) = (shared.step(), shared.gate_of(group));
-            shared.under_way += 1;
+            shared.in_flight += 1;
             let is_first = shared.change(place, |line| {
                 let request = QueuedRequest { gate, session, sequence, bytes };
                 line.waiting += request.weight();
                 line.requests.push_back(request);
-                line.under_way += 1;
+                line.in_flight += 1;
                 line.active = active;
                 line.turn == Scheduling::Idle
             });
@@ -282,11 +282,11 @@ impl Connection {
     pub fn control(&self, bytes: Buffer) {
         let connection = self.id;
         self.with(|shared, place| {
-            shared.under_way += 1;
+            shared.in_flight += 1;
             let line = &mut shared.lines[place];
-            line.under_way += 1;
+            line.in_flight += 1;
             line.expected.push_back(0);
-            shared.news.push_back(Input::Control(ControlCommand { connection, bytes }));
+            shared.notifications.push_back(Input::Control(ControlCommand { connection, bytes }));
             shared.wake_driver();
         });
     }
@@ -346,7 +346,7 @@ impl Drop for Connection {
                 ConnectionState { generation: line.generation, ..ConnectionState::default() },
             );
             shared.total -= gone.bytes();
-            shared.under_way -= gone.under_way;
+            shared.in_flight -= gone.in_flight;
             shared.producing -= gone.producing;
             if gone.turn == Scheduling::Queued {
                 shared.turns.retain(|queued| *queued as usize != place);
@@ -355,12 +355,12 @@ impl Drop for Connection {
             invariant!(
                 "I18",
                 shared.free.len() < shared.lines.len()
-                    || (shared.total, shared.under_way, shared.producing) == (0, 0, 0),
+                    || (shared.total, shared.in_flight, shared.producing) == (0, 0, 0),
                 "{} bytes and {} requests are counted without a connection",
                 shared.total + shared.producing,
-                shared.under_way
+                shared.in_flight
             );
-            shared.news.push_back(Input::Closed { connection });
+            shared.notifications.push_back(Input::Closed { connection });
             shared.wake_driver();
         });
     }

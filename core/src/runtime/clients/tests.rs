@@ -6,7 +6,7 @@ use crate::process::Room;
 use crate::time::Duration;
 use alloc::vec;
 
-const FEW: Limits = Limits { under_way: 9, ..Limits::SHIPPED };
+const FEW: Limits = Limits { in_flight: 9, ..Limits::SHIPPED };
 
 fn context<T>(work: impl FnOnce(&mut Context<'_>) -> T) -> T {
     work(&mut Context::from_waker(Waker::noop()))
@@ -80,7 +80,7 @@ fn requests_in_flight_are_limited_and_end_with_a_response_or_a_close() {
     clients.respond(connection.id(), Buffer::new());
     assert!(connection.has_room());
     drop(connection);
-    assert_eq!((clients.under_way(), clients.held()), (0, 0));
+    assert_eq!((clients.in_flight(), clients.held()), (0, 0));
     let mut inputs = Vec::new();
     assert!(context(|cx| clients.poll_requests(cx, &mut inputs, 9)).is_ready());
     assert!(
@@ -124,7 +124,7 @@ fn connections_take_turns() {
 
 #[test]
 fn requests_that_wait_are_bounded_in_bytes_for_each_connection_and_for_all() {
-    let clients = Clients::with_limits(Limits { under_way: 1000, requests: 1000, total: 10_000, ..FEW });
+    let clients = Clients::with_limits(Limits { in_flight: 1000, requests: 1000, total: 10_000, ..FEW });
     let fill = |connection: &Connection, bytes: usize| {
         let mut count = 0;
         while connection.has_room() {
@@ -319,7 +319,7 @@ fn above_the_total_limit_the_longest_inactive_large_connection_is_closed() {
         "the other connection has completed a request meanwhile"
     );
     drop(connections);
-    assert_eq!((clients.held(), clients.under_way()), (0, 0));
+    assert_eq!((clients.held(), clients.in_flight()), (0, 0));
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn a_group_without_room_holds_up_no_other_and_its_wait_ends_although_others_are_
             let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, room, |_, _| 0));
             (inputs.len(), clients.update_waits(|| now))
         };
-        let end = Instant::ZERO + LONGEST_WAIT;
+        let end = Instant::ZERO + MAX_WAIT;
         assert_eq!(poll(Instant::ZERO), (1, Some(end)));
         assert_eq!(poll(Instant::from_nanos(7)), (1, Some(end)));
         assert_eq!(poll(end), (2, None));

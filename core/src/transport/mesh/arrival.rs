@@ -1,7 +1,7 @@
 //! Incoming streams, which the peers opened.
 
 use super::SharedMesh;
-use super::link::{before, introduce, read_hello};
+use super::link::{before, encode_hello, read_hello};
 use super::records::admit;
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, Task, accept, read};
@@ -35,8 +35,8 @@ pub(super) async fn accept_all<R: Runtime>(shared: Rc<SharedMesh<R>>, mut listen
 }
 
 async fn serve<R: Runtime>(shared: Rc<SharedMesh<R>>, id: u64, mut stream: R::Stream) {
-    let result = match greet(&shared, id, &mut stream).await {
-        Some(Ok(from)) => take_in(&shared, from, &mut stream).await,
+    let result = match handshake(&shared, id, &mut stream).await {
+        Some(Ok(from)) => ingest(&shared, from, &mut stream).await,
         Some(Err(why)) => Err(why),
         None => Ok(()),
     };
@@ -48,7 +48,7 @@ async fn serve<R: Runtime>(shared: Rc<SharedMesh<R>>, id: u64, mut stream: R::St
 }
 
 /// Exchanges hellos and returns the peer that opened the stream; `None` if its hello does not arrive in time.
-async fn greet<R: Runtime>(
+async fn handshake<R: Runtime>(
     shared: &SharedMesh<R>,
     id: u64,
     stream: &mut R::Stream,
@@ -60,7 +60,7 @@ async fn greet<R: Runtime>(
     };
     // This node's hello is sent in any case, so that the peer can report the mismatch too.
     let from = theirs.from;
-    let (mine, mut bytes) = introduce(shared, from);
+    let (mine, mut bytes) = encode_hello(shared, from);
     stream.write(&mut bytes);
     let known = shared.state.borrow().peer(from).is_some();
     let is_alone = shared.state.borrow().peers.is_empty();
@@ -83,13 +83,13 @@ async fn greet<R: Runtime>(
         let _ = before(shared, deadline, poll_fn(|cx| stream.poll_flush(cx))).await;
         return Some(Err(why));
     }
-    let older = shared.state.borrow_mut().recognise(id, from);
+    let older = shared.state.borrow_mut().assign_peer(id, from);
     older.into_iter().for_each(Task::cancel);
     Some(Ok(from))
 }
 
 /// Reads frames until the stream ends.
-async fn take_in<R: Runtime>(
+async fn ingest<R: Runtime>(
     shared: &SharedMesh<R>,
     from: NodeId,
     stream: &mut R::Stream,
@@ -102,7 +102,7 @@ async fn take_in<R: Runtime>(
             Ok(count) if count > 0 => {}
             _ => return Ok(()),
         }
-        shared.state.borrow_mut().take_in(from, &mut decoder, &bytes)?;
+        shared.state.borrow_mut().ingest(from, &mut decoder, &bytes)?;
         bytes.clear();
     }
 }

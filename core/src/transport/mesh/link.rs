@@ -16,24 +16,24 @@ use core::task::Poll;
 /// Connects, sends the queued frames, and connects again, until it is cancelled.
 pub(super) async fn keep<R: Runtime>(shared: Rc<SharedMesh<R>>, node: NodeId) {
     let limits = shared.limits;
-    let mut backoff = Backoff::new(limits.least_wait, limits.most_wait);
+    let mut backoff = Backoff::new(limits.min_delay, limits.max_delay);
     loop {
-        let mut lived = Duration::ZERO;
+        let mut uptime = Duration::ZERO;
         if let Some(mut stream) = open(&shared, node).await {
             let since = shared.runtime.now().monotonic;
             pump(&shared, node, &mut stream).await;
-            lived = shared.runtime.now().monotonic.since(since);
+            uptime = shared.runtime.now().monotonic.since(since);
         }
         let wait = {
             let mut state = shared.state.borrow_mut();
             if let Some(peer) = state.peer_mut(node) {
-                peer.link = LinkState::Resting;
+                peer.link = LinkState::BackingOff;
                 peer.outgoing.clear();
             }
-            backoff.ended(lived, &mut state.random)
+            backoff.ended(uptime, &mut state.random)
         };
         let until = shared.runtime.now().monotonic + wait;
-        if lived == Duration::ZERO {
+        if uptime == Duration::ZERO {
             // A peer that connects to this node can be reached again, so the next attempt begins at once.
             before(&shared, until, poll_fn(|cx| shared.state.borrow_mut().poll_admitted(cx, node))).await;
         } else {
@@ -91,7 +91,7 @@ pub(super) async fn read_hello(
 }
 
 /// Encodes this node's hello and journals for a stream from or to `node`.
-pub(super) fn introduce<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> (Hello, Vec<u8>) {
+pub(super) fn encode_hello<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> (Hello, Vec<u8>) {
     let hello = Hello::new(shared.cluster, shared.me, node, shared.limits.frame);
     let state = shared.state.borrow();
     let journals = Journals {
@@ -110,7 +110,7 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Str
     let address = shared.state.borrow().peer(node)?.address.clone();
     let deadline = shared.runtime.now().monotonic + shared.limits.hello;
     let mut stream = before(shared, deadline, shared.runtime.connect(&address)).await?.ok()?;
-    let (mine, mut bytes) = introduce(shared, node);
+    let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
     let theirs = before(shared, deadline, read_hello(&mut stream)).await??;
     let agreed = match theirs {

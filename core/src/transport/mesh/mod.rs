@@ -41,9 +41,9 @@ pub struct Limits {
     /// Maximum time for connecting and for the other end's hello.
     pub hello: Duration,
     /// The first delay before connecting again.
-    pub least_wait: Duration,
+    pub min_delay: Duration,
     /// The longest delay before connecting again.
-    pub most_wait: Duration,
+    pub max_delay: Duration,
 }
 
 impl Limits {
@@ -53,8 +53,8 @@ impl Limits {
         outgoing: 8 << 20,
         incoming: 8 << 20,
         hello: Duration::from_secs(3),
-        least_wait: Duration::from_millis(20),
-        most_wait: Duration::from_secs(2),
+        min_delay: Duration::from_millis(20),
+        max_delay: Duration::from_secs(2),
     };
 }
 
@@ -98,7 +98,7 @@ pub struct Identification {
 }
 
 /// The identity used by nodes without a journal. It is the same for all of them.
-const NO_JOURNAL: JournalId = JournalId { serial: 0, standing: DeviceOrigin::Founding };
+const NO_JOURNAL: JournalId = JournalId { serial: 0, origin: DeviceOrigin::Founding };
 
 /// The endpoint of one node in the network of replicas.
 pub struct Mesh<R: Runtime> {
@@ -313,7 +313,7 @@ impl<R: Runtime> Drop for Mesh<R> {
         for node in PeerSet::first(MAX_NODES).iter() {
             ended.extend(self.shared.state.borrow_mut().forget(node));
         }
-        ended.extend(self.shared.state.borrow_mut().forget_arrivals(|_| true));
+        ended.extend(self.shared.state.borrow_mut().remove_arrivals(|_| true));
         ended.into_iter().for_each(Task::cancel);
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct MeshState<R: Runtime> {
     driver: Option<Waker>,
     pool: Pool,
     /// Number of frames passed to the process since buffers were last reclaimed.
-    handed: usize,
+    delivered: usize,
     /// Frames that were copied into every queue, so that their buffers can be recycled.
     pub(super) spent: Vec<Buffer>,
     pub(super) random: Random,
@@ -62,7 +62,7 @@ pub(super) enum LinkState {
     /// The stream is open or being opened. Frames are queued for it.
     Wanted,
     /// The next attempt to connect is delayed. Frames are dropped, because they would be stale by then.
-    Resting,
+    BackingOff,
 }
 
 /// An incoming stream.
@@ -101,7 +101,7 @@ impl<R: Runtime> MeshState<R> {
             inbox: VecDeque::new(),
             driver: None,
             pool: Pool::new(SPARE),
-            handed: 0,
+            delivered: 0,
             spent: Vec::new(),
             random,
             counts: MeshCounters::default(),
@@ -118,13 +118,13 @@ impl<R: Runtime> MeshState<R> {
 
     /// Removes a peer and every stream from and to it. Returns the tasks to cancel.
     pub(super) fn forget(&mut self, node: NodeId) -> Vec<R::Task> {
-        let mut ended = self.forget_arrivals(|arrival| arrival.from == Some(node));
+        let mut ended = self.remove_arrivals(|arrival| arrival.from == Some(node));
         let peer = self.peers.get_mut(usize::from(node.0)).and_then(Option::take);
         ended.extend(peer.and_then(|peer| peer.task));
         ended
     }
 
-    pub(super) fn forget_arrivals(&mut self, which: impl Fn(&Arrival<R>) -> bool) -> Vec<R::Task> {
+    pub(super) fn remove_arrivals(&mut self, which: impl Fn(&Arrival<R>) -> bool) -> Vec<R::Task> {
         self.arrivals.extract_if(.., |arrival| which(arrival)).filter_map(|arrival| arrival.task).collect()
     }
 
@@ -162,8 +162,8 @@ impl<R: Runtime> MeshState<R> {
 
     /// Assigns the stream `id` to this peer and removes the peer's earlier incoming streams. Returns the tasks to
     /// cancel.
-    pub(super) fn recognise(&mut self, id: u64, from: NodeId) -> Vec<R::Task> {
-        let older = self.forget_arrivals(|arrival| arrival.from == Some(from) && arrival.id != id);
+    pub(super) fn assign_peer(&mut self, id: u64, from: NodeId) -> Vec<R::Task> {
+        let older = self.remove_arrivals(|arrival| arrival.from == Some(from) && arrival.id != id);
         if let Some(arrival) = self.arrival(id) {
             arrival.from = Some(from);
         }
@@ -214,7 +214,7 @@ impl<R: Runtime> MeshState<R> {
             return self.drop_oversized(frame.len(), limit);
         }
         let taken = peer.is_some_and(|peer| {
-            if peer.link == LinkState::Resting || retired {
+            if peer.link == LinkState::BackingOff || retired {
                 peer.outgoing.miss();
                 return false;
             }
@@ -240,7 +240,7 @@ impl<R: Runtime> MeshState<R> {
     }
 
     /// Decodes bytes from a peer and queues their frames for the process.
-    pub(super) fn take_in(
+    pub(super) fn ingest(
         &mut self,
         from: NodeId,
         decoder: &mut Decoder,
@@ -301,7 +301,7 @@ impl<R: Runtime> MeshState<R> {
         for _ in 0..most {
             let Some(input) = self.inbox.pop_front() else { break };
             if let Input::Receive { from, frame, .. } = &input {
-                self.handed += 1;
+                self.delivered += 1;
                 if let Some(peer) = self.peers.get_mut(usize::from(from.0)).and_then(Option::as_mut) {
                     peer.unread = peer.unread.saturating_sub(HEADER + frame.len());
                     if peer.unread <= peer.incoming / 2
@@ -323,7 +323,7 @@ impl<R: Runtime> MeshState<R> {
             out.pool().recycle(frame);
         }
         ensures!("I18", self.spent.is_empty(), "{} sent frames stay in memory", self.spent.len());
-        for _ in 0..core::mem::take(&mut self.handed).min(SPARE) {
+        for _ in 0..core::mem::take(&mut self.delivered).min(SPARE) {
             let spare = out.buffer().freeze();
             self.pool.recycle(spare);
         }
