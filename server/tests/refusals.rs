@@ -150,7 +150,7 @@ fn a_missing_short_empty_or_foreign_journal_is_refused() {
     with(&good[..good.len() - 1], &["16777215 bytes", "16777216", "--replacement"]);
     with(&[], &["0 bytes", "--replacement"]);
     with(&vec![0; good.len()], &["empty", "format"]);
-    with(&vec![7; good.len()], &["no journal"]);
+    with(&vec![7; good.len()], &["not a journal"]);
     let other = fs::read(Path::new(&cluster.nodes[1].data).join("journal")).expect("it was formatted");
     with(&other, &["another cluster, group or node"]);
     let mut newer = good.clone();

@@ -76,7 +76,7 @@ fn other_files_are_distinguished_from_damaged_journals() {
     inspect(b"").ended(2).with("UnfitDevice");
     let noise: Vec<u8> =
         (0..32_u64 << 10).map(|at| (at.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8).collect();
-    inspect(&noise).ended(2).with("NotAJournal").with("no journal");
+    inspect(&noise).ended(2).with("NotAJournal").with("not a journal");
     let image = Image::with_votes(3);
     inspect(&image.host.bytes[..20 << 10])
         .ended(1)
