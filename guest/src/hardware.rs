@@ -106,7 +106,7 @@ fn await_only_rdma(guest: &mut Guest) -> GuestResult {
 
 /// Writes while the leader is killed and restarted with its `options`, and checks the writes.
 fn survive_a_kill(guest: &mut Guest, options: impl Fn(usize) -> String) -> GuestResult<u64> {
-    let mut writers = GuestWriters::new();
+    let mut writers = GuestWriters::after_others(guest)?;
     writers.write(guest, 30, |guest| {
         let leader = guest.eventually("a replica leads", |guest| {
             Ok(REPLICAS

@@ -153,6 +153,16 @@ impl GuestWriters {
         GuestWriters { ledgers, acknowledged: AtomicU64::new(0) }
     }
 
+    /// Creates writers for a cluster that others have written to. Their strings are removed, because a writer that is
+    /// refused all the time expects to find none.
+    pub(crate) fn after_others(guest: &mut Guest) -> GuestResult<Self> {
+        let (writers, mut client) = (Self::new(), RoamingClient::new(guest));
+        for ledger in &writers.ledgers {
+            client.insist(guest, &[b"DEL", ledger.keys()[0].as_bytes()])?;
+        }
+        Ok(writers)
+    }
+
     /// Lets the writers work while `during` runs, which begins after `first` writes were acknowledged.
     pub(crate) fn write(
         &mut self,
