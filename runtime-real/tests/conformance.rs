@@ -74,7 +74,8 @@ fn run_role(
             let verdict = part(runtime.clone(), site).await;
             if last {
                 running.fetch_sub(1, Ordering::SeqCst);
-                while running.load(Ordering::SeqCst) > 0 {
+                // A role that has failed does not wait, or its error would be hidden behind the timeout.
+                while verdict.is_ok() && running.load(Ordering::SeqCst) > 0 {
                     runtime.sleep(runtime.now().monotonic + Duration::from_millis(1)).await;
                 }
             }

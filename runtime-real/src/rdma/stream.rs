@@ -29,7 +29,10 @@ const SEND: u64 = 1 << 63;
 enum RdmaPhase {
     Opening,
     Established,
-    Over(io::ErrorKind),
+    /// The handshake failed.
+    Failed(io::ErrorKind),
+    /// The connection was established, and has ended since.
+    Over,
 }
 
 struct RdmaConnection {
@@ -67,13 +70,14 @@ impl RdmaConnection {
     }
 
     fn is_over(&self) -> bool {
-        matches!(self.phase, RdmaPhase::Over(_))
+        matches!(self.phase, RdmaPhase::Failed(_) | RdmaPhase::Over)
     }
 
     fn end(&mut self, why: io::ErrorKind) {
         if !self.is_over() {
             self.pair.disconnect();
-            self.phase = RdmaPhase::Over(why);
+            self.phase =
+                if self.phase == RdmaPhase::Opening { RdmaPhase::Failed(why) } else { RdmaPhase::Over };
         }
         self.has_lost |= !std::mem::take(&mut self.unsent).is_empty();
         [READER, WRITER, OWN_TASK].into_iter().for_each(|task| self.wake(task));
@@ -226,9 +230,9 @@ impl RdmaStream {
         remember(&mut connection.wakers[WRITER], cx);
         match connection.phase {
             RdmaPhase::Opening => Poll::Pending,
-            // The other end may have said everything and left before this task ran.
-            RdmaPhase::Over(why) if !connection.flow.has_ended => Poll::Ready(Err(why.into())),
-            _ => Poll::Ready(Ok(())),
+            RdmaPhase::Failed(why) => Poll::Ready(Err(why.into())),
+            // The other end may have closed or broken the stream before this task ran. Reading reports that.
+            RdmaPhase::Established | RdmaPhase::Over => Poll::Ready(Ok(())),
         }
     }
 }
@@ -297,7 +301,7 @@ impl Stream for RdmaStream {
 
     fn abort(&mut self) {
         let connection = &mut *self.0.borrow_mut();
-        // The other end is not always notified of an end in the middle of the handshake, and would wait for ever.
+        // To the other end, an end in the middle of the handshake could look like a refusal.
         if connection.phase == RdmaPhase::Opening && !connection.is_requester {
             connection.is_aborted = true;
         } else {
@@ -317,7 +321,7 @@ impl Drop for RdmaStream {
         let connection = &mut *self.0.borrow_mut();
         connection.dropped = Some(connection.machine.monotonic());
         // An attempt that is given up must not hold its memory for the time that a stream may linger. An accepted
-        // stream completes its handshake, because the other end is not always notified of an end in the middle of it.
+        // stream completes its handshake, so that what was written to it is delivered.
         if connection.phase == RdmaPhase::Opening && connection.is_requester {
             connection.end(io::ErrorKind::ConnectionAborted);
         }
