@@ -16,7 +16,7 @@ fn reader(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
 
 /// True time, monotonic reading, and the wall clock's distance from true time, of every turn.
 fn readings(schedule: &Schedule) -> (Vec<(u64, u64, i64)>, Outcome) {
-    let (stage, outcome) = play(schedule, reader);
+    let (stage, outcome) = simulate(schedule, reader);
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
     let read = |(at, bytes): (u64, Vec<u8>)| {
         (at, number(&bytes[..8]), number(&bytes[8..]) as i64 - WALL_EPOCH - at as i64)
@@ -82,7 +82,7 @@ fn a_frozen_clock_stops_and_its_timers_wait() {
     assert_eq!(frozen.last().map(|last| last.2), Some(-100_000_000), "both clocks lost that time");
     // A message reaches it meanwhile, so a turn reads the frozen clock.
     let freeze = Fault::Freeze { target: Target::Node(1), lasts: 100 * MS };
-    let (_, outcome) = play(&with(calm(2), 505 * MS, freeze), beacon);
+    let (_, outcome) = simulate(&with(calm(2), 505 * MS, freeze), beacon);
     assert_eq!(count(&outcome, Effect::Freeze), 1);
 }
 
@@ -104,6 +104,6 @@ fn a_timer_that_is_reset_repeatedly_fires_once() {
         }
     }
 
-    let (stage, _) = play(&with(calm(2), 505 * MS, crash(0, Loss::Process, Cut::Now, None)), restless);
+    let (stage, _) = simulate(&with(calm(2), 505 * MS, crash(0, Loss::Process, Cut::Now, None)), restless);
     assert_eq!(stage.reports_of(1).iter().map(|report| report.0).collect::<Vec<_>>(), [551 * MS]);
 }

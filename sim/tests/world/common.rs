@@ -221,7 +221,7 @@ pub(crate) fn run(seed: u64, schedule: &Schedule, stage: &mut Stage) -> Outcome 
 }
 
 /// Runs seed 1 with nodes that have no device.
-pub(crate) fn play(schedule: &Schedule, behaviour: impl Behaviour) -> (Stage, Outcome) {
+pub(crate) fn simulate(schedule: &Schedule, behaviour: impl Behaviour) -> (Stage, Outcome) {
     let mut stage = Stage::new(behaviour);
     let outcome = run(1, schedule, &mut stage);
     (stage, outcome)

@@ -15,7 +15,7 @@ fn impaired(node: u8, how: Impairment) -> Schedule {
 
 /// The times at which node 1 received a message of the beacon, node 0.
 fn delivered(schedule: &Schedule) -> Vec<u64> {
-    let (stage, outcome) = play(schedule, beacon);
+    let (stage, outcome) = simulate(schedule, beacon);
     assert_eq!(outcome.broken, None);
     assert_eq!(stage.impaired, [(100 * MS, true), (END, false)]);
     stage.reports_of(1).into_iter().map(|(at, _)| at).collect()
@@ -50,7 +50,7 @@ fn one_direction_stays_cut() {
 fn a_node_that_is_down_stays_down_until_the_impairment_ends() {
     assert!(none_between(&delivered(&impaired(1, Impairment::Down)), 100 * MS, END));
     let restart = with(impaired(1, Impairment::Down), 200 * MS, Fault::Restart { node: 1 });
-    let (stage, _) = play(&restart, beacon);
+    let (stage, _) = simulate(&restart, beacon);
     let changes = stage.lifecycle.iter().filter(|change| change.1 == 1).map(|change| (change.0, change.3));
     assert_eq!(changes.collect::<Vec<_>>(), [(0, true), (100 * MS, false), (END, true)]);
 }

@@ -67,7 +67,7 @@ fn a_tail_makes_messages_late() {
 
 #[test]
 fn corruption_reaches_the_decoder_as_other_bytes() {
-    let (stage, outcome) = play(&network(|n| n.corruption = 200_000), beacon);
+    let (stage, outcome) = simulate(&network(|n| n.corruption = 200_000), beacon);
     let whole = (0..100u64).map(|n| n.to_le_bytes().to_vec());
     let reports = stage.reports_of(1);
     let damaged = reports.iter().zip(whole).filter(|(report, sent)| report.1 != *sent).count() as u64;
@@ -172,7 +172,7 @@ fn heal_ends_cuts_clogs_and_losses() {
     let mut schedule = network(|n| n.loss = 500_000);
     schedule = with(schedule, 5 * MS, Fault::Sever { from: 0, to: 1, lasts: 900 * MS });
     schedule = with(schedule, 505 * MS, Fault::Heal);
-    let (stage, _) = play(&schedule, beacon);
+    let (stage, _) = simulate(&schedule, beacon);
     assert_eq!(stage.reports_of(1).iter().filter(|report| report.0 > 505 * MS).count(), 49);
     assert_eq!(stage.healed, Some(505 * MS));
 }

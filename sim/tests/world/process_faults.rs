@@ -7,7 +7,7 @@ use seedfast_sim::*;
 #[test]
 fn a_crashed_node_receives_nothing_and_restarts_with_a_new_incarnation() {
     let schedule = with(calm(2), 95 * MS, crash(1, Loss::Process, Cut::Now, Some(100 * MS)));
-    let (stage, outcome) = play(&schedule, beacon);
+    let (stage, outcome) = simulate(&schedule, beacon);
     assert_eq!(stage.reports_of(1).len(), 90);
     let changes: Vec<_> = stage.lifecycle.iter().filter(|change| change.1 == 1).copied().collect();
     assert_eq!(changes, [(0, 1, 1, true), (95 * MS, 1, 1, false), (195 * MS, 1, 2, true)]);
@@ -20,7 +20,7 @@ fn a_crashed_node_receives_nothing_and_restarts_with_a_new_incarnation() {
 fn without_a_restart_a_node_stays_down_until_restart_or_heal() {
     let down = with(calm(2), 95 * MS, crash(1, Loss::Process, Cut::Now, None));
     let reports = |schedule: &Schedule| {
-        let (stage, _) = play(schedule, beacon);
+        let (stage, _) = simulate(schedule, beacon);
         stage.reports_of(1).len()
     };
     assert_eq!(reports(&down), 10);
@@ -47,13 +47,13 @@ fn five(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
 #[test]
 fn outputs_after_the_crash_have_no_effect() {
     let schedule = with(calm(2), 15 * MS, crash(0, Loss::Process, Cut::AfterOutput(3), Some(500 * MS)));
-    let (stage, outcome) = play(&schedule, five);
+    let (stage, outcome) = simulate(&schedule, five);
     let first: Vec<_> = stage.reports_of(1).into_iter().filter(|report| report.1[0] == 1).collect();
     assert_eq!(first.len(), 5 + 5 + 3);
     assert_eq!(first.last().map(|report| report.1.clone()), Some(vec![1, 2, 2]));
     assert_eq!(count(&outcome, Effect::OutputsCut), 1);
     let never = with(calm(2), 15 * MS, crash(0, Loss::Process, Cut::AfterOutput(6), None));
-    assert_eq!(count(&play(&never, five).1, Effect::Crash), 0, "no turn has so many outputs");
+    assert_eq!(count(&simulate(&never, five).1, Effect::Crash), 0, "every turn has at most six outputs");
 }
 
 #[test]
@@ -69,8 +69,10 @@ fn an_observation_is_dropped_together_with_the_output_after_it() {
         }
     }
     for (count, reports) in [(0, 0), (1, 1), (3, 3)] {
-        let (stage, _) =
-            play(&with(calm(2), 5 * MS, crash(0, Loss::Process, Cut::AfterOutput(count), None)), announces);
+        let (stage, _) = simulate(
+            &with(calm(2), 5 * MS, crash(0, Loss::Process, Cut::AfterOutput(count), None)),
+            announces,
+        );
         assert_eq!(stage.reports_of(0).len(), 3 + reports, "cut after {count} effects");
     }
 }
@@ -92,7 +94,7 @@ fn a_drawn_crash_can_fall_after_any_output_of_a_turn() {
 fn a_crash_during_recovery_is_counted() {
     let schedule = with(calm(2), 95 * MS, crash(1, Loss::Process, Cut::Now, Some(10 * MS)));
     let schedule = with(schedule, 106 * MS, crash(1, Loss::Process, Cut::Now, Some(10 * MS)));
-    assert_eq!(count(&play(&schedule, beacon).1, Effect::CrashInRecovery), 1);
+    assert_eq!(count(&simulate(&schedule, beacon).1, Effect::CrashInRecovery), 1);
 }
 
 #[test]
@@ -104,9 +106,10 @@ fn a_timer_of_a_former_incarnation_never_fires() {
             _ => {}
         }
     }
-    let (stage, _) = play(&calm(1), behaviour);
+    let (stage, _) = simulate(&calm(1), behaviour);
     assert_eq!(stage.reports_of(0).len(), 1);
-    let (stage, _) = play(&with(calm(1), 50 * MS, crash(0, Loss::Process, Cut::Now, Some(MS))), behaviour);
+    let (stage, _) =
+        simulate(&with(calm(1), 50 * MS, crash(0, Loss::Process, Cut::Now, Some(MS))), behaviour);
     assert_eq!(stage.reports_of(0), []);
 }
 
@@ -128,14 +131,14 @@ fn a_timer_that_is_moved_or_cancelled_fires_only_as_it_was_last_set() {
             _ => {}
         }
     }
-    let (stage, _) = play(&calm(1), behaviour);
+    let (stage, _) = simulate(&calm(1), behaviour);
     assert_eq!(stage.reports_of(0), [(20 * MS, vec![2]), (30 * MS, vec![0])]);
 }
 
 #[test]
 fn a_paused_node_processes_its_inputs_in_order_after_the_pause() {
     let pause = |sampled| Fault::Pause { target: Target::Node(1), lasts: 50 * MS, sampled };
-    let (stage, outcome) = play(&with(calm(2), 95 * MS, pause(false)), beacon);
+    let (stage, outcome) = simulate(&with(calm(2), 95 * MS, pause(false)), beacon);
     let reports = stage.reports_of(1);
     assert_eq!(reports.len(), 100);
     assert_eq!((reports[9].0, reports[10].0, reports[14].0), (91 * MS, 145 * MS, 145 * MS));
@@ -154,7 +157,7 @@ fn clock_reader(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
 fn after_a_pause_between_sample_and_turn_the_first_turn_has_an_old_clock_reading() {
     let pause = |sampled| Fault::Pause { target: Target::Node(1), lasts: 50 * MS, sampled };
     let readings = |sampled| {
-        let (stage, outcome) = play(&with(calm(2), 95 * MS, pause(sampled)), clock_reader);
+        let (stage, outcome) = simulate(&with(calm(2), 95 * MS, pause(sampled)), clock_reader);
         let reports = stage.reports_of(1);
         let reading = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("8"));
         let readings: Vec<u64> = reports.iter().map(|report| reading(&report.1)).collect();
@@ -174,7 +177,7 @@ fn outputs_of_a_slow_node_take_effect_at_the_end_of_the_turn() {
         }
     }
     let slow = Fault::Slow { target: Target::Node(1), turn: 3 * MS, lasts: 200 * MS };
-    let (stage, outcome) = play(&with(calm(2), 95 * MS, slow), echo);
+    let (stage, outcome) = simulate(&with(calm(2), 95 * MS, slow), echo);
     let reports = stage.reports_of(0);
     assert_eq!((reports[9].0, reports[10].0, reports[99].0), (92 * MS, 105 * MS, 992 * MS));
     assert_eq!(count(&outcome, Effect::Slowed), 20);
@@ -206,7 +209,7 @@ fn burst_sizes(turns: Turns, pause: bool) -> Vec<u64> {
         let fault = Fault::Pause { target: Target::Node(1), lasts: 10 * MS, sampled: false };
         schedule = with(schedule, MS / 2, fault);
     }
-    let (stage, _) = play(&schedule, bursts);
+    let (stage, _) = simulate(&schedule, bursts);
     let size = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("8"));
     stage.reports_of(1).iter().map(|report| size(&report.1)).collect()
 }
@@ -224,7 +227,7 @@ fn bursts_end_at_once_or_gather_inputs_up_to_a_limit() {
 #[test]
 fn a_panic_or_a_broken_contract_ends_the_run_and_names_the_node() {
     fn broken(behaviour: impl Behaviour) -> Broken {
-        play(&calm(2), behaviour).1.broken.expect("a violation")
+        simulate(&calm(2), behaviour).1.broken.expect("a violation")
     }
     let panicked = broken(|toy, now, input, out| {
         assert!(toy.count < 3 || toy.node.0 == 1, "three is too much");
@@ -252,9 +255,9 @@ fn a_world_in_which_no_time_passes_is_a_livelock() {
     }
     let mut schedule = calm(2);
     schedule.network = Network::default();
-    let outcome = play(&schedule, ping_pong).1;
+    let outcome = simulate(&schedule, ping_pong).1;
     assert_eq!(outcome.broken.map(|broken| broken.violation.invariant), Some("livelock".into()));
-    assert_eq!(play(&calm(2), ping_pong).1.broken, None);
+    assert_eq!(simulate(&calm(2), ping_pong).1.broken, None);
 }
 
 #[test]
@@ -265,7 +268,7 @@ fn a_process_that_halts_makes_no_further_outputs() {
             toy.report(out, b"never");
         }
     }
-    let (stage, outcome) = play(&calm(1), halts);
+    let (stage, outcome) = simulate(&calm(1), halts);
     assert_eq!((stage.reports.len(), count(&outcome, Effect::Halted)), (0, 1));
     assert_eq!(stage.lifecycle.len(), 2);
 }
@@ -282,7 +285,7 @@ fn short_lived(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
 #[test]
 fn only_a_process_that_ran_at_the_heal_is_restarted_when_it_halts() {
     let lifecycle_of = |schedule: &Schedule| {
-        let (stage, _) = play(schedule, short_lived);
+        let (stage, _) = simulate(schedule, short_lived);
         stage.lifecycle.iter().map(|change| (change.2, change.3)).collect::<Vec<_>>()
     };
     // The first incarnation halts because of an error before the heal and is restarted; the second one is not.
@@ -318,7 +321,7 @@ fn a_frame_reaches_every_receiver_except_the_sender() {
 
 #[test]
 fn an_invalid_schedule_is_a_violation_and_not_a_panic() {
-    let outcome = play(&calm(0), beacon).1;
+    let outcome = simulate(&calm(0), beacon).1;
     assert_eq!(outcome.broken.map(|broken| broken.violation.invariant), Some("schedule".into()));
     let unknown_node = with(calm(2), 0, crash(7, Loss::Process, Cut::Now, None));
     assert!(unknown_node.check().is_err_and(|why| why.contains("there is no node 7")));
