@@ -15,9 +15,7 @@
 //!
 //! With `--shrink`, the first failure of each bug that a campaign finds is shrunk instead (`shrink.rs`).
 
-use crate::campaign::{
-    BUILD_FAST, Binary, EXPLORED, EXPLORER, FirstFailure, Flavour, explored_failure, first_failure,
-};
+use crate::campaign::{BUILD_FAST, Binary, EXPLORED, EXPLORER, FirstFailure, Flavour, lowest_failure};
 use crate::copies::Copies;
 use crate::options::Options;
 use crate::shrink::{self, ShrinkResult};
@@ -135,7 +133,7 @@ fn shrink_all(
         };
         let one = match shrink::measure(&binary, &bug.name, &bug.scenario, &failure) {
             Ok(one) => one,
-            Err(TaskError::Failed(why) | TaskError::Cannot(why)) => {
+            Err(why) => {
                 eprintln!("{} is not shrunk: {why}", bug.name);
                 not.push(bug.name.clone());
                 continue;
@@ -246,18 +244,11 @@ fn figure(seeds: u64, limit: u64) -> String {
 /// Returns the failure of the lowest failing seed of `first..first + limit`. A campaign stops at it, whichever worker
 /// was faster.
 fn first_found(binary: &Binary, scenario: &str, first: u64, limit: u64) -> TaskResult<Option<FirstFailure>> {
-    if scenario == EXPLORER {
-        let seeds = format!("{first}..{}", first + limit.min(EXPLORED));
-        return explored_failure(&binary.explore(&["--seeds", &seeds])?);
-    }
-    let seeds = format!("{first}..{}", first + limit);
-    // Only violations are of interest here, so no seed is rerun except failing ones, which always are.
-    let summary = binary.run(&[scenario, "--rerun", "0", "--seeds", &seeds])?;
-    match (first_failure(&summary), summary["failures"].as_u64()) {
-        (None, Some(0)) => Ok(None),
-        (Some(failure), _) => Ok(Some(failure)),
-        (None, _) => {
-            failed("`seedfast run --json` reports failures but lists none with its seed and invariant")
-        }
-    }
+    let summary = if scenario == EXPLORER {
+        binary.explore(&["--seeds", &format!("{first}..{}", first + limit.min(EXPLORED))])?
+    } else {
+        // Only violations are of interest here, so no seed is rerun except failing ones, which always are.
+        binary.run(&[scenario, "--rerun", "0", "--seeds", &format!("{first}..{}", first + limit)])?
+    };
+    lowest_failure(&summary, scenario)
 }

@@ -198,8 +198,21 @@ impl Binary {
     }
 }
 
+/// Returns the first failure in the object that a campaign of `scenario`, or the explorer, printed.
+pub(crate) fn lowest_failure(summary: &Value, scenario: &str) -> TaskResult<Option<FirstFailure>> {
+    if scenario == EXPLORER {
+        return explored_failure(summary);
+    }
+    match first_failure(summary) {
+        None if summary["failures"] != 0 => {
+            failed("`seedfast run --json` reports failures but lists none with its seed and invariant")
+        }
+        found => Ok(found),
+    }
+}
+
 /// Returns the failure with the lowest seed among those in a campaign's object.
-pub(crate) fn first_failure(summary: &Value) -> Option<FirstFailure> {
+fn first_failure(summary: &Value) -> Option<FirstFailure> {
     let failed = summary["failed"].as_array().into_iter().flatten().filter_map(|row| {
         Some(FirstFailure { seed: row["seed"].as_u64()?, invariant: row["invariant"].as_str()?.to_owned() })
     });
@@ -209,7 +222,7 @@ pub(crate) fn first_failure(summary: &Value) -> Option<FirstFailure> {
 }
 
 /// Reads the violation, if any, from the JSON object that the explorer printed.
-pub(crate) fn explored_failure(summary: &Value) -> TaskResult<Option<FirstFailure>> {
+fn explored_failure(summary: &Value) -> TaskResult<Option<FirstFailure>> {
     let found = &summary["violation"];
     if found.is_null() {
         return Ok(None);

@@ -2,10 +2,9 @@
 
 use crate::copies::Copies;
 use crate::options::Options;
-use crate::torture::{server_binary, task_error};
+use crate::torture::server_binary;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use seedfast_guest::{PowerControl, PowerSettings};
-use seedfast_torture::TortureError;
 use std::path::{Path, PathBuf};
 
 /// The number of cuts within which a control has to be detected.
@@ -17,7 +16,7 @@ fn packages() -> PathBuf {
 
 /// Installs the packages, and calls `check` with a new directory. That is kept only if the check fails.
 fn in_a_directory(check: impl FnOnce(&Path) -> TaskResult) -> TaskResult {
-    seedfast_guest::install(&packages()).map_err(task_error)?;
+    seedfast_guest::install(&packages())?;
     let directory = packages().join(format!("run-{}", std::process::id()));
     shell::write(&directory.join("console.log"), "")?;
     let result = check(&directory);
@@ -44,7 +43,7 @@ fn conformance_suite() -> TaskResult<PathBuf> {
 pub(crate) fn hardware(options: &Options) -> TaskResult {
     in_a_directory(|directory| {
         let (server, suite) = (server_binary(options, directory)?, conformance_suite()?);
-        seedfast_guest::hardware(&packages(), directory, &server, &suite).map_err(task_error)
+        seedfast_guest::hardware(&packages(), directory, &server, &suite)
     })
 }
 
@@ -58,7 +57,7 @@ pub(crate) fn power(options: &Options) -> TaskResult {
             &if is_patched_here { server_with_controls()? } else { server_binary(options, directory)? };
         let settings = PowerSettings { packages: &packages, directory, server, cuts, seed, control: None };
         if !has_controls {
-            return seedfast_guest::power(&settings).map_err(task_error);
+            return seedfast_guest::power(&settings);
         }
         PowerControl::ALL.into_iter().try_for_each(|control| {
             match seedfast_guest::power(&PowerSettings {
@@ -66,7 +65,7 @@ pub(crate) fn power(options: &Options) -> TaskResult {
                 control: Some(control),
                 ..settings
             }) {
-                Err(TortureError::Failed(what)) if !what.starts_with("after cut 0") => {
+                Err(TaskError::Failed(what)) if !what.starts_with("after cut 0") => {
                     println!("{control:?} was detected {what}\n");
                     Ok(())
                 }

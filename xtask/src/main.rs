@@ -19,6 +19,8 @@ mod spec;
 mod torture;
 
 use options::{NAMES, Options};
+// Tasks fail in the same two ways as a torture: a check found a violation, or it could not be made.
+use seedfast_torture::{TortureError as TaskError, TortureResult as TaskResult};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
@@ -52,17 +54,6 @@ cargo xtask TASK
 Exit codes: 0 all held; 1 a check failed; 2 usage or environment.
 ";
 
-/// The reason why a task did not succeed.
-pub(crate) enum TaskError {
-    /// A check found a violation.
-    Failed(String),
-    /// The check could not be made, because of wrong usage or something missing.
-    Cannot(String),
-}
-
-/// The result of a task.
-pub(crate) type TaskResult<T = ()> = Result<T, TaskError>;
-
 /// Returns the error of a check that found a violation.
 pub(crate) fn failed<T>(why: impl Into<String>) -> TaskResult<T> {
     Err(TaskError::Failed(why.into()))
@@ -79,13 +70,9 @@ fn main() -> ExitCode {
     let (task, arguments) = arguments.split_first().unwrap_or((&"", &[]));
     match run(task, arguments) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(TaskError::Failed(why)) => {
+        Err(why) => {
             eprintln!("xtask {task}: {why}");
-            ExitCode::from(1)
-        }
-        Err(TaskError::Cannot(why)) => {
-            eprintln!("xtask {task}: {why}");
-            ExitCode::from(2)
+            ExitCode::from(if matches!(why, TaskError::Failed(_)) { 1 } else { 2 })
         }
     }
 }

@@ -60,7 +60,7 @@ pub(crate) fn run(options: &Options) -> TaskResult {
             let verdict = if found.is(expected) { "as expected" } else { "WRONG" };
             wrong += usize::from(!found.is(expected));
             println!("{line}\n    {verdict}: {} ({seconds:.1} s)", found.text());
-            Ok(())
+            TaskResult::Ok(())
         })
     })?;
     if wrong > 0 {

@@ -2,8 +2,8 @@
 
 use crate::campaign::{self, Flavour};
 use crate::options::Options;
-use crate::{TaskError, TaskResult, cannot, shell};
-use seedfast_torture::{Extent, TortureError, TortureSettings};
+use crate::{TaskResult, cannot, shell};
+use seedfast_torture::{Extent, TortureSettings};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -34,13 +34,6 @@ pub(crate) const FLAGS: [&str; 20] = [
     "restart-after=",
 ];
 
-pub(crate) fn task_error(error: TortureError) -> TaskError {
-    match error {
-        TortureError::Failed(why) => TaskError::Failed(why),
-        TortureError::Cannot(why) => TaskError::Cannot(why),
-    }
-}
-
 /// Runs the torture test, or its self-test.
 pub(crate) fn run(options: &Options) -> TaskResult {
     let mut settings = settings(options)?;
@@ -49,20 +42,19 @@ pub(crate) fn run(options: &Options) -> TaskResult {
         settings.replayer = Some(campaign::build(Flavour::USUAL)?.path);
     }
     if options.has("failover") {
-        return seedfast_torture::failover(&settings, &binary, options.number("failover", 1)?)
-            .map_err(task_error);
+        return seedfast_torture::failover(&settings, &binary, options.number("failover", 1)?);
     }
     if options.has("members") {
         let replacements @ ..=58 = options.number("members", 1)? else {
             return cannot("--members takes 1 to 58: each replacement needs a new id");
         };
         settings.nodes = 5;
-        return seedfast_torture::members(&settings, &binary, replacements as u8).map_err(task_error);
+        return seedfast_torture::members(&settings, &binary, replacements as u8);
     }
     if options.has("self-test") {
-        return seedfast_torture::self_test(&settings, &binary, None).map_err(task_error);
+        return seedfast_torture::self_test(&settings, &binary, None);
     }
-    seedfast_torture::store(&settings, &binary).map_err(task_error)
+    seedfast_torture::store(&settings, &binary)
 }
 
 /// Runs a short torture for CI, and the self-test, which shows that violations would have been detected.
@@ -78,7 +70,7 @@ pub(crate) fn server_binary(options: &Options, out: &Path) -> TaskResult<PathBuf
         eprintln!("using the server {}", shell::name(&binary));
         return match binary.is_file() {
             true => Ok(binary),
-            false => Err(TaskError::Cannot(format!("{} does not exist", shell::name(&binary)))),
+            false => cannot(format!("{} does not exist", shell::name(&binary))),
         };
     }
     let release = options.has("release");

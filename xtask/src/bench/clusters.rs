@@ -160,13 +160,13 @@ impl Kv {
     }
 
     /// Returns the resident memory of the largest replica.
-    pub(super) fn memory_mib(&self) -> TaskResult<f64> {
+    pub(super) fn memory_mib(&self) -> f64 {
         let held = |child: &Child| {
             let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
             let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
             line.split_whitespace().next()?.parse::<f64>().ok()
         };
-        Ok(self.running.0.iter().filter_map(held).fold(0.0, f64::max) / 1024.0)
+        self.running.0.iter().filter_map(held).fold(0.0, f64::max) / 1024.0
     }
 }
 

@@ -115,7 +115,7 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
                 if bytes == 3 { format!("kv.{test}_per_s") } else { format!("kv.{test}_per_s.{bytes}") };
             figures.add(&name, pipelined(&kv.leader()?, test, bytes)?);
         }
-        figures.add("kv.memory_mib", kv.memory_mib()?);
+        figures.add("kv.memory_mib", kv.memory_mib());
         kv.stop();
         kv.start(&["--busy-poll"])?;
         let measured = puts(&programs, &kv.leader()?, "resp", 1, 1, &["--busy"])?;

@@ -158,7 +158,7 @@ mod tests {
         let mut results = vec![result("caught", None, true), result("lost", None, false)];
         assert!(list(&results, 10).is_err());
         results[1].0.survives = Some("Nothing reads it.".to_owned());
-        let text = list(&results, 10).ok().expect("there is a reason");
+        let text = list(&results, 10).expect("there is a reason");
         assert!(
             text.contains("\n| `lost` | A bug. | Nothing reads it. |\n") && !text.contains("`caught`"),
             "{text}"

@@ -2,7 +2,7 @@
 
 use super::SEEDS;
 use super::list::Mutant;
-use crate::campaign::{Binary, EXPLORER, FirstFailure, explored_failure, first_failure};
+use crate::campaign::{Binary, EXPLORER, FirstFailure, lowest_failure};
 use crate::copies::Copies;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use serde::{Deserialize, Serialize};
@@ -172,16 +172,8 @@ impl MutantSearch<'_> {
 
 /// Reads a campaign's result from the JSON object that it printed.
 fn read(summary: &Value, scenario: &str, first: u64, limit: u64) -> TaskResult<CampaignResult> {
-    let failure = if scenario == EXPLORER { explored_failure(summary)? } else { first_failure(summary) };
-    let Some(FirstFailure { seed, invariant }) = failure else {
-        return match summary["failures"].as_u64() {
-            Some(0) | None => {
-                Ok(CampaignResult { seeds: summary["seeds"].as_u64().unwrap_or(limit), by: None })
-            }
-            Some(_) => {
-                failed("`seedfast run --json` reports failures but lists none with its seed and invariant")
-            }
-        };
+    let Some(FirstFailure { seed, invariant }) = lowest_failure(summary, scenario)? else {
+        return Ok(CampaignResult { seeds: summary["seeds"].as_u64().unwrap_or(limit), by: None });
     };
     let rows = summary["failed"].as_array().into_iter().flatten().chain([&summary["stuck"]]);
     let name = rows.filter(|row| row["seed"] == seed).find_map(|row| row["scenario"].as_str());
@@ -260,11 +252,11 @@ mod tests {
     fn the_number_of_seeds_is_read_from_the_json_result() {
         let failed = json!({ "seeds": 9, "failures": 1, "stuck": null,
             "failed": [{ "seed": FIRST + 7, "invariant": "I4", "scenario": "crashes" }] });
-        let found = read(&failed, "", FIRST, 100).ok().expect("it is one");
+        let found = read(&failed, "", FIRST, 100).expect("it is one");
         assert_eq!(found.seeds, 8);
         assert!(found.by.is_some_and(|by| by.scenario == "crashes" && by.invariant == "I4"));
         let held = json!({ "seeds": 50, "failures": 0, "stuck": null, "failed": [] });
-        let found = read(&held, "", FIRST, 100).ok().expect("it is one");
+        let found = read(&held, "", FIRST, 100).expect("it is one");
         assert!(found.seeds == 50 && found.by.is_none());
     }
 
@@ -282,7 +274,7 @@ mod tests {
         let output = |end: &str| std::env::temp_dir().join(format!("seedfast-{}-{end}", std::process::id()));
         let code = |script, limit| {
             let ended = ended(Command::new("sh").args(["-c", script]), limit, &output("a"), &output("b"));
-            ended.ok().expect("the shell runs").and_then(|status| status.code())
+            ended.expect("the shell runs").and_then(|status| status.code())
         };
         assert_eq!(code("exit 7", Duration::from_secs(60)), Some(7));
         assert_eq!(code("exec sleep 60", Duration::from_millis(50)), None);
