@@ -203,9 +203,7 @@ impl TortureCluster {
             if node.replica.id == 1 && setup.mapped {
                 format.arg("--nvm");
             }
-            shell::text(format.arg("--data").arg(&node.data)).map_err(|why| match why {
-                TortureError::Failed(why) | TortureError::Cannot(why) => TortureError::Cannot(why),
-            })?;
+            shell::text(format.arg("--data").arg(&node.data)).or_else(|why| cannot(why.to_string()))?;
         }
         if cluster.small_disk().is_some() {
             let journal = cluster.journal(count - 1);

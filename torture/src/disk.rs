@@ -174,23 +174,14 @@ pub(crate) fn make_sparse(path: &Path) -> io::Result<()> {
     let sparse = path.with_extension("hollow");
     let (mut from, mut to) = (File::open(path)?, File::create(&sparse)?);
     to.set_len(from.metadata()?.len())?;
-    let (mut block, mut at) = (vec![0; BLOCK], 0);
-    loop {
-        let mut count = 0;
-        while count < BLOCK {
-            match from.read(&mut block[count..])? {
-                0 => break,
-                more => count += more,
-            }
-        }
-        if count == 0 {
-            break;
-        }
-        if block[..count].iter().any(|byte| *byte != 0) {
+    let (mut block, mut at) = (Vec::with_capacity(BLOCK), 0);
+    while (&mut from).take(BLOCK as u64).read_to_end(&mut block)? > 0 {
+        if block.iter().any(|byte| *byte != 0) {
             to.seek(SeekFrom::Start(at))?;
-            to.write_all(&block[..count])?;
+            to.write_all(&block)?;
         }
-        at += count as u64;
+        at += block.len() as u64;
+        block.clear();
     }
     to.sync_all()?;
     // The space of the original is freed only now. Both fit at the same time, because the copy consists of holes.

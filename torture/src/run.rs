@@ -9,7 +9,7 @@ use super::nemesis::Nemesis;
 use super::plan::{FaultTarget, Round, TortureFault, TorturePlan};
 use super::settings::{Extent, TortureSettings};
 use super::watch::{self, ReportedStatus, StatusPoller};
-use super::writer::{WriteMeter, Writers};
+use super::writer::Writers;
 use super::{judge, machine};
 use crate::{TortureError, TortureResult, cannot, failed, shell};
 use seedfast_scenarios::history::{History, Key, OperationEnd};
@@ -165,7 +165,10 @@ pub(crate) fn run(
     let meter = writers.meter.clone();
     let (count, seed, replicas) = (settings.clients, settings.seed, &shared.replicas);
     let mut strike = |report: &mut TortureReport| {
-        let nemesis = nemesis(settings, &mut cluster, &shared, &watch, &meter)?;
+        let path = settings.out.join("nemesis.log");
+        let log = File::create(&path).or_else(|why| cannot(format!("{}: {why}", path.display())))?;
+        let (cluster, shared, watch, meter) = (&mut cluster, &*shared, &watch, &*meter);
+        let nemesis = Nemesis { cluster, shared, watch, meter, held: Vec::new(), log, aside: Vec::new() };
         let struck = inject_faults(settings, mode, machine.is_none(), nemesis, report);
         meter.load(0);
         note(report, struck)
@@ -271,20 +274,6 @@ fn count_operations(report: &mut TortureReport, history: &History) {
             Some(_) => report.answered += 1,
         }
     }
-}
-
-/// Creates the nemesis and its log.
-fn nemesis<'a>(
-    settings: &TortureSettings,
-    cluster: &'a mut TortureCluster,
-    shared: &'a ClientContext,
-    watch: &'a StatusPoller,
-    meter: &'a WriteMeter,
-) -> TortureResult<Nemesis<'a>> {
-    let path = settings.out.join("nemesis.log");
-    let log =
-        File::create(&path).map_err(|why| TortureError::Cannot(format!("{}: {why}", path.display())))?;
-    Ok(Nemesis { cluster, shared, watch, meter, held: Vec::new(), log, aside: Vec::new() })
 }
 
 /// Executes all rounds. Without the store, those that need it are skipped.
@@ -399,11 +388,7 @@ fn read_store(
                 let why = format!("{key} could not be read within {seconds} s after all faults were healed");
                 note(report, failed(why))?;
             }
-            Err(_) => {
-                return Err(TortureError::Cannot(
-                    "the thread of a reader panicked: a bug of the torture test".into(),
-                ));
-            }
+            Err(_) => return cannot("the thread of a reader panicked: a bug of the torture test"),
         }
     }
     let (meter, read) = (writers.meter.clone(), writers.end());
