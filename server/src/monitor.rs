@@ -34,33 +34,19 @@ const LEADERLESS: u32 = 40;
 
 type SectionWriter = fn(&Monitor, &mut String);
 
-/// Handle to everything whose status is reported.
-#[derive(Clone)]
-pub(crate) struct Monitor(Rc<MonitorState>);
-
-struct MonitorState {
-    runtime: RealRuntime,
-    replicas: Vec<SharedReplica>,
-    mesh: MeshView<SecureRuntime>,
-    means: WriteStrategy,
-    identity: DirectoryIdentity,
-    roster: Roster,
+/// Everything whose status is reported.
+pub(crate) struct Monitor {
+    pub(crate) runtime: RealRuntime,
+    pub(crate) replicas: Vec<SharedReplica>,
+    pub(crate) mesh: MeshView<SecureRuntime>,
+    pub(crate) means: WriteStrategy,
+    pub(crate) identity: DirectoryIdentity,
+    pub(crate) roster: Roster,
 }
 
 impl Monitor {
-    pub(crate) fn new(
-        runtime: RealRuntime,
-        replicas: Vec<SharedReplica>,
-        mesh: MeshView<SecureRuntime>,
-        means: WriteStrategy,
-        identity: DirectoryIdentity,
-        roster: Roster,
-    ) -> Self {
-        Monitor(Rc::new(MonitorState { runtime, replicas, mesh, means, identity, roster }))
-    }
-
     /// Adds this status to the sections, metrics and readiness of `service`.
-    pub(crate) fn register(&self, service: &RespService) {
+    pub(crate) fn register(self: &Rc<Self>, service: &RespService) {
         let sections: [(&'static str, SectionWriter); 5] = [
             ("Persistence", Monitor::persistence),
             ("Paxos", Monitor::paxos),
@@ -87,15 +73,15 @@ impl Monitor {
     }
 
     fn is_removed(&self) -> bool {
-        let is_retired = |members: Members| members.retired.contains(self.0.identity.node);
-        self.0.mesh.is_removed()
-            || self.0.replicas.iter().all(|replica| replica.members().is_some_and(is_retired))
+        let is_retired = |members: Members| members.retired.contains(self.identity.node);
+        self.mesh.is_removed()
+            || self.replicas.iter().all(|replica| replica.members().is_some_and(is_retired))
     }
 
     /// Whether a refused connection is a normal part of a change of the members: peers still try to reach a replaced
     /// replica at the address of its successor.
     fn is_expected(&self, why: Refused) -> bool {
-        let all = || self.0.replicas.iter().filter_map(SharedReplica::members);
+        let all = || self.replicas.iter().filter_map(SharedReplica::members);
         let is_gone = |node| all().any(|members| [members.leaving, members.replaced].contains(&Some(node)));
         match why {
             Refused::Node { expected, found } => is_gone(expected) || is_gone(found),
@@ -114,7 +100,7 @@ impl Monitor {
 
     /// Whether all groups have read their journals.
     pub(crate) fn has_begun(&self) -> bool {
-        self.0.replicas.iter().all(SharedReplica::began)
+        self.replicas.iter().all(SharedReplica::began)
     }
 
     /// Appends the lines that `write` has for each group. If there are several, each line begins with its group.
@@ -124,7 +110,7 @@ impl Monitor {
         separator: char,
         write: impl Fn(&SharedReplica, ReplicaStatus, &mut String),
     ) {
-        for replica in &self.0.replicas {
+        for replica in &self.replicas {
             let (mut lines, Some(status)) = (String::new(), replica.status()) else { continue };
             write(replica, status, &mut lines);
             let label = replica.label().map_or(String::new(), |group| format!("group{group}{separator}"));
@@ -133,7 +119,7 @@ impl Monitor {
     }
 
     fn status(&self, text: &mut String) {
-        let MonitorState { mesh, means, identity, .. } = &*self.0;
+        let Monitor { mesh, means, identity, .. } = self;
         if !self.has_begun() {
             return text.push_str("journal: being read\n");
         }
@@ -144,7 +130,7 @@ impl Monitor {
 
     fn group_status(&self, shared: &SharedReplica, status: ReplicaStatus, text: &mut String) {
         let (keys, bytes) = shared.store(|store| (store.len(), store.bytes()));
-        let most = crate::format::limits(self.0.identity.size).total;
+        let most = crate::format::limits(self.identity.size).total;
         let ReplicaStatus {
             promised, decided, applied, snapshot, first, digest, log_used, log_bytes, ..
         } = status;
@@ -153,7 +139,7 @@ impl Monitor {
         let _ = writeln!(text, "applied: below slot {}, digest {digest:016x}", applied.0);
         let _ = writeln!(text, "snapshot: below slot {}; the log begins with slot {}", snapshot.0, first.0);
         let _ = writeln!(text, "log: {log_used} of {log_bytes} bytes in use");
-        let _ = match &self.0.identity.machine {
+        let _ = match &self.identity.machine {
             Some(name) => writeln!(text, "machine: {name}"),
             None => writeln!(text, "store: {keys} keys, {bytes} of at most {most} bytes"),
         };
@@ -167,8 +153,8 @@ impl Monitor {
     fn persistence(&self, text: &mut String) {
         line(text, "loading", u8::from(!self.has_begun()));
         line(text, "aof_enabled", 1);
-        line(text, "journal_writes", self.0.means);
-        line(text, "journal_bytes", self.0.identity.journal_bytes());
+        line(text, "journal_writes", self.means);
+        line(text, "journal_bytes", self.identity.journal_bytes());
         self.each_group(text, '_', |_, status, text| {
             line(text, "snapshot_slot", status.snapshot.0);
             line(text, "log_first_slot", status.first.0);
@@ -194,12 +180,12 @@ impl Monitor {
     }
 
     fn peers(&self, text: &mut String) {
-        let counts = self.0.mesh.counts();
-        line(text, "peers_connected", self.0.mesh.connected_peers().len());
+        let counts = self.mesh.counts();
+        line(text, "peers_connected", self.mesh.connected_peers().len());
         for (name, _, value) in transport(&counts) {
             line(text, name, value);
         }
-        let rdma = self.0.runtime.rdma_counts();
+        let rdma = self.runtime.rdma_counts();
         line(text, "rdma_connections", rdma.connections);
         line(text, "rdma_sends", rdma.sends);
         line(text, "rdma_send_completions", rdma.send_completions);
@@ -208,13 +194,13 @@ impl Monitor {
         line(text, "rdma_volatile_writes", rdma.volatile_writes);
         line(text, "rdma_region_wakeups", rdma.region_wakeups);
         if let Some(why) = counts.last_refused {
-            line(text, "peers_last_refused", peers::refused(why, &self.0.identity));
+            line(text, "peers_last_refused", peers::refused(why, &self.identity));
         }
     }
 
     fn keyspace(&self, text: &mut String) {
         let sum = |count: fn(&Store) -> usize| {
-            self.0.replicas.iter().map(|replica| replica.store(count)).sum::<usize>()
+            self.replicas.iter().map(|replica| replica.store(count)).sum::<usize>()
         };
         let (keys, bytes) = (sum(Store::len), sum(Store::bytes));
         if keys > 0 {
@@ -222,25 +208,21 @@ impl Monitor {
             line(text, "db0", format_args!("keys={keys},expires={expires},avg_ttl=0"));
         }
         line(text, "bytes_of_keys_and_values", bytes);
-        line(
-            text,
-            "bytes_at_most",
-            crate::format::limits(self.0.identity.size).total * self.0.replicas.len(),
-        );
+        line(text, "bytes_at_most", crate::format::limits(self.identity.size).total * self.replicas.len());
     }
 
     fn ring(&self, text: &mut String) {
-        let counts = self.0.runtime.counts();
+        let counts = self.runtime.counts();
         line(text, "ring_enters", counts.enters);
         line(text, "ring_requests", counts.submissions);
         line(text, "ring_requests_registered", counts.registered);
         line(text, "ring_completions", counts.completions);
-        line(text, "ring_has", self.0.runtime.abilities());
+        line(text, "ring_has", self.runtime.abilities());
     }
 
     /// Logs changes of status while it is polled, and stops the replica if a peer has recorded another journal for it.
-    pub(crate) async fn report(self, service: RespService, stop: Stop) {
-        let MonitorState { runtime, replicas, mesh, identity, .. } = &*self.0;
+    pub(crate) async fn report(self: Rc<Self>, service: RespService, stop: Stop) {
+        let Monitor { runtime, replicas, mesh, identity, .. } = &*self;
         let (mut connected, mut refused, mut oversized) = (PeerSet::EMPTY, 0, 0);
         let mut logged = vec![LoggedState::default(); replicas.len()];
         let (mut checks_left, mut was_removed) = (LEADERLESS, false);
@@ -302,8 +284,8 @@ impl Monitor {
 
     /// Records an upgrade in the identity file of `data`, so that older builds refuse the directory. Those of version 1
     /// would take its snapshot for a damaged one.
-    pub(crate) async fn record_upgrade(self, data: PathBuf) {
-        let MonitorState { runtime, replicas, identity, .. } = &*self.0;
+    pub(crate) async fn record_upgrade(self: Rc<Self>, data: PathBuf) {
+        let Monitor { runtime, replicas, identity, .. } = &*self;
         if identity.version == NEWEST_VERSION {
             return;
         }
@@ -322,7 +304,7 @@ impl Monitor {
     /// Logs how the replica is served and which features this machine lacks. Raises the limit of open files as far as
     /// the system allows.
     pub(crate) fn introduce(&self, clients: &str, peers: &str) {
-        let MonitorState { runtime, means, identity, .. } = &*self.0;
+        let Monitor { runtime, means, identity, .. } = self;
         let origin = origin_name(identity.origin);
         info!(
             cluster = format_args!("{:032x}", identity.cluster.0),

@@ -233,8 +233,14 @@ async fn node(
         replicas.push(shared);
     }
     let admin = Admin::new(&runtime, &clients, &replicas, &roster, *id, options.priority);
-    let monitor =
-        Monitor::new(runtime.clone(), replicas, endpoint.watch(), means, identity.clone(), roster.clone());
+    let monitor = Rc::new(Monitor {
+        runtime: runtime.clone(),
+        replicas,
+        mesh: endpoint.watch(),
+        means,
+        identity: identity.clone(),
+        roster: roster.clone(),
+    });
     monitor.register(&service);
     admin.register(&service);
     runtime.spawn(admin.clone().keep_priorities());

@@ -1,6 +1,6 @@
 //! The status of a replica as one JSON document.
 
-use super::{Monitor, MonitorState};
+use super::Monitor;
 use crate::admin::STARTING;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::shared_replica::SharedReplica;
@@ -13,7 +13,7 @@ use serde_json::json;
 impl Monitor {
     /// Returns the reply to `SEEDFAST JSON`.
     pub(super) fn document(&self) -> Result<String, String> {
-        let MonitorState { replicas, identity, .. } = &*self.0;
+        let Monitor { replicas, identity, .. } = self;
         let groups = replicas
             .iter()
             .zip(identity.slot_map().iter())
@@ -31,7 +31,7 @@ impl Monitor {
     }
 
     fn group(&self, shared: &SharedReplica, GroupSlots { id, slots }: GroupSlots) -> Option<GroupDocument> {
-        let MonitorState { runtime, mesh, identity, roster, .. } = &*self.0;
+        let Monitor { runtime, mesh, identity, roster, .. } = self;
         let (replica, status, members) = (shared.get(), shared.status()?, shared.members()?);
         let member = |node: NodeId| {
             let (found, votes) = (roster.find(&members, node), members.voters.contains(node));

@@ -42,7 +42,7 @@ impl Monitor {
     pub(super) fn metrics(&self, text: &mut String) {
         for (name, help, value) in OF_A_GROUP {
             heading(text, name, help);
-            for replica in &self.0.replicas {
+            for replica in &self.replicas {
                 let Some(status) = replica.status() else { continue };
                 let label = replica.label().map_or(String::new(), |group| format!("{{group=\"{group}\"}}"));
                 let _ = writeln!(text, "seedfast_{name}{label} {}", value(&replica.get(), &status));
@@ -55,13 +55,13 @@ impl Monitor {
         metric(
             "peers_connected",
             "Peers whose stream to this node is open.",
-            self.0.mesh.connected_peers().len() as u64,
+            self.mesh.connected_peers().len() as u64,
         );
-        for (name, help, value) in transport(&self.0.mesh.counts()) {
+        for (name, help, value) in transport(&self.mesh.counts()) {
             metric(&[name, "_total"].concat(), help, value);
         }
-        metric("rdma_connections", "Open connections over RDMA.", self.0.runtime.rdma_counts().connections);
-        let ring = self.0.runtime.counts();
+        metric("rdma_connections", "Open connections over RDMA.", self.runtime.rdma_counts().connections);
+        let ring = self.runtime.counts();
         metric("ring_enters_total", "System calls that hand requests to the kernel and wait.", ring.enters);
         metric("ring_requests_total", "Requests handed to the kernel.", ring.submissions);
     }

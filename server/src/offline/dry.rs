@@ -3,10 +3,12 @@
 use super::medium::{JournalSource, WritableSource};
 use seedfast_core::journal::{
     ExpectedOwner, Journal, JournalEvent, Record, Recovery, RecoveryOptions, RecoveryStatus, Refusal,
-    Restored, Rows,
+    Restored, Rows, Snapshot,
 };
 use seedfast_core::storage::{Chain, Durability, Failure, Step};
-use seedfast_core::{Completion, DeviceId, Geometry, Incarnation, Media, OperationId, Outbox, Output, Range};
+use seedfast_core::{
+    Buffer, Completion, DeviceId, Geometry, Incarnation, Media, OperationId, Outbox, Output, Range,
+};
 use std::collections::VecDeque;
 
 /// Returns the geometry for reading a device here. Any byte can be read, so that only the journal itself is checked.
@@ -94,6 +96,18 @@ impl<M: WritableSource> SyncDriver<M> {
         }
         Ok(happened)
     }
+
+    /// Reads the pieces of the current snapshot. Returns `None` if one of them cannot be read.
+    pub(crate) fn pieces(&mut self, journal: &mut Journal, snapshot: &Snapshot) -> Option<Vec<Buffer>> {
+        let piece = |number| {
+            journal.read_piece(number, &mut self.out).ok()?;
+            self.settle(journal).ok()?.into_iter().find_map(|happened| match happened {
+                JournalEvent::Piece { payload, .. } => Some(payload),
+                _ => None,
+            })
+        };
+        (1..=snapshot.pieces).map(piece).collect()
+    }
 }
 
 /// The outcome of recovery on a medium.
@@ -133,20 +147,6 @@ pub(crate) fn recover<M: WritableSource>(
         }
     }
     unreachable!("recovery waits for an operation that it did not begin")
-}
-
-/// Reads one piece of the current snapshot. The first piece has the number 1.
-pub(crate) fn piece<M: WritableSource>(
-    driver: &mut SyncDriver<M>,
-    journal: &mut Journal,
-    number: u32,
-) -> Option<seedfast_core::Buffer> {
-    journal.read_piece(number, &mut driver.out).ok()?;
-    let happened = driver.settle(journal).ok()?;
-    happened.into_iter().find_map(|happened| match happened {
-        JournalEvent::Piece { payload, .. } => Some(payload),
-        _ => None,
-    })
 }
 
 /// Returns the range `at..at + length`.

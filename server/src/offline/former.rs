@@ -6,7 +6,7 @@
 //! the resulting state.
 
 use super::dry::{self, DryRunOutcome, SyncDriver};
-use super::history::{self, MergedBackups};
+use super::history::MergedBackups;
 use super::medium::{Fresh, WritableSource};
 use super::restore;
 use super::startup::{OfflineReplica, quietly};
@@ -89,7 +89,7 @@ pub(crate) fn condense(
     if let (_, DryRunOutcome::Recovered(mut journal, restored)) =
         dry::recover(&mut driver, expected, &mut |_| ())
         && let SnapshotFound::Whole(snapshot) = restored.snapshot
-        && let Some(pieces) = history::pieces(&mut driver, &mut journal, &snapshot)
+        && let Some(pieces) = driver.pieces(&mut journal, &snapshot)
     {
         history.snapshot = Some((snapshot.slot, snapshot.digest, pieces));
         history.values.clear();

@@ -7,9 +7,9 @@
 //! because no later slot can have been acknowledged, as far as these backups show.
 
 use super::archive::Archive;
-use super::dry::{self, DryRunOutcome, SyncDriver, piece};
-use super::medium::{GroupJournal, Shielded, WritableSource};
-use seedfast_core::journal::{DeviceOrigin, Journal, Record, RecordKind, Restored, Snapshot, SnapshotFound};
+use super::dry::{self, DryRunOutcome, SyncDriver};
+use super::medium::{GroupJournal, Shielded};
+use seedfast_core::journal::{DeviceOrigin, Record, RecordKind, Restored, Snapshot, SnapshotFound};
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
@@ -147,22 +147,13 @@ fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> 
         SnapshotFound::None => None,
         SnapshotFound::Damaged(_) => return Err("its snapshot is damaged".to_owned()),
         SnapshotFound::Whole(snapshot) => {
-            let pieces = pieces(&mut driver, &mut journal, &snapshot);
+            let pieces = driver.pieces(&mut journal, &snapshot);
             Some((snapshot, pieces.ok_or("its snapshot cannot be read")?))
         }
     };
     let first = snapshot.as_ref().map_or(0, |(snapshot, _)| snapshot.slot);
     let (decided, slots) = slots.end(first.max(journal.metadata().decided), first);
     Ok(Contents { snapshot, origin, decided, slots })
-}
-
-/// Reads the pieces of the current snapshot. Returns `None` if one of them cannot be read.
-pub(crate) fn pieces<M: WritableSource>(
-    driver: &mut SyncDriver<M>,
-    journal: &mut Journal,
-    snapshot: &Snapshot,
-) -> Option<Vec<Buffer>> {
-    (1..=snapshot.pieces).map(|number| piece(driver, journal, number)).collect()
 }
 
 /// Values by slot, collected from the records.
