@@ -7,10 +7,10 @@ use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::runtime::clients::{Clients, Limits};
 use seedfast_core::runtime::race::race;
 use seedfast_core::runtime::{Runtime, accept};
-use seedfast_core::{Buffer, Duration as Span, GroupId, Input, NodeId, SessionId};
+use seedfast_core::{Buffer, ConnectionId, Duration as Span, GroupId, Input, NodeId, SessionId};
 use seedfast_kv::native::{self, Connections, frame};
 use seedfast_kv::{Blocks, Command, Reply};
-use seedfast_runtime_real::{Options, run};
+use seedfast_runtime_real::{Options, RealRuntime, run};
 use seedfast_server::client::{Client, Failed};
 use std::future::poll_fn;
 use std::io::{Read, Write};
@@ -89,25 +89,28 @@ fn answer(sequence: u64) -> Buffer {
     Buffer::from(bytes)
 }
 
+/// Connects a client to a request handler. Returns the client's stream and the id of its connection.
+async fn connect(
+    runtime: &RealRuntime,
+    clients: &Clients,
+    connections: &Connections,
+) -> (TcpStream, ConnectionId) {
+    let address = format!("127.0.0.1:{}", common::free_ports(1)[0]);
+    let mut listener = runtime.listen(&address).await.expect("a free address");
+    let client = TcpStream::connect(&address).expect("it listens");
+    let (stream, connection) = (accept(&mut listener).await.expect("a connection"), clients.connect());
+    let id = connection.id();
+    runtime.spawn(native::serve(runtime.clone(), stream, connection, GroupId(1), connections.clone()));
+    (client, id)
+}
+
 /// The test takes the place of the replica.
 #[test]
 fn a_node_that_stops_sends_pending_responses_and_accepts_no_request() {
-    let address = format!("127.0.0.1:{}", common::free_ports(1)[0]);
     let streams = run(Options::new(), move |runtime| async move {
         let (clients, connections) = (Clients::new(16), Connections::default());
-        let mut listener = runtime.listen(&address).await.expect("a free address");
-        let mut streams: [_; 2] = std::array::from_fn(|_| TcpStream::connect(&address).expect("it listens"));
-        for _ in &streams {
-            let stream = accept(&mut listener).await.expect("a connection");
-            let connection = clients.connect();
-            runtime.spawn(native::serve(
-                runtime.clone(),
-                stream,
-                connection,
-                GroupId(1),
-                connections.clone(),
-            ));
-        }
+        let (first, _) = connect(&runtime, &clients, &connections).await;
+        let mut streams = [first, connect(&runtime, &clients, &connections).await.0];
         let (mut inputs, mut asked) = (Vec::new(), Vec::new());
         (1..=2).for_each(|sequence| request(&mut streams[0], sequence));
         while asked.len() < 2 {
@@ -153,15 +156,10 @@ fn a_node_that_stops_sends_pending_responses_and_accepts_no_request() {
 
 #[test]
 fn an_eviction_for_memory_discards_unsent_responses() {
-    let address = format!("127.0.0.1:{}", common::free_ports(1)[0]);
     let lingering = run(Options::new(), move |runtime| async move {
         let clients = Clients::with_limits(Limits { total: 1 << 20, ..Limits::SHIPPED });
-        let mut listener = runtime.listen(&address).await.expect("a free address");
-        let mut client = TcpStream::connect(&address).expect("it listens");
-        let stream = accept(&mut listener).await.expect("a connection");
-        let (connection, connections) = (clients.connect(), Connections::default());
-        let id = connection.id();
-        runtime.spawn(native::serve(runtime.clone(), stream, connection, GroupId(1), connections.clone()));
+        let connections = Connections::default();
+        let (mut client, id) = connect(&runtime, &clients, &connections).await;
         request(&mut client, 1);
         poll_fn(|cx| clients.poll_requests(cx, &mut Vec::new(), 9)).await;
         // More than the buffers of both sockets hold, and the client does not read.
@@ -177,16 +175,11 @@ fn an_eviction_for_memory_discards_unsent_responses() {
 /// The stream is flushed only when the request handler polls it, and no other event wakes the handler.
 #[test]
 fn a_connection_continues_after_a_response_that_the_network_accepts_late() {
-    let address = format!("127.0.0.1:{}", common::free_ports(1)[0]);
     let payload = vec![7; 70 << 10];
     let served = run(Options::new(), move |runtime| async move {
         let clients = Clients::new(16);
-        let mut listener = runtime.listen(&address).await.expect("a free address");
-        let mut client = TcpStream::connect(&address).expect("it listens");
+        let (mut client, _) = connect(&runtime, &clients, &Connections::default()).await;
         client.set_read_timeout(Some(Duration::from_secs(5))).expect("a socket");
-        let stream = accept(&mut listener).await.expect("a connection");
-        let (connection, connections) = (clients.connect(), Connections::default());
-        runtime.spawn(native::serve(runtime.clone(), stream, connection, GroupId(1), connections));
         let client = thread::spawn(move || {
             for sequence in 1..=3 {
                 request(&mut client, sequence);
