@@ -8,7 +8,7 @@ use crate::executor::{ReadyQueue, TaskBody, TaskId, TaskTable};
 use crate::files::OpenFile;
 use crate::options::Options;
 use crate::rdma::{OpenGrant, RdmaCounters};
-use crate::sys_ring::{Abilities, Ring, RingCompletion, RingCounters, RingRequest, Token, Wait};
+use crate::sys_ring::{Abilities, Ring, RingCompletion, RingRequest, Token, Wait};
 use seedfast_core::runtime::Error;
 use seedfast_core::time::{Duration, Instant, Now, WallTime};
 use std::cell::{Cell, RefCell};
@@ -122,10 +122,6 @@ impl Machine {
         let turn = self.turn.get();
         self.turn.set(turn.wrapping_add(1));
         turn % of.max(1)
-    }
-
-    pub(crate) fn counts(&self) -> RingCounters {
-        self.ring.borrow().counts
     }
 
     pub(crate) fn abilities(&self) -> Abilities {

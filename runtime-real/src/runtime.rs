@@ -72,7 +72,7 @@ impl RealRuntime {
 
     /// The counters of system calls, requests and completions so far.
     pub fn counts(&self) -> RingCounters {
-        self.machine.counts()
+        self.machine.ring.borrow().counts
     }
 
     /// The counters of the RDMA streams.

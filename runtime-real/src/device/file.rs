@@ -34,19 +34,20 @@ const PATIENCE: u32 = 100;
 
 pub(super) struct FileDevice {
     machine: Rc<Machine>,
-    shared: Rc<SharedFile>,
+    pub(super) shared: Rc<SharedFile>,
 }
 
-struct SharedFile {
+pub(super) struct SharedFile {
     file: Rc<OpenFile<File>>,
     geometry: Geometry,
     means: WriteStrategy,
     state: RefCell<FileJobs>,
+    /// The errors with which the next requests of each kind complete.
     #[cfg(test)]
-    refusals: RefCell<Vec<(super::refusals::FailingRequest, i32)>>,
+    pub(super) refusals: RefCell<Vec<(super::refusals::FailingRequest, i32)>>,
     /// How each write was to be made durable, in order.
     #[cfg(test)]
-    asked: RefCell<Vec<Synced>>,
+    pub(super) asked: RefCell<Vec<Synced>>,
 }
 
 #[derive(Default)]
@@ -134,23 +135,6 @@ impl FileDevice {
 
     pub(super) fn means(&self) -> WriteStrategy {
         self.shared.means
-    }
-
-    /// Makes the next request of that kind complete with an error.
-    #[cfg(test)]
-    pub(super) fn refuse(&self, what: super::refusals::FailingRequest, error: i32) {
-        self.shared.refusals.borrow_mut().push((what, error));
-    }
-
-    #[cfg(test)]
-    pub(super) fn refusals(&self) -> usize {
-        self.shared.refusals.borrow().len()
-    }
-
-    /// How each write so far was to be made durable.
-    #[cfg(test)]
-    pub(super) fn asked(&self) -> Vec<Synced> {
-        self.shared.asked.borrow().clone()
     }
 
     pub(super) fn geometry(&self) -> Geometry {

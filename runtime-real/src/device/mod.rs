@@ -133,16 +133,12 @@ fn empty_cache(file: &File, name: &str) -> Result<(), Error> {
 /// Opens a path exclusively. Returns the file, its length in bytes, and whether writes bypass the page cache.
 fn open_alone(name: &str, direct: bool) -> Result<(File, u64, bool), Error> {
     let open = |flags| OpenOptions::new().read(true).write(true).custom_flags(flags).open(name);
-    let opened = match direct {
-        true => open(libc::O_DIRECT).map(|file| (file, true)),
-        false => open(0).map(|file| (file, false)),
-    };
-    let (mut file, direct) = match opened {
+    let (mut file, direct) = match open(if direct { libc::O_DIRECT } else { 0 }) {
         // The file system does not support direct I/O.
         Err(why) if direct && why.raw_os_error() == Some(libc::EINVAL) => {
             (open(0).map_err(|why| explain(name, &why))?, false)
         }
-        other => other.map_err(|why| explain(name, &why))?,
+        other => (other.map_err(|why| explain(name, &why))?, direct),
     };
     match file.try_lock() {
         Ok(()) => {}

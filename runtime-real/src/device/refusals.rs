@@ -3,6 +3,7 @@
 //! Each request is carried out normally; only its completion is changed. `examples/failing_device.rs` does the same
 //! on a device that really fails.
 
+use super::file::SharedFile;
 use super::{Backend, RealDevice, create};
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
 use crate::{Options, run};
@@ -52,15 +53,14 @@ fn op(number: u32) -> OperationId {
 struct Failing(RealDevice);
 
 impl Failing {
-    fn refuse(&self, what: FailingRequest, error: i32) {
+    fn file(&self) -> &SharedFile {
         let Backend::File(device) = &self.0.0 else { panic!("a file, and not memory") };
-        device.refuse(what, error);
+        &device.shared
     }
 
-    /// Number of injected failures that no request has met yet.
-    fn refusals(&self) -> usize {
-        let Backend::File(device) = &self.0.0 else { panic!("a file, and not memory") };
-        device.refusals()
+    /// Makes the next request of that kind complete with an error.
+    fn refuse(&self, what: FailingRequest, error: i32) {
+        self.file().refusals.borrow_mut().push((what, error));
     }
 
     async fn completion(&mut self) -> Completion {
@@ -74,8 +74,7 @@ impl Failing {
 
     /// How each write so far was to be made durable.
     fn asked(&self) -> Vec<Synced> {
-        let Backend::File(device) = &self.0.0 else { panic!("a file, and not memory") };
-        device.asked()
+        self.file().asked.borrow().clone()
     }
 
     /// Makes a write that need not be durable.
@@ -149,7 +148,7 @@ fn after_a_failed_sync_every_later_durable_write_fails() {
                 for writes in [1, 2] {
                     assert_eq!(device.append(writes).await, Completion::Failed(Failure::Device));
                 }
-                assert_eq!(device.refusals(), 1);
+                assert_eq!(device.file().refusals.borrow().len(), 1, "no request has met the failure");
             });
         }
     }
