@@ -29,18 +29,12 @@ fn main() {
         watch(&root.join(name));
     }
     files.sort();
-    let mut sources = Fnv::new();
-    for file in &files {
+    let sources = fnv(files.iter().flat_map(|file| {
         let name = file.strip_prefix(&root).unwrap_or(file).to_string_lossy().replace('\\', "/");
-        sources.add(name.as_bytes());
-        sources.add(&std::fs::read(file).unwrap_or_default());
-    }
+        [name.into_bytes(), std::fs::read(file).unwrap_or_default()]
+    }));
     let lock_path = root.join("Cargo.lock");
-    let lock = std::fs::read(&lock_path).ok().map(|bytes| {
-        let mut hash = Fnv::new();
-        hash.add(&bytes);
-        hash.hex()
-    });
+    let lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
     watch(&lock_path);
     watch_git(&root);
 
@@ -48,7 +42,7 @@ fn main() {
     println!("cargo::rustc-env=SEEDFAST_COMMIT={}", commit.unwrap_or_else(unknown));
     println!("cargo::rustc-env=SEEDFAST_DIRTY={dirty}");
     println!("cargo::rustc-env=SEEDFAST_COMPILER={}", compiler.unwrap_or_else(unknown));
-    println!("cargo::rustc-env=SEEDFAST_SOURCES={}", sources.hex());
+    println!("cargo::rustc-env=SEEDFAST_SOURCES={sources}");
     println!("cargo::rustc-env=SEEDFAST_LOCK={}", lock.unwrap_or_else(unknown));
 }
 
@@ -102,21 +96,13 @@ fn collect(path: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// FNV-1a with 64 bits. It distinguishes builds and is not cryptographic.
-struct Fnv(u64);
-
-impl Fnv {
-    fn new() -> Self {
-        Fnv(0xcbf2_9ce4_8422_2325)
-    }
-
-    fn add(&mut self, bytes: &[u8]) {
-        for byte in (bytes.len() as u64).to_le_bytes().iter().chain(bytes) {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
+/// Hashes the parts, each with its length, by FNV-1a with 64 bits. It distinguishes builds and is not cryptographic.
+fn fnv(parts: impl IntoIterator<Item = Vec<u8>>) -> String {
+    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+    for part in parts {
+        for byte in (part.len() as u64).to_le_bytes().iter().chain(&part) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
     }
-
-    fn hex(&self) -> String {
-        format!("{:016x}", self.0)
-    }
+    format!("{hash:016x}")
 }
