@@ -80,16 +80,9 @@ fn a_campaign_is_one_suite_for_each_scenario() {
 
     let (code, text) = run(&["pings", "broken", "--seeds", "0..1", "--rerun", "0"]);
     assert_eq!(code, 0);
-    let skipped = [
-        ("pings", "holds", "passed"),
-        ("pings", "repeats", "skipped"),
-        ("broken", "holds", "skipped"),
-        ("broken", "repeats", "skipped"),
-    ];
-    let mut found = cases(&text);
-    found.sort_by_key(|case| case.0 == "broken");
+    let found = cases(&text);
     assert_eq!(found.iter().filter(|case| case.2 == "passed").count(), 1, "{found:?}");
-    assert_eq!(found.len(), skipped.len());
+    assert_eq!(found.len(), 4, "two cases for each scenario");
 
     let (code, text) = run(&["own-randomness", "--seeds", "0..40", "--rerun", "100"]);
     assert_eq!(code, 3);
