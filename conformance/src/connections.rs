@@ -1,48 +1,21 @@
 //! Conformance of listeners, and of the beginning and the end of streams.
 
-use super::kit::{pattern, pause, reach, read_exact, read_to_end, write};
+use super::kit::{in_use, pattern, pause, reach, read_exact, read_to_end, write};
 use super::streams::{SERVER, accepted, listen, serve_echo_once, wait_for_the_client};
-use super::{Case, CaseResult, Site, case, claim, client, machine};
+use super::{Case, CaseResult, Site, case, claim, machine};
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Error, Listener, Runtime, Stream, accept};
 use std::future::poll_fn;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            connecting_without_a_listener_fails,
-            [machine!(wait_for_the_client), client!(connecting_without_a_listener_fails)]
-        ),
+        case!(connecting_without_a_listener_fails).served_by(machine!(wait_for_the_client)),
         case!(an_address_has_one_listener_at_a_time),
-        case!(
-            a_dropped_listener_refuses_connections,
-            [
-                machine!(a_dropped_listener_refuses_connections_server),
-                client!(a_dropped_listener_refuses_connections)
-            ]
-        ),
-        case!(
-            a_dropped_stream_ends_or_breaks_at_the_other_end,
-            [
-                machine!(a_dropped_stream_ends_or_breaks_at_the_other_end_server),
-                client!(a_dropped_stream_ends_or_breaks_at_the_other_end)
-            ]
-        ),
-        case!(
-            a_process_that_ends_breaks_its_streams,
-            [
-                machine!(a_process_that_ends_breaks_its_streams_first, serve_echo_once),
-                client!(a_process_that_ends_breaks_its_streams)
-            ]
-        ),
+        case!(a_dropped_listener_refuses_connections).served_by(machine!(drop_the_listener)),
+        case!(a_dropped_stream_ends_or_breaks_at_the_other_end).served_by(machine!(drop_every_stream)),
+        case!(a_process_that_ends_breaks_its_streams).served_by(machine!(greet_and_end, serve_echo_once)),
         case!(a_machine_can_connect_to_itself),
-        case!(
-            cancelled_stream_operations_can_be_repeated,
-            [
-                machine!(cancelled_stream_operations_can_be_repeated_server),
-                client!(cancelled_stream_operations_can_be_repeated)
-            ]
-        ),
+        case!(cancelled_stream_operations_can_be_repeated).served_by(machine!(accept_with_cancellations)),
     ]
 }
 
@@ -60,16 +33,12 @@ async fn an_address_has_one_listener_at_a_time<R: Runtime>(runtime: R, site: Sit
     for _ in 0..3 {
         let first = listen(&runtime, &site).await?;
         claim!(!first.address().is_empty(), "the address of a listener is empty");
-        match runtime.listen(&site.services[SERVER]).await {
-            Err(Error::InUse(_)) => {}
-            Err(error) => return Err(format!("expected `InUse`, not: {error}")),
-            Ok(_) => return Err("two listeners share an address".into()),
-        }
+        in_use(runtime.listen(&site.services[SERVER]).await, "two listeners share an address")?;
     }
     Ok(())
 }
 
-async fn a_dropped_listener_refuses_connections_server<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+async fn drop_the_listener<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     drop(listener);
@@ -99,10 +68,7 @@ async fn a_dropped_listener_refuses_connections<R: Runtime>(runtime: R, site: Si
 /// aborts every second one first.
 const DROPPED_AT_ONCE: usize = 40;
 
-async fn a_dropped_stream_ends_or_breaks_at_the_other_end_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn drop_every_stream<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     // The first stream is dropped while bytes are in flight to it, the others while they are idle.
     for (number, expected) in [1].into_iter().chain([0; DROPPED_AT_ONCE]).enumerate() {
@@ -139,7 +105,7 @@ async fn a_dropped_stream_ends_or_breaks_at_the_other_end<R: Runtime>(runtime: R
     read_to_end(&mut word, 8).await.map(drop)
 }
 
-async fn a_process_that_ends_breaks_its_streams_first<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+async fn greet_and_end<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     write(&mut stream, b"alive").await?;
@@ -181,10 +147,7 @@ async fn a_machine_can_connect_to_itself<R: Runtime>(runtime: R, site: Site) -> 
     Ok(())
 }
 
-async fn cancelled_stream_operations_can_be_repeated_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn accept_with_cancellations<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     loop {
         // An accept that is cancelled and then started again must not lose a stream.

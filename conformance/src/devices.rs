@@ -2,7 +2,7 @@
 //! one device with one user at a time.
 
 use super::host::LEAST_CAPACITY;
-use super::kit::pattern;
+use super::kit::{in_use, pattern};
 use super::{Case, CaseResult, Site, case, claim, machine};
 use seedfast_core::buffer::Buffer;
 use seedfast_core::id::{Incarnation, OperationId};
@@ -22,18 +22,11 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
         case!(a_batch_of_completions_is_no_larger_than_requested),
         case!(
             completed_writes_survive_a_process_crash,
-            [machine!(
-                completed_writes_survive_a_process_crash_first,
-                completed_writes_survive_a_process_crash
-            )]
+            [machine!(complete_writes, completed_writes_survive_a_process_crash)]
         ),
         case!(
             reads_after_a_drain_are_repeatable,
-            [machine!(
-                reads_after_a_drain_are_repeatable_first,
-                reads_after_a_drain_are_repeatable_second,
-                reads_after_a_drain_are_repeatable
-            )]
+            [machine!(leave_writes_in_flight, drain_and_read, reads_after_a_drain_are_repeatable)]
         ),
         case!(devices_with_different_names_are_independent),
         case!(a_device_has_one_user),
@@ -42,9 +35,12 @@ pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     ]
 }
 
-async fn open<R: Runtime>(runtime: &R, site: &Site, number: usize) -> Result<R::Device, String> {
+/// Opens a device of the site, and returns it with the length of its [`block`].
+async fn open<R: Runtime>(runtime: &R, site: &Site, number: usize) -> Result<(R::Device, u64), String> {
     let name = &site.devices[number];
-    runtime.device(name).await.map_err(|error| format!("opening {name}: {error}"))
+    let device = runtime.device(name).await.map_err(|error| format!("opening {name}: {error}"))?;
+    let block = block(&device);
+    Ok((device, block))
 }
 
 fn op(number: u32) -> OperationId {
@@ -91,8 +87,8 @@ fn block(device: &impl Device) -> u64 {
 
 /// Blocks that were never written read as zeros, including the last one.
 async fn a_new_device_reads_as_zeros<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let (geometry, block) = (device.geometry(), block(&device));
+    let (mut device, block) = open(&runtime, &site, 0).await?;
+    let geometry = device.geometry();
     claim!(geometry.capacity >= LEAST_CAPACITY, "the capacity is {} bytes", geometry.capacity);
     claim!(geometry.alignment.is_power_of_two(), "the alignment is {}", geometry.alignment);
     claim!(geometry.atomic.is_power_of_two(), "the atomic unit is {}", geometry.atomic);
@@ -113,8 +109,7 @@ async fn a_new_device_reads_as_zeros<R: Runtime>(runtime: R, site: Site) -> Case
 
 /// A completed write is read back, visible or durable, small or large.
 async fn completed_writes_are_read_back<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     for (round, durability) in [Durability::Visible, Durability::Durable].into_iter().enumerate() {
         for blocks in [1, 2, 7, 256, 1024] {
             let at = (round as u64 + 1) * block;
@@ -137,8 +132,7 @@ async fn completed_writes_are_read_back<R: Runtime>(runtime: R, site: Site) -> C
 
 /// After two successive writes to the same range, the second is read.
 async fn a_later_write_overwrites_an_earlier_one<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     for round in 0..50 {
         let durability = if round % 3 == 0 { Durability::Durable } else { Durability::Visible };
         let bytes = pattern(round, block as usize);
@@ -153,8 +147,7 @@ async fn a_later_write_overwrites_an_earlier_one<R: Runtime>(runtime: R, site: S
 
 /// Writes, barriers, `Persist` and `Drain` in one chain, and an empty one.
 async fn a_chain_executes_all_its_steps_and_completes_once<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     submit(&mut device, vec![], Durability::Durable).await?;
     submit(&mut device, vec![], Durability::Visible).await?;
     submit(&mut device, vec![Step::Drain, Step::Barrier], Durability::Visible).await?;
@@ -178,8 +171,7 @@ async fn a_chain_executes_all_its_steps_and_completes_once<R: Runtime>(runtime: 
 
 /// The steps after a barrier begin when those before it are complete.
 async fn a_write_after_a_barrier_may_overlap_one_before_it<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     for round in 0..20 {
         let (first, second) = (pattern(round, 4 * block as usize), pattern(!round, block as usize));
         let chain = vec![
@@ -204,8 +196,8 @@ async fn a_full_queue_completes_each_operation_once_with_its_id<R: Runtime>(
     runtime: R,
     site: Site,
 ) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let (block, depth) = (block(&device), device.queue_depth().min(256));
+    let (mut device, block) = open(&runtime, &site, 0).await?;
+    let depth = device.queue_depth().min(256);
     // Ids that a process may choose: large numbers, of several incarnations.
     let name = |number: u32| OperationId {
         incarnation: Incarnation(number % 3 * 1000),
@@ -246,8 +238,7 @@ async fn a_batch_of_completions_is_no_larger_than_requested<R: Runtime>(
     runtime: R,
     site: Site,
 ) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     let count = device.queue_depth().min(20);
     (0..count).for_each(|number| device.read(op(number), Range { at: 0, length: block }));
     let mut inputs = Vec::new();
@@ -272,9 +263,8 @@ async fn a_batch_of_completions_is_no_larger_than_requested<R: Runtime>(
     Ok(())
 }
 
-async fn completed_writes_survive_a_process_crash_first<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 1).await?;
-    let block = block(&device);
+async fn complete_writes<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+    let (mut device, block) = open(&runtime, &site, 1).await?;
     for number in 0..16 {
         let durability = if number % 2 == 0 { Durability::Durable } else { Durability::Visible };
         write(&mut device, number * block, pattern(number, block as usize), durability).await?;
@@ -284,8 +274,7 @@ async fn completed_writes_survive_a_process_crash_first<R: Runtime>(runtime: R, 
 
 /// After a process crash, completed writes are read back, durable or visible.
 async fn completed_writes_survive_a_process_crash<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 1).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 1).await?;
     for number in 0..16 {
         let bytes = read(&mut device, number * block, block).await?;
         claim!(
@@ -301,9 +290,8 @@ async fn completed_writes_survive_a_process_crash<R: Runtime>(runtime: R, site: 
 /// Number of blocks whose writes are in flight when the first run ends.
 const LEFT_BEHIND: u64 = 16;
 
-async fn reads_after_a_drain_are_repeatable_first<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+async fn leave_writes_in_flight<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     for number in 0..LEFT_BEHIND.min(device.queue_depth().into()) {
         let buffer = Buffer::from(pattern(number, block as usize));
         device.submit(
@@ -334,9 +322,9 @@ async fn left_behind(device: &mut impl Device) -> Result<Vec<bool>, String> {
     Ok(there)
 }
 
-async fn reads_after_a_drain_are_repeatable_second<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let all = Range { at: 0, length: LEFT_BEHIND * block(&device) };
+async fn drain_and_read<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+    let (mut device, block) = open(&runtime, &site, 0).await?;
+    let all = Range { at: 0, length: LEFT_BEHIND * block };
     submit(&mut device, vec![Step::Drain, Step::Persist(all)], Durability::Durable).await?;
     let first = left_behind(&mut device).await?;
     super::kit::pause(&runtime, 20).await;
@@ -344,15 +332,13 @@ async fn reads_after_a_drain_are_repeatable_second<R: Runtime>(runtime: R, site:
     claim!(first == second, "a write of the previous incarnation took effect after the drain");
     // The result is passed to the next run through the device.
     let found: Vec<u8> =
-        (0..block(&device)).map(|byte| first.get(byte as usize).map_or(0, |b| 1 + u8::from(*b))).collect();
-    let block = block(&device);
+        (0..block).map(|byte| first.get(byte as usize).map_or(0, |b| 1 + u8::from(*b))).collect();
     write(&mut device, LEFT_BEHIND * block, found, Durability::Durable).await
 }
 
 /// After `Drain` and `Persist`, every read of a range returns the same bytes, even after a restart.
 async fn reads_after_a_drain_are_repeatable<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut device = open(&runtime, &site, 0).await?;
-    let block = block(&device);
+    let (mut device, block) = open(&runtime, &site, 0).await?;
     let found = read(&mut device, LEFT_BEHIND * block, block).await?;
     let there = left_behind(&mut device).await?;
     let same = there.iter().zip(found.iter()).all(|(there, found)| 1 + u8::from(*there) == *found);
@@ -362,9 +348,9 @@ async fn reads_after_a_drain_are_repeatable<R: Runtime>(runtime: R, site: Site) 
 
 /// A write to one device does not change the other.
 async fn devices_with_different_names_are_independent<R: Runtime>(runtime: R, site: Site) -> CaseResult {
-    let mut first = open(&runtime, &site, 0).await?;
-    let mut second = open(&runtime, &site, 1).await?;
-    let block = block(&first).max(block(&second));
+    let (mut first, first_block) = open(&runtime, &site, 0).await?;
+    let (mut second, second_block) = open(&runtime, &site, 1).await?;
+    let block = first_block.max(second_block);
     let (one, two) = (pattern(1, block as usize), pattern(2, block as usize));
     // Both writes are in flight at the same time, with the same operation id.
     for (device, bytes) in [(&mut first, &one), (&mut second, &two)] {
@@ -388,14 +374,9 @@ async fn devices_with_different_names_are_independent<R: Runtime>(runtime: R, si
 /// Opening a device again is refused until it is dropped.
 async fn a_device_has_one_user<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for _ in 0..3 {
-        let mut first = open(&runtime, &site, 0).await?;
-        match runtime.device(&site.devices[0]).await {
-            Err(Error::InUse(_)) => {}
-            Err(error) => return Err(format!("expected `InUse`, not: {error}")),
-            Ok(_) => return Err("one device has two users".into()),
-        }
+        let (mut first, block) = open(&runtime, &site, 0).await?;
+        in_use(runtime.device(&site.devices[0]).await, "one device has two users")?;
         // The refused attempt must not affect the first user.
-        let block = block(&first);
         read(&mut first, 0, block).await?;
     }
     Ok(())
@@ -420,15 +401,14 @@ async fn a_device_dropped_with_operations_in_flight_can_be_reopened<R: Runtime>(
     site: Site,
 ) -> CaseResult {
     for round in 0..10u64 {
-        let mut device = open(&runtime, &site, 0).await?;
-        let block = block(&device);
+        let (mut device, block) = open(&runtime, &site, 0).await?;
         for number in 0..4 {
             let buffer = Buffer::from(pattern(round, block as usize));
             let at = (round * 4 + number) * block;
             device.submit(op(number as u32), vec![Step::Write { at, buffer }], Durability::Visible);
         }
         drop(device);
-        let mut device = open(&runtime, &site, 0).await?;
+        let (mut device, _) = open(&runtime, &site, 0).await?;
         for number in 0..4 {
             // The read has the id of an operation that was in flight when the device was dropped.
             let range = Range { at: (round * 4 + number) * block, length: block };

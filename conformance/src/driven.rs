@@ -3,6 +3,7 @@
 mod auditor;
 
 use super::kit::{pause, until, yield_now};
+use super::messages::join;
 use super::{Case, CaseResult, Site, case, claim, machine};
 use auditor::Auditor;
 use seedfast_core::buffer::Buffer;
@@ -13,7 +14,7 @@ use seedfast_core::output::Output;
 use seedfast_core::process::Process;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, Tap, drive};
-use seedfast_core::runtime::{Device, Endpoint, Membership, Runtime};
+use seedfast_core::runtime::{Device, Endpoint, Runtime};
 use seedfast_core::time::Now;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -21,13 +22,7 @@ use std::rc::Rc;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            a_process_receives_the_guaranteed_inputs,
-            [
-                machine!(a_process_receives_the_guaranteed_inputs),
-                machine!(a_process_receives_the_guaranteed_inputs)
-            ]
-        ),
+        case!(a_process_receives_the_guaranteed_inputs).on_machines(2),
         case!(a_drive_ends_when_it_is_stopped),
         case!(a_timer_that_is_always_due_does_not_starve_requests),
         case!(a_process_that_is_never_idle_lets_other_tasks_run),
@@ -104,8 +99,7 @@ fn start<R: Runtime>(runtime: &R, site: &Site, ports: &Ports<R>) -> Start {
 }
 
 async fn ports<R: Runtime>(runtime: &R, site: &Site) -> Result<Ports<R>, String> {
-    let membership = Membership { cluster: site.cluster, me: site.me, members: site.members.clone() };
-    let endpoint = runtime.endpoint(membership).await.map_err(|error| format!("joining: {error}"))?;
+    let endpoint = join(runtime, site).await?;
     let mut devices = Vec::new();
     for name in &site.devices {
         devices.push(runtime.device(name).await.map_err(|error| format!("opening {name}: {error}"))?);

@@ -96,3 +96,12 @@ pub fn pattern(seed: u64, length: usize) -> Vec<u8> {
     bytes.truncate(length);
     bytes
 }
+
+/// Checks that an attempt to open something a second time was refused. `opened` is the error if it succeeded.
+pub(crate) fn in_use<T>(attempt: Result<T, Error>, opened: &str) -> Result<(), String> {
+    match attempt {
+        Err(Error::InUse(_)) => Ok(()),
+        Err(error) => Err(format!("expected `InUse`, not: {error}")),
+        Ok(_) => Err(opened.into()),
+    }
+}

@@ -45,16 +45,6 @@ macro_rules! machine {
     };
 }
 
-/// The role of a client.
-macro_rules! client {
-    ($run:path) => {
-        $crate::Participant {
-            place: $crate::RoleKind::Client,
-            incarnations: vec![(|runtime, site| Box::pin($run(runtime, site))) as $crate::RoleCode<R>],
-        }
-    };
-}
-
 /// Returns an error with this message unless the condition holds.
 macro_rules! claim {
     ($condition:expr, $($what:tt)+) => {
@@ -64,7 +54,28 @@ macro_rules! claim {
     };
 }
 
-use {case, claim, client, machine};
+use {case, claim, machine};
+
+/// Adds roles to a case that has only the one of its own function.
+impl<R: Runtime> Case<R> {
+    /// Runs the function on `count` machines.
+    fn on_machines(self, count: usize) -> Self {
+        Case { roles: vec![self.roles[0].clone(); count], ..self }
+    }
+
+    /// Adds another machine.
+    fn with_peer(mut self, peer: Participant<R>) -> Self {
+        self.roles.push(peer);
+        self
+    }
+
+    /// Runs the function as a client of `server`.
+    fn served_by(mut self, server: Participant<R>) -> Self {
+        self.roles[0].place = RoleKind::Client;
+        self.roles.insert(0, server);
+        self
+    }
+}
 
 /// Returns all cases.
 pub fn cases<R: Runtime>() -> Vec<Case<R>> {

@@ -1,7 +1,7 @@
 //! Conformance of messages between machines. A frame may be lost, reordered or duplicated, but a delivered frame is
 //! intact and comes from the sender that it names.
 
-use super::kit::{after, pattern, pause};
+use super::kit::{after, in_use, pattern, pause};
 use super::{Case, CaseResult, Site, case, claim, machine};
 use seedfast_core::buffer::Buffer;
 use seedfast_core::codec::{Reader, Write};
@@ -9,60 +9,21 @@ use seedfast_core::id::{GroupId, Kind, NodeId, PeerSet};
 use seedfast_core::input::Input;
 use seedfast_core::random::Random;
 use seedfast_core::runtime::race::{Either, race};
-use seedfast_core::runtime::{Endpoint, Error, Membership, Runtime};
+use seedfast_core::runtime::{Endpoint, Membership, Runtime};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            every_frame_is_intact_and_names_its_sender,
-            [
-                machine!(every_frame_is_intact_and_names_its_sender),
-                machine!(every_frame_is_intact_and_names_its_sender),
-                machine!(every_frame_is_intact_and_names_its_sender)
-            ]
-        ),
-        case!(
-            a_frame_of_the_largest_size_arrives,
-            [machine!(a_frame_of_the_largest_size_arrives), machine!(a_frame_of_the_largest_size_arrives)]
-        ),
-        case!(
-            a_node_never_receives_its_own_frames,
-            [machine!(a_node_never_receives_its_own_frames), machine!(a_node_never_receives_its_own_frames)]
-        ),
-        case!(
-            a_peer_is_reachable_only_while_its_address_is_set,
-            [
-                machine!(a_peer_is_reachable_only_while_its_address_is_set),
-                machine!(a_peer_is_reachable_only_while_its_address_is_set_other)
-            ]
-        ),
-        case!(
-            a_restarted_peer_is_reachable_again,
-            [
-                machine!(a_restarted_peer_is_reachable_again),
-                machine!(
-                    a_restarted_peer_is_reachable_again_other,
-                    a_restarted_peer_is_reachable_again_other
-                )
-            ]
-        ),
-        case!(
-            excess_frames_are_dropped_and_writable_follows,
-            [
-                machine!(excess_frames_are_dropped_and_writable_follows),
-                machine!(excess_frames_are_dropped_and_writable_follows_slow),
-                machine!(excess_frames_are_dropped_and_writable_follows_other)
-            ]
-        ),
-        case!(
-            a_batch_of_frames_is_no_larger_than_requested,
-            [
-                machine!(a_batch_of_frames_is_no_larger_than_requested),
-                machine!(a_batch_of_frames_is_no_larger_than_requested)
-            ]
-        ),
+        case!(every_frame_is_intact_and_names_its_sender).on_machines(3),
+        case!(a_frame_of_the_largest_size_arrives).on_machines(2),
+        case!(a_node_never_receives_its_own_frames).on_machines(2),
+        case!(a_peer_is_reachable_only_while_its_address_is_set).with_peer(machine!(check_frame_numbers)),
+        case!(a_restarted_peer_is_reachable_again).with_peer(machine!(report_the_run, report_the_run)),
+        case!(excess_frames_are_dropped_and_writable_follows)
+            .with_peer(machine!(slow_peer))
+            .with_peer(machine!(prompt_peer)),
+        case!(a_batch_of_frames_is_no_larger_than_requested).on_machines(2),
         case!(a_node_has_one_endpoint_at_a_time),
         case!(a_node_that_is_not_a_member_cannot_join),
     ]
@@ -72,7 +33,7 @@ fn membership(site: &Site) -> Membership {
     Membership { cluster: site.cluster, me: site.me, members: site.members.clone() }
 }
 
-async fn join<R: Runtime>(runtime: &R, site: &Site) -> Result<R::Endpoint, String> {
+pub(super) async fn join<R: Runtime>(runtime: &R, site: &Site) -> Result<R::Endpoint, String> {
     runtime.endpoint(membership(site)).await.map_err(|error| format!("joining: {error}"))
 }
 
@@ -268,10 +229,7 @@ async fn a_peer_is_reachable_only_while_its_address_is_set<R: Runtime>(runtime: 
     Ok(())
 }
 
-async fn a_peer_is_reachable_only_while_its_address_is_set_other<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn check_frame_numbers<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let (mut reached, mut rounds) = (false, 0);
     while !reached || rounds < 40 {
@@ -309,7 +267,7 @@ async fn a_restarted_peer_is_reachable_again<R: Runtime>(runtime: R, site: Site)
     Ok(())
 }
 
-async fn a_restarted_peer_is_reachable_again_other<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+async fn report_the_run<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     let run = u64::from(site.incarnation);
     loop {
@@ -374,10 +332,7 @@ async fn excess_frames_are_dropped_and_writable_follows<R: Runtime>(runtime: R, 
     Ok(())
 }
 
-async fn excess_frames_are_dropped_and_writable_follows_slow<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn slow_peer<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     // It responds to the first frame, and then does not read for a while.
     while receive(&runtime, &mut endpoint, 10).await?.is_empty() {}
@@ -396,10 +351,7 @@ async fn excess_frames_are_dropped_and_writable_follows_slow<R: Runtime>(
     }
 }
 
-async fn excess_frames_are_dropped_and_writable_follows_other<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn prompt_peer<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut endpoint = join(&runtime, &site).await?;
     loop {
         for (_, number) in receive(&runtime, &mut endpoint, 10).await? {
@@ -445,11 +397,7 @@ async fn a_batch_of_frames_is_no_larger_than_requested<R: Runtime>(runtime: R, s
 async fn a_node_has_one_endpoint_at_a_time<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     for _ in 0..3 {
         let _first = join(&runtime, &site).await?;
-        match runtime.endpoint(membership(&site)).await {
-            Err(Error::InUse(_)) => {}
-            Err(error) => return Err(format!("expected `InUse`, not: {error}")),
-            Ok(_) => return Err("a second endpoint was opened for the same node".into()),
-        }
+        in_use(runtime.endpoint(membership(&site)).await, "a second endpoint was opened for the same node")?;
     }
     Ok(())
 }

@@ -13,34 +13,25 @@ use std::future::poll_fn;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(
-            a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not,
-            [
-                machine!(a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not),
-                machine!(
-                    founding_1,
-                    founding_2_is_refused,
-                    replacement_3,
-                    founding_2_is_refused,
-                    founding_1,
-                    replacement_4
-                )
-            ]
-        ),
+        case!(a_peer_that_was_formatted_anew_is_refused_and_its_replacement_is_not).with_peer(machine!(
+            founding_1,
+            founding_2_is_refused,
+            replacement_3,
+            founding_2_is_refused,
+            founding_1,
+            replacement_4
+        )),
         case!(
             a_journal_is_recorded_before_anything_is_taken_from_its_node,
             [
                 machine!(
                     a_journal_is_recorded_before_anything_is_taken_from_its_node,
-                    a_journal_is_recorded_before_anything_is_taken_from_its_node_again
+                    refuse_after_the_crash
                 ),
                 machine!(founding_1_until_the_other_is_gone, founding_2_is_refused)
             ]
         ),
-        case!(
-            a_frame_above_the_limit_is_dropped_and_counted,
-            [machine!(a_frame_above_the_limit_is_dropped_and_counted), machine!(replacement_4)]
-        ),
+        case!(a_frame_above_the_limit_is_dropped_and_counted).with_peer(machine!(replacement_4)),
     ]
 }
 
@@ -162,10 +153,7 @@ fn refuses<R: Runtime>(mesh: &Mesh<R>) -> bool {
     matches!(mesh.counts().last_refused, Some(Refused::PeerReformatted { node: NodeId(1), .. }))
 }
 
-async fn a_journal_is_recorded_before_anything_is_taken_from_its_node_again<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn refuse_after_the_crash<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     // Meanwhile the node under test ends, too, and restarts with another journal.
     pause(&runtime, 500).await;
     let mut mesh = join(&runtime, &site, journal(CONSTANT, DeviceOrigin::Founding)).await?;

@@ -1,7 +1,7 @@
 //! Conformance of byte streams: order, chunks of any size, half-closed streams, back-pressure.
 
 use super::kit::{pattern, pause, reach, read_exact, read_to_end, until, write, yield_now};
-use super::{Case, CaseResult, Site, case, claim, client, machine};
+use super::{Case, CaseResult, Site, case, claim, machine};
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Listener, Runtime, Stream, accept};
 use std::cell::Cell;
@@ -10,57 +10,15 @@ use std::rc::Rc;
 
 pub(super) fn cases<R: Runtime>() -> Vec<Case<R>> {
     vec![
-        case!(echoed_bytes_are_unchanged, [machine!(serve_echo_once), client!(echoed_bytes_are_unchanged)]),
-        case!(
-            large_transfers_in_both_directions_arrive_intact,
-            [
-                machine!(large_transfers_in_both_directions_arrive_intact_server),
-                client!(large_transfers_in_both_directions_arrive_intact)
-            ]
-        ),
-        case!(
-            a_read_returns_at_least_one_byte_and_at_most_the_limit,
-            [machine!(serve_echo_once), client!(a_read_returns_at_least_one_byte_and_at_most_the_limit)]
-        ),
-        case!(
-            closing_one_half_leaves_the_other_half_open,
-            [
-                machine!(closing_one_half_leaves_the_other_half_open_server),
-                client!(closing_one_half_leaves_the_other_half_open)
-            ]
-        ),
-        case!(
-            all_bytes_written_before_close_are_delivered,
-            [
-                machine!(all_bytes_written_before_close_are_delivered_server),
-                client!(all_bytes_written_before_close_are_delivered)
-            ]
-        ),
-        case!(
-            reads_after_the_end_return_nothing,
-            [
-                machine!(reads_after_the_end_return_nothing_server),
-                client!(reads_after_the_end_return_nothing)
-            ]
-        ),
-        case!(
-            a_writer_waits_while_the_other_end_does_not_read,
-            [
-                machine!(a_writer_waits_while_the_other_end_does_not_read_server),
-                client!(a_writer_waits_while_the_other_end_does_not_read)
-            ]
-        ),
-        case!(
-            write_empties_the_vector_and_flush_the_backlog,
-            [machine!(serve_echo_once), client!(write_empties_the_vector_and_flush_the_backlog)]
-        ),
-        case!(
-            concurrent_streams_are_independent,
-            [
-                machine!(concurrent_streams_are_independent_server),
-                client!(concurrent_streams_are_independent)
-            ]
-        ),
+        case!(echoed_bytes_are_unchanged).served_by(machine!(serve_echo_once)),
+        case!(large_transfers_in_both_directions_arrive_intact).served_by(machine!(send_and_receive_much)),
+        case!(a_read_returns_at_least_one_byte_and_at_most_the_limit).served_by(machine!(serve_echo_once)),
+        case!(closing_one_half_leaves_the_other_half_open).served_by(machine!(respond_after_the_end)),
+        case!(all_bytes_written_before_close_are_delivered).served_by(machine!(confirm_all_bytes)),
+        case!(reads_after_the_end_return_nothing).served_by(machine!(write_once_and_close)),
+        case!(a_writer_waits_while_the_other_end_does_not_read).served_by(machine!(read_late)),
+        case!(write_empties_the_vector_and_flush_the_backlog).served_by(machine!(serve_echo_once)),
+        case!(concurrent_streams_are_independent).served_by(machine!(echo_concurrently)),
     ]
 }
 
@@ -147,10 +105,7 @@ async fn exchange<R: Runtime>(runtime: &R, stream: &mut R::Stream, out: &[u8]) -
     Ok(came)
 }
 
-async fn large_transfers_in_both_directions_arrive_intact_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn send_and_receive_much<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     let came = exchange(&runtime, &mut stream, &pattern(1, MUCH)).await?;
@@ -190,10 +145,7 @@ async fn a_read_returns_at_least_one_byte_and_at_most_the_limit<R: Runtime>(
     Ok(())
 }
 
-async fn closing_one_half_leaves_the_other_half_open_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn respond_after_the_end<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     let asked = read_to_end(&mut stream, 1000).await?;
@@ -214,10 +166,7 @@ async fn closing_one_half_leaves_the_other_half_open<R: Runtime>(runtime: R, sit
     Ok(())
 }
 
-async fn all_bytes_written_before_close_are_delivered_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn confirm_all_bytes<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     let came = read_to_end(&mut stream, 5003).await?;
@@ -243,7 +192,7 @@ async fn all_bytes_written_before_close_are_delivered<R: Runtime>(runtime: R, si
     Ok(())
 }
 
-async fn reads_after_the_end_return_nothing_server<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+async fn write_once_and_close<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     write(&mut stream, b"once").await?;
@@ -266,10 +215,7 @@ async fn reads_after_the_end_return_nothing<R: Runtime>(runtime: R, site: Site) 
 /// More bytes than any kernel buffers for one stream.
 const FLOOD: usize = 64 << 20;
 
-async fn a_writer_waits_while_the_other_end_does_not_read_server<R: Runtime>(
-    runtime: R,
-    site: Site,
-) -> CaseResult {
+async fn read_late<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let mut stream = accepted(&mut listener).await?;
     // The other end reports on a second stream that its writer had to wait.
@@ -327,7 +273,7 @@ async fn write_empties_the_vector_and_flush_the_backlog<R: Runtime>(runtime: R, 
 
 const STREAMS: u64 = 30;
 
-async fn concurrent_streams_are_independent_server<R: Runtime>(runtime: R, site: Site) -> CaseResult {
+async fn echo_concurrently<R: Runtime>(runtime: R, site: Site) -> CaseResult {
     let mut listener = listen(&runtime, &site).await?;
     let ended = Rc::new(Cell::new(0));
     for _ in 0..STREAMS {

@@ -5,8 +5,8 @@ use seedfast_conformance::{Case, CaseResult, Host, RoleKind, Site};
 use seedfast_core::{ClusterId, Geometry, Instant, NodeId, Process};
 use seedfast_runtime_sim::{AsyncClient, AsyncNode, SimRuntime};
 use seedfast_sim::{
-    CLUSTER, ClientId, ClientInput, ClientOutbox, Fault, Formatted, NoTrace, Outcome, Progress, Scene,
-    Schedule, TraceSink, World,
+    CLUSTER, ClientId, ClientInput, ClientOutbox, Cut, Fault, Formatted, Loss, NoTrace, Progress, Scene,
+    Schedule, Target, World,
 };
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -117,8 +117,6 @@ pub(crate) struct SimHost {
     pub(crate) outside: bool,
     /// Whether the power fails at the end of each incarnation: what was not durable by then may be lost.
     pub(crate) power: bool,
-    /// The last run's outcome.
-    pub(crate) outcome: Outcome,
 }
 
 /// A time that no case reaches.
@@ -126,11 +124,15 @@ const HOURS: u64 = 10 * 3_600_000_000_000;
 
 impl SimHost {
     pub(crate) fn new(seed: u64, schedule: Schedule) -> Self {
-        SimHost { seed, schedule, outside: true, power: false, outcome: Outcome::default() }
+        SimHost { seed, schedule, outside: true, power: false }
     }
+}
 
-    /// Runs a case and writes its trace.
-    pub(crate) fn run_traced(&mut self, case: &Case<SimRuntime>, trace: &mut dyn TraceSink) -> CaseResult {
+impl Host for SimHost {
+    type Runtime = SimRuntime;
+
+    fn run(&mut self, case: &Case<SimRuntime>) -> CaseResult {
+        let trace = &mut NoTrace;
         let mut scene = CaseScene::new(case, self.outside);
         let (nodes, clients) = (scene.machines as u8, scene.clients.len() as u8);
         let mut schedule = Schedule { nodes, clients, end: HOURS, ..self.schedule.clone() };
@@ -141,8 +143,8 @@ impl SimHost {
         while !scene.is_over() && world.step(&mut scene, trace) {
             for node in (0..nodes).filter(|node| !world.is_up(NodeId(*node))).collect::<Vec<_>>() {
                 if self.power {
-                    let target = seedfast_sim::Target::Node(node);
-                    let (loss, cut) = (seedfast_sim::Loss::Power, seedfast_sim::Cut::Now);
+                    let target = Target::Node(node);
+                    let (loss, cut) = (Loss::Power, Cut::Now);
                     world.inject(Fault::Crash { target, loss, cut, restart_after: None }, &mut scene, trace);
                 }
                 world.inject(Fault::Restart { node }, &mut scene, trace);
@@ -150,7 +152,7 @@ impl SimHost {
         }
         let broken =
             world.broken().map(|broken| format!("{}: {}", broken.violation.invariant, broken.violation.what));
-        self.outcome = world.stop(&mut scene, trace);
+        let outcome = world.stop(&mut scene, trace);
         let results = scene.results.borrow();
         match (broken, &results.failed) {
             (Some(broken), _) => Err(broken),
@@ -160,23 +162,15 @@ impl SimHost {
                 "only {} of {} roles have ended, and there are no further events (at {})",
                 results.ended,
                 case.roles.len(),
-                Instant::from_nanos(self.outcome.sim_nanos),
+                Instant::from_nanos(outcome.sim_nanos),
             )),
         }
     }
 }
 
-fn exists(target: seedfast_sim::Target, nodes: u8) -> bool {
+fn exists(target: Target, nodes: u8) -> bool {
     match target {
-        seedfast_sim::Target::Node(node) => node < nodes,
-        seedfast_sim::Target::Focus => true,
-    }
-}
-
-impl Host for SimHost {
-    type Runtime = SimRuntime;
-
-    fn run(&mut self, case: &Case<SimRuntime>) -> CaseResult {
-        self.run_traced(case, &mut NoTrace)
+        Target::Node(node) => node < nodes,
+        Target::Focus => true,
     }
 }
