@@ -42,3 +42,11 @@ pub fn all() -> Vec<&'static dyn Scenario> {
     all.extend([&toy::TOY as &dyn Scenario, &toy::TOY_DOUBLE_VOTE]);
     all
 }
+
+/// Runs the plan that `scenario` draws for `seed` in a new world.
+#[cfg(test)]
+fn run(scenario: &dyn Scenario, seed: u64) -> seedfast_sim::Outcome {
+    let plan = scenario.plan(seed);
+    let mut scene = scenario.scene(&plan, seed).expect("the plan is valid");
+    seedfast_sim::World::new().run(seed, &plan.schedule, &mut *scene, &mut seedfast_sim::NoTrace)
+}

@@ -8,8 +8,6 @@ use seedfast_scenarios::full_stack::FULL_STACK;
 use seedfast_scenarios::full_stack::scene::FullStack;
 use seedfast_scenarios::recorded::{self, InMemory, Recordings, Store};
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
-use std::cell::Cell;
-use std::rc::Rc;
 
 /// Runs a seed. `watch` creates the observer of each incarnation from its recorder.
 fn run<T: Tap + 'static>(
@@ -67,7 +65,7 @@ fn a_recorded_incarnation_is_replayed_exactly_under_any_faults() {
 /// A replica whose timers are delayed by a value that is not part of any input.
 struct HiddenInfluence<P> {
     replica: P,
-    delay: Rc<Cell<u64>>,
+    delay: u64,
 }
 
 impl<P: Process> Process for HiddenInfluence<P> {
@@ -78,7 +76,7 @@ impl<P: Process> Process for HiddenInfluence<P> {
         for output in outputs {
             out.push(match output {
                 Output::Timer { id, at: Some(at) } => {
-                    let late = seedfast_core::Duration::from_nanos(self.delay.get());
+                    let late = seedfast_core::Duration::from_nanos(self.delay);
                     Output::Timer { id, at: Some(at + late) }
                 }
                 other => other,
@@ -92,7 +90,7 @@ fn an_influence_that_is_not_an_input_is_detected_in_the_first_turn_that_differs(
     let (_, recordings) = run(1, |recorder| recorder);
     let mut caught = 0;
     for bytes in recordings {
-        let delayed_by = |delay| move |replica| HiddenInfluence { replica, delay: Rc::new(Cell::new(delay)) };
+        let delayed_by = |delay| move |replica| HiddenInfluence { replica, delay };
         let turns = replay(&bytes, delayed_by(0)).expect("without a delay nothing differs");
         match replay(&bytes, delayed_by(1)) {
             Ok(again) => assert_eq!(again, turns),

@@ -48,11 +48,6 @@ pub const STORE: Component = Component {
     test: store::test,
 };
 
-/// A schedule in which nothing happens except that one process starts.
-fn schedule() -> Schedule {
-    Schedule { nodes: 1, end: 1_000_000, ..Schedule::default() }
-}
-
 impl Scenario for Component {
     fn name(&self) -> &'static str {
         self.name
@@ -63,7 +58,9 @@ impl Scenario for Component {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        Plan { workload: (self.numbers)(seed), schedule: schedule() }
+        // Nothing happens except that one process starts.
+        let schedule = Schedule { nodes: 1, end: 1_000_000, ..Schedule::default() };
+        Plan { workload: (self.numbers)(seed), schedule }
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> std::result::Result<Box<dyn Scene>, String> {
@@ -79,16 +76,9 @@ impl Scenario for Component {
     }
 }
 
-/// The scene of one run.
+/// The scene of one run, and also its only process, which runs the test in its first turn.
+#[derive(Clone)]
 struct Alone {
-    test: fn(&Numbers, u64) -> ComponentResult,
-    numbers: Numbers,
-    seed: u64,
-    result: Rc<RefCell<Option<ComponentResult>>>,
-}
-
-/// Runs the test in its first turn.
-struct Tester {
     test: fn(&Numbers, u64) -> ComponentResult,
     numbers: Numbers,
     seed: u64,
@@ -98,7 +88,7 @@ struct Tester {
 /// The observation that the test has ended. It contains the effects, so that the trace differs if two runs do.
 const ENDED: ObservationKind = ObservationKind(1);
 
-impl Process for Tester {
+impl Process for Alone {
     fn turn(&mut self, _: Now, input: Input, out: &mut Outbox) {
         if !matches!(input, Input::Start(_)) {
             return;
@@ -117,8 +107,7 @@ impl Process for Tester {
 
 impl Scene for Alone {
     fn process(&mut self, _: NodeId) -> Box<dyn Process> {
-        let Alone { test, seed, .. } = *self;
-        Box::new(Tester { test, numbers: self.numbers.clone(), seed, result: self.result.clone() })
+        Box::new(self.clone())
     }
 
     fn observe(&mut self, _: Seen<'_>) -> std::result::Result<(), Violation> {
@@ -153,21 +142,16 @@ fn broken(invariant: &str, what: impl Into<String>) -> Violation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::{NoTrace, World};
+    use crate::run;
 
     #[test]
     fn components_pass_and_are_deterministic() {
         for component in [&JOURNAL, &STORE] {
             for seed in 0..20 {
-                let run = || {
-                    let plan = component.plan(seed);
-                    let mut scene = component.scene(&plan, seed).expect("the plan is valid");
-                    World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-                };
-                let outcome = run();
+                let outcome = run(component, seed);
                 assert_eq!(outcome.broken, None, "{} {seed}", component.name);
                 assert!(!outcome.effects.is_empty());
-                assert_eq!(run().trace_hash, outcome.trace_hash, "{} {seed}", component.name);
+                assert_eq!(run(component, seed).trace_hash, outcome.trace_hash, "{} {seed}", component.name);
             }
         }
     }

@@ -35,38 +35,31 @@ pub mod servers;
 pub mod shipped;
 pub mod unruly;
 
-use crate::library::{EVERYTHING, everything};
-use crate::probes;
+use crate::library::{EVERYTHING, Mix, everything};
 use crate::sampler::clients::clients;
 use crate::sampler::{Draws, MICRO, MILLI, SECOND, Sketch};
 use scene::FullStack;
 use seedfast_core::random::mix;
 use seedfast_kv::Limits;
-use seedfast_sim::{Fault, Nanos, Network, Plan, Probe, Scenario, Scene};
-use std::collections::BTreeMap;
-
-/// A scenario of the whole stack: a name, a description in one line, and the function that draws a plan from a seed.
-pub struct FullStackScenario {
-    name: &'static str,
-    about: &'static str,
-    plan: fn(u64) -> Plan,
-}
+use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Scene};
 
 /// The whole stack under every fault.
-pub const FULL_STACK: FullStackScenario = FullStackScenario {
-    name: "full-stack",
-    about: "replicas with the production event loop, clients over byte streams, the faults of `everything`",
-    plan: with_faults,
-};
+pub const FULL_STACK: Mix = Mix::new(
+    "full-stack",
+    "replicas with the production event loop, clients over byte streams, the faults of `everything`",
+    with_faults,
+)
+.with_scene(scene);
 
 /// Connections to servers in a run without faults.
-pub const CONNECTIONS: FullStackScenario = FullStackScenario {
-    name: "connections",
-    about: "clients of one or three replicas, without faults: every reply must be correct and in time",
-    plan: without_faults,
-};
+pub const CONNECTIONS: Mix = Mix::new(
+    "connections",
+    "clients of one or three replicas, without faults: every reply must be correct and in time",
+    without_faults,
+)
+.with_scene(scene);
 
-impl FullStackScenario {
+impl Mix {
     /// Returns the plan of a seed without renumbered replicas and stray messages, and with the store's default limits.
     /// A recording covers only the replica, not the layers that translate its numbers for the simulated world and add
     /// messages to its own.
@@ -82,30 +75,8 @@ impl FullStackScenario {
     }
 }
 
-impl Scenario for FullStackScenario {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn about(&self) -> &'static str {
-        self.about
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        (self.plan)(seed)
-    }
-
-    fn calm(&self) -> BTreeMap<String, u64> {
-        EVERYTHING.calm()
-    }
-
-    fn probes(&self) -> Vec<Probe> {
-        probes::of_a_replica()
-    }
-
-    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(FullStack::new(plan, seed)?))
-    }
+fn scene(plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+    Ok(Box::new(FullStack::new(plan, seed)?))
 }
 
 fn with_faults(seed: u64) -> Plan {
@@ -208,13 +179,8 @@ fn without_heal(sketch: Sketch, end: Nanos) -> Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::{NoTrace, Outcome, World};
-
-    fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
-        let plan = scenario.plan(seed);
-        let mut scene = scenario.scene(&plan, seed).expect("the plan is valid");
-        World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-    }
+    use crate::run;
+    use seedfast_sim::{NoTrace, World};
 
     #[test]
     fn some_clients_use_resp_and_the_probe_never_does() {

@@ -326,9 +326,9 @@ async fn exchange<R: Runtime>(
                 runtime.sleep(runtime.now().monotonic + pause).await;
             }
             let wait = late.unwrap_or(PATIENCE);
-            let next = async { reply(&mut stream, &mut received).await };
+            let next = next_reply(&mut stream, &mut received);
             let reply = match race(runtime, next, runtime.sleep(runtime.now().monotonic + wait)).await {
-                Either::First(reply) => reply?,
+                Either::First(reply) => reply.map_err(ScriptEnd::Wrong)?.ok_or(ScriptEnd::Lost)?,
                 Either::Second(()) if late.is_some() => {
                     return Err(ScriptEnd::Wrong(format!(
                         "reply {number} of {expected_replies} had not arrived {wait} after the one before it and {} \
@@ -392,9 +392,4 @@ fn is_limit(reply: &RespValue) -> bool {
         RespValue::Row(replies) => replies.iter().any(is_limit),
         _ => false,
     }
-}
-
-/// Reads the next reply from the stream.
-async fn reply(stream: &mut impl Stream, received: &mut Vec<u8>) -> Result<RespValue, ScriptEnd> {
-    next_reply(stream, received).await.map_err(ScriptEnd::Wrong)?.ok_or(ScriptEnd::Lost)
 }

@@ -9,8 +9,7 @@ use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults};
 use seedfast_sim::Plan;
 
 /// The scenario of this module.
-pub const CLOCKS: Mix =
-    Mix { name: "clocks", about: "clocks differ, drift, jump and freeze; processes pause", plan };
+pub const CLOCKS: Mix = Mix::new("clocks", "clocks differ, drift, jump and freeze; processes pause", plan);
 
 /// Maximum deviation of a clock's rate in parts per billion: half as fast again, or half as slow.
 const DRIFT: u64 = 500_000_000;
@@ -27,7 +26,6 @@ fn plan(seed: u64) -> Plan {
 
     let mut draw = draws.of("odd clocks");
     (0..draw.between(2, 8)).for_each(|_| faults::clock_fault(&mut sketch, &mut draw, &when, DRIFT));
-    let mut draw = draws.of("pauses");
-    (0..draw.between(1, 4)).for_each(|_| faults::slow_process(&mut sketch, &mut draw, &when));
+    sketch.several(&mut draws.of("pauses"), 1..=4, faults::slow_process, &when);
     sketch.plan()
 }

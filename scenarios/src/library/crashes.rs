@@ -8,8 +8,7 @@ use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults};
 use seedfast_sim::Plan;
 
 /// The scenario of this module.
-pub const CRASHES: Mix =
-    Mix { name: "crashes", about: "processes crash and power fails, also during recovery", plan };
+pub const CRASHES: Mix = Mix::new("crashes", "processes crash and power fails, also during recovery", plan);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("crashes", seed);
@@ -29,10 +28,8 @@ fn plan(seed: u64) -> Plan {
     if draw.percent(50) {
         faults::leader_crash(&mut sketch, &mut draw, &(4 * SECOND..5_500 * MILLI));
     }
-    let mut draw = draws.of("stray crashes");
-    (0..draw.between(1, 5)).for_each(|_| faults::stray_crash(&mut sketch, &mut draw, &when));
-    let mut draw = draws.of("crashes mid-write");
-    (0..draw.between(0, 3)).for_each(|_| faults::crash_mid_write(&mut sketch, &mut draw, &when));
+    sketch.several(&mut draws.of("stray crashes"), 1..=5, faults::stray_crash, &when);
+    sketch.several(&mut draws.of("crashes mid-write"), 0..=3, faults::crash_mid_write, &when);
     let mut draw = draws.of("blackout");
     if draw.percent(40) {
         faults::blackout(&mut sketch, &mut draw, &when);

@@ -13,40 +13,35 @@
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
 use crate::sampler::{
-    Draw, Draws, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator, rdma,
+    Draw, Draws, Family, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator,
+    rdma,
 };
 use crate::strange;
 use seedfast_sim::{Fault, Nanos, Plan};
 use std::ops::Range;
 
 /// The scenario of this module.
-pub const EVERYTHING: Mix = Mix {
-    name: "everything",
-    about: "the default mix: crashes, partitions, and faults of clocks, networks and disks",
+pub const EVERYTHING: Mix = Mix::new(
+    "everything",
+    "the default mix: crashes, partitions, and faults of clocks, networks and disks",
     plan,
-};
+);
 
 /// Maximum deviation of a clock's rate in parts per billion: a fifth.
 const DRIFT: u64 = 200_000_000;
 
-/// The number of replicas: 3 or 5 in most runs, in some an even number, and rarely so few that none may fail.
-const SIZES: [u8; 100] = {
-    let mut sizes = [3; 100];
-    let mut index = 0;
-    while index < 100 {
-        sizes[index] = match index {
-            0 => 1,
-            1 => 2,
-            2..=13 => 4,
-            14..=19 => 6,
-            20..=29 => 7,
-            30..=64 => 5,
-            _ => 3,
-        };
-        index += 1;
+/// Draws the number of replicas: 3 or 5 in most runs, in some an even number, and rarely so few that none may fail.
+fn size(draw: &mut Draw) -> u8 {
+    match draw.between(0, 99) {
+        0 => 1,
+        1 => 2,
+        2..=13 => 4,
+        14..=19 => 6,
+        20..=29 => 7,
+        30..=64 => 5,
+        _ => 3,
     }
-    sizes
-};
+}
 
 fn plan(seed: u64) -> Plan {
     // The seeds with one-sided accepts have the same remainder, so that `--shard 3/4` selects them.
@@ -63,7 +58,7 @@ pub(super) fn with_regions(seed: u64) -> Plan {
 pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     let draws = Draws::new("everything", seed);
     let mut draw = draws.of("cluster");
-    let (nodes, workers) = (draw.one_of(&SIZES), draw.between(5, 6) as u8);
+    let (nodes, workers) = (size(&mut draw), draw.between(5, 6) as u8);
     let mut sketch = Sketch::calm(nodes, workers, draw.between(130, 200), draw.between(6_600, 8_000) * MILLI);
     environment(&mut sketch, &draws);
     limits(&mut sketch, &mut draws.of("limits"));
@@ -112,7 +107,7 @@ pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     for ((name, percent, most, family), when) in all {
         let mut draw = draws.of(name);
         if draw.percent(percent) {
-            (0..draw.between(1, most)).for_each(|_| family(&mut sketch, &mut draw, when));
+            sketch.several(&mut draw, 1..=most, family, when);
         }
     }
     operator::reset(&mut sketch);
@@ -142,15 +137,13 @@ pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     sketch
 }
 
-type Family = fn(&mut Sketch, &mut Draw, &Range<Nanos>);
-
 /// Draws changes of the members, unless a fault of the run is permanent. Those spare a majority of all nodes, which need
 /// not be a majority of the voters.
 fn changes_of_members(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
     let is_impaired = sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. }));
     if sketch.nodes >= 4 && draw.percent(40) && !is_impaired && !sketch.may_lose_votes() {
         sketch.workload.spares = 1;
-        (0..draw.between(3, 8)).for_each(|_| operator::change_members(sketch, draw, when));
+        sketch.several(draw, 3..=8, operator::change_members, when);
     }
 }
 

@@ -10,11 +10,11 @@ use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
 
 /// The scenario of this module.
-pub const LEASES: Mix = Mix {
-    name: "leases",
-    about: "reads under leases and at followers, with clocks at the bound of their drift",
-    plan: |seed| sketch(seed).plan(),
-};
+pub const LEASES: Mix = Mix::new(
+    "leases",
+    "reads under leases and at followers, with clocks at the bound of their drift",
+    |seed| sketch(seed).plan(),
+);
 
 fn sketch(seed: u64) -> Sketch {
     let draws = Draws::new("leases", seed);

@@ -7,7 +7,7 @@ use seedfast_sim::Plan;
 
 /// The scenario of this module.
 pub const LOSSY: Mix =
-    Mix { name: "lossy", about: "messages are lost, duplicated, delayed, reordered and corrupted", plan };
+    Mix::new("lossy", "messages are lost, duplicated, delayed, reordered and corrupted", plan);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("lossy", seed);
@@ -23,9 +23,7 @@ fn plan(seed: u64) -> Plan {
     sketch.turns = environment::turns(&mut draws.of("turns"));
     let when = 500 * MILLI..sketch.heal - 500 * MILLI;
 
-    let mut draw = draws.of("degraded");
-    (0..draw.between(1, 3)).for_each(|_| faults::degrade(&mut sketch, &mut draw, &when));
-    let mut draw = draws.of("starved");
-    (0..draw.between(0, 3)).for_each(|_| faults::starve(&mut sketch, &mut draw, &when));
+    sketch.several(&mut draws.of("degraded"), 1..=3, faults::degrade, &when);
+    sketch.several(&mut draws.of("starved"), 0..=3, faults::starve, &when);
     sketch.plan()
 }

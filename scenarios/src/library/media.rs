@@ -8,50 +8,50 @@
 //! all nodes; then no node needs to serve, and no node may serve wrong data.
 
 use super::Mix;
-use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, environment, faults, media};
+use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media};
 use crate::strange;
 use seedfast_sim::{Atlas, Caches, Fault, Nanos, Plan};
 use std::ops::Range;
 
 /// Power losses tear writes to disks.
 pub const TORN_DISK: Mix =
-    Mix { name: "torn-disk", about: "power fails during writes to disks, again and again", plan: torn_disk };
+    Mix::new("torn-disk", "power fails during writes to disks, again and again", torn_disk);
 /// Power losses tear stores to NVM.
-pub const TORN_NVM: Mix = Mix {
-    name: "torn-nvm",
-    about: "power fails or the process crashes between any two stores, flushes and fences to NVM",
-    plan: torn_nvm,
-};
+pub const TORN_NVM: Mix = Mix::new(
+    "torn-nvm",
+    "power fails or the process crashes between any two stores, flushes and fences to NVM",
+    torn_nvm,
+);
 /// Devices suffer bit rot, lost writes and misdirected writes.
-pub const BIT_ROT: Mix = Mix {
-    name: "bit-rot",
-    about: "devices of a minority have bit rot, lost writes, misdirected writes and read errors",
-    plan: bit_rot,
-};
+pub const BIT_ROT: Mix = Mix::new(
+    "bit-rot",
+    "devices of a minority have bit rot, lost writes, misdirected writes and read errors",
+    bit_rot,
+);
 /// The devices of all nodes are damaged.
-pub const NO_GOOD_COPY: Mix = Mix {
-    name: "no-good-copy",
-    about: "the devices of all nodes are damaged: nodes may refuse to serve, but never serve wrong data",
-    plan: no_good_copy,
-};
+pub const NO_GOOD_COPY: Mix = Mix::new(
+    "no-good-copy",
+    "the devices of all nodes are damaged: nodes may refuse to serve, but never serve wrong data",
+    no_good_copy,
+);
 /// Devices are temporarily full.
 pub const FULL_DISK: Mix =
-    Mix { name: "full-disk", about: "devices are temporarily full, with small journals", plan: full_disk };
+    Mix::new("full-disk", "devices are temporarily full, with small journals", full_disk);
 /// Devices are slow, stall, and fail to sync.
 pub const SLOW_DISK: Mix =
-    Mix { name: "slow-disk", about: "devices are slow and stall, and some syncs fail", plan: slow_disk };
+    Mix::new("slow-disk", "devices are slow and stall, and some syncs fail", slow_disk);
 /// Nodes lose their devices.
-pub const AMNESIA: Mix = Mix {
-    name: "amnesia",
-    about: "nodes lose their devices and get replacements, sometimes wrong ones: they never vote again",
-    plan: amnesia,
-};
+pub const AMNESIA: Mix = Mix::new(
+    "amnesia",
+    "nodes lose their devices and get replacements, sometimes wrong ones: they never vote again",
+    amnesia,
+);
 /// Snapshots are taken, sent and installed continuously.
-pub const SNAPSHOTS: Mix = Mix {
-    name: "snapshots",
-    about: "small journals: snapshots are taken, sent and installed under crashes and partitions",
-    plan: snapshots,
-};
+pub const SNAPSHOTS: Mix = Mix::new(
+    "snapshots",
+    "small journals: snapshots are taken, sent and installed under crashes and partitions",
+    snapshots,
+);
 
 /// Draws the cluster and its environment, which these scenarios have in common.
 fn cluster(draws: &Draws) -> Sketch {
@@ -70,17 +70,6 @@ fn cluster(draws: &Draws) -> Sketch {
 /// The period of faults: from the first election to shortly before the heal.
 fn when(sketch: &Sketch) -> Range<Nanos> {
     SECOND..sketch.heal - 600 * MILLI
-}
-
-fn several(
-    sketch: &mut Sketch,
-    draw: &mut Draw,
-    least: u64,
-    most: u64,
-    family: fn(&mut Sketch, &mut Draw, &Range<Nanos>),
-) {
-    let when = when(sketch);
-    (0..draw.between(least, most)).for_each(|_| family(sketch, draw, &when));
 }
 
 fn torn_disk(seed: u64) -> Plan {
@@ -108,8 +97,8 @@ fn torn(sketch: &mut Sketch, draws: &Draws) {
         let times = draw.between(2, 5);
         media::torn_writes(sketch, &mut draw, &when, times);
     }
-    several(sketch, &mut draws.of("leader crashes"), 1, 2, faults::leader_crash);
-    several(sketch, &mut draws.of("stray crashes"), 0, 3, faults::stray_crash);
+    sketch.several(&mut draws.of("leader crashes"), 1..=2, faults::leader_crash, &when);
+    sketch.several(&mut draws.of("stray crashes"), 0..=3, faults::stray_crash, &when);
     let mut draw = draws.of("blackout");
     if draw.percent(40) {
         faults::blackout(sketch, &mut draw, &when);
@@ -120,13 +109,9 @@ fn bit_rot(seed: u64) -> Plan {
     let draws = Draws::new("bit-rot", seed);
     let mut sketch = cluster(&draws);
     let when = when(&sketch);
-    let mut draw = draws.of("damage");
     // The plan damages more nodes than the atlas allows, and the atlas decides which of them are really damaged.
-    for _ in 0..draw.between(2, 5) {
-        let node = draw.node(sketch.nodes);
-        media::damage(&mut sketch, &mut draw, &when, node);
-    }
-    several(&mut sketch, &mut draws.of("stray crashes"), 0, 2, faults::stray_crash);
+    sketch.several(&mut draws.of("damage"), 2..=5, media::any_damage, &when);
+    sketch.several(&mut draws.of("stray crashes"), 0..=2, faults::stray_crash, &when);
     sketch.plan()
 }
 
@@ -153,8 +138,9 @@ fn full_disk(seed: u64) -> Plan {
         media::full_majority(&mut sketch, &mut draw);
         return sketch.plan();
     }
-    several(&mut sketch, &mut draws.of("full disks"), 2, 6, media::full_disk);
-    several(&mut sketch, &mut draws.of("stray crashes"), 0, 2, faults::stray_crash);
+    let when = when(&sketch);
+    sketch.several(&mut draws.of("full disks"), 2..=6, media::full_disk, &when);
+    sketch.several(&mut draws.of("stray crashes"), 0..=2, faults::stray_crash, &when);
     sketch.plan()
 }
 
@@ -163,9 +149,10 @@ fn slow_disk(seed: u64) -> Plan {
     let mut sketch = cluster(&draws);
     sketch.disk.stall = draws.of("stalls").between(1_000, 50_000) as u32;
     sketch.disk.stall_max = draws.of("how long").between(20, 500) * MILLI;
-    several(&mut sketch, &mut draws.of("tired disks"), 2, 5, faults::slow_device);
-    several(&mut sketch, &mut draws.of("failed syncs"), 1, 3, media::failed_sync);
-    several(&mut sketch, &mut draws.of("stray crashes"), 0, 2, faults::stray_crash);
+    let when = when(&sketch);
+    sketch.several(&mut draws.of("tired disks"), 2..=5, faults::slow_device, &when);
+    sketch.several(&mut draws.of("failed syncs"), 1..=3, media::failed_sync, &when);
+    sketch.several(&mut draws.of("stray crashes"), 0..=2, faults::stray_crash, &when);
     sketch.plan()
 }
 
@@ -186,7 +173,7 @@ fn amnesia(seed: u64) -> Plan {
         media::lose_devices(&mut sketch, &mut draw, node, at);
         media::lose_devices(&mut sketch, &mut draw, node, at + SECOND);
     }
-    several(&mut sketch, &mut draws.of("stray crashes"), 1, 3, faults::stray_crash);
+    sketch.several(&mut draws.of("stray crashes"), 1..=3, faults::stray_crash, &when);
     let mut draw = draws.of("isolation");
     if draw.percent(60) {
         faults::isolation(&mut sketch, &mut draw, &when);
@@ -205,10 +192,10 @@ fn snapshots(seed: u64) -> Plan {
     let mut draw = draws.of("absence");
     let node = draw.node(sketch.nodes);
     media::absence(&mut sketch, &mut draw, node, &(SECOND..2 * SECOND));
-    several(&mut sketch, &mut draws.of("stray crashes"), 1, 4, faults::stray_crash);
-    several(&mut sketch, &mut draws.of("crashes mid-write"), 0, 2, faults::crash_mid_write);
-    several(&mut sketch, &mut draws.of("isolation"), 0, 2, faults::isolation);
-    several(&mut sketch, &mut draws.of("degraded"), 0, 1, faults::degrade);
+    sketch.several(&mut draws.of("stray crashes"), 1..=4, faults::stray_crash, &when);
+    sketch.several(&mut draws.of("crashes mid-write"), 0..=2, faults::crash_mid_write, &when);
+    sketch.several(&mut draws.of("isolation"), 0..=2, faults::isolation, &when);
+    sketch.several(&mut draws.of("degraded"), 0..=1, faults::degrade, &when);
     let mut draw = draws.of("starved");
     if draw.percent(40) {
         let to = draw.percent(50).then(|| draw.node(sketch.nodes));

@@ -44,6 +44,21 @@ pub struct Mix {
     name: &'static str,
     about: &'static str,
     plan: fn(u64) -> Plan,
+    scene: SceneOfPlan,
+}
+
+type SceneOfPlan = fn(&Plan, u64) -> Result<Box<dyn Scene>, String>;
+
+impl Mix {
+    /// Creates a scenario in which the world passes inputs to the replicas directly.
+    pub(crate) const fn new(name: &'static str, about: &'static str, plan: fn(u64) -> Plan) -> Self {
+        Mix { name, about, plan, scene: |plan, seed| Ok(Box::new(PaxosScene::new(plan, seed)?)) }
+    }
+
+    /// Runs the plans in another scene.
+    pub(crate) const fn with_scene(self, scene: SceneOfPlan) -> Self {
+        Mix { scene, ..self }
+    }
 }
 
 impl Scenario for Mix {
@@ -68,7 +83,7 @@ impl Scenario for Mix {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(PaxosScene::new(plan, seed)?))
+        (self.scene)(plan, seed)
     }
 }
 

@@ -14,11 +14,11 @@ use seedfast_sim::{Impairment, Nanos, Network, Plan, Target};
 use std::ops::Range;
 
 /// The scenario of this module.
-pub const PARTIAL_FAILURE: Mix = Mix {
-    name: "partial-failure",
-    about: "a minority stays impaired while clients continue, and the others serve",
+pub const PARTIAL_FAILURE: Mix = Mix::new(
+    "partial-failure",
+    "a minority stays impaired while clients continue, and the others serve",
     plan,
-};
+);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("partial-failure", seed);

@@ -11,7 +11,7 @@ use seedfast_sim::Plan;
 
 /// The scenario of this module.
 pub const PARTITIONS: Mix =
-    Mix { name: "partitions", about: "the network is partitioned again and again; no process crashes", plan };
+    Mix::new("partitions", "the network is partitioned again and again; no process crashes", plan);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("partitions", seed);
@@ -27,11 +27,8 @@ fn plan(seed: u64) -> Plan {
     if draw.percent(50) {
         faults::isolation(&mut sketch, &mut draw, &(4 * SECOND..5_500 * MILLI));
     }
-    let mut draw = draws.of("partitions");
-    (0..draw.between(1, 3)).for_each(|_| faults::partition(&mut sketch, &mut draw, &when));
-    let mut draw = draws.of("links");
-    (0..draw.between(1, 5)).for_each(|_| faults::bad_link(&mut sketch, &mut draw, &when));
-    let mut draw = draws.of("late voices");
-    (0..draw.between(0, 3)).for_each(|_| faults::delayed_sender(&mut sketch, &mut draw, &when));
+    sketch.several(&mut draws.of("partitions"), 1..=3, faults::partition, &when);
+    sketch.several(&mut draws.of("links"), 1..=5, faults::bad_link, &when);
+    sketch.several(&mut draws.of("late voices"), 0..=3, faults::delayed_sender, &when);
     sketch.plan()
 }

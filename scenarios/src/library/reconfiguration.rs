@@ -14,11 +14,8 @@ use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Fault, Plan, Target};
 
 /// The scenario of this module.
-pub const RECONFIGURATION: Mix = Mix {
-    name: "reconfiguration",
-    about: "members are added, replaced and removed, also while leaders fail",
-    plan,
-};
+pub const RECONFIGURATION: Mix =
+    Mix::new("reconfiguration", "members are added, replaced and removed, also while leaders fail", plan);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("reconfiguration", seed);
@@ -70,9 +67,7 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.workload.eager = draw.one_of(&[1, 4_096, 4_096]);
     sketch.workload.snapshot_slots = draw.one_of(&[8, 32, 1_024]);
     let when = 700 * MILLI..6_500 * MILLI;
-    for _ in 0..draw.between(4, 12) {
-        operator::change_members(sketch, draw, &when);
-    }
+    sketch.several(draw, 4..=12, operator::change_members, &when);
     if draw.percent(50) {
         competing_leaders(sketch, draw);
     } else if founders >= 3 {

@@ -10,11 +10,8 @@ use crate::sampler::{Draws, SECOND, Sketch, environment, faults};
 use seedfast_sim::Plan;
 
 /// The scenario of this module.
-pub const STANDARD: Mix = Mix {
-    name: "standard",
-    about: "the standard schedule for measuring speed: 5 replicas, 60 s, 500 commands",
-    plan,
-};
+pub const STANDARD: Mix =
+    Mix::new("standard", "the standard schedule for measuring speed: 5 replicas, 60 s, 500 commands", plan);
 
 /// Clocks differ in rate by at most this many parts per billion: a hundred parts per million.
 const DRIFT: u64 = 100_000;

@@ -13,11 +13,8 @@ use seedfast_core::paxos::control::Control;
 use seedfast_sim::{Fault, Plan, Target};
 
 /// The scenario of this module.
-pub const STEERING: Mix = Mix {
-    name: "steering",
-    about: "planned changes of the leader: transfers, drained nodes and priorities",
-    plan,
-};
+pub const STEERING: Mix =
+    Mix::new("steering", "planned changes of the leader: transfers, drained nodes and priorities", plan);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("steering", seed);
@@ -59,9 +56,7 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.network = environment::unreliable(environment::network(draw), draw, 40_000);
     sketch.disk = environment::disk(draw);
     sketch.workload.stray = draw.one_of(&[0, stray::OLD]);
-    for _ in 0..draw.between(4, 10) {
-        operator::steer(sketch, draw, &(500 * MILLI..5_600 * MILLI));
-    }
+    sketch.several(draw, 4..=10, operator::steer, &(500 * MILLI..5_600 * MILLI));
     if draw.percent(10) {
         for node in 0..sketch.nodes {
             operator::command(sketch, 5 * SECOND, Target::Node(node), Control::Drain);

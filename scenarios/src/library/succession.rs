@@ -11,11 +11,11 @@ use crate::stray;
 use seedfast_sim::{Fault, Plan, Target};
 
 /// The scenario of this module.
-pub const SUCCESSION: Mix = Mix {
-    name: "succession",
-    about: "leaders replace each other quickly, and messages of earlier ones arrive late",
+pub const SUCCESSION: Mix = Mix::new(
+    "succession",
+    "leaders replace each other quickly, and messages of earlier ones arrive late",
     plan,
-};
+);
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("succession", seed);

@@ -12,11 +12,8 @@ use seedfast_core::paxos::control::Control;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
 
 /// The scenario of this module.
-pub const UPGRADE: Mix = Mix {
-    name: "upgrade",
-    about: "replicas restart with older and newer builds, and the group is upgraded",
-    plan,
-};
+pub const UPGRADE: Mix =
+    Mix::new("upgrade", "replicas restart with older and newer builds, and the group is upgraded", plan);
 
 /// From this time on, no replica is downgraded any more.
 const LAST_DOWNGRADE: Nanos = 2_500 * MILLI;

@@ -24,6 +24,7 @@ use seedfast_core::transport::Limits;
 use seedfast_sim::{
     Clock, Disk, Fault, Impairment, Nanos, Network, Plan, Rdma, Schedule, Target, Timed, Turns,
 };
+use std::ops::{Range, RangeInclusive};
 
 /// A microsecond in nanoseconds.
 pub const MICRO: Nanos = 1_000;
@@ -89,6 +90,9 @@ impl Draw {
         self.0.below(nodes.into()) as u8
     }
 }
+
+/// A function that adds faults of one kind within a period of time.
+pub(crate) type Family = fn(&mut Sketch, &mut Draw, &Range<Nanos>);
 
 /// A plan in preparation.
 #[derive(Clone, Debug)]
@@ -160,6 +164,17 @@ impl Sketch {
         if at < self.heal && !alone {
             self.faults.push(Timed { at, fault });
         }
+    }
+
+    /// Adds the faults of `family` a drawn number of times.
+    pub(crate) fn several(
+        &mut self,
+        draw: &mut Draw,
+        times: RangeInclusive<u64>,
+        family: Family,
+        when: &Range<Nanos>,
+    ) {
+        (0..draw.between(*times.start(), *times.end())).for_each(|_| family(self, draw, when));
     }
 
     /// Impairs a node from `at` on, before or after the heal. The impairment is permanent if `lasts` is `None`.

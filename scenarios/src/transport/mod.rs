@@ -241,20 +241,15 @@ impl Scene for Frames {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::{NoTrace, World};
+    use crate::run;
 
     #[test]
     fn every_frame_arrives_whole_once_and_in_time() {
         for seed in 0..12 {
-            let run = || {
-                let plan = TRANSPORT.plan(seed);
-                let mut scene = TRANSPORT.scene(&plan, seed).expect("the plan is valid");
-                World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace)
-            };
-            let outcome = run();
+            let outcome = run(&TRANSPORT, seed);
             assert_eq!(outcome.broken, None, "seed {seed}");
             assert!(outcome.effects["transport.received"] > 100, "seed {seed}");
-            assert_eq!(run().trace_hash, outcome.trace_hash, "seed {seed}");
+            assert_eq!(run(&TRANSPORT, seed).trace_hash, outcome.trace_hash, "seed {seed}");
         }
     }
 }
