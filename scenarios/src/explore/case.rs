@@ -141,29 +141,17 @@ impl FromStr for CrashCase {
             let (name, value) =
                 line.split_once(':').ok_or_else(|| format!("line {number} has no `name: value`"))?;
             let value = value.trim();
-            let read = match name {
-                "sequence" => {
-                    case.sequence.name = value.to_owned();
-                    Ok(())
-                }
-                "seed" => value.parse().map(|seed| case.sequence.seed = seed).map_err(|_| "no number".into()),
-                "shape" => {
-                    shaped = true;
-                    value.parse().map(|shape| case.sequence.shape = shape)
-                }
-                "op" => value.parse().map(|op| case.sequence.ops.push(op)),
-                "crash" => value.parse().map(|crash| case.path.push(crash)),
-                "broken" => {
-                    case.broken = value.to_owned();
-                    Ok(())
-                }
-                "what" => {
-                    case.what = value.to_owned();
-                    Ok(())
-                }
-                other => Err(format!("there is no line called `{other}`")),
-            };
-            read.map_err(|why: String| format!("line {number}: {why}"))?;
+            let wrong = |why: String| format!("line {number}: {why}");
+            match name {
+                "sequence" => case.sequence.name = value.to_owned(),
+                "seed" => case.sequence.seed = value.parse().map_err(|_| wrong("no number".into()))?,
+                "shape" => (case.sequence.shape, shaped) = (value.parse().map_err(wrong)?, true),
+                "op" => case.sequence.ops.push(value.parse().map_err(wrong)?),
+                "crash" => case.path.push(value.parse().map_err(wrong)?),
+                "broken" => case.broken = value.to_owned(),
+                "what" => case.what = value.to_owned(),
+                other => return Err(wrong(format!("there is no line called `{other}`"))),
+            }
         }
         if shaped { Ok(case) } else { Err("the line `shape: ...` is missing".to_owned()) }
     }

@@ -12,7 +12,7 @@ use super::sequence::{CAPACITY, Op, Sequence, Shape};
 use super::tally::ExplorerTally;
 use seedfast_core::journal::format;
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::{Choice, Image, ImageSelection, Space, VisitedImages};
+use seedfast_sim::images::{Choice, Image, ImageSelection, Medium, Space, VisitedImages};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Purposes of random draws. Each purpose has its own independent stream.
@@ -120,8 +120,8 @@ impl NestingLevel {
 
 /// Explores sequences one after another and reuses its buffers.
 pub struct Explorer {
-    limits: Limits,
-    shape: Shape,
+    pub(super) limits: Limits,
+    pub(super) shape: Shape,
     seed: u64,
     pub(super) ledger: JournalModel,
     demand: Demand,
@@ -321,13 +321,9 @@ impl Explorer {
 
     /// Returns the image that a randomly drawn power loss leaves.
     fn lost(&self, level: &mut NestingLevel, draw: u64) -> Vec<u8> {
-        let draws = self.draws(POWER).part(draw);
-        level.run.machine.medium.space(&mut level.space);
-        let share = [0, 100_000, 500_000, 900_000, 1_000_000][draws.below(0, 5) as usize];
-        let kept = level.space.draw(draws.part(1), share);
         let medium = &level.run.machine.medium;
-        level.image.begin(medium.durable(), medium.durable_hash());
-        level.space.build(&kept, &mut level.image);
+        medium.space(&mut level.space);
+        draw_image(medium, &level.space, self.draws(POWER).part(draw), &mut level.image);
         level.image.bytes().to_vec()
     }
 
@@ -412,14 +408,15 @@ impl Explorer {
         }
         Ok(true)
     }
+}
 
-    pub(super) fn shape(&self) -> Shape {
-        self.shape
-    }
-
-    pub(super) fn share(&self) -> u32 {
-        self.limits.share
-    }
+/// Builds a random one of the images in `space`, and returns the units that it keeps.
+fn draw_image(medium: &Medium, space: &Space, draws: KeyedDraws, image: &mut Image) -> Vec<Choice> {
+    let share = [0, 100_000, 500_000, 900_000, 1_000_000][draws.below(0, 5) as usize];
+    let kept = space.draw(draws.part(1), share);
+    image.begin(medium.durable(), medium.durable_hash());
+    space.build(&kept, image);
+    kept
 }
 
 /// Returns the message of a panic.

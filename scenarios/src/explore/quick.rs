@@ -70,7 +70,8 @@ pub(super) struct Quick {
     undo: Vec<Undo>,
     saved: Vec<u8>,
     difference: u128,
-    found: RecordChecker,
+    /// The records of the last recovery.
+    pub(super) found: RecordChecker,
     /// A range whose reads fail with a medium error until it is overwritten.
     pub(super) poison: Option<Range>,
     /// Whether the device was damaged at rest.
@@ -181,16 +182,6 @@ impl Quick {
         }
         self.done.clear();
         RecoveryResult::Stuck
-    }
-
-    /// Judges the records of the last recovery and the state that it reported.
-    pub(super) fn verdict(
-        &self,
-        ledger: &JournalModel,
-        restored: &Restored,
-        demand: &Demand,
-    ) -> Result<RecoverySummary, BrokenRule> {
-        ledger.judge(&self.found, restored, demand)
     }
 
     /// Appends a promise to a recovered journal, makes it durable and recovers again. The ledger is restored

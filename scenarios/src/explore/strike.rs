@@ -96,7 +96,7 @@ pub(super) fn all(
     demand: &Demand,
     draws: KeyedDraws,
 ) -> Result<(), (BrokenRule, Strike)> {
-    let (unit, share) = (unit(&explorer.shape()), explorer.share());
+    let (unit, share) = (unit(&explorer.shape), explorer.limits.share);
     let count = bytes.len() / unit;
     let is_spared =
         |at: u64| spared.is_some_and(|spared| (spared.at..spared.at + spared.length).contains(&at));
@@ -120,7 +120,7 @@ pub(super) fn all(
         }
     }
     if spared.is_none() {
-        strikes.extend(wipes(&explorer.shape(), draws.part(count as u64)));
+        strikes.extend(wipes(&explorer.shape, draws.part(count as u64)));
     }
     for strike in strikes {
         one(explorer, bytes, past, demand, &strike).map_err(|wrong| (wrong, strike))?;
@@ -147,7 +147,7 @@ pub(super) fn one(
     demand: &Demand,
     strike: &Strike,
 ) -> Result<(), BrokenRule> {
-    let shape = explorer.shape();
+    let shape = explorer.shape;
     let unit = unit(&shape);
     let at = match *strike {
         Strike::Flip { at, .. }
@@ -200,7 +200,7 @@ fn recover(
 ) -> Result<Result<Box<(Journal, Restored)>, Refusal>, BrokenRule> {
     explorer.tally.strikes += 1;
     explorer.tally.recoveries += 1;
-    let shape = explorer.shape();
+    let shape = explorer.shape;
     let ended = explorer.quick.run_recovery(bytes, &shape, &explorer.ledger);
     explorer.tally.rows(explorer.quick.rows);
     match ended {
@@ -224,7 +224,7 @@ fn judge_wiped(
     begin: usize,
     demand: &Demand,
 ) -> Result<(), BrokenRule> {
-    let is_mark = begin as u64 >= 2 * explorer.shape().copy;
+    let is_mark = begin as u64 >= 2 * explorer.shape.copy;
     let named = if is_mark { explorer.rests[1] } else { demand.acked };
     match recover(explorer, bytes)? {
         Ok(recovered) if recovered.1.last < named => wrong(
@@ -239,11 +239,11 @@ fn judge_wiped(
 }
 
 fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Demand) -> Result<(), BrokenRule> {
-    let shape = explorer.shape();
+    let shape = explorer.shape;
     match recover(explorer, bytes)? {
         Ok(recovered) => {
             let outcome =
-                explorer.quick.verdict(&explorer.ledger, &recovered.1, demand).map_err(|wrong| {
+                explorer.ledger.judge(&explorer.quick.found, &recovered.1, demand).map_err(|wrong| {
                     BrokenRule {
                         rule: Rule::Struck,
                         what: format!("the recovered state is incomplete: {} ({})", wrong.what, wrong.rule),

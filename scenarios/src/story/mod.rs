@@ -32,7 +32,7 @@ use seedfast_core::client::{Request, Status, Verb};
 use seedfast_core::paxos::Ballot;
 use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
 use seedfast_kv::Command;
-use seedfast_sim::{ClientId, Cut, Disk, Fault, Loss, NoTrace, Schedule, Target, Turns, World};
+use seedfast_sim::{ClientId, Cut, Disk, Fault, Loss, Network, NoTrace, Schedule, Target, World};
 
 pub use scene::{StoryEvent, StoryResponse, StorySettings};
 
@@ -68,8 +68,7 @@ impl Story {
 
     /// Creates a cluster whose replicas run `machine`, or the store if there is none.
     pub(crate) fn of(nodes: u8, seed: u64, settings: StorySettings, machine: Option<TestedMachine>) -> Self {
-        let network =
-            seedfast_sim::Network { latency_min: 1_000_000, latency_max: 1_000_000, ..Default::default() };
+        let network = Network::between(1_000_000, 1_000_000);
         let disk = Disk {
             write_min: 50_000,
             write_max: 50_000,
@@ -77,18 +76,8 @@ impl Story {
             sync_max: 100_000,
             ..Disk::default()
         };
-        let schedule = Schedule {
-            nodes,
-            clients: nodes,
-            end: FOR_EVER,
-            frame_limit: 0,
-            network,
-            disk,
-            turns: Turns::default(),
-            clocks: Vec::new(),
-            faults: Vec::new(),
-            ..Schedule::default()
-        };
+        let schedule =
+            Schedule { nodes, clients: nodes, end: FOR_EVER, network, disk, ..Schedule::default() };
         let mut scene = StoryScene::new(nodes, settings, machine);
         let mut world = World::new();
         world.reset(seed, &schedule, &mut scene);

@@ -191,97 +191,84 @@ impl StoryScene {
         )]
     }
 
-    fn add_event(&mut self, by: By, what: String) {
-        self.events.push(StoryEvent { at: by.at, node: by.node.0, what });
-    }
-
-    fn record(&mut self, by: By, step: &ProtocolStep<'_>) {
+    /// Updates the observed state with a step, and returns the step's text unless stories do not show it.
+    fn record(&mut self, by: By, step: &ProtocolStep<'_>) -> Option<String> {
         let index = by.index();
         let numbers = |nodes: PeerSet| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let raise = |known: &mut ObservedNode, ballot: Ballot| known.promised = known.promised.max(ballot);
-        match step {
-            ProtocolStep::Prepare { ballot, from } => {
-                self.add_event(by, format!("prepares {ballot} from slot {from}"))
-            }
+        Some(match step {
+            ProtocolStep::Prepare { ballot, from } => format!("prepares {ballot} from slot {from}"),
             ProtocolStep::Promise { ballot, votes, .. } => {
                 raise(&mut self.nodes[index], *ballot);
                 let votes: Vec<String> =
                     votes.iter().map(|vote| format!("{}@{}", vote.slot, vote.ballot)).collect();
                 let votes =
                     if votes.is_empty() { "no votes".into() } else { format!("votes {}", votes.join(" ")) };
-                self.add_event(by, format!("promises {ballot}, {votes}"));
+                format!("promises {ballot}, {votes}")
             }
             ProtocolStep::Leader { ballot } => {
                 self.nodes[index].leads = Some(*ballot);
-                self.add_event(by, format!("leads {ballot}"));
+                format!("leads {ballot}")
             }
             ProtocolStep::StepDown { ballot } => {
                 self.nodes[index].leads = None;
-                self.add_event(by, format!("steps down from {ballot}"));
+                format!("steps down from {ballot}")
             }
             ProtocolStep::Propose { ballot, slot, commands, .. } => {
                 let words = self.words_of(commands.iter()).join(" ");
                 let words = if words.is_empty() { "a no-op".into() } else { words };
-                self.add_event(by, format!("proposes {words} at {slot} under {ballot}"));
+                format!("proposes {words} at {slot} under {ballot}")
             }
             ProtocolStep::Accept { vote } => {
                 raise(&mut self.nodes[index], vote.ballot);
-                self.add_event(by, format!("accepts slot {} under {}", vote.slot, vote.ballot));
+                format!("accepts slot {} under {}", vote.slot, vote.ballot)
             }
             ProtocolStep::RemoteVote { voter, vote, .. } => {
-                self.add_event(by, format!("counts its write to {voter} as a vote at slot {}", vote.slot));
+                format!("counts its write to {voter} as a vote at slot {}", vote.slot)
             }
-            ProtocolStep::Decide { slot, .. } => {
-                self.add_event(by, format!("learns that slot {slot} is decided"))
-            }
+            ProtocolStep::Decide { slot, .. } => format!("learns that slot {slot} is decided"),
             ProtocolStep::Restart { promised, first, votes } => {
-                let known = &mut self.nodes[index];
-                *known = ObservedNode { promised: *promised, ..ObservedNode::default() };
-                if by.incarnation.0 > 1 {
-                    let behind = if first.0 > 0 {
-                        format!(" behind a snapshot below slot {first}")
-                    } else {
-                        String::new()
-                    };
-                    let votes = votes.iter().count();
-                    self.add_event(by, format!("restarts, promised {promised}, {votes} votes{behind}"));
+                self.nodes[index] = ObservedNode { promised: *promised, ..ObservedNode::default() };
+                if by.incarnation.0 <= 1 {
+                    return None;
                 }
+                let behind = if first.0 > 0 {
+                    format!(" behind a snapshot below slot {first}")
+                } else {
+                    String::new()
+                };
+                format!("restarts, promised {promised}, {} votes{behind}", votes.iter().count())
             }
             ProtocolStep::Apply { slot, executed, .. } => {
                 let words = self.words_of(executed.iter());
                 self.nodes[index].applied.extend(words.iter().cloned());
                 self.by_slot.insert(*slot, words);
+                return None;
             }
-            ProtocolStep::Snapshot { slot, .. } => {
-                self.add_event(by, format!("has a durable snapshot below slot {slot}"))
-            }
+            ProtocolStep::Snapshot { slot, .. } => format!("has a durable snapshot below slot {slot}"),
             ProtocolStep::Install { slot, .. } => {
                 let words =
                     self.by_slot.range(..*slot).flat_map(|(_, words)| words.iter().cloned()).collect();
                 self.nodes[index].applied = words;
-                self.add_event(by, format!("installs a snapshot below slot {slot}"));
+                format!("installs a snapshot below slot {slot}")
             }
-            ProtocolStep::Trim { below } => self.add_event(by, format!("trims its log below slot {below}")),
-            ProtocolStep::Amnesiac => {
-                self.add_event(by, "lost its durable state and is only a learner".into())
-            }
-            ProtocolStep::Halt { why, .. } => self.add_event(by, format!("halts: {why}")),
+            ProtocolStep::Trim { below } => format!("trims its log below slot {below}"),
+            ProtocolStep::Amnesiac => "lost its durable state and is only a learner".into(),
+            ProtocolStep::Halt { why, .. } => format!("halts: {why}"),
             ProtocolStep::Read { index, ballot, .. } => {
-                self.add_event(by, format!("answers a read below slot {index} under {ballot}"));
+                format!("answers a read below slot {index} under {ballot}")
             }
-            ProtocolStep::StopSign { next, .. } => self.add_event(
-                by,
-                format!("proposes configuration {} of {:?}", next.epoch, numbers(next.voters)),
-            ),
-            ProtocolStep::Configure { members } => self.add_event(
-                by,
-                format!("enters configuration {} of {:?}", members.epoch, numbers(members.voters)),
-            ),
+            ProtocolStep::StopSign { next, .. } => {
+                format!("proposes configuration {} of {:?}", next.epoch, numbers(next.voters))
+            }
+            ProtocolStep::Configure { members } => {
+                format!("enters configuration {} of {:?}", members.epoch, numbers(members.voters))
+            }
             ProtocolStep::Ask { .. }
             | ProtocolStep::Refused { .. }
             | ProtocolStep::Durable { .. }
-            | ProtocolStep::RegionClosed { .. } => {}
-        }
+            | ProtocolStep::RegionClosed { .. } => return None,
+        })
     }
 }
 
@@ -351,7 +338,9 @@ impl Scene for StoryScene {
         };
         self.judge.see(by, &step)?;
         self.check_machine(&step)?;
-        self.record(by, &step);
+        if let Some(what) = self.record(by, &step) {
+            self.events.push(StoryEvent { at: by.at, node: by.node.0, what });
+        }
         Ok(())
     }
 

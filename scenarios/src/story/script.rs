@@ -290,14 +290,8 @@ fn command(story: &mut Story, words: &[&str]) -> Result<Vec<String>, String> {
 }
 
 fn cut(story: &mut Story, words: &[&str]) -> Result<(), String> {
-    let mut groups = vec![Vec::new()];
-    for word in words {
-        if *word == "|" {
-            groups.push(Vec::new());
-        } else if let Some(group) = groups.last_mut() {
-            group.push(node(story, word)?);
-        }
-    }
+    let group = |words: &[&str]| words.iter().map(|word| node(story, word)).collect();
+    let groups: Vec<Vec<u8>> = words.split(|word| *word == "|").map(group).collect::<Result<_, String>>()?;
     let groups: Vec<&[u8]> = groups.iter().map(Vec::as_slice).collect();
     story.cut(&groups);
     Ok(())

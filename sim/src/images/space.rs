@@ -220,11 +220,6 @@ impl Space {
         kept.map(|(unit, version)| Choice { at: unit.at, version: *version }).collect()
     }
 
-    /// The choices that keep every unit in its newest version.
-    pub fn everything(&self) -> Vec<Choice> {
-        self.units.iter().map(|unit| Choice { at: unit.at, version: unit.count }).collect()
-    }
-
     /// Draws choices: each unit is kept with probability `ppm` in parts per million, in any of its versions.
     pub fn draw(&self, draws: KeyedDraws, ppm: u32) -> Vec<Choice> {
         let units = self.units.iter().enumerate();

@@ -1,6 +1,6 @@
 //! The crashes at one point of a sequence: of the process, and of the power with every image that it can leave.
 
-use super::{ALL, CRASHES, Crash, DRAWN, Explorer, IMAGES, NestingLevel, POWER, WORK};
+use super::{ALL, CRASHES, Crash, DRAWN, Explorer, IMAGES, NestingLevel, POWER, WORK, draw_image};
 use crate::explore::ledger::{BrokenRule, Rule, wrong};
 use crate::explore::sequence::AppendKind;
 use seedfast_sim::images::ImageSelection;
@@ -63,26 +63,15 @@ impl Explorer {
 
     /// Judges a few random images of a power loss at this point.
     fn some_images(&mut self, level: &mut NestingLevel, l: usize) -> Result<(), BrokenRule> {
-        let mut space = std::mem::take(&mut level.space);
-        let mut image = std::mem::take(&mut level.image);
-        level.run.machine.medium.space(&mut space);
+        let medium = &level.run.machine.medium;
+        medium.space(&mut level.space);
         let draws = self.draws(IMAGES + l as u64).part(level.points);
-        let mut result = Ok(());
         for number in 0..DRAWN {
-            let draws = draws.part(number);
-            let share = [0, 100_000, 500_000, 900_000, 1_000_000][draws.below(0, 5) as usize];
-            let kept = space.draw(draws.part(1), share);
-            let medium = &level.run.machine.medium;
-            image.begin(medium.durable(), medium.durable_hash());
-            space.build(&kept, &mut image);
-            result = self.image(l, &mut image);
-            if result.is_err() {
-                self.blame(l, Crash::Power { point: level.points, kept });
-                break;
-            }
+            let kept = draw_image(medium, &level.space, draws.part(number), &mut level.image);
+            let result = self.image(l, &mut level.image);
+            result.inspect_err(|_| self.blame(l, Crash::Power { point: level.points, kept }))?;
         }
-        (level.space, level.image) = (space, image);
-        result
+        Ok(())
     }
 
     /// Crashes the process at this point, if the point is among those drawn for it.
