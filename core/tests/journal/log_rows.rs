@@ -7,6 +7,21 @@ use seedfast_core::journal::{RecordKind, Refusal, Row};
 use seedfast_core::storage::Range;
 use seedfast_testkit::journal::{JournalHost, SERIAL};
 
+/// Returns a device with promises 1 to `count`, and the checksum of the last one.
+fn with_promises(count: u64) -> (JournalHost, u64) {
+    let mut device = JournalHost::by_hand();
+    let last = device.promises(count);
+    (device, last)
+}
+
+/// Recovery must report `row` and find exactly the records `expected`, and the log must continue after them.
+#[track_caller]
+fn continues_after(device: &mut JournalHost, row: Row, expected: &[u64]) {
+    let recovered = recovers(device, row);
+    assert_eq!(numbers(&recovered), expected);
+    goes_on(device, recovered);
+}
+
 #[test]
 fn next_record() {
     let mut device = JournalHost::by_hand();
@@ -44,9 +59,7 @@ fn next_record_in_the_next_segment() {
     let first = device.record(&Record::promise(1, 0, 0, 0));
     let large = Record { kind: 2, payload: vec![7; 900], ..Record::promise(2, 1024, first, 1) };
     device.record(&large);
-    let recovered = recovers(&mut device, Row::NextRecord);
-    assert_eq!(numbers(&recovered), [1, 2]);
-    goes_on(&mut device, recovered);
+    continues_after(&mut device, Row::NextRecord, &[1, 2]);
 }
 
 #[test]
@@ -62,16 +75,13 @@ fn clean_end() {
 #[test]
 fn torn_tail() {
     for zeros in [true, false] {
-        let mut device = JournalHost::by_hand();
-        let previous = device.promises(2);
+        let (mut device, previous) = with_promises(2);
         let torn = Record { kind: 2, payload: vec![1; 900], ..Record::promise(3, 1024, previous, 2) };
         device.record(&torn);
         // The second sector of the record was not written, or the first.
         let lost = if zeros { LOG + 1536 } else { LOG + 1024 };
         device.bytes[lost..lost + 512].fill(if zeros { 0 } else { 0x33 });
-        let recovered = recovers(&mut device, Row::TornTail);
-        assert_eq!(numbers(&recovered), [1, 2]);
-        goes_on(&mut device, recovered);
+        continues_after(&mut device, Row::TornTail, &[1, 2]);
     }
 }
 
@@ -83,10 +93,8 @@ fn torn_tail_in_a_shared_unit_does_not_hide_the_next_record() {
     let torn = Record { kind: 2, payload: vec![1; 500], ..Record::promise(2, 128, first, 0) };
     device.record(&torn);
     device.bytes[LOG + 512..LOG + 1024].fill(0);
-    let recovered = recovers(&mut device, Row::TornTail);
-    assert_eq!(numbers(&recovered), [1]);
     // The torn header still has number 2. The next incarnation writes its record 2 to the next unit.
-    goes_on(&mut device, recovered);
+    continues_after(&mut device, Row::TornTail, &[1]);
 }
 
 #[test]
@@ -131,8 +139,7 @@ fn torn_tail_is_not_completed_by_a_later_write() {
 
 #[test]
 fn hole_in_tail() {
-    let mut device = JournalHost::by_hand();
-    let previous = device.promises(1);
+    let (mut device, previous) = with_promises(1);
     // One group of three at 512: the first is lost, two are readable behind it.
     let (_, lost) = Record { flags: 0, ..Record::promise(2, 512, previous, 1) }.bytes();
     let third = device.record(&Record { flags: 0, ..Record::promise(3, 640, lost, 1) });
@@ -150,17 +157,14 @@ fn hole_in_tail_is_erased_without_its_neighbours() {
     let first = device.record(&Record { flags: 0, ..Record::promise(1, 0, 0, 0) });
     let (_, lost) = Record { flags: 0, ..Record::promise(2, 128, first, 0) }.bytes();
     device.record(&Record::promise(3, 256, lost, 0));
-    let recovered = recovers(&mut device, Row::HoleInTail);
-    assert_eq!(numbers(&recovered), [1]);
-    goes_on(&mut device, recovered);
+    continues_after(&mut device, Row::HoleInTail, &[1]);
 }
 
 #[test]
 fn damage() {
     // The mark is in a later record, in either mark copy, or in the metadata.
     for holder in 0..4 {
-        let mut device = JournalHost::by_hand();
-        let last = device.promises(3);
+        let (mut device, last) = with_promises(3);
         match holder {
             0 => drop(device.record(&Record::promise(4, 1536, last, 3))),
             1 => put(&mut device.bytes, 1024, &mark(3, last)),
@@ -178,8 +182,7 @@ fn damage() {
 
 #[test]
 fn damage_of_the_record_that_the_mark_names() {
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     put(&mut device.bytes, 1024, &mark(2, last ^ 1));
     refuses(&mut device, Row::Damage);
 }
@@ -223,38 +226,33 @@ fn earlier_lap_is_not_mistaken_for_this_one() {
 
 #[test]
 fn foreign_record() {
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     device.record(&Record { group: 8, ..Record::promise(3, 1024, last, 2) });
     let recovered = recovers(&mut device, Row::ForeignRecord);
     assert_eq!(recovered.restored.last, 2);
     goes_on(&mut device, recovered);
     // A record with another serial looks like a torn one.
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     device.record(&Record { serial: SERIAL + 1, ..Record::promise(3, 1024, last, 2) });
     assert_eq!(recovers(&mut device, Row::TornTail).restored.last, 2);
 }
 
 #[test]
 fn misplaced_record() {
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     device.record_at(&Record::promise(3, 1536, last, 2), 1024);
     let recovered = recovers(&mut device, Row::MisplacedRecord);
     assert_eq!(recovered.restored.last, 2);
     goes_on(&mut device, recovered);
     // Its mark is valid wherever the record is.
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     device.record_at(&Record::promise(4, 1536, last, 3), 2048);
     refuses(&mut device, Row::Damage);
 }
 
 #[test]
 fn used_number() {
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(3);
+    let (mut device, last) = with_promises(3);
     device.record(&Record::promise(2, 1536, last, 1));
     let recovered = recovers(&mut device, Row::UsedNumber);
     assert_eq!(numbers(&recovered), [1, 2, 3]);
@@ -266,8 +264,7 @@ fn used_number() {
 fn newer_record() {
     // As the next record, and somewhere in the log.
     for position in [1024, 2048] {
-        let mut device = JournalHost::by_hand();
-        let last = device.promises(2);
+        let (mut device, last) = with_promises(2);
         device.record(&Record { version: 2, ..Record::promise(3, position, last, 2) });
         let offset = LOG as u64 + position;
         assert_eq!(refuses(&mut device, Row::NewerRecord), Refusal::NewerRecord { version: 2, offset });
@@ -276,8 +273,7 @@ fn newer_record() {
 
 #[test]
 fn other_predecessor() {
-    let mut device = JournalHost::by_hand();
-    let last = device.promises(2);
+    let (mut device, last) = with_promises(2);
     device.record(&Record::promise(3, 1024, last ^ 1, 2));
     let recovered = recovers(&mut device, Row::OtherPredecessor);
     assert_eq!(recovered.restored.last, 2);
@@ -308,8 +304,7 @@ fn malformed() {
         |record| record.flags = 2,
     ];
     for change in malformed {
-        let mut device = JournalHost::by_hand();
-        let last = device.promises(2);
+        let (mut device, last) = with_promises(2);
         let mut record = Record::promise(3, 1024, last, 2);
         change(&mut record);
         device.record(&record);
@@ -322,8 +317,7 @@ fn malformed() {
 fn one_mark() {
     for (good, lost) in [(1024, 1536), (1536, 1024)] {
         for how in 0..2 {
-            let mut device = JournalHost::by_hand();
-            let last = device.promises(3);
+            let (mut device, last) = with_promises(3);
             put(&mut device.bytes, good, &mark(3, last));
             put(&mut device.bytes, lost, &mark(2, 5));
             match how {
@@ -343,8 +337,7 @@ fn one_mark() {
 #[test]
 fn a_mark_replaces_the_older_copy_after_the_other_one_was_repaired() {
     for (good, lost) in [(1024, 1536), (1536, 1024)] {
-        let mut device = JournalHost::by_hand();
-        let second = device.promises(2);
+        let (mut device, second) = with_promises(2);
         device.promises(3);
         put(&mut device.bytes, good, &mark(2, second));
         put(&mut device.bytes, lost, &[7; 64]);

@@ -51,35 +51,22 @@ impl Run {
 fn run(geometry: Geometry, options: &Options, actions: &[Action]) -> Run {
     let (mut device, mut journal) = opened(geometry, options);
     let (mut records, mut slot) = (Vec::new(), 0_u64);
+    let record =
+        |number, kind, slot, ballot, payload| OwnedRecord { number, kind, slot, ballot, decided: 0, payload };
     for action in actions {
         match action {
             Action::Vote(size) => {
                 if journal.has_room(8 + size) {
                     let number = vote(&mut journal, slot, *size, &mut device);
                     let payload = [&slot.to_le_bytes()[..], &vec![slot as u8; *size]].concat();
-                    records.push(OwnedRecord {
-                        number,
-                        kind: RecordKind::Vote,
-                        slot,
-                        ballot: 256,
-                        decided: 0,
-                        payload,
-                    });
+                    records.push(record(number, RecordKind::Vote, slot, 256, payload));
                     slot += 1;
                 }
             }
             Action::Promise => {
                 if journal.has_room(0) {
                     let number = journal.append(RecordKind::Promise, 0, 512, 0, &[], &mut device.out);
-                    let payload = Vec::new();
-                    records.push(OwnedRecord {
-                        number,
-                        kind: RecordKind::Promise,
-                        slot: 0,
-                        ballot: 512,
-                        decided: 0,
-                        payload,
-                    });
+                    records.push(record(number, RecordKind::Promise, 0, 512, Vec::new()));
                 }
             }
             Action::Commit => commit(&mut journal, 0, &mut device),

@@ -133,10 +133,7 @@ fn the_journal_has_room_for_what_a_leader_reports() {
             if room.requests == 0 || room.bytes < REQUEST_HEADER + size + Room::EACH {
                 break;
             }
-            cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &vec![7; size]);
-            let request = cluster.nodes[leader].inbox.pop_back().expect("it was just queued");
-            cluster.turn(leader, request);
-            cluster.turn(leader, Input::EndOfBurst);
+            propose(&mut cluster, leader, SessionId::NONE, sequence, &vec![7; size]);
             assert_eq!(
                 responses(&cluster),
                 [],

@@ -12,11 +12,32 @@ pub(crate) fn elected(count: usize, change: impl Fn(&mut Config)) -> (TestCluste
     (cluster, leader)
 }
 
+/// Creates a cluster whose replicas have read their journals. No timer has fired.
+pub(crate) fn started(count: usize) -> TestCluster {
+    let mut cluster = TestCluster::new(count, |_| {});
+    cluster.settle();
+    cluster
+}
+
 /// Advances time by one step, fires the timers that are due, and runs the cluster until it is idle.
 pub(crate) fn tick(cluster: &mut TestCluster, step: Duration) {
     cluster.now += step.as_nanos();
     cluster.fire_timers();
     cluster.settle();
+}
+
+/// Like [`tick`], but the cluster runs before time advances, and not after the timers have fired.
+pub(crate) fn settle_and_advance(cluster: &mut TestCluster, step: Duration) {
+    cluster.settle();
+    cluster.now += step.as_nanos();
+    cluster.fire_timers();
+}
+
+/// Crashes node `id`, and runs its next incarnation until it is idle.
+pub(crate) fn restart(cluster: &mut TestCluster, id: usize) {
+    cluster.crash(id);
+    cluster.start(id);
+    cluster.settle_node(id);
 }
 
 /// Passes a command outside a session to `leader`, in a burst of its own. No other node runs.

@@ -1,7 +1,7 @@
 //! A decided value stays decided over later votes and restarts, and a leader that was replaced without noticing never
 //! sends its clients the results of another leader's decisions.
 
-use crate::common::{elected, propose};
+use crate::common::{elected, propose, restart, started};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::wire::{Accept, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
@@ -32,8 +32,7 @@ fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
 /// I3.
 #[test]
 fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
-    let mut cluster = TestCluster::new(5, |_| {});
-    cluster.settle();
+    let mut cluster = started(5);
     let (old, late) = (Ballot::new(1, NodeId(0)), Ballot::new(2, NodeId(2)));
     let accept = |ballot, payload| {
         let entries = vec![entry(Slot(0), ballot, payload)];
@@ -44,9 +43,7 @@ fn a_decided_value_survives_a_vote_for_another_value_and_a_restart() {
     deliver(&mut cluster, 1, 4, &Message::Learn(Learn { decided: Slot(1), entries }));
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7);
     deliver(&mut cluster, 1, 2, &accept(late, 9));
-    cluster.crash(1);
-    cluster.start(1);
-    cluster.settle_node(1);
+    restart(&mut cluster, 1);
     assert_eq!(cluster.nodes[1].replica.machine().sum, 7, "9 was never decided");
 }
 
@@ -96,8 +93,7 @@ fn a_pre_vote_is_refused_to_a_node_that_needs_slots_which_the_voter_has_discarde
 
 #[test]
 fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    cluster.settle();
+    let mut cluster = started(3);
     cluster.now += 1_000_000_000;
     cluster.fire_timers();
     let messages = cluster.nodes[0].inbox.drain(..).filter_map(|input| match input {
@@ -126,8 +122,7 @@ fn a_candidate_ignores_a_promise_that_begins_after_the_requested_slot() {
 
 #[test]
 fn a_candidate_that_learns_of_later_decisions_does_not_lead() {
-    let mut cluster = TestCluster::new(5, |_| {});
-    cluster.settle();
+    let mut cluster = started(5);
     let (ballot, promised, decided) = (Ballot::new(1, NodeId(1)), Ballot::ZERO, Slot(0));
     cluster.now += 1_000_000_000;
     cluster.fire_timers();

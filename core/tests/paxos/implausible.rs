@@ -1,7 +1,7 @@
 //! Frames that no correct peer sends, although they are well-formed and their checksum is valid. They must not change
 //! a replica's state, halt it, or prevent a later election.
 
-use crate::common::{elected, leads, sent, tick};
+use crate::common::{elected, leads, sent, settle_and_advance, tick};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{
     Accept, Accepted, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote, PreVoteReply,
@@ -32,28 +32,19 @@ fn frames(peer: NodeId, to: NodeId, ballot: Ballot) -> Vec<(&'static str, Messag
     let learn = |slot, value: &[u8]| {
         Message::Learn(Learn { decided: Slot(1 << 40), entries: vec![entry(slot, value)] })
     };
+    let prepare = |ballot| Message::Prepare(Prepare { ballot, from: Slot(0) });
+    let heartbeat = |ballot| Message::Heartbeat(Heartbeat { ballot, round: 1, commit: Slot(0) });
+    let reject = |promised| Message::Reject(Reject { promised });
     let round = u64::MAX;
     vec![
         ("a pre-vote of a distant slot", Message::PreVote(PreVote { ballot: next, decided: last })),
-        (
-            "a prepare with the highest ballot",
-            Message::Prepare(Prepare { ballot: highest(peer), from: Slot(0) }),
-        ),
-        ("a prepare far ahead", Message::Prepare(Prepare { ballot: far, from: Slot(0) })),
-        (
-            "a prepare with another node's ballot",
-            Message::Prepare(Prepare { ballot: highest(to), from: Slot(0) }),
-        ),
-        (
-            "a heartbeat with another node's ballot",
-            Message::Heartbeat(Heartbeat { ballot: highest(to), round: 1, commit: Slot(0) }),
-        ),
-        ("a heartbeat far ahead", Message::Heartbeat(Heartbeat { ballot: far, round: 1, commit: Slot(0) })),
-        ("a rejection with the highest ballot", Message::Reject(Reject { promised: highest(peer) })),
-        (
-            "a rejection with the ballot of a node that is no member",
-            Message::Reject(Reject { promised: Ballot::new(9, NodeId(40)) }),
-        ),
+        ("a prepare with the highest ballot", prepare(highest(peer))),
+        ("a prepare far ahead", prepare(far)),
+        ("a prepare with another node's ballot", prepare(highest(to))),
+        ("a heartbeat with another node's ballot", heartbeat(highest(to))),
+        ("a heartbeat far ahead", heartbeat(far)),
+        ("a rejection with the highest ballot", reject(highest(peer))),
+        ("a rejection with the ballot of a node that is no member", reject(Ballot::new(9, NodeId(40)))),
         (
             "a pre-vote reply with the highest promise",
             Message::PreVoteReply(PreVoteReply {
@@ -154,9 +145,7 @@ fn forged_snapshot_offers_prevent_snapshots_only_for_a_while() {
         // The offer is repeated every half second.
         cluster.deliver(victim, peer, &message);
         for _ in 0..10 {
-            cluster.settle();
-            cluster.now += Duration::from_millis(50).as_nanos();
-            cluster.fire_timers();
+            settle_and_advance(&mut cluster, Duration::from_millis(50));
         }
         if snapshot(&cluster, victim) > Some(Slot(0)) {
             break;

@@ -1,6 +1,6 @@
 //! Changes of the members.
 
-use crate::common::{elected, sent};
+use crate::common::{elected, restart, sent, started};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::paxos::wire::{Accept, Address, Entry, Learn, Message, Prepare, kind};
 use seedfast_core::paxos::{Ballot, MemberChange, Members, Slot, ValueId};
@@ -128,9 +128,7 @@ fn the_members_outlive_the_log_even_if_the_metadata_has_no_room_for_their_addres
     }
     let before = members(&cluster, leader);
     assert!(before.voters == PeerSet::first(5) && cluster.status(leader).snapshot > before.first);
-    cluster.crash(leader);
-    cluster.start(leader);
-    cluster.settle_node(leader);
+    restart(&mut cluster, leader);
     assert_eq!(members(&cluster, leader), before);
 }
 
@@ -167,8 +165,7 @@ fn stop_signs_that_no_leader_proposes_and_those_of_other_clusters_change_nothing
 
 #[test]
 fn an_accept_of_another_configuration_gets_no_vote() {
-    let mut cluster = TestCluster::new(3, |_| {});
-    cluster.settle();
+    let mut cluster = started(3);
     let (from, ballot) = (NodeId(1), Ballot::new(1, NodeId(1)));
     let accept =
         Message::Accept(Accept { ballot, commit: Slot(0), entries: vec![crate::roles::vote(0, ballot, 1)] });
@@ -183,8 +180,7 @@ fn an_accept_of_another_configuration_gets_no_vote() {
 /// I17.
 #[test]
 fn frames_of_another_group_or_cluster_are_counted() {
-    let mut cluster = TestCluster::new(3, |_| ());
-    cluster.settle();
+    let mut cluster = started(3);
     let (from, message) =
         (NodeId(1), Message::Prepare(Prepare { ballot: Ballot::new(9, NodeId(1)), from: Slot(0) }));
     for address in [Address { group: GroupId(77), ..ADDRESS }, Address { cluster: ClusterId(77), ..ADDRESS }]

@@ -1,7 +1,7 @@
 //! Leader election under adverse conditions: long reports of votes, slow devices, lossy links, and leaders whose
 //! device hangs.
 
-use crate::common::{leads, propose, sent, tick};
+use crate::common::{leads, propose, sent, settle_and_advance, tick};
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::wire::kind;
 use seedfast_core::{Duration, Input, Instant, SessionId};
@@ -99,9 +99,7 @@ fn a_leader_hands_over_if_its_device_is_always_behind_those_of_the_others() {
     while leads(&cluster, leader) {
         sequence += 1;
         cluster.request(leader, Verb::Once, SessionId(9), sequence, &[1; 8]);
-        cluster.settle();
-        cluster.now += Duration::from_millis(20).as_nanos();
-        cluster.fire_timers();
+        settle_and_advance(&mut cluster, Duration::from_millis(20));
         assert!(cluster.now < begin + Duration::from_secs(4).as_nanos(), "the slow node still leads");
     }
 }

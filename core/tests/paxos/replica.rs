@@ -1,6 +1,6 @@
 //! How a replica handles unfit devices, invalid frames and invalid requests.
 
-use crate::common::{elected, tick};
+use crate::common::{elected, settle_and_advance, tick};
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::{Accepted, Address, Heartbeat, Message, Prepare, kind};
@@ -18,6 +18,13 @@ fn open_session(cluster: &mut TestCluster, leader: usize) -> SessionId {
     let response = Response::decode(&bytes).expect("a response");
     assert_eq!(response.status, Status::Done);
     response.session
+}
+
+/// Runs a turn of node `id` for each input in its inbox, without ending the burst.
+fn drain_inbox(cluster: &mut TestCluster, id: usize) {
+    while let Some(input) = cluster.nodes[id].inbox.pop_front() {
+        cluster.turn(id, input);
+    }
 }
 
 #[test]
@@ -190,9 +197,7 @@ fn the_size_limit_of_commands_applies_to_reads() {
         cluster.request(leader, verb, SessionId::NONE, 1, &vec![0; size]);
         // A read needs the next heartbeat.
         while cluster.responses.is_empty() {
-            cluster.settle();
-            cluster.now += 10_000_000;
-            cluster.fire_timers();
+            settle_and_advance(&mut cluster, Duration::from_millis(10));
         }
         cluster.statuses()
     };
@@ -216,9 +221,7 @@ fn a_leader_without_responses_refuses_commands_when_it_is_full() {
         // Bursts of the leader alone: its accepts are never answered.
         for number in 1..=40 {
             cluster.request(leader, Verb::Command, session, number, &[0; 8]);
-            while let Some(input) = cluster.nodes[leader].inbox.pop_front() {
-                cluster.turn(leader, input);
-            }
+            drain_inbox(&mut cluster, leader);
             cluster.turn(leader, Input::EndOfBurst);
         }
         assert_eq!(cluster.statuses(), vec![Status::Overloaded; 40 - taken], "eager {eager}");
@@ -261,9 +264,7 @@ fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
         let candidate = NodeId((leader as u8 + 1) % 3);
         let message = Message::Prepare(Prepare { ballot: Ballot::new(round, candidate), from: Slot(0) });
         cluster.deliver(leader, candidate, &message);
-        while let Some(input) = cluster.nodes[leader].inbox.pop_front() {
-            cluster.turn(leader, input);
-        }
+        drain_inbox(&mut cluster, leader);
     }
     assert!(cluster.nodes[leader].halted.as_ref().is_some_and(|why| why.contains("device is full")));
 }
@@ -301,9 +302,7 @@ fn a_heartbeat_of_a_lower_ballot_of_the_same_round_is_rejected() {
     let deliver = |cluster: &mut TestCluster, from: u8, message: &Message| {
         deliver(cluster, follower, from, message);
         cluster.turn(follower, Input::EndOfBurst);
-        while let Some(input) = cluster.nodes[follower].inbox.pop_front() {
-            cluster.turn(follower, input);
-        }
+        drain_inbox(cluster, follower);
     };
     let others: Vec<u8> = (0..3).filter(|node| usize::from(*node) != follower).collect();
     let (low, high) = (Ballot::new(500, NodeId(others[0])), Ballot::new(500, NodeId(others[1])));

@@ -95,6 +95,35 @@ pub(crate) fn vote(slot: u64, ballot: Ballot, number: u8) -> Entry {
     Entry { slot: Slot(slot), ballot, id, value: Buffer::from(batch) }
 }
 
+/// A prepare for the slots from 1 on.
+pub(crate) fn prepare(ballot: Ballot) -> Message {
+    Message::Prepare(Prepare { ballot, from: Slot(1) })
+}
+
+/// A promise for the slots from 1 on.
+pub(crate) fn promise(ballot: Ballot, votes: Vec<Entry>) -> Message {
+    Message::Promise(Promise { ballot, from: Slot(1), to: Slot::END, votes })
+}
+
+/// An accept of a leader that has decided slot 0.
+pub(crate) fn accept(ballot: Ballot, slot: u64, value: u8) -> Message {
+    Message::Accept(Accept { ballot, commit: Slot(1), entries: vec![vote(slot, ballot, value)] })
+}
+
+/// A heartbeat of a leader that has decided slot 1 too.
+pub(crate) fn heartbeat(ballot: Ballot, round: u64) -> Message {
+    Message::Heartbeat(Heartbeat { ballot, round, commit: Slot(2) })
+}
+
+pub(crate) fn learn(slot: u64, value: u8) -> Message {
+    Message::Learn(Learn { decided: Slot(slot + 1), entries: vec![vote(slot, Ballot::ZERO, value)] })
+}
+
+/// A reply to the pre-vote of replica 0.
+fn pre_vote_reply(granted: bool, promised: Ballot, decided: Slot) -> Message {
+    Message::PreVoteReply(PreVoteReply { ballot: Ballot::new(3, NodeId(0)), granted, promised, decided })
+}
+
 /// Every role, and how replica 0 gets there: n1 has led under 2.1, decided slot 0, and proposed a value for slot 1.
 pub(crate) fn in_role(role: &str) -> Node {
     let index = ROLES.iter().position(|known| *known == role).expect("the role is known");
@@ -110,17 +139,10 @@ pub(crate) fn in_role(role: &str) -> Node {
         node.0.turn(0, Input::Timer { id: Timer::Election.id() });
     }
     if index >= 2 {
-        let reply = Message::PreVoteReply(PreVoteReply {
-            ballot: own,
-            granted: true,
-            promised: old,
-            decided: Slot(1),
-        });
-        node.receive(2, &reply);
+        node.receive(2, &pre_vote_reply(true, old, Slot(1)));
     }
     if index >= 3 {
-        let votes = vec![vote(1, old, 1)];
-        node.receive(2, &Message::Promise(Promise { ballot: own, from: Slot(1), to: Slot::END, votes }));
+        node.receive(2, &promise(own, vec![vote(1, old, 1)]));
     }
     node
 }
@@ -130,49 +152,16 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
     let ballot = |round, node| Ballot::new(round, NodeId(node));
     let (old, own, new) = (ballot(2, 1), ballot(3, 0), ballot(4, 2));
     let name = SnapshotName { slot: Slot(9), bytes: 100, checksum: 7 };
-    let accept = |ballot, slot, number| {
-        let entries = vec![vote(slot, ballot, number)];
-        Message::Accept(Accept { ballot, commit: Slot(1), entries })
-    };
+    let offer =
+        RegionOffer { ballot: own, number: 1, region: 1, key: 1, ring: 64, until: 64, below: Slot(9) };
     vec![
         (2, "", Message::PreVote(PreVote { ballot: new, decided: Slot(1) })),
-        (
-            1,
-            "its own pre-vote is granted",
-            Message::PreVoteReply(PreVoteReply {
-                ballot: own,
-                granted: true,
-                promised: old,
-                decided: Slot(1),
-            }),
-        ),
-        (
-            1,
-            "its pre-vote is refused",
-            Message::PreVoteReply(PreVoteReply {
-                ballot: own,
-                granted: false,
-                promised: new,
-                decided: Slot(2),
-            }),
-        ),
-        (1, "from an earlier ballot", Message::Prepare(Prepare { ballot: ballot(1, 1), from: Slot(1) })),
-        (2, "from a later ballot", Message::Prepare(Prepare { ballot: new, from: Slot(1) })),
-        (
-            1,
-            "without votes",
-            Message::Promise(Promise { ballot: own, from: Slot(1), to: Slot::END, votes: vec![] }),
-        ),
-        (
-            1,
-            "with a vote",
-            Message::Promise(Promise {
-                ballot: own,
-                from: Slot(1),
-                to: Slot::END,
-                votes: vec![vote(1, old, 1)],
-            }),
-        ),
+        (1, "its own pre-vote is granted", pre_vote_reply(true, old, Slot(1))),
+        (1, "its pre-vote is refused", pre_vote_reply(false, new, Slot(2))),
+        (1, "from an earlier ballot", prepare(ballot(1, 1))),
+        (2, "from a later ballot", prepare(new)),
+        (1, "without votes", promise(own, vec![])),
+        (1, "with a vote", promise(own, vec![vote(1, old, 1)])),
         (1, "of no higher ballot", Message::Reject(Reject { promised: old })),
         (1, "of a higher ballot", Message::Reject(Reject { promised: new })),
         (1, "from an earlier ballot", accept(ballot(1, 1), 2, 2)),
@@ -180,21 +169,13 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         (2, "with another value than the one it voted for", accept(new, 1, 2)),
         (2, "for a decided slot", accept(new, 0, 3)),
         (1, "", Message::Accepted(Accepted { ballot: own, first: Slot(1), count: 2 })),
-        (1, "", Message::Heartbeat(Heartbeat { ballot: old, round: 5, commit: Slot(2) })),
-        (2, "from a later ballot", Message::Heartbeat(Heartbeat { ballot: new, round: 5, commit: Slot(2) })),
+        (1, "", heartbeat(old, 5)),
+        (2, "from a later ballot", heartbeat(new, 5)),
         (1, "", Message::HeartbeatReply(HeartbeatReply { ballot: own, round: 5 })),
         (1, "", Message::CatchUp(CatchUp { from: Slot(0), stateless: false, messages: 1 })),
         (1, "", Message::CatchUp(CatchUp { from: Slot(0), stateless: true, messages: 1 })),
-        (
-            1,
-            "the value that it voted for",
-            Message::Learn(Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 1)] }),
-        ),
-        (
-            1,
-            "another value than the one it voted for",
-            Message::Learn(Learn { decided: Slot(2), entries: vec![vote(1, Ballot::ZERO, 4)] }),
-        ),
+        (1, "the value that it voted for", learn(1, 1)),
+        (1, "another value than the one it voted for", learn(1, 4)),
         (1, "", Message::Snapshot(SnapshotOffer { name, digest: 1, decided: Slot(9) })),
         (1, "", Message::Fetch(Fetch { name, offset: 0, until: 100 })),
         (1, "", Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 100]) })),
@@ -212,19 +193,7 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         ),
         (1, "", Message::LeaseRelease(LeaseRelease { ballot: old, round: 1 })),
         (1, "without a grant", Message::ReadIndex(ReadIndex { ballot: old, commit: Slot(2), clock: 0 })),
-        (
-            1,
-            "",
-            Message::RegionOffer(RegionOffer {
-                ballot: own,
-                number: 1,
-                region: 1,
-                key: 1,
-                ring: 64,
-                until: 64,
-                below: Slot(9),
-            }),
-        ),
+        (1, "", Message::RegionOffer(offer)),
         (1, "without a region", Message::RegionBroken(RegionBroken { ballot: old, number: 1 })),
     ]
 }

@@ -1,13 +1,11 @@
 //! The numbered rules of `docs/paxos.md`, each as a state, an event and the expected effects. The tests of other files
 //! name the remaining rules, and `xtask/tests/tidy.rs` fails if one has no test.
 
-use crate::common::elected;
-use crate::roles::{ROLES, in_role, vote};
+use crate::common::{elected, restart};
+use crate::roles::{ROLES, accept, heartbeat, in_role, learn, prepare, promise, vote};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::Observation;
-use seedfast_core::paxos::wire::{
-    Accept, Accepted, Heartbeat, Learn, Message, Prepare, Promise, Reject, kind,
-};
+use seedfast_core::paxos::wire::{Accepted, Message, Reject, kind};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Duration, NodeId, Outbox, Output, SessionId, WallTime};
 use seedfast_testkit::cluster::{ADDRESS, TestCluster};
@@ -27,25 +25,15 @@ fn replies(cluster: &mut TestCluster, from: u8, message: &Message) -> Vec<Messag
     cluster.log = Some(Vec::new());
     cluster.deliver(0, NodeId(from), message);
     cluster.settle_node(0);
-    let sent = |(_, output): &(usize, Output)| match output {
+    logged(cluster).collect()
+}
+
+/// The messages among the logged outputs that replica 0 has sent.
+fn logged(cluster: &TestCluster) -> impl Iterator<Item = Message> {
+    cluster.log.iter().flatten().filter_map(|(_, output)| match output {
         Output::Send { kind, frame, .. } => Message::decode(&ADDRESS, NodeId(0), *kind, frame).ok(),
         _ => None,
-    };
-    cluster.log.iter().flatten().filter_map(sent).collect()
-}
-
-fn accept(ballot: Ballot, slot: u64, value: u8) -> Message {
-    Message::Accept(Accept { ballot, commit: Slot(1), entries: vec![vote(slot, ballot, value)] })
-}
-
-fn learn(slot: u64, value: u8) -> Message {
-    Message::Learn(Learn { decided: Slot(slot + 1), entries: vec![vote(slot, Ballot::ZERO, value)] })
-}
-
-fn restart(cluster: &mut TestCluster, id: usize) {
-    cluster.crash(id);
-    cluster.start(id);
-    cluster.settle_node(id);
+    })
 }
 
 /// I1, I10.
@@ -53,11 +41,7 @@ fn restart(cluster: &mut TestCluster, id: usize) {
 fn a_commit_index_decides_only_votes_under_its_own_ballot() {
     for (ballot, decided) in [(OLD, 2), (NEW, 1)] {
         let mut cluster = in_role(FOLLOWER).0;
-        replies(
-            &mut cluster,
-            ballot.node().0,
-            &Message::Heartbeat(Heartbeat { ballot, round: 1, commit: Slot(2) }),
-        );
+        replies(&mut cluster, ballot.node().0, &heartbeat(ballot, 1));
         assert_eq!(cluster.status(0).decided, Slot(decided));
     }
 }
@@ -66,7 +50,7 @@ fn a_commit_index_decides_only_votes_under_its_own_ballot() {
 #[test]
 fn a_promise_rejects_lower_ballots_after_a_restart() {
     let mut cluster = in_role(FOLLOWER).0;
-    replies(&mut cluster, 2, &Message::Prepare(Prepare { ballot: NEW, from: Slot(1) }));
+    replies(&mut cluster, 2, &prepare(NEW));
     restart(&mut cluster, 0);
     assert_eq!(replies(&mut cluster, 1, &accept(OLD, 2, 2)), [Message::Reject(Reject { promised: NEW })]);
 }
@@ -79,9 +63,8 @@ fn a_promise_reports_the_first_vote_of_the_last_ballot_with_its_value() {
     replies(&mut cluster, 2, &accept(NEW, 1, 1));
     replies(&mut cluster, 2, &accept(NEW, 1, 9));
     restart(&mut cluster, 0);
-    let (ballot, from) = (Ballot::new(5, NodeId(1)), Slot(1));
-    let promise = Message::Promise(Promise { ballot, from, to: Slot::END, votes: vec![vote(1, NEW, 1)] });
-    assert_eq!(replies(&mut cluster, 1, &Message::Prepare(Prepare { ballot, from })), [promise]);
+    let ballot = Ballot::new(5, NodeId(1));
+    assert_eq!(replies(&mut cluster, 1, &prepare(ballot)), [promise(ballot, vec![vote(1, NEW, 1)])]);
 }
 
 /// I2, I6.
@@ -89,8 +72,7 @@ fn a_promise_reports_the_first_vote_of_the_last_ballot_with_its_value() {
 fn a_new_leader_proposes_the_reported_value_with_the_highest_ballot() {
     for (round, adopted) in [(1, 1), (2, 7)] {
         let votes = vec![vote(1, Ballot::new(round, NodeId(2)), 7)];
-        let promise = Message::Promise(Promise { ballot: OWN, from: Slot(1), to: Slot::END, votes });
-        let sent = replies(&mut in_role(CANDIDATE).0, 2, &promise);
+        let sent = replies(&mut in_role(CANDIDATE).0, 2, &promise(OWN, votes));
         let [Message::Accept(accept)] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(accept.entries[0], vote(1, OWN, adopted));
     }
@@ -99,7 +81,7 @@ fn a_new_leader_proposes_the_reported_value_with_the_highest_ballot() {
 /// I7.
 #[test]
 fn nothing_is_acknowledged_before_it_is_durable() {
-    for message in [accept(NEW, 2, 2), Message::Prepare(Prepare { ballot: NEW, from: Slot(1) })] {
+    for message in [accept(NEW, 2, 2), prepare(NEW)] {
         let mut cluster = in_role(FOLLOWER).0;
         cluster.hang(Some(0));
         assert_eq!(replies(&mut cluster, 2, &message), []);
@@ -116,15 +98,12 @@ fn nothing_is_acknowledged_before_it_is_durable() {
 fn a_restarted_candidate_uses_a_new_ballot() {
     let mut cluster = in_role(CANDIDATE).0;
     restart(&mut cluster, 0);
-    let late = Message::Promise(Promise { ballot: OWN, from: Slot(1), to: Slot::END, votes: Vec::new() });
+    let late = promise(OWN, Vec::new());
     assert_eq!(replies(&mut cluster, 2, &late), []);
     // Its timer is set before its peers have started, so it campaigns first.
     cluster.now += Duration::from_secs(1).as_nanos();
     cluster.fire_timers();
-    let asked = cluster.log.iter().flatten().find_map(|(_, output)| match output {
-        Output::Send { kind, frame, .. } => Message::decode(&ADDRESS, NodeId(0), *kind, frame).ok(),
-        _ => None,
-    });
+    let asked = logged(&cluster).next();
     assert!(matches!(asked, Some(Message::PreVote(pre_vote)) if pre_vote.ballot > OWN), "{asked:?}");
 }
 

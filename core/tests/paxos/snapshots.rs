@@ -1,7 +1,7 @@
 //! Snapshots end to end: they are taken while commands are executed, sent to replicas that lag behind, and read after a
 //! restart; also with a crash between any two effects, and with damaged or replaced devices.
 
-use crate::common::elected;
+use crate::common::{elected, settle_and_advance};
 use crate::lab::{Lab, OPTIONS};
 use seedfast_core::client::Verb;
 use seedfast_core::journal::{Layout, Options};
@@ -116,9 +116,7 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
         sequence += 1;
         cluster.request(leader, Verb::Once, SessionId(3), sequence, &[0; 8]);
         for _ in 0..10 {
-            cluster.settle();
-            cluster.now += Duration::from_millis(10).as_nanos();
-            cluster.fire_timers();
+            settle_and_advance(cluster, Duration::from_millis(10));
         }
     };
     let snapshot = |cluster: &TestCluster| cluster.status(leader).snapshot;

@@ -55,20 +55,25 @@ fn a_power_loss_keeps_all_synced_sectors_and_any_of_the_others() {
     assert!(lost > 50 && torn > 10, "{lost} {torn}");
 }
 
+/// The first incarnation calls `write` after 30 ms; the second one reads `sectors` sectors.
+fn late_writer(sectors: u64, write: fn(&Toy, &mut Outbox)) -> impl Behaviour + Clone {
+    move |toy: &mut Toy, now: Now, input: Input, out: &mut Outbox| {
+        report_read(toy, &input, out);
+        match input {
+            Input::Start(_) if toy.incarnation.0 == 1 => toy.wake(out, now, 30 * MS),
+            Input::Start(_) => read(toy, out, sectors),
+            Input::Timer { .. } => write(toy, out),
+            _ => {}
+        }
+    }
+}
+
 /// The crash waits for a turn that submits a write. It falls while the write is in flight, so that all, some or none of
 /// its sectors survive.
 #[test]
 fn a_crash_after_a_write_falls_while_the_write_is_in_flight() {
-    fn late_writer(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => toy.wake(out, now, 30 * MS),
-            Input::Start(_) => read(toy, out, 2),
-            Input::Timer { .. } => toy.write(out, 1, 0, 2, 1, Durability::Durable),
-            _ => {}
-        }
-    }
-    let (seen, [_, torn, ..]) = images(late_writer, crash(0, Loss::Power, Cut::AfterWrite, Some(MS)), MS);
+    let writer = late_writer(2, |toy, out| toy.write(out, 1, 0, 2, 1, Durability::Durable));
+    let (seen, [_, torn, ..]) = images(writer, crash(0, Loss::Power, Cut::AfterWrite, Some(MS)), MS);
     let any: BTreeSet<Vec<u8>> = [[0, 0], [0, 1], [1, 0], [1, 1]].map(Vec::from).into();
     assert_eq!(seen, any);
     assert!(torn > 10, "{torn}");
@@ -76,21 +81,13 @@ fn a_crash_after_a_write_falls_while_the_write_is_in_flight() {
 
 #[test]
 fn a_torn_write_keeps_its_first_sector_and_loses_the_next_one() {
-    fn late_writer(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) if toy.incarnation.0 == 1 => toy.wake(out, now, 30 * MS),
-            Input::Start(_) => read(toy, out, 4),
-            Input::Timer { .. } => {
-                // A write of a single sector is not torn, and neither is one that need not be durable.
-                toy.write(out, 1, 4, 1, 9, Durability::Durable);
-                toy.write(out, 2, 5, 3, 9, Durability::Visible);
-                toy.write(out, 3, 0, 4, 1, Durability::Durable);
-            }
-            _ => {}
-        }
-    }
-    let (seen, [_, torn, ..]) = images(late_writer, crash(0, Loss::Power, Cut::Tear, Some(MS)), MS);
+    let writer = late_writer(4, |toy, out| {
+        // A write of a single sector is not torn, and neither is one that need not be durable.
+        toy.write(out, 1, 4, 1, 9, Durability::Durable);
+        toy.write(out, 2, 5, 3, 9, Durability::Visible);
+        toy.write(out, 3, 0, 4, 1, Durability::Durable);
+    });
+    let (seen, [_, torn, ..]) = images(writer, crash(0, Loss::Power, Cut::Tear, Some(MS)), MS);
     let any: BTreeSet<Vec<u8>> =
         [[1, 0, 0, 0], [1, 0, 0, 1], [1, 0, 1, 0], [1, 0, 1, 1]].map(Vec::from).into();
     assert_eq!(seen, any);

@@ -5,9 +5,8 @@ use seedfast_core::{Input, NodeId, Now, Outbox};
 use seedfast_sim::*;
 
 /// The beacon's counters that node 1 received, each with its time.
-fn received(schedule: &Schedule, seed: u64) -> (Vec<(u64, u64)>, Outcome) {
-    let mut stage = Stage::new(beacon);
-    let outcome = run(seed, schedule, &mut stage);
+fn received(schedule: &Schedule) -> (Vec<(u64, u64)>, Outcome) {
+    let (stage, outcome) = simulate(schedule, beacon);
     assert_eq!(outcome.broken, None);
     let number = |bytes: Vec<u8>| bytes.try_into().map(u64::from_le_bytes).unwrap_or(u64::MAX);
     (stage.reports_of(1).into_iter().map(|(at, bytes)| (at, number(bytes))).collect(), outcome)
@@ -21,7 +20,7 @@ fn network(change: impl FnOnce(&mut Network)) -> Schedule {
 
 #[test]
 fn a_calm_link_delivers_everything_once_in_order_after_its_latency() {
-    let (received, outcome) = received(&calm(2), 1);
+    let (received, outcome) = received(&calm(2));
     let expected: Vec<(u64, u64)> = (0..100).map(|n| (n * 10 * MS + MS, n)).collect();
     assert_eq!(received, expected);
     assert!(outcome.effects.is_empty(), "nothing went wrong: {:?}", outcome.effects);
@@ -30,14 +29,14 @@ fn a_calm_link_delivers_everything_once_in_order_after_its_latency() {
 
 #[test]
 fn loss_drops_messages() {
-    let (received, outcome) = received(&network(|n| n.loss = 200_000), 1);
+    let (received, outcome) = received(&network(|n| n.loss = 200_000));
     assert!((60..95).contains(&received.len()), "{}", received.len());
     assert_eq!(count(&outcome, Effect::Lost), 101 - received.len() as u64);
 }
 
 #[test]
 fn duplication_delivers_twice() {
-    let (received, outcome) = received(&network(|n| n.duplication = 200_000), 1);
+    let (received, outcome) = received(&network(|n| n.duplication = 200_000));
     assert!(received.len() > 105);
     assert_eq!(count(&outcome, Effect::Duplicated), received.len() as u64 - 100);
     assert_eq!(count(&outcome, Effect::Reordered), 0, "a second copy is not reordering");
@@ -46,19 +45,15 @@ fn duplication_delivers_twice() {
 #[test]
 fn reordering_lets_later_messages_overtake() {
     // Held back for up to three times the latency of 20 ms, among messages 10 ms apart.
-    let (received, outcome) = received(
-        &network(|n| {
-            (n.latency_min, n.latency_max, n.reordering) = (20 * MS, 20 * MS, 200_000);
-        }),
-        1,
-    );
+    let (received, outcome) =
+        received(&network(|n| (n.latency_min, n.latency_max, n.reordering) = (20 * MS, 20 * MS, 200_000)));
     assert!(received.windows(2).any(|pair| pair[0].1 > pair[1].1));
     assert!(count(&outcome, Effect::Reordered) > 0);
 }
 
 #[test]
 fn a_tail_makes_messages_late() {
-    let (received, outcome) = received(&network(|n| (n.tail, n.tail_max) = (200_000, 5 * MS)), 1);
+    let (received, outcome) = received(&network(|n| (n.tail, n.tail_max) = (200_000, 5 * MS)));
     let late = received.iter().filter(|(at, number)| *at > number * 10 * MS + MS).count() as u64;
     assert!(late > 5);
     // The last one may still be in transit when the run ends.
@@ -79,7 +74,7 @@ fn corruption_reaches_the_decoder_as_other_bytes() {
 #[test]
 fn a_throttled_link_delays_queued_messages() {
     // 8 bytes at 400 bytes a second take 20 ms, and one is sent every 10.
-    let (received, outcome) = received(&network(|n| n.throttle = 400), 1);
+    let (received, outcome) = received(&network(|n| n.throttle = 400));
     assert_eq!(received[3], (4 * 20 * MS + MS, 3));
     assert!(count(&outcome, Effect::Throttled) > 50);
 }
@@ -88,14 +83,14 @@ fn a_throttled_link_delays_queued_messages() {
 fn a_partition_stops_messages_until_it_ends_and_a_second_one_replaces_it() {
     let apart = |groups: Vec<Vec<u8>>, lasts| Fault::Partition { groups, lasts };
     let schedule = with(calm(2), 95 * MS, apart(vec![vec![0], vec![1]], Some(100 * MS)));
-    let (cut, outcome) = received(&schedule, 1);
+    let (cut, outcome) = received(&schedule);
     assert_eq!(cut.len(), 90);
     assert!(cut.iter().all(|(_, number)| !(10..20).contains(number)));
     assert_eq!(count(&outcome, Effect::PartitionStopped), 10);
     let schedule = with(schedule, 120 * MS - 1, apart(vec![vec![0, 1]], None));
-    assert_eq!(received(&schedule, 1).0.len(), 98, "the end of the replaced one has no effect");
+    assert_eq!(received(&schedule).0.len(), 98, "the end of the replaced one has no effect");
     let alone = with(calm(2), 95 * MS, apart(vec![vec![1]], None));
-    assert_eq!(received(&alone, 1).0.len(), 10, "an endpoint in no group is alone until the end");
+    assert_eq!(received(&alone).0.len(), 10, "an endpoint in no group is alone until the end");
 }
 
 #[test]
@@ -103,14 +98,14 @@ fn a_message_in_transit_is_lost_only_if_the_link_is_cut_when_it_arrives() {
     let cut = |at, lasts| with(calm(2), at, Fault::Sever { from: 0, to: 1, lasts });
     // Sent at 100 ms, due at 101 ms.
     let half = MS / 2;
-    assert_eq!(received(&cut(100 * MS + half / 2, half), 1).0.len(), 100);
-    assert_eq!(received(&cut(100 * MS + half, MS), 1).0.len(), 99);
+    assert_eq!(received(&cut(100 * MS + half / 2, half)).0.len(), 100);
+    assert_eq!(received(&cut(100 * MS + half, MS)).0.len(), 99);
 }
 
 #[test]
 fn sever_cuts_one_direction_only() {
-    let (forward, _) = received(&with(calm(2), 0, Fault::Sever { from: 0, to: 1, lasts: 500 * MS }), 1);
-    let (backward, _) = received(&with(calm(2), 0, Fault::Sever { from: 1, to: 0, lasts: 500 * MS }), 1);
+    let (forward, _) = received(&with(calm(2), 0, Fault::Sever { from: 0, to: 1, lasts: 500 * MS }));
+    let (backward, _) = received(&with(calm(2), 0, Fault::Sever { from: 1, to: 0, lasts: 500 * MS }));
     assert_eq!((forward.len(), backward.len()), (50, 100));
 }
 
@@ -131,7 +126,7 @@ fn isolate_cuts_both_directions_of_the_node_in_focus() {
 #[test]
 fn a_flapping_link_is_cut_half_of_the_time() {
     let flap = Fault::Flap { from: 0, to: 1, period: 50 * MS, lasts: 2_000 * MS };
-    let (received, outcome) = received(&with(calm(2), 5 * MS, flap), 1);
+    let (received, outcome) = received(&with(calm(2), 5 * MS, flap));
     assert!((45..=55).contains(&received.len()), "{}", received.len());
     assert!(count(&outcome, Effect::PartitionStopped) >= 45);
 }
@@ -139,7 +134,7 @@ fn a_flapping_link_is_cut_half_of_the_time() {
 #[test]
 fn a_clogged_link_holds_its_messages_and_releases_them_in_order() {
     let clog = Fault::Clog { from: 0, to: 1, lasts: 50 * MS };
-    let (received, outcome) = received(&with(calm(2), 95 * MS, clog), 1);
+    let (received, outcome) = received(&with(calm(2), 95 * MS, clog));
     assert_eq!(received.len(), 100);
     assert!(received.windows(2).all(|pair| pair[0].1 < pair[1].1));
     assert_eq!(received[10], (145 * MS, 10));
@@ -151,20 +146,20 @@ fn a_clogged_link_holds_its_messages_and_releases_them_in_order() {
 fn degrade_replaces_a_links_behaviour_for_a_while() {
     let network = Network { latency_min: 5 * MS, latency_max: 5 * MS, loss: 500_000, ..Network::default() };
     let there = Fault::Degrade { from: Some(0), to: Some(1), network, lasts: 500 * MS };
-    let (worse, _) = received(&with(calm(2), MS, there), 1);
+    let (worse, _) = received(&with(calm(2), MS, there));
     assert!((60..90).contains(&worse.len()), "{}", worse.len());
     assert_eq!(worse[1].0 % (10 * MS), 5 * MS);
     let back = Fault::Degrade { from: Some(1), to: None, network, lasts: 500 * MS };
-    assert_eq!(received(&with(calm(2), MS, back), 1).0.len(), 100);
+    assert_eq!(received(&with(calm(2), MS, back)).0.len(), 100);
 }
 
 #[test]
 fn starving_loses_one_kind_of_message_and_no_other() {
     let starve = |message, to| with(calm(2), 5 * MS, Fault::Starve { message, to, lasts: 100 * MS });
-    let (starved, outcome) = received(&starve(1, Some(1)), 1);
+    let (starved, outcome) = received(&starve(1, Some(1)));
     assert_eq!((starved.len(), count(&outcome, Effect::Starved)), (90, 10));
-    assert_eq!(received(&starve(2, None), 1).0.len(), 100);
-    assert_eq!(received(&starve(1, Some(0)), 1).0.len(), 100);
+    assert_eq!(received(&starve(2, None)).0.len(), 100);
+    assert_eq!(received(&starve(1, Some(0))).0.len(), 100);
 }
 
 #[test]
