@@ -58,6 +58,7 @@ pub(crate) struct Board {
     slots: Vec<Mutex<Option<(SeedItem, Instant)>>>,
 }
 
+#[derive(Default)]
 struct BoardState {
     next: u64,
     /// No seed after this index is started or run again.
@@ -95,15 +96,7 @@ impl Board {
         deadline: Option<Instant>,
         next: u64,
     ) -> Self {
-        let state = BoardState {
-            next,
-            last: u64::MAX,
-            settled: next,
-            running: 0,
-            waiting: VecDeque::new(),
-            kept: 0,
-            closed: false,
-        };
+        let state = BoardState { next, last: u64::MAX, settled: next, ..BoardState::default() };
         let slots = (0..jobs).map(|_| Mutex::new(None)).collect();
         let firsts = firsts(span, scenarios.len());
         Board {

@@ -13,6 +13,7 @@ use crate::worker::{self, FailedSeed};
 use seedfast_sim::{Probe, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -54,28 +55,16 @@ impl Signature {
         Signature { seeds: 1, examples: vec![failure.clone()], quickest: failure }
     }
 
-    /// Adds a failure that was found later. It never replaces an example, whose bundle may have been written.
-    pub fn push(&mut self, failure: FailedSeed) {
-        self.seeds += 1;
-        if self.examples.len() < EXAMPLES {
-            self.examples.push(failure.clone());
-        }
-        self.note(failure);
-    }
-
-    fn note(&mut self, other: FailedSeed) {
-        if (other.event, other.seed) < (self.quickest.event, self.quickest.seed) {
-            self.quickest = other;
-        }
-    }
-
-    /// Adds the failures of another part of the campaign. No seed may be in both.
+    /// Adds other failures of this kind. No seed may be in both. Higher seeds never replace an example, whose bundle
+    /// may have been written.
     pub fn merge(&mut self, other: Signature) {
         self.seeds += other.seeds;
         self.examples.extend(other.examples);
         self.examples.sort_by_key(|failure| failure.seed);
         self.examples.truncate(EXAMPLES);
-        self.note(other.quickest);
+        if (other.quickest.event, other.quickest.seed) < (self.quickest.event, self.quickest.seed) {
+            self.quickest = other.quickest;
+        }
     }
 }
 
@@ -102,6 +91,14 @@ impl Sums {
     /// Returns the sums of no seeds for this number of scenarios.
     pub fn none(scenarios: usize) -> Self {
         Sums { tallies: vec![Tally::default(); scenarios], ..Sums::default() }
+    }
+
+    /// Adds failures to those of their kind.
+    pub(crate) fn add_failures(&mut self, signature: Signature) {
+        match self.signatures.entry(signature.quickest.key()) {
+            Entry::Vacant(place) => _ = place.insert(signature),
+            Entry::Occupied(mut found) => found.get_mut().merge(signature),
+        }
     }
 }
 

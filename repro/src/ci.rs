@@ -6,7 +6,6 @@ use crate::cli::CiOptions;
 use crate::files;
 use crate::junit;
 use crate::report::Saved;
-use crate::scenarios::printed;
 use crate::text::Console;
 use crate::user_error::UserError;
 
@@ -35,7 +34,7 @@ impl CiOptions {
             if is_json {
                 console.note(&lines);
             } else {
-                printed(console, &lines)?;
+                console.print(&lines)?;
             }
         }
         Ok(())

@@ -5,7 +5,6 @@ use crate::campaign::{Campaign, CampaignError, CampaignProgress, Signature, Stuc
 use crate::rerun::Mismatch;
 use crate::worker::{FirstRun, WorkerReport};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 /// Maximum number of mismatches that are kept for one scenario.
@@ -106,12 +105,7 @@ impl<'a> Collector<'a> {
         }
         if let Some(mut failure) = ran.failure {
             failure.repeats = repeats;
-            match sums.signatures.entry(failure.key()) {
-                Entry::Vacant(place) => {
-                    place.insert(Signature::new(failure));
-                }
-                Entry::Occupied(mut found) => found.get_mut().push(failure),
-            }
+            sums.add_failures(Signature::new(failure));
         }
         sums.is_over = is_bad && !self.campaign.keep_going;
     }

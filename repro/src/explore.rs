@@ -12,7 +12,6 @@ use crate::files;
 use crate::panics;
 use crate::progress::LINE_INTERVAL;
 use crate::run::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
-use crate::scenarios::printed;
 use crate::seeds;
 use crate::text::Console;
 use crate::user_error::UserError;
@@ -90,7 +89,7 @@ pub(crate) fn explore(options: &Explore, console: &mut Console<'_>) -> Result<u8
         files::prepare_directory(directory)?;
     }
     if !options.json {
-        printed(console, &report::opening(&setting))?;
+        console.print(&report::opening(&setting))?;
     }
     let mut found = run(&setting, console)?;
     if let Some(case) = &found.case {
@@ -119,7 +118,7 @@ pub(crate) fn explore(options: &Explore, console: &mut Console<'_>) -> Result<u8
     } else {
         report::summary(&setting, &found, console.paint())
     };
-    printed(console, &text)?;
+    console.print(&text)?;
     Ok(u8::from(found.case.is_some()))
 }
 
@@ -309,6 +308,6 @@ pub(crate) fn replay(case: &CrashCase, console: &mut Console<'_>) -> Result<u8, 
     let limits = Limits { depth: case.path.len() as u32, ..Limits::default() };
     let violation = panics::quietly(|| case.replay(limits)).map_err(UserError::new)?;
     let text = report::replayed(case, violation.as_ref(), &human(from.elapsed().as_nanos()), console.paint());
-    printed(console, &text)?;
+    console.print(&text)?;
     Ok(u8::from(violation.is_some()))
 }

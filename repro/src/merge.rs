@@ -8,14 +8,12 @@ use crate::cli::{self, Merge};
 use crate::collect::MISMATCHES;
 use crate::json;
 use crate::report::{self, Saved};
-use crate::scenarios::printed;
 use crate::seeds::{SeedRange, Shard};
 use crate::state::{FILE, SavedCampaign};
 use crate::tally::Tally;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 use seedfast_sim::Scenario;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,7 +53,7 @@ pub(crate) fn merge(
     let paint = console.paint();
     if options.json {
         console.note(&report::failures(findings, &saved, Paint(false)));
-        printed(console, &json::merged(&merged, &saved, code))?;
+        console.print(&json::merged(&merged, &saved, code))?;
     } else {
         let mut text = format!("{}\n{}\n\n", cli::banner(), opening(&merged));
         text.push_str(&report::merged(&merged, paint));
@@ -64,7 +62,7 @@ pub(crate) fn merge(
             text.push_str(&format!("{}  {what}\n", paint.bad("MISSING")));
         }
         text.push_str(&report::verdict(findings, paint));
-        printed(console, &text)?;
+        console.print(&text)?;
     }
     let absent = if is_lacking { missing.as_slice() } else { &[] };
     options.ci.write(findings, &saved, absent, options.json, console)?;
@@ -142,14 +140,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
             });
             sums.tallies[place].merge(tally);
         }
-        for (key, signature) in &kept.sums.signatures {
-            match sums.signatures.entry(key.clone()) {
-                Entry::Vacant(place) => {
-                    place.insert(signature.clone());
-                }
-                Entry::Occupied(mut found) => found.get_mut().merge(signature.clone()),
-            }
-        }
+        kept.sums.signatures.values().for_each(|signature| sums.add_failures(signature.clone()));
         sums.mismatches.extend(kept.sums.mismatches.iter().cloned());
         if kept.stuck.is_some() {
             let here = kept.stuck(scenarios).ok_or_else(|| {

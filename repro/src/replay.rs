@@ -9,7 +9,7 @@ use crate::identity::BuildIdentity;
 use crate::recorded::{Comparison, RecordedEvents};
 use crate::report::{self, ReplayHint};
 use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
-use crate::scenarios::{self, printed};
+use crate::scenarios;
 use crate::seeds;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
@@ -63,7 +63,7 @@ pub(crate) fn replay(
     let ran = guarded(options.watchdog, move || run(scenario, seed, &plan, collect, until))?;
     let Some(replayed) = ran else {
         let stuck = crate::campaign::Stuck { scenario, seed, after: options.watchdog };
-        printed(console, &report::stuck(&stuck, paint, again))?;
+        console.print(&report::stuck(&stuck, paint, again))?;
         return Ok(1);
     };
     let replayed = replayed?;
@@ -89,21 +89,21 @@ pub(crate) fn replay(
             text.push_str(&line);
             text.push('\n');
             if text.len() >= PIECE {
-                printed(console, &std::mem::take(&mut text))?;
+                console.print(&std::mem::take(&mut text))?;
             }
         }
         text.push('\n');
-        printed(console, &text)?;
+        console.print(&text)?;
     }
-    printed(console, &summary(&case, options, &replayed, paint))?;
+    console.print(&summary(&case, options, &replayed, paint))?;
 
     if let Some(path) = &options.redact {
         let bundle = redacted(&case, &replayed)?;
         files::write(path, bundle.to_text()?.as_bytes())?;
-        printed(
-            console,
-            &format!("  redacted     {}: marks of its events, none of their bytes\n", path.display()),
-        )?;
+        console.print(&format!(
+            "  redacted     {}: marks of its events, none of their bytes\n",
+            path.display()
+        ))?;
     }
     let (mut mismatch, mut is_another_build_s) = (None, false);
     if let Some(verdict) = recorded(&case).filter(|_| !replayed.is_cut)
@@ -120,9 +120,7 @@ pub(crate) fn replay(
             None => return Err(UserError::new("the check took too long; use a longer --watchdog")),
         };
         if mismatch.is_none() {
-            printed(
-                console,
-                if is_another_build_s {
+            console.print(if is_another_build_s {
                     "  checked      this build is reproducible, but its trace differs from the bundle's: see above\n"
                 } else {
                     "  checked      a new world and one that had run other seeds gave the same bytes\n"
@@ -131,7 +129,7 @@ pub(crate) fn replay(
         }
     }
     if let Some(mismatch) = mismatch {
-        printed(console, &format!("\n{}", report::mismatch(&mismatch, paint, again)))?;
+        console.print(&format!("\n{}", report::mismatch(&mismatch, paint, again)))?;
         return Ok(3);
     }
     if options.check && is_another_build_s {
@@ -341,13 +339,10 @@ fn explain(
 ) -> Result<Option<Mismatch>, UserError> {
     let recorded = verdict.invariant.as_deref().unwrap_or("nothing broken");
     let here = replayed.outcome.broken.as_ref().map_or("nothing broken", |b| b.violation.invariant.as_str());
-    printed(
-        console,
-        &format!(
-            "  the bundle   recorded another trace: {} ({recorded}); here: {here}\n",
-            verdict.trace_hash
-        ),
-    )?;
+    console.print(&format!(
+        "  the bundle   recorded another trace: {} ({recorded}); here: {here}\n",
+        verdict.trace_hash
+    ))?;
     let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
     let checked = guarded(options.watchdog * 4, move || check(scenario, seed, &plan))?;
     if let Some(mismatch) = checked.transpose()?.flatten() {
@@ -363,14 +358,12 @@ fn explain(
         || format!("  the first event that differs is unknown: {why_unknown}\n"),
         |difference| report::difference(&difference, console.paint()),
     );
-    printed(
-        console,
-        &format!(
+    console.print(&format!(
             "\n{shown}\n  this build is reproducible, so the difference comes from the build: check out the bundle's\n"
         ),
     )?;
     if let Some(checkout) = case.bundle.as_ref().and_then(|bundle| bundle.build.checkout()) {
-        printed(console, &format!("  it was       {checkout}\n"))?;
+        console.print(&format!("  it was       {checkout}\n"))?;
     }
     Ok(None)
 }

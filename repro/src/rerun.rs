@@ -176,30 +176,22 @@ impl TraceSink for Against<'_> {
 
 /// Keeps the trace as long as it fits, and discards it otherwise.
 pub(crate) struct Capped {
-    bytes: Vec<u8>,
+    /// The whole trace so far; `None` once it has not fitted.
+    pub(crate) bytes: Option<Vec<u8>>,
     room: usize,
-    overflowed: bool,
 }
 
 impl Capped {
     pub(crate) fn new(room: usize) -> Self {
-        Capped { bytes: Vec::new(), room, overflowed: false }
-    }
-
-    /// Returns the whole trace, unless it did not fit.
-    pub(crate) fn into_bytes(self) -> Option<Vec<u8>> {
-        (!self.overflowed).then_some(self.bytes)
+        Capped { bytes: Some(Vec::new()), room }
     }
 }
 
 impl TraceSink for Capped {
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
-        if self.bytes.len() + bytes.len() > self.room {
-            self.overflowed = true;
-            self.bytes = Vec::new();
-        }
-        if !self.overflowed {
-            self.bytes.extend_from_slice(bytes);
+        match &mut self.bytes {
+            Some(kept) if kept.len() + bytes.len() <= self.room => kept.extend_from_slice(bytes),
+            _ => self.bytes = None,
         }
         ControlFlow::Continue(())
     }
@@ -215,9 +207,9 @@ mod tests {
         assert!(sink.write(b"abc").is_continue());
         assert!(sink.write(b"de").is_continue());
         assert!(sink.write(b"f").is_continue());
-        assert_eq!(sink.into_bytes(), None);
+        assert_eq!(sink.bytes, None);
         let mut sink = Capped::new(4);
         assert!(sink.write(b"abcd").is_continue());
-        assert_eq!(sink.into_bytes().as_deref(), Some(&b"abcd"[..]));
+        assert_eq!(sink.bytes.as_deref(), Some(&b"abcd"[..]));
     }
 }

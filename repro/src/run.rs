@@ -12,7 +12,7 @@ use crate::identity::BuildIdentity;
 use crate::json;
 use crate::progress::Meter;
 use crate::report::{self, Saved};
-use crate::scenarios::{self, printed};
+use crate::scenarios;
 use crate::seeds::{self, SeedRange, Shard};
 use crate::shrink;
 use crate::state::{Opened, StateFile};
@@ -52,7 +52,7 @@ pub(crate) fn run(
     }
     options.ci.begin()?;
     if !options.json {
-        printed(console, &opening(&setting))?;
+        console.print(&opening(&setting))?;
     }
     if let Some(note) = opened.note {
         console.note(&note);
@@ -94,13 +94,13 @@ pub(crate) fn run(
     let failures = report::failures(&findings, &saved, console.paint());
     if options.json {
         console.note(&report::failures(&findings, &saved, Paint(false)));
-        printed(console, &json::findings(&setting, &findings, &saved, &small))?;
+        console.print(&json::findings(&setting, &findings, &saved, &small))?;
     } else {
         let mut text = report::summary(&setting, &findings, console.paint());
         text.push_str(&failures);
         text.push_str(&shrink::report(&small, console.paint()));
         text.push_str(&report::verdict(&findings, console.paint()));
-        printed(console, &text)?;
+        console.print(&text)?;
     }
     options.ci.write(&findings, &saved, &[], options.json, console)?;
     match problem {

@@ -66,16 +66,6 @@ pub(crate) fn list(
         }
         text
     };
-    printed(console, &text)?;
+    console.print(&text)?;
     Ok(0)
-}
-
-/// Prints results.
-///
-/// # Errors
-/// If the results cannot be printed, for example because the output is a file on a full disk.
-pub(crate) fn printed(console: &mut Console<'_>, text: &str) -> Result<(), UserError> {
-    console.print(text).map_err(|error| {
-        UserError::new(format!("the results cannot be printed: {}", crate::files::plain(&error)))
-    })
 }

@@ -1,5 +1,7 @@
 //! Formats text for terminals: grouped digits, optional colour, and output that does not panic if a pipe is closed.
 
+use crate::files;
+use crate::user_error::UserError;
 use std::io::{self, Write};
 
 /// The streams for results and progress, and the capabilities of the terminal.
@@ -19,8 +21,13 @@ impl Console<'_> {
     ///
     /// # Errors
     /// If writing fails for any other reason, such as a full disk behind a redirection.
-    pub fn print(&mut self, text: &str) -> io::Result<()> {
-        ignore_closed_pipe(self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush()))
+    pub fn print(&mut self, text: &str) -> Result<(), UserError> {
+        match self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+                Err(UserError::new(format!("the results cannot be printed: {}", files::plain(&error))))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Prints text beside the results. An error is ignored, because there is no other stream to report it on.
@@ -31,13 +38,6 @@ impl Console<'_> {
     /// Returns how to emphasise text in results.
     pub fn paint(&self) -> Paint {
         Paint(self.colour)
-    }
-}
-
-fn ignore_closed_pipe(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        other => other,
     }
 }
 

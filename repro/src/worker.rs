@@ -178,7 +178,7 @@ fn first(
     let (outcome, mut bytes) = if is_sampled {
         let mut sink = Capped::new(board.room());
         let outcome = subject.run(world, &mut sink)?;
-        (outcome, sink.into_bytes())
+        (outcome, sink.bytes)
     } else {
         (subject.run(world, &mut NoTrace)?, None)
     };

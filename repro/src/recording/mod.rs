@@ -8,7 +8,6 @@ mod watch;
 use crate::cli::{ReplayArgs, Until};
 use crate::duration::human;
 use crate::panics::quietly;
-use crate::scenarios::printed;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 pub(crate) use files::find;
@@ -109,7 +108,7 @@ fn replay_all(paths: &[PathBuf], options: &ReplayArgs, console: &mut Console<'_>
             Ok(report) => report?,
             Err(turn) => (1, stuck(path, turn, options.watchdog, paint)),
         };
-        printed(console, &text)?;
+        console.print(&text)?;
         // A recording that differs is worse than one whose turn loops, and that is worse than one that cannot be read.
         let weight = |code: &u8| [0, 2, 1, 3].iter().position(|one| one == code);
         worst = [worst, code].into_iter().max_by_key(weight).unwrap_or(code);

@@ -1,7 +1,6 @@
 //! Runs work on a thread of its own, so that a turn that loops forever does not block the program: the working thread
 //! reports when a turn begins, and the watching thread waits for the next turn no longer than a given time.
 
-use crate::scenarios::printed;
 use crate::text::Console;
 use crate::user_error::UserError;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -92,7 +91,7 @@ pub(super) fn watched<T: Send + 'static>(
         match words.recv_timeout(TICK.min(patience)) {
             Ok(ProgressText::Lines(lines)) => {
                 has_lines = true;
-                printed(console, &lines)?;
+                console.print(&lines)?;
                 seen = Instant::now();
             }
             Ok(ProgressText::Note(text)) => console.note(&text),
@@ -112,7 +111,7 @@ pub(super) fn watched<T: Send + 'static>(
     };
     let rest = shared.take(0);
     if has_lines || rest.is_some() {
-        printed(console, &format!("{}\n", rest.unwrap_or_default()))?;
+        console.print(&format!("{}\n", rest.unwrap_or_default()))?;
     }
     Ok(ended.ok_or(turn))
 }

@@ -22,7 +22,6 @@ use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::replay;
-use crate::scenarios::printed;
 use crate::text::Console;
 use crate::user_error::UserError;
 use picture::{MOST_RECORDS, Picture, RunResults};
@@ -81,7 +80,7 @@ pub(crate) fn show(
     {
         text.push_str("  the bundle   recorded another trace: `replay` shows the reason\n");
     }
-    printed(console, &text)?;
+    console.print(&text)?;
     Ok(0)
 }
 

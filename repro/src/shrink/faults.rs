@@ -78,33 +78,23 @@ pub(crate) fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
 /// that lasts until the second one ends. `between` is the time from the first to the second.
 pub(crate) fn merged(first: &Fault, second: &Fault, between: Nanos) -> Option<Fault> {
     let target = first.target()?;
-    match (first, second) {
-        (&Fault::Crash { loss, cut, .. }, &Fault::Crash { target: other, restart_after, .. }) => {
-            let restart_after = restart_after.map(|after| between + after);
-            (target == other).then_some(Fault::Crash { target, loss, cut, restart_after })
-        }
-        (&Fault::Crash { loss, cut, .. }, &Fault::Restart { node }) => {
-            let restart_after = Some(between);
-            (target == Target::Node(node)).then_some(Fault::Crash { target, loss, cut, restart_after })
-        }
-        (Fault::LoseDevices { .. }, &Fault::Crash { target: other, restart_after, .. }) => {
-            let restart_after = restart_after.map(|after| between + after);
-            (target == other).then_some(Fault::LoseDevices { target, restart_after })
-        }
-        (Fault::LoseDevices { .. }, &Fault::Restart { node }) => {
-            let restart_after = Some(between);
-            (target == Target::Node(node)).then_some(Fault::LoseDevices { target, restart_after })
-        }
-        _ => {
-            let until = between + second.lasts()?;
-            // The two faults must be equal except for their durations.
-            let mut alike = second.clone();
-            *alike.lasts_mut()? = first.lasts()?;
-            let mut merged = first.clone();
-            *merged.lasts_mut()? = until;
-            (alike == *first).then_some(merged)
-        }
+    let mut merged = first.clone();
+    if let Fault::Crash { restart_after, .. } | Fault::LoseDevices { restart_after, .. } = &mut merged {
+        *restart_after = match *second {
+            Fault::Crash { target: other, restart_after, .. } if target == other => {
+                restart_after.map(|after| between + after)
+            }
+            Fault::Restart { node } if target == Target::Node(node) => Some(between),
+            _ => return None,
+        };
+        return Some(merged);
     }
+    let until = between + second.lasts()?;
+    // The two faults must be equal except for their durations.
+    let mut alike = second.clone();
+    *alike.lasts_mut()? = first.lasts()?;
+    *merged.lasts_mut()? = until;
+    (alike == *first).then_some(merged)
 }
 
 fn of_crash(found: &mut Vec<Fault>, fault: &Fault) {

@@ -185,18 +185,6 @@ impl TrialRunner {
             tick(self.looked_at + index as u64);
         }
     }
-
-    /// Returns what `case` itself shows.
-    ///
-    /// # Errors
-    /// See [`first`](Self::first).
-    pub(crate) fn try_one(
-        &mut self,
-        case: &Trial,
-        tick: &mut dyn FnMut(u64),
-    ) -> Result<Option<TrialResult>, UserError> {
-        Ok(self.first(&mut std::iter::once(case.clone()), tick)?.map(|hit| hit.seen))
-    }
 }
 
 /// Runs a case and returns what was seen if it breaks the same way.

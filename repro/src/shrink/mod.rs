@@ -26,7 +26,6 @@ use crate::files;
 use crate::progress::Meter;
 use crate::replay;
 use crate::rerun::Subject;
-use crate::scenarios::printed;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
 use case::{FailureKind, Trial, TrialResult, time};
@@ -111,7 +110,8 @@ pub(crate) fn shrink_case(
     let signature = FailureKind::of(&outcome).ok_or(ShrinkError::Held)?;
     let mut lab = TrialRunner::new(scenario, signature.clone(), means.jobs, means.watchdog)?;
     // Run the case again in another world, because a case that is not reproducible cannot be shrunk.
-    let seen = lab.try_one(&case, &mut |_| ())?.filter(|seen| seen.hash == outcome.trace_hash);
+    let again = lab.first(&mut std::iter::once(case.clone()), &mut |_| ())?;
+    let seen = again.map(|hit| hit.seen).filter(|seen| seen.hash == outcome.trace_hash);
     let seen = seen.ok_or(ShrinkError::Differs)?;
     lab.deadline = Some(began + means.limit);
     let calm = scenario.calm();
@@ -206,13 +206,13 @@ pub(crate) fn shrink(
     };
     files::write(&path, shrunk.text(&path)?.as_bytes())?;
     if options.json {
-        printed(console, &format!("{}\n", shrunk.json(Some(&path))?))?;
+        console.print(&format!("{}\n", shrunk.json(&path)?))?;
     } else {
         let mut text = shrunk.summary(Some(&path), console.paint());
         if options.test {
             let _ = write!(text, "\n{}", regression::test(&shrunk)?);
         }
-        printed(console, &text)?;
+        console.print(&text)?;
     }
     Ok(0)
 }
@@ -251,16 +251,11 @@ impl Shrunk {
             self.signature.invariant,
             time(self.seen.at),
             count((*nodes).into(), "node"),
-            match self.fault_count() {
+            match self.case.plan.schedule.faults.len() {
                 0 => "no fault".to_owned(),
                 faults => count(faults as u64, "fault"),
             }
         )
-    }
-
-    /// Number of faults.
-    pub(crate) fn fault_count(&self) -> usize {
-        self.case.plan.schedule.faults.len()
     }
 
     /// Formats the result as text, with the bundle's path if it was written.
@@ -311,7 +306,7 @@ impl Shrunk {
     }
 
     /// Formats the result as JSON.
-    fn json(&self, path: Option<&Path>) -> Result<Value, UserError> {
+    fn json(&self, path: &Path) -> Result<Value, UserError> {
         let Schedule { nodes, clients, end, .. } = &self.case.plan.schedule;
         Ok(json!({
             "scenario": self.scenario,

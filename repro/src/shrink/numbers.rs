@@ -196,22 +196,17 @@ fn of_fault(knobs: &mut Vec<Knob>, fault: &Fault, index: usize) {
     if let Some(lasts) = fault.lasts() {
         number(lasts, 0, |fault, value| set(fault.lasts_mut(), value));
     }
+    if let Fault::Crash { restart_after: Some(after), .. }
+    | Fault::LoseDevices { restart_after: Some(after), .. } = fault
+    {
+        number(*after, 0, |fault, value| set(fault.restart_after_mut(), value));
+    }
     match fault {
-        Fault::Crash { cut, restart_after, .. } => {
-            if let Some(after) = restart_after {
-                number(*after, 0, |fault, value| set(fault.restart_after_mut(), value));
+        Fault::Crash { cut: Cut::AfterOutput(count), .. } => number(u64::from(*count), 0, |fault, value| {
+            if let Fault::Crash { cut, .. } = fault {
+                *cut = Cut::AfterOutput(value as u16);
             }
-            if let Cut::AfterOutput(count) = cut {
-                number(u64::from(*count), 0, |fault, value| {
-                    if let Fault::Crash { cut, .. } = fault {
-                        *cut = Cut::AfterOutput(value as u16);
-                    }
-                });
-            }
-        }
-        Fault::LoseDevices { restart_after: Some(after), .. } => {
-            number(*after, 0, |fault, value| set(fault.restart_after_mut(), value));
-        }
+        }),
         Fault::Slow { turn, .. } => number(*turn, 0, |fault, value| {
             if let Fault::Slow { turn, .. } = fault {
                 *turn = value;

@@ -155,9 +155,9 @@ impl<'a> Search<'a> {
                     other
                 })
             });
-        let search_progress = search_progress(case, seen);
+        let (faults, nodes, at) = (case.plan.schedule.faults.len(), case.plan.schedule.nodes, seen.at);
         let hit =
-            lab.first(&mut cases, &mut |looked_at| tick(SearchProgress { looked_at, ..search_progress }))?;
+            lab.first(&mut cases, &mut |looked_at| tick(SearchProgress { looked_at, faults, nodes, at }))?;
         drop(cases);
         let Some(hit) = hit else { return Ok(None) };
         self.take(hit.case, hit.seen);
@@ -188,11 +188,6 @@ impl<'a> Search<'a> {
 fn grace(case: &Trial, seen: &TrialResult) -> Nanos {
     let end = case.plan.schedule.end;
     if seen.at >= end { end } else { end.max((seen.at + seen.at / 2 + GRACE).div_ceil(TENTH) * TENTH) }
-}
-
-fn search_progress(case: &Trial, seen: &TrialResult) -> SearchProgress {
-    let schedule = &case.plan.schedule;
-    SearchProgress { looked_at: 0, faults: schedule.faults.len(), nodes: schedule.nodes, at: seen.at }
 }
 
 /// Returns the plans without each group of `size` consecutive faults.

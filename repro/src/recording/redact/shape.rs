@@ -1,12 +1,12 @@
 //! Compares outputs while ignoring bytes that redaction replaced: of these, only the number must be equal.
 
 use super::inputs::message;
-use seedfast_core::client::{Response, Status};
+use seedfast_core::client::Response;
 use seedfast_core::paxos::ValueId;
 use seedfast_core::paxos::wire::{
     Accept, Entry, Fetch, Learn, Message, Promise, SnapshotName, SnapshotOffer, SnapshotPiece,
 };
-use seedfast_core::{Buffer, NodeId, Output, SessionId, Step};
+use seedfast_core::{Buffer, Output, Step};
 
 /// Returns the index of the first output of a turn that differs.
 pub(super) fn difference(was: &[Output], is: &[Output]) -> Option<usize> {
@@ -24,15 +24,8 @@ struct OutputShape {
     /// The output with zeros for its bytes.
     output: Output,
     message: Option<Message>,
-    answer: Option<ResponseShape>,
-}
-
-#[derive(PartialEq)]
-struct ResponseShape {
-    status: Status,
-    leader: Option<NodeId>,
-    session: SessionId,
-    sequence: u64,
+    /// The response without its payload.
+    answer: Option<Response<'static>>,
 }
 
 fn shape(output: &Output) -> OutputShape {
@@ -51,10 +44,7 @@ fn shape(output: &Output) -> OutputShape {
             }
         }
         Output::Respond { bytes, .. } => {
-            answer = Response::decode(bytes).ok().map(|response| {
-                let Response { status, leader, session, sequence, .. } = response;
-                ResponseShape { status, leader, session, sequence }
-            });
+            answer = Response::decode(bytes).ok().map(|response| Response { payload: &[], ..response });
             *bytes = blank(bytes);
         }
         Output::RemoteWrite { buffer, .. } => *buffer = blank(buffer),
@@ -100,7 +90,8 @@ fn skeleton(mut message: Message) -> Message {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::{ConnectionId, TimerId};
+    use seedfast_core::client::Status;
+    use seedfast_core::{ConnectionId, NodeId, SessionId, TimerId};
 
     fn answer(status: Status, sequence: u64, payload: &[u8]) -> Output {
         let (leader, session) = (Some(NodeId(1)), SessionId(1));
