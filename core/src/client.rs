@@ -7,10 +7,10 @@
 //! ```
 //! The checksum is XXH3-64 of everything after it. Integers are little-endian.
 
+use crate::checksum::xxh3_64;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{NodeId, SessionId};
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of both frames.
 pub const VERSION: u8 = 1;

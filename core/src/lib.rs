@@ -21,6 +21,7 @@ extern crate alloc;
 
 pub mod block;
 pub mod buffer;
+pub mod checksum;
 pub mod client;
 pub mod codec;
 mod contract;

@@ -14,6 +14,7 @@
 //! checksum in eight, the body, and zeros. The body is the records, each behind its length in four bytes. The checksum
 //! is XXH3-64 of the body, seeded with the checksum of the write before it.
 
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Reader, Write};
 use crate::{
     Buffer, Completion, DeviceId, Durability, Failure, Geometry, OperationId, Outbox, Range, Start, Step,
@@ -21,7 +22,6 @@ use crate::{
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Length of the fields in front of a write's body.
 const HEADER: usize = 12;

@@ -30,8 +30,8 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 use hashbrown::HashTable;
 use seedfast_core::WallTime;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::random::mix;
-use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {

@@ -9,7 +9,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Range;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use seedfast_core::checksum::xxh3_64_with_seed;
 
 /// Different seeds for each type, so that a string and a list have different hashes.
 const STRING: u64 = 0x5345_4544_5354_5249;

@@ -38,7 +38,7 @@ struct Model {
 
 /// The store distinguishes removed keys only by their groups.
 fn group(key: &[u8]) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(key) % 1024
+    seedfast_core::checksum::xxh3_64(key) % 1024
 }
 
 impl Model {

@@ -219,7 +219,7 @@ pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
 fn plan_hash(scenario: &str, seed: u64, plan: &Plan) -> Result<String, UserError> {
     let plan = toml::to_string(plan).map_err(|error| unwritable(&error))?;
     let text = format!("{scenario}\n{seed}\n{plan}");
-    Ok(format!("{:016x}", xxhash_rust::xxh3::xxh3_64(text.as_bytes())))
+    Ok(format!("{:016x}", seedfast_core::checksum::xxh3_64(text.as_bytes())))
 }
 
 fn unwritable(error: &toml::ser::Error) -> UserError {

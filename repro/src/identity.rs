@@ -43,7 +43,7 @@ impl BuildIdentity {
             let executable = path
                 .filter(|_| program != OURS)
                 .and_then(|path| std::fs::read(path).ok())
-                .map(|bytes| format!("{:016x}", xxhash_rust::xxh3::xxh3_64(&bytes)));
+                .map(|bytes| format!("{:016x}", seedfast_core::checksum::xxh3_64(&bytes)));
             BuildIdentity {
                 program,
                 commit: env!("SEEDFAST_COMMIT").to_owned(),

@@ -10,9 +10,9 @@ use crate::events::{self, Descriptions, LocatedEvent};
 use crate::rerun::{self, Difference};
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
+use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_sim::trace::TraceReader;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Maximum size in bytes of the compressed events.
 pub const HEAD: usize = 48 << 10;

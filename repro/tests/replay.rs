@@ -28,7 +28,7 @@ fn a_seed_and_its_bundle_give_the_same_trace_file_and_its_hash_is_printed() {
     assert!(again.err.is_empty(), "no warning for the same build: {}", again.err);
     again.prints("recorded the same trace and the same verdict");
     assert_eq!(read(&by_seed), read(&by_bundle));
-    let hash = format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&read(&by_seed)));
+    let hash = format!("{:032x}", twox_hash::XxHash3_128::oneshot(&read(&by_seed)));
     assert!(ran.out.contains(&hash), "{hash}: {}", ran.out);
 }
 

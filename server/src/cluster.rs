@@ -12,7 +12,7 @@ use seedfast_core::id::MAX_NODES;
 use seedfast_core::{ClusterId, NodeId, PeerSet};
 use std::fmt;
 use std::str::FromStr;
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 /// Default distance from the port for replicas up to the port for clients.
 pub(crate) const CLIENTS_ABOVE: u16 = 1000;
@@ -117,7 +117,7 @@ impl Cluster {
         };
         let groups = if groups > 1 { format!("groups {groups}\n") } else { String::new() };
         let machine = machine.map(|machine| format!("machine {machine}\n")).unwrap_or_default();
-        ClusterId(xxh3_128(format!("seedfast-kv cluster 2\n{what}{groups}{machine}").as_bytes()))
+        ClusterId(XxHash3_128::oneshot(format!("seedfast-kv cluster 2\n{what}{groups}{machine}").as_bytes()))
     }
 }
 

@@ -21,6 +21,7 @@
 use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
 use crate::machine::STORE_PROGRAM;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use seedfast_core::paxos::NEWEST_VERSION;
@@ -30,7 +31,6 @@ use std::fmt::Write;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The name of the file.
 pub(crate) const FILE: &str = "identity";

@@ -1,10 +1,10 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::Malformed;
 use seedfast_core::{Buffer, BufferMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Encodes `value` into an empty buffer.
 ///

@@ -3,8 +3,9 @@
 use crate::campaign::{Binary, Flavour};
 use crate::{TaskError, TaskResult, cannot, shell};
 use std::collections::BTreeSet;
+use std::hash::Hasher as _;
 use std::path::{Path, PathBuf};
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_64;
 
 /// The directories with the changes themselves, which copies do not contain.
 const CHANGES: [&str; 2] = ["scenarios/bugs", "scenarios/mutants"];
@@ -14,7 +15,7 @@ const XTASK: &str = "xtask";
 /// The files of the working tree, and a hash of those that the binary consists of.
 pub(crate) struct Copies {
     files: BTreeSet<PathBuf>,
-    state: Xxh3,
+    state: XxHash3_64,
 }
 
 impl Copies {
@@ -26,14 +27,14 @@ impl Copies {
             !CHANGES.iter().any(|place| name.starts_with(place)) && shell::root().join(name).is_file()
         };
         let files: BTreeSet<PathBuf> = listed.split('\0').map(PathBuf::from).filter(wanted).collect();
-        let mut state = Xxh3::new();
+        let mut state = XxHash3_64::new();
         for name in files.iter().filter(|name| is_built(name)) {
             let bytes = std::fs::read(shell::root().join(name)).map_err(|error| {
                 TaskError::Cannot(format!("{} cannot be read: {error}", shell::name(name)))
             })?;
-            state.update(name.to_string_lossy().as_bytes());
-            state.update(&bytes.len().to_le_bytes());
-            state.update(&bytes);
+            state.write(name.to_string_lossy().as_bytes());
+            state.write(&bytes.len().to_le_bytes());
+            state.write(&bytes);
         }
         Ok(Copies { files, state })
     }
@@ -41,8 +42,8 @@ impl Copies {
     /// The hash of the tree with `change` on top.
     pub(crate) fn state(&self, change: &[u8]) -> u64 {
         let mut state = self.state.clone();
-        state.update(change);
-        state.digest()
+        state.write(change);
+        state.finish()
     }
 
     /// Copies the tree, changes the copy with `make`, and builds it with these `options` of cargo. The binary is reused

@@ -43,7 +43,7 @@ const ALLOWED: [(&str, &[&str]); 18] = [
 ];
 
 /// All dependencies of the core: crates that are `no_std` and have no dependencies of their own.
-const CORE_DEPENDENCIES: [&str; 1] = ["xxhash-rust"];
+const CORE_DEPENDENCIES: [&str; 1] = ["twox-hash"];
 
 /// Prints the dependencies of each crate; fails at the first one that is not allowed.
 pub(crate) fn run() -> TaskResult {

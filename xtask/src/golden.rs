@@ -7,7 +7,7 @@ use crate::campaign::{Binary, Flavour, build};
 use crate::options::Options;
 use crate::{TaskResult, failed, lines, shell};
 use std::path::PathBuf;
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 /// Total number of seeds of the scenarios that are not toys.
 const SEEDS: usize = 100;
@@ -55,7 +55,7 @@ fn table(binary: &Binary, scenarios: &[String], each: usize) -> TaskResult<HashL
     for scenario in scenarios {
         for seed in 0..each as u64 {
             let trace = binary.trace(scenario, seed, |_| ())?;
-            table.push(format!("{} {seed} {:032x}", scenario, xxh3_128(&trace)));
+            table.push(format!("{} {seed} {:032x}", scenario, XxHash3_128::oneshot(&trace)));
         }
     }
     Ok(table)

@@ -1,10 +1,10 @@
 //! The record frame: 104 bytes of header, then the payload. The log and the snapshot areas use the same one.
 
 use super::layout::GRAIN;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{long, word};
 use crate::id::{ClusterId, GroupId};
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The bytes "SFJR" with which, after its checksum, every record begins.
 pub const MAGIC: u32 = u32::from_le_bytes(*b"SFJR");

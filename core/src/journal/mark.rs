@@ -2,9 +2,9 @@
 
 use super::frame::VERSION;
 use super::layout::Identity;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{long, word};
 use crate::id::{ClusterId, GroupId};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Length of a mark in bytes; zeros fill the rest of its unit.
 pub const MARK: usize = 64;

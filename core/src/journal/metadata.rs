@@ -1,10 +1,10 @@
 //! The metadata: two copies, updated one after the other, so that one of them is valid at every moment.
 
 use super::layout::{DeviceOrigin, Identity, Layout};
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Write, long, word};
 use crate::id::{ClusterId, GroupId, NodeId};
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The bytes "SFJM" with which, after its checksum, a metadata copy begins.
 pub const METADATA_MAGIC: u32 = u32::from_le_bytes(*b"SFJM");

@@ -10,12 +10,12 @@
 
 use super::ValueId;
 use super::versions::GroupSettings;
+use crate::checksum::xxh3_64;
 use crate::client::Verb;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::SessionId;
 use crate::time::WallTime;
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Length in bytes of a batch without commands.
 const HEADER: usize = 12;

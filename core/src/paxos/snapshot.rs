@@ -19,9 +19,9 @@ use crate::codec::{Malformed, Reader, Write};
 use crate::id::ClusterId;
 use crate::machine::{Chunk, ChunkedMachine};
 use crate::time::WallTime;
-use alloc::boxed::Box;
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::Xxh3;
+use core::hash::Hasher as _;
+use twox_hash::XxHash3_64;
 
 /// The encoding in a group of version 1.
 const VERSION: u8 = 1;
@@ -107,7 +107,7 @@ pub(crate) struct SnapshotWriter {
     part: SnapshotSection,
     bytes: u64,
     /// It is boxed, because its state is large and the snapshot task is moved in each step.
-    hash: Box<Xxh3>,
+    hash: XxHash3_64,
 }
 
 impl SnapshotWriter {
@@ -140,7 +140,7 @@ impl SnapshotWriter {
                 piece.extend(head.members.iter().flat_map(Members::encode));
             });
         }
-        SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: Box::default() }
+        SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: XxHash3_64::new() }
     }
 
     /// Appends to `piece` until it holds about `most` bytes. The amount of work is bounded, so the piece may be
@@ -175,12 +175,12 @@ impl SnapshotWriter {
     /// Adds bytes to the snapshot's length and checksum. They must be passed in the order in which they are written.
     pub(crate) fn leave(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
-        self.hash.update(bytes);
+        self.hash.write(bytes);
     }
 
     /// Returns the snapshot's name, once all bytes were passed to [`leave`](Self::leave).
     pub(crate) fn name(&self) -> SnapshotName {
-        SnapshotName { slot: self.head.slot, bytes: self.bytes, checksum: self.hash.digest() }
+        SnapshotName { slot: self.head.slot, bytes: self.bytes, checksum: self.hash.finish() }
     }
 
     /// Cancels the snapshot, so that machine and sessions no longer keep old versions of what changes.
@@ -199,7 +199,7 @@ pub(crate) struct SnapshotReader {
     sessions: Option<Sessions>,
     bytes: u64,
     /// It is boxed, because its state is large and the snapshot task is moved in each step.
-    hash: Box<Xxh3>,
+    hash: XxHash3_64,
 }
 
 impl SnapshotReader {
@@ -213,7 +213,7 @@ impl SnapshotReader {
             decoder: Some(sessions.decoder()),
             sessions: None,
             bytes: 0,
-            hash: Box::default(),
+            hash: XxHash3_64::new(),
         }
     }
 
@@ -223,7 +223,7 @@ impl SnapshotReader {
     /// [`Malformed`] if they cannot belong to a snapshot; the machine's own state is unchanged.
     pub(crate) fn take<M: ChunkedMachine>(&mut self, machine: &mut M, bytes: &[u8]) -> Result<(), Malformed> {
         self.bytes += bytes.len() as u64;
-        self.hash.update(bytes);
+        self.hash.write(bytes);
         let mut rest = bytes;
         if self.head.is_none() {
             // A piece may end anywhere, so the header may arrive in parts.
@@ -261,7 +261,7 @@ impl SnapshotReader {
 
     /// Returns the name of what was read so far, if that includes the header.
     pub(crate) fn name(&self) -> Option<SnapshotName> {
-        let (bytes, checksum) = (self.bytes, self.hash.digest());
+        let (bytes, checksum) = (self.bytes, self.hash.finish());
         self.head.as_ref().map(|head| SnapshotName { slot: head.slot, bytes, checksum })
     }
 
@@ -318,7 +318,7 @@ mod tests {
             fields.end().map(|()| Tape(commands))
         }
         fn digest(&self) -> u64 {
-            xxhash_rust::xxh3::xxh3_64(&self.0)
+            crate::checksum::xxh3_64(&self.0)
         }
     }
 
@@ -373,7 +373,7 @@ mod tests {
             let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
             let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings };
             let (bytes, name) = written(&mut Buffered::new(machine.get().clone()), &mut sessions, head.clone(), most);
-            prop_assert_eq!(name.checksum, xxhash_rust::xxh3::xxh3_64(&bytes));
+            prop_assert_eq!(name.checksum, crate::checksum::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));
 
             // The same snapshot is written while commands are executed, in pieces of another size.

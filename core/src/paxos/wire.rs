@@ -22,12 +22,12 @@ pub use messages::{
 };
 
 use crate::buffer::Buffer;
+use crate::checksum::xxh3_64;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{ClusterId, GroupId, Kind, NodeId};
 use crate::outbox::Outbox;
 use alloc::vec::Vec;
 use fields::BodyReader;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of the frames; another one is refused.
 pub const VERSION: u8 = 2;
@@ -106,6 +106,7 @@ impl Message {
     }
 
     /// Encodes the message for a sender that supports the versions up to `newest`.
+    #[inline]
     pub fn encode_as(&self, address: &Address, sender: NodeId, newest: u8, out: &mut Outbox) -> Buffer {
         let mut frame = out.buffer();
         let mut header = [0; HEADER];
@@ -116,10 +117,11 @@ impl Message {
         header[12..16].copy_from_slice(&address.group.0.to_le_bytes());
         header[16..32].copy_from_slice(&address.cluster.0.to_le_bytes());
         header[32..].copy_from_slice(&address.epoch.to_le_bytes());
-        frame.bytes(&header);
-        self.write_body(&mut frame);
-        let checksum = xxh3_64(&frame[8..]);
-        frame[..8].copy_from_slice(&checksum.to_le_bytes());
+        let bytes = &mut *frame;
+        bytes.bytes(&header);
+        self.write_body(bytes);
+        let (checksum, checked) = bytes.split_at_mut(8);
+        checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
         frame.freeze()
     }
 
@@ -145,6 +147,7 @@ impl Message {
         frame: &Buffer,
         spare: &mut Vec<Entry>,
     ) -> Result<Self, FrameError> {
+        let mut fields = Reader::new(frame);
         let (checksum, checked) = frame.split_first_chunk().ok_or(Malformed)?;
         if u64::from_le_bytes(*checksum) != xxh3_64(checked) {
             return Err(FrameError::Damaged);
@@ -154,7 +157,6 @@ impl Message {
         if checked.first().is_some_and(|version| *version != VERSION) {
             return Err(FrameError::Version);
         }
-        let mut fields = Reader::new(frame);
         let mut header = Reader::new(&fields.bytes(HEADER)?[9..]);
         let kind = Kind(header.u8()?);
         let named = NodeId(header.u8()?);
@@ -181,7 +183,7 @@ impl Message {
             return Err(FrameError::Kind);
         }
         let message = Self::read_body(kind, &mut BodyReader { fields, frame, spare });
-        if message.as_ref().is_ok_and(|message| !message.is_consistent()) {
+        if matches!(&message, Ok(message) if !message.is_consistent()) {
             return Err(FrameError::Damaged);
         }
         message

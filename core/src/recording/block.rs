@@ -1,7 +1,7 @@
 //! Blocks: the unit in which a recording is written and verified.
 
+use crate::checksum::{xxh3_64, xxh3_64_with_seed};
 use crate::codec::{long, word};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Length in bytes of a block's head: the length of the content (4), the number of the block in the file from 0 (4),
 /// the checksum of the content (8, XXH3-64 seeded with the number) and the checksum of these sixteen bytes (8).

@@ -1,11 +1,11 @@
 //! Hashes the outputs of a turn, and of every turn before it, into eight bytes.
 
 use super::input::put_op;
+use crate::checksum::{xxh3_64, xxh3_64_with_seed};
 use crate::codec::Write;
 use crate::output::Output;
 use crate::storage::{Durability, Range, Step};
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Maximum length in bytes of data that is hashed in place among the fields. Longer data is hashed separately, which
 /// saves a copy.

@@ -11,10 +11,10 @@
 
 use super::Refused;
 use crate::buffer::{Buffer, BufferMut, Pool};
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Write, long, word};
 use crate::id::{ClusterId, GroupId, Kind, NodeId};
 use crate::random::mix;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Length in bytes of the header before each frame.
 pub const HEADER: usize = 32;

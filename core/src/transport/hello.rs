@@ -11,10 +11,10 @@
 //! nodes do not identify their journal, so a reformatted one would go undetected.
 
 use super::Refused;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Reader, Write};
 use crate::id::{ClusterId, NodeId};
 use alloc::vec::Vec;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;

@@ -15,11 +15,11 @@
 //! ```
 
 use super::Refused;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Write, long};
 use crate::journal::DeviceOrigin;
 use alloc::vec::Vec;
 use core::fmt;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The length of an encoded [`Journals`], in bytes.
 pub const JOURNALS: usize = 32;

@@ -10,6 +10,7 @@
 
 use super::journals::{JournalId, from_parts, origin_to_byte};
 use crate::buffer::Buffer;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Reader, Write};
 use crate::id::{ClusterId, Incarnation, MAX_NODES, OperationId};
 use crate::input::Input;
@@ -19,7 +20,6 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec::Vec;
 use core::future::poll_fn;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Minimum size in bytes of a device for the record of the peers' journals.
 pub const REGISTRY: u64 = 2 * COPY;

@@ -2,8 +2,8 @@
 //! are not used.
 
 use seedfast_core::Geometry;
+use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_testkit::journal::{CLUSTER, GROUP, JournalHost, NODE, SERIAL};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A disk with 512-byte units: copies at 0 and 512, marks at 1024 and 1536, snapshot areas at 2048 and 2560, the log at
 /// 3072: four segments of 1,024 bytes.

@@ -91,7 +91,7 @@ fn records(mut bytes: &[u8]) -> Vec<String> {
 pub(crate) fn vote(slot: u64, ballot: Ballot, number: u8) -> Entry {
     let mut batch = vec![0; 12];
     batch[0] = number;
-    let id = ValueId(xxhash_rust::xxh3::xxh3_64(&batch));
+    let id = ValueId(seedfast_core::checksum::xxh3_64(&batch));
     Entry { slot: Slot(slot), ballot, id, value: Buffer::from(batch) }
 }
 

@@ -5,6 +5,7 @@
 
 use crate::harness::{Bench, Memory, array, service};
 use seedfast_core::buffer::Pool;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::{Request, Verb};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::wire::{self, Address, Message};
@@ -17,7 +18,6 @@ use seedfast_kv::{Command, Store};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::{Context, Waker};
-use xxhash_rust::xxh3::xxh3_64;
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
 /// What a decoder of short inputs may allocate, in bytes.

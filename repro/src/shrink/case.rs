@@ -4,7 +4,7 @@
 use seedfast_core::Duration;
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Outcome, Place, Plan, Schedule, Target};
 use std::collections::BTreeMap;
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 /// One run that can be tried: the seed of the draws below the plan, and the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ impl Trial {
     /// Returns a hash that identifies the case.
     pub(crate) fn key(&self) -> u128 {
         // Plans consist of numbers and names, so they can always be written as JSON.
-        xxh3_128(&serde_json::to_vec(&(self.seed, &self.plan)).unwrap_or_default())
+        XxHash3_128::oneshot(&serde_json::to_vec(&(self.seed, &self.plan)).unwrap_or_default())
     }
 
     /// Number of faults after the first heal, the heal not counted.

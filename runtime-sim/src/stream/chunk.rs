@@ -5,9 +5,9 @@
 //! ```
 //! The checksum is XXH3-64 of everything after it. Integers are little-endian.
 
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::{Malformed, Reader, Write};
 use std::fmt;
-use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u8 = 1;
 /// The length of the header before the payload, in bytes.

@@ -4,13 +4,15 @@
 
 use super::medium::JournalSource;
 use crate::identity::{self, DirectoryIdentity};
+use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
 use std::fmt;
 use std::fs::{File, OpenOptions};
+use std::hash::Hasher as _;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
+use twox_hash::XxHash3_64;
 
 const MAGIC: &[u8; 8] = b"SFBACKUP";
 const VERSION: u32 = 1;
@@ -155,7 +157,7 @@ impl Archive {
             String::from_utf8(text).ok().filter(|_| sound).and_then(|text| identity::decode(&text));
         let identity = identity.ok_or_else(|| damaged(HEADER as u64))?;
         let mut at = HEADER as u64 + text_length;
-        let (mut parts, mut digest) = (Vec::new(), Xxh3::new());
+        let (mut parts, mut digest) = (Vec::new(), XxHash3_64::new());
         for index in 0..u64::from(count) {
             let mut front = [0; PART];
             reader.read_exact(&mut front).map_err(|_| damaged(at))?;
@@ -170,11 +172,11 @@ impl Archive {
             if long(&front, 0) != xxh3_64_with_seed(&bytes[8..], index) {
                 return Err(damaged(at));
             }
-            digest.update(&front[..8]);
+            digest.write(&front[..8]);
             parts.push((range, at + PART as u64));
             at += PART as u64 + range.length;
         }
-        if at != takes || digest.digest() != content {
+        if at != takes || digest.finish() != content {
             return Err(damaged(at.min(takes)));
         }
         Ok(Archive { file, capacity: long(&header, 48), content, taken: long(&header, 40), identity, parts })
@@ -235,7 +237,7 @@ fn fill(
     out.write_all(&[0; HEADER])?;
     out.write_all(text.as_bytes())?;
     let mut length = (HEADER + text.len()) as u64;
-    let (mut index, mut digest) = (0_u64, Xxh3::new());
+    let (mut index, mut digest) = (0_u64, XxHash3_64::new());
     for range in ranges {
         let end = range.at + range.length;
         let mut at = range.at;
@@ -250,7 +252,7 @@ fn fill(
             bytes.extend_from_slice(&read);
             let checksum = xxh3_64_with_seed(&bytes[8..], index).to_le_bytes();
             bytes[..8].copy_from_slice(&checksum);
-            digest.update(&checksum);
+            digest.write(&checksum);
             out.write_all(&bytes)?;
             length += bytes.len() as u64;
             (index, at) = (index + 1, at + part.length);
@@ -263,7 +265,7 @@ fn fill(
     header[16..20].copy_from_slice(&VERSION.to_le_bytes());
     header[20..24].copy_from_slice(&(index as u32).to_le_bytes());
     header[24..32].copy_from_slice(&length.to_le_bytes());
-    header[32..40].copy_from_slice(&digest.digest().to_le_bytes());
+    header[32..40].copy_from_slice(&digest.finish().to_le_bytes());
     header[40..48].copy_from_slice(&taken.to_le_bytes());
     header[48..56].copy_from_slice(&source.length().to_le_bytes());
     header[56..60].copy_from_slice(&(text.len() as u32).to_le_bytes());

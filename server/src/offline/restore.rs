@@ -16,6 +16,7 @@ use crate::format;
 use crate::identity::{DirectoryIdentity, StorageKind, journal};
 use crate::machine::ServedMachine;
 use crate::size;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
 };
@@ -24,7 +25,6 @@ use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range};
 use std::fs::OpenOptions;
 use std::path::Path;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Number of bytes at which a group of records is committed.
 const GROUP: usize = 256 << 10;

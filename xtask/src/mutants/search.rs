@@ -234,7 +234,7 @@ impl ResultCache {
             return format!("original {scenario}");
         };
         let change = format!("{file}\0{function:?}\0{old}\0{new}");
-        format!("{id} {:016x} {scenario}", xxhash_rust::xxh3::xxh3_64(change.as_bytes()))
+        format!("{id} {:016x} {scenario}", twox_hash::XxHash3_64::oneshot(change.as_bytes()))
     }
 
     fn put(&mut self, key: String, found: CampaignResult) -> TaskResult {

@@ -25,6 +25,7 @@ use super::turn::Turn;
 use super::wire::{Entry, Message, RegionBroken, RegionOffer};
 use super::{Ballot, Config, Slot};
 use crate::buffer::Buffer;
+use crate::checksum::xxh3_64_with_seed;
 use crate::id::{DeviceId, NodeId, OperationId, PeerSet};
 use crate::journal::layout::GRAIN;
 use crate::output::Output;
@@ -33,7 +34,6 @@ use crate::storage::{Completion, Durability, Geometry, Range};
 use crate::time::{Duration, Instant};
 use alloc::vec::Vec;
 use reading::RingRead;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The device of the region.
 const DEVICE: DeviceId = DeviceId(1);

@@ -8,10 +8,10 @@
 //! like a record is never taken for one. A record without a frame means that the next one begins with the next lap.
 
 use crate::buffer::Buffer;
+use crate::checksum::xxh3_64_with_seed;
 use crate::codec::{Reader, Write};
 use crate::journal::layout::GRAIN;
 use crate::outbox::Outbox;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Length of a record's header in bytes.
 const HEADER: usize = 32;

@@ -13,10 +13,10 @@ pub(crate) use address::{PortDirectory, encode_address, node_address};
 pub(super) use sockets::SocketObject;
 
 use super::Kernel;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::{ConnectionId, GroupId, Instant, Kind, NodeId, PeerSet};
 use seedfast_runtime_sim::{Pipe, StreamChunk, flag};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The kinds of frames.
 const FROM_OPENER: Kind = Kind(1);

@@ -2,6 +2,7 @@
 
 use super::Learned;
 use super::secret::BLANK;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::control::Control;
@@ -11,7 +12,6 @@ use seedfast_core::paxos::wire::{
 };
 use seedfast_core::paxos::{MemberChange, Members, Slot, ValueId};
 use seedfast_core::{Buffer, ClusterId, Completion, GroupId, Input, Kind, NodeId, Range};
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Decodes a frame's message with the address that the frame itself names, whatever replica received it; `None` if it
 /// is damaged.

@@ -11,7 +11,8 @@
 
 use super::secret::BLANK;
 use seedfast_core::codec::{Malformed, Reader};
-use xxhash_rust::xxh3::Xxh3;
+use std::hash::Hasher as _;
+use twox_hash::XxHash3_64;
 
 /// Length in bytes of the part before the number of sessions.
 const HEAD: usize = 25;
@@ -28,8 +29,8 @@ pub(super) struct SnapshotStream {
     /// Whether the front is complete, so that the machine's bytes follow.
     is_whole: bool,
     received: u64,
-    was: Xxh3,
-    is: Xxh3,
+    was: XxHash3_64,
+    is: XxHash3_64,
 }
 
 impl SnapshotStream {
@@ -40,10 +41,10 @@ impl SnapshotStream {
             return;
         };
         let Some(bytes) = bytes.get(known..).filter(|bytes| !bytes.is_empty()) else { return };
-        self.was.update(bytes);
+        self.was.write(bytes);
         self.received += bytes.len() as u64;
         if self.is_whole {
-            self.is.update(&vec![BLANK; bytes.len()]);
+            self.is.write(&vec![BLANK; bytes.len()]);
             return;
         }
         self.front.extend_from_slice(bytes);
@@ -51,8 +52,8 @@ impl SnapshotStream {
         match front(&self.front, mask, &mut redacted) {
             Ok(()) => {
                 self.is_whole = true;
-                self.is.update(&redacted);
-                self.is.update(&vec![BLANK; self.front.len() - redacted.len()]);
+                self.is.write(&redacted);
+                self.is.write(&vec![BLANK; self.front.len() - redacted.len()]);
                 self.front = Vec::new();
             }
             Err(Malformed) => redacted.truncate(self.front.len()),
@@ -72,7 +73,7 @@ impl SnapshotStream {
 
     /// Returns the checksum of the redacted snapshot, if the original has this length in bytes and this checksum.
     pub(super) fn checksum(&self, bytes: u64, checksum: u64) -> Option<u64> {
-        (self.is_whole && self.received == bytes && self.was.digest() == checksum).then(|| self.is.digest())
+        (self.is_whole && self.received == bytes && self.was.finish() == checksum).then(|| self.is.finish())
     }
 }
 
@@ -119,8 +120,8 @@ fn session(block: &[u8]) -> Result<Vec<u8>, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedfast_core::checksum::xxh3_64;
     use seedfast_core::codec::Write;
-    use xxhash_rust::xxh3::xxh3_64;
 
     /// A snapshot with two sessions, one of which holds a reply; and its redacted version.
     fn snapshot() -> (Vec<u8>, Vec<u8>) {
