@@ -145,7 +145,7 @@ impl FrozenStore {
         let to = value.size().min(from + *room);
         match value {
             StoredValue::String(text) => out.extend_from_slice(&text.as_bytes()[from..to]),
-            StoredValue::List(list) => list.encode_part(from, to, out),
+            StoredValue::List(list) => out.extend_from_slice(&list.encoded()[from..to]),
         }
         *room -= to - from;
         self.offset = length + to;
@@ -207,7 +207,8 @@ impl FrozenStore {
 /// Starts a snapshot of the current state, which the following chunks encode.
 pub(crate) fn freeze(table: &mut Table) {
     let removals = table.removals();
-    let mut head = Vec::with_capacity(HEAD + REMOVAL * removals.len());
+    // The buffer is used for the head of each entry afterwards, and should not have to grow for a usual key.
+    let mut head = Vec::with_capacity((HEAD + REMOVAL * removals.len()).max(256));
     head.u8(if table.saved_clock().is_some() { VERSION_WITH_CLOCK } else { VERSION });
     head.u64(table.len() as u64);
     head.u64(table.revision());

@@ -10,6 +10,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Range;
 use seedfast_core::checksum::xxh3_64_with_seed;
+use seedfast_core::codec::Write;
 
 /// Different seeds for each type, so that a string and a list have different hashes.
 const STRING: u64 = 0x5345_4544_5354_5249;
@@ -107,6 +108,7 @@ impl Text {
 /// allocates.
 #[derive(Clone, Debug)]
 pub struct List {
+    /// The elements as a snapshot contains them: each is a length in four bytes followed by its bytes.
     bytes: Vec<u8>,
     /// The end offset of each element.
     ends: Vec<u32>,
@@ -134,7 +136,7 @@ impl List {
     /// Returns the size in bytes: the elements, and four bytes for each.
     #[inline]
     pub fn size(&self) -> usize {
-        self.bytes.len() + 4 * self.ends.len()
+        self.bytes.len()
     }
 
     /// Appends an element.
@@ -143,54 +145,28 @@ impl List {
     /// If the elements would have 4 GiB or more in total; [`Limits::list`](crate::Limits) is below that.
     #[inline]
     pub fn push(&mut self, element: &[u8]) {
-        let end = u32::try_from(self.bytes.len() + element.len()).expect("a list is below 4 GiB");
-        self.bytes.extend_from_slice(element);
-        self.ends.push(end);
+        self.bytes.block(element);
+        self.ends.push(u32::try_from(self.bytes.len()).expect("a list is below 4 GiB"));
         self.hash = xxh3_64_with_seed(element, self.hash);
     }
 
     /// Returns the elements with these indexes, which must exist.
     pub fn range(&self, indexes: Range<usize>) -> impl ExactSizeIterator<Item = &[u8]> {
-        indexes.map(|index| {
-            let start = if index == 0 { 0 } else { self.ends[index - 1] };
-            &self.bytes[start as usize..self.ends[index] as usize]
-        })
+        indexes.map(|index| &self.bytes[self.start_of(index) + 4..self.ends[index] as usize])
     }
 
-    /// Appends bytes `from..to` of the list's encoding, in which each element is a length in four bytes followed by its
-    /// bytes.
-    /// [`size`](Self::size) is the encoding's length.
-    pub(crate) fn encode_part(&self, from: usize, to: usize, out: &mut Vec<u8>) {
-        let start_of = |index: usize| 4 * index + if index == 0 { 0 } else { self.ends[index - 1] as usize };
-        // The element that holds byte `from` of the encoding.
-        let (mut low, mut high) = (0, self.ends.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            if start_of(middle + 1) <= from { low = middle + 1 } else { high = middle }
-        }
-        // Only the first and the last element may be cut, so whole elements are appended as far as they fit.
-        let (mut at, mut index) = (from, low);
-        out.reserve(to - from);
-        while at < to {
-            let start = start_of(index);
-            let element = &self.bytes[start - 4 * index..self.ends[index] as usize];
-            let (length, end) = ((element.len() as u32).to_le_bytes(), start + 4 + element.len());
-            if at == start && end <= to {
-                out.extend_from_slice(&length);
-                out.extend_from_slice(element);
-            } else {
-                let (skipped, wanted) = (at - start, to.min(end) - start);
-                out.extend_from_slice(&length[skipped.min(4)..wanted.min(4)]);
-                out.extend_from_slice(&element[skipped.saturating_sub(4)..wanted.saturating_sub(4)]);
-            }
-            (at, index) = (end, index + 1);
-        }
+    /// The list as a snapshot contains it. [`size`](Self::size) is its length.
+    pub(crate) fn encoded(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn start_of(&self, index: usize) -> usize {
+        if index == 0 { 0 } else { self.ends[index - 1] as usize }
     }
 
     /// Returns the total length in bytes of the elements with these indexes, in constant time.
     pub fn range_size(&self, indexes: Range<usize>) -> usize {
-        let before = |index: usize| if index == 0 { 0 } else { self.ends[index - 1] as usize };
-        before(indexes.end) - before(indexes.start)
+        self.start_of(indexes.end) - self.start_of(indexes.start) - 4 * indexes.len()
     }
 }
 
@@ -253,21 +229,15 @@ mod tests {
     }
 
     #[test]
-    fn any_part_of_a_lists_encoding_is_that_part_of_the_whole() {
+    fn the_encoding_of_a_list_consists_of_its_elements() {
         let mut list = List::new();
-        for element in [&b""[..], b"one", b"", b"", b"three", b""] {
+        let (elements, mut whole) = ([&b""[..], b"one", b"", b"", b"three", b""], Vec::new());
+        for element in elements {
             list.push(element);
+            whole.block(element);
         }
-        let mut whole = Vec::new();
-        list.range(0..6).for_each(|element| seedfast_core::codec::Write::block(&mut whole, element));
-        assert_eq!(whole.len(), list.size());
-        for from in 0..=whole.len() {
-            for to in from..=whole.len() {
-                let mut part = Vec::new();
-                list.encode_part(from, to, &mut part);
-                assert_eq!(part, whole[from..to], "{from}..{to}");
-            }
-        }
+        assert!(list.range(0..6).eq(elements));
+        assert_eq!((list.encoded(), list.size(), list.range_size(1..5)), (&whole[..], whole.len(), 8));
     }
 
     #[test]
