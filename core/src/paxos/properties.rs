@@ -1,14 +1,16 @@
 //! Property tests: for every generated sequence of legal steps, the contracts hold (they panic otherwise) and the state
 //! equals that of a simple model. The tests beside each contract's code show that the contract can fail.
 
+use super::batch::BatchCommand;
 use super::log::{Log, Value};
-use super::sessions::{Admission, Sessions};
+use super::sessions::{NotExecuted, Sessions};
 use super::wire::{
     Accept, Accepted, Address, CatchUp, Entry, Heartbeat, HeartbeatReply, Learn, Message, PreVote,
     PreVoteReply, Prepare, Promise, Reject,
 };
 use super::{Ballot, Slot, ValueId};
 use crate::buffer::Buffer;
+use crate::client::Verb;
 use crate::id::{ClusterId, GroupId, NodeId, SessionId};
 use crate::outbox::Outbox;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -127,31 +129,30 @@ proptest! {
                 continue;
             }
             let Some(session) = ever.get(which % ever.len().max(1)).copied() else { continue };
-            let admission = table.admit(session, sequence, acknowledged, slot);
-            prop_assert_eq!(twin.admit(session, sequence, acknowledged, slot), admission);
+            let command =
+                BatchCommand { session, sequence, acknowledged_below: acknowledged, verb: Verb::Command, payload: &[] };
+            let reply = |bytes: &mut Vec<u8>| bytes.extend(time.to_le_bytes());
+            let result = table.execute_once(&command, slot, reply);
+            prop_assert_eq!(twin.execute_once(&command, slot, reply), result);
             let Some((_, mark, used, effects)) = model.iter_mut().find(|(id, ..)| *id == session) else {
-                prop_assert_eq!(admission, Admission::Unknown);
+                prop_assert_eq!(result, Err(NotExecuted::Unknown));
                 continue;
             };
             *used = time;
             *mark = (*mark).max(acknowledged.min(sequence));
             let expected = if sequence < *mark {
-                Admission::Stale
+                Err(NotExecuted::Stale)
             } else if sequence - *mark >= WINDOW {
-                Admission::BeyondWindow
+                Err(NotExecuted::BeyondWindow)
             } else if effects.contains_key(&sequence) {
-                Admission::Duplicate
+                Err(NotExecuted::Duplicate)
             } else {
-                Admission::Execute
+                Ok(())
             };
-            prop_assert_eq!(admission, expected);
-            match admission {
-                Admission::Execute => {
-                    effects.insert(sequence, time);
-                    table.record(session, sequence, &time.to_le_bytes());
-                    twin.record(session, sequence, &time.to_le_bytes());
-                }
-                Admission::Duplicate => {
+            prop_assert_eq!(result, expected);
+            match result {
+                Ok(()) => _ = effects.insert(sequence, time),
+                Err(NotExecuted::Duplicate) => {
                     prop_assert_eq!(table.reply(session, sequence), Some(&effects[&sequence].to_le_bytes()[..]));
                 }
                 _ => prop_assert_eq!(table.reply(session, sequence), None),

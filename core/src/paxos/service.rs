@@ -2,13 +2,13 @@
 //! response. Every replica executes the same commands; they wait only at the leader.
 
 use super::Slot;
-use super::batch::{BatchCommands, time_of};
+use super::batch::{BatchCommand, BatchCommands, time_of};
 use super::follower_reads::FollowerRead;
 use super::leader::ReadPoint;
 use super::log::Value;
 use super::members::Members;
 use super::observe::{CommandSeen, Observation};
-use super::sessions::{Admission, Sessions};
+use super::sessions::{NotExecuted, Sessions};
 use super::snapshot::SnapshotHeader;
 use super::versions::{FIRST_VERSION, GroupSettings};
 use crate::buffer::Buffer;
@@ -41,11 +41,25 @@ pub(crate) struct Waiter {
 
 impl Waiter {
     /// Sends the response. `leader` is the node that clients should send their requests to, if it is known.
-    pub(crate) fn respond(self, status: Status, leader: Option<NodeId>, payload: &[u8], out: &mut Outbox) {
+    pub(crate) fn respond(&self, status: Status, leader: Option<NodeId>, payload: &[u8], out: &mut Outbox) {
         let mut bytes = out.buffer();
-        let Waiter { connection, session, sequence } = self;
+        let Waiter { connection, session, sequence } = *self;
         Response { status, leader, session, sequence, payload }.encode(&mut bytes);
         out.respond(connection, bytes.freeze());
+    }
+
+    /// Responds to a command that took effect, and leaves its reply out if the `answered` bytes of this burst have
+    /// reached their limit. A command may read values that were small when it was accepted, and the replies of many could
+    /// exceed this node's memory. The client is then in doubt, as if the response had been lost.
+    #[inline(always)]
+    fn respond_within_limit(&self, answered: &mut usize, me: NodeId, reply: &[u8], out: &mut Outbox) {
+        if reply.len() > SHORT_REPLY {
+            if *answered >= MAX_REPLY_BYTES {
+                return self.respond(Status::InDoubt, Some(me), &[], out);
+            }
+            *answered += reply.len();
+        }
+        self.respond(Status::Done, Some(me), reply, out);
     }
 }
 
@@ -160,6 +174,7 @@ impl<M: ChunkedMachine> Service<M> {
 impl<M: ChunkedMachine> Service<M> {
     /// Records that a request's command will be proposed in `slot`. The caller adds commands to the batch and requests
     /// to this list in the same order, because [`apply`](Self::apply) assigns results to requests by position.
+    #[inline(always)]
     pub(crate) fn wait(&mut self, slot: Slot, waiter: Waiter) {
         match self.waiting.back_mut() {
             Some((last, waiters)) if *last == slot => waiters.push(waiter),
@@ -214,6 +229,7 @@ impl<M: ChunkedMachine> Service<M> {
 impl<M: ChunkedMachine> Service<M> {
     /// Applies the value that is decided in the next slot (I11), and responds to `waiters`, the requests of its
     /// commands in order. `me` is this node, which leads if there are any. Returns the settings in the value.
+    #[inline(never)]
     pub(crate) fn apply(
         &mut self,
         value: &Value,
@@ -240,82 +256,11 @@ impl<M: ChunkedMachine> Service<M> {
                 panic!("a command of the decided batch at slot {slot} is malformed")
             };
             // The leader added each command to the batch together with its request, so both have the same order.
-            let waiter = waiters.get(index).copied();
-            let (session, sequence) = (command.session, command.sequence);
             // Replicas that did not propose this batch have no request to respond to.
-            let mut answer = |status, payload: &[u8]| {
-                if let Some(waiter) = waiter {
-                    waiter.respond(status, Some(me), payload, out);
-                }
-            };
+            let waiter = waiters.get(index);
             match command.verb {
-                Verb::OpenSession => {
-                    // A client that repeats this request gets another session. The first one remains unused until it is
-                    // evicted.
-                    let opened = self.sessions.open(slot);
-                    if let Some(waiter) = waiter {
-                        Waiter { session: opened, ..waiter }.respond(Status::Done, Some(me), &[], out);
-                    }
-                }
-                Verb::Query | Verb::QueryAnywhere => unreachable!("a batch with such a query is malformed"),
-                // No session records a query, because its repetition has no effect.
-                // Only the node that responds computes the reply.
-                Verb::QueryInLog if waiter.is_none() => {}
-                // Many queries may be in the log for a value that was small when they were accepted. Their responses
-                // could together exceed the memory of this node, so the client has to send the rest again.
-                Verb::QueryInLog if self.answered >= MAX_REPLY_BYTES => {
-                    answer(Status::Overloaded, &[]);
-                }
-                Verb::QueryInLog => {
-                    self.reply.clear();
-                    self.machine.query(command.payload, &mut self.reply);
-                    self.answered += self.reply.len();
-                    answer(Status::Done, &self.reply);
-                }
-                Verb::Command => {
-                    match self.sessions.admit(session, sequence, command.acknowledged_below, slot) {
-                        Admission::Execute => {
-                            self.reply.clear();
-                            self.machine.apply(self.time, command.payload, &mut self.reply);
-                            // Every replica stores the reply, although only the leader responds. If the leader fails
-                            // first, the client sends the command again, and the next leader needs the reply (I13).
-                            self.sessions.record(session, sequence, &self.reply);
-                            let is_dropped = drop_if_over_limit(&mut self.answered, waiter, &mut self.reply);
-                            answer(if is_dropped { Status::InDoubt } else { Status::Done }, &self.reply);
-                            if out.observing() {
-                                self.executed.push(CommandSeen { session, sequence });
-                            }
-                        }
-                        Admission::Duplicate => {
-                            // A reply that was discarded cannot be computed again, because the state has changed since.
-                            match self.sessions.reply(session, sequence) {
-                                Some(reply) => answer(Status::Done, reply),
-                                None => answer(Status::Stale, &[]),
-                            }
-                            out.sometimes(true, "command-decided-twice");
-                        }
-                        // The client has acknowledged the response to this command, so this is a late copy.
-                        Admission::Stale => answer(Status::Stale, &[]),
-                        // The session was evicted, and the record of its executed commands with it. This command may be
-                        // one of them, so it must not be executed (I13, I24).
-                        Admission::Unknown => {
-                            answer(Status::SessionUnknown, &[]);
-                            out.sometimes(true, "session-unknown");
-                        }
-                        // The table does not record this command, so it must not take effect.
-                        Admission::BeyondWindow => answer(Status::Malformed, &[]),
-                    }
-                }
-                // Without a session, a command that the client sent twice is executed twice.
-                Verb::Once => {
-                    self.reply.clear();
-                    self.machine.apply(self.time, command.payload, &mut self.reply);
-                    let is_dropped = drop_if_over_limit(&mut self.answered, waiter, &mut self.reply);
-                    answer(if is_dropped { Status::InDoubt } else { Status::Done }, &self.reply);
-                    if out.observing() && session != SessionId::NONE {
-                        self.executed.push(CommandSeen { session, sequence });
-                    }
-                }
+                Verb::Command => self.execute_in_session(&command, waiter, me, out),
+                _ => self.execute_without_session(command, waiter, me, out),
             }
         }
         if out.observing() {
@@ -335,21 +280,108 @@ impl<M: ChunkedMachine> Service<M> {
         }
         commands.settings()
     }
-}
 
-/// Counts the reply of a command that took effect, and empties it if the limit of this burst is reached. A command may
-/// read values that were small when it was accepted, and the replies of many could exceed this node's memory. The
-/// client is then in doubt, as if the response had been lost.
-fn drop_if_over_limit(answered: &mut usize, waiter: Option<Waiter>, reply: &mut Vec<u8>) -> bool {
-    if waiter.is_none() || reply.len() <= SHORT_REPLY {
-        return false;
+    /// Executes a command unless its session shows that it must not take effect.
+    #[inline(always)]
+    fn execute_in_session(
+        &mut self,
+        command: &BatchCommand<'_>,
+        waiter: Option<&Waiter>,
+        me: NodeId,
+        out: &mut Outbox,
+    ) {
+        let BatchCommand { session, sequence, payload, .. } = *command;
+        // Every replica stores the reply, although only the leader responds. If the leader fails first, the client sends
+        // the command again, and the next leader needs the reply (I13).
+        let executed = self.sessions.execute_once(command, self.applied, |reply| {
+            self.machine.apply(self.time, payload, reply);
+            if let Some(waiter) = waiter {
+                waiter.respond_within_limit(&mut self.answered, me, reply, out);
+            }
+        });
+        match executed {
+            Ok(()) if out.observing() => self.executed.push(CommandSeen { session, sequence }),
+            Ok(()) => {}
+            Err(why) => self.refuse(why, (session, sequence), waiter, me, out),
+        }
     }
-    let is_over_limit = *answered >= MAX_REPLY_BYTES;
-    if is_over_limit {
-        reply.clear();
+
+    /// Responds to a command of a session that is not executed.
+    #[cold]
+    fn refuse(
+        &self,
+        why: NotExecuted,
+        (session, sequence): (SessionId, u64),
+        waiter: Option<&Waiter>,
+        me: NodeId,
+        out: &mut Outbox,
+    ) {
+        let (status, reply) = match why {
+            // A reply that was discarded cannot be computed again, because the state has changed since.
+            NotExecuted::Duplicate => match self.sessions.reply(session, sequence) {
+                Some(reply) => (Status::Done, reply),
+                None => (Status::Stale, &[][..]),
+            },
+            // The client has acknowledged the response to this command, so this is a late copy.
+            NotExecuted::Stale => (Status::Stale, &[][..]),
+            // The session was evicted, and the record of its executed commands with it. This command may be one of
+            // them, so it must not be executed (I13, I24).
+            NotExecuted::Unknown => (Status::SessionUnknown, &[][..]),
+            // The table does not record this command, so it must not take effect.
+            NotExecuted::BeyondWindow => (Status::Malformed, &[][..]),
+        };
+        if let Some(waiter) = waiter {
+            waiter.respond(status, Some(me), reply, out);
+        }
+        out.sometimes(why == NotExecuted::Duplicate, "command-decided-twice");
+        out.sometimes(why == NotExecuted::Unknown, "session-unknown");
     }
-    *answered += reply.len();
-    is_over_limit
+
+    /// Executes a request that no session records.
+    #[inline(never)]
+    fn execute_without_session(
+        &mut self,
+        command: BatchCommand<'_>,
+        waiter: Option<&Waiter>,
+        me: NodeId,
+        out: &mut Outbox,
+    ) {
+        let BatchCommand { session, sequence, payload, .. } = command;
+        self.reply.clear();
+        match (command.verb, waiter) {
+            (Verb::OpenSession, _) => {
+                // A client that repeats this request gets another session. The first one remains unused until it is
+                // evicted.
+                let session = self.sessions.open(self.applied);
+                if let Some(waiter) = waiter {
+                    Waiter { session, ..*waiter }.respond(Status::Done, Some(me), &[], out);
+                }
+            }
+            // Without a session, a command that the client sent twice is executed twice.
+            (Verb::Once, _) => {
+                self.machine.apply(self.time, payload, &mut self.reply);
+                if let Some(waiter) = waiter {
+                    waiter.respond_within_limit(&mut self.answered, me, &self.reply, out);
+                }
+                if out.observing() && session != SessionId::NONE {
+                    self.executed.push(CommandSeen { session, sequence });
+                }
+            }
+            // The repetition of a query has no effect. Only the node that responds computes the reply.
+            (Verb::QueryInLog, None) => {}
+            // Many queries may be in the log for a value that was small when they were accepted. Their responses could
+            // together exceed the memory of this node, so the client has to send the rest again.
+            (Verb::QueryInLog, Some(waiter)) if self.answered >= MAX_REPLY_BYTES => {
+                waiter.respond(Status::Overloaded, Some(me), &[], out);
+            }
+            (Verb::QueryInLog, Some(waiter)) => {
+                self.machine.query(payload, &mut self.reply);
+                self.answered += self.reply.len();
+                waiter.respond(Status::Done, Some(me), &self.reply, out);
+            }
+            (verb, _) => unreachable!("a batch with a request of the kind {verb:?} is malformed"),
+        }
+    }
 }
 
 /// Reads.

@@ -20,20 +20,19 @@
 //! [`Status::Stale`](crate::client::Status::Stale).
 
 use super::Slot;
+use super::batch::BatchCommand;
 use crate::codec::{Malformed, Reader, Write};
+use crate::ensures;
 use crate::id::SessionId;
 use crate::machine::Chunk;
 use crate::random::mix;
-use crate::{ensures, requires};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// How a decided command is handled, according to the session table.
+/// Why a decided command is not executed, according to the session table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
-    /// The command has not taken effect before. Execute it, then [`record`](Sessions::record) its reply.
-    Execute,
+pub(crate) enum NotExecuted {
     /// The command took effect before. [`reply`](Sessions::reply) returns its reply, unless that was not kept.
     Duplicate,
     /// The client has acknowledged the command, so it does not need the reply any more.
@@ -54,13 +53,15 @@ struct StoredReply {
 
 impl StoredReply {
     /// Discards the reply's bytes and returns their number. A buffer above [`SPARE`] bytes is deallocated.
+    #[inline(always)]
     fn forget(&mut self) -> u64 {
-        let length = core::mem::take(&mut self.kept).then_some(self.bytes.len() as u64);
+        let length = self.bytes.len() as u64;
+        self.kept = false;
         self.bytes.clear();
         if self.bytes.capacity() > SPARE {
             self.bytes = Vec::new();
         }
-        length.unwrap_or(0)
+        length
     }
 }
 
@@ -78,8 +79,57 @@ struct Session {
     /// The slot of the session's last command. It decides which session is evicted and whose replies are discarded, so
     /// replicas must agree on it, and snapshots contain it (I15).
     last_used: Slot,
-    /// The replies that are not acknowledged yet, and acknowledged ones whose buffers are reused.
+    /// A ring whose length is a power of two, or zero. It is long enough for all commands from `acknowledged_below` to the
+    /// highest one that took effect. Entries of acknowledged commands stay, so that their buffers are reused.
     replies: Vec<StoredReply>,
+}
+
+impl Session {
+    fn position(&self, sequence: u64) -> usize {
+        sequence as usize & self.replies.len().wrapping_sub(1)
+    }
+
+    /// Returns the entry of a command that is not acknowledged, if it took effect.
+    fn reply(&self, sequence: u64) -> Option<&StoredReply> {
+        self.replies.get(self.position(sequence)).filter(|reply| reply.sequence == sequence)
+    }
+
+    /// Returns the entry in which a command that is not acknowledged is to be recorded.
+    #[inline(always)]
+    fn entry(&mut self, sequence: u64) -> &mut StoredReply {
+        let distance = sequence - self.acknowledged_below;
+        if distance >= self.replies.len() as u64 {
+            self.grow((distance as usize + 1).next_power_of_two());
+        }
+        let position = self.position(sequence);
+        &mut self.replies[position]
+    }
+
+    #[cold]
+    fn grow(&mut self, length: usize) {
+        for reply in core::mem::replace(&mut self.replies, alloc::vec![StoredReply::default(); length]) {
+            if reply.sequence >= self.acknowledged_below {
+                let position = self.position(reply.sequence);
+                self.replies[position] = reply;
+            }
+        }
+    }
+
+    /// Acknowledges the commands below `below`, and returns the number of bytes in their replies.
+    #[inline(always)]
+    fn acknowledge(&mut self, below: u64) -> u64 {
+        let mut bytes = 0;
+        if below > self.acknowledged_below {
+            let mask = self.replies.len().wrapping_sub(1);
+            // The ring has one entry for each of as many numbers as it is long, so earlier ones need no visit.
+            let first = below.saturating_sub(self.replies.len() as u64).max(self.acknowledged_below);
+            for sequence in first..below {
+                bytes += self.replies[sequence as usize & mask].forget();
+            }
+            self.acknowledged_below = below;
+        }
+        bytes
+    }
 }
 
 /// The session table.
@@ -158,86 +208,73 @@ impl Sessions {
         id
     }
 
-    /// Returns how to handle the decided command `sequence` of `session` at `slot`. Every replica has to call this for
-    /// every command of a session, in the order of the log: it also records acknowledgements and the use of the
-    /// session, which determine what is discarded later (I15).
-    pub(crate) fn admit(
+    /// Calls `execute` for a command that is decided at `slot`, if it is to take effect, and stores the reply that
+    /// `execute` appends to an empty buffer. Every replica has to call this for every command of a session, in the order
+    /// of the log: it also records acknowledgements and the use of the session, which determine what is discarded later
+    /// (I15).
+    ///
+    /// # Errors
+    /// Why the command is not executed.
+    #[inline(always)]
+    pub(crate) fn execute_once(
         &mut self,
-        session: SessionId,
-        sequence: u64,
-        acknowledged_below: u64,
+        command: &BatchCommand<'_>,
         slot: Slot,
-    ) -> Admission {
+        execute: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<(), NotExecuted> {
+        let BatchCommand { session, sequence, acknowledged_below, .. } = *command;
         let (index, generation) = Self::place(session);
         self.keep(index);
-        let Some(place) =
-            self.places.get_mut(index).filter(|place| generation != 0 && place.generation == generation)
-        else {
-            return Admission::Unknown;
-        };
+        let Some(place) = self.places.get_mut(index) else { return Err(NotExecuted::Unknown) };
+        if generation == 0 || place.generation != generation {
+            return Err(NotExecuted::Unknown);
+        }
         place.last_used = slot;
         // A command cannot acknowledge itself. It would be stale before it was executed.
-        let below = place.acknowledged_below.max(acknowledged_below.min(sequence));
-        if below > place.acknowledged_below {
-            place.acknowledged_below = below;
-            let acknowledged = place.replies.iter_mut().filter(|reply| reply.sequence < below);
-            self.bytes -= acknowledged.map(StoredReply::forget).sum::<u64>();
-        }
+        self.bytes -= place.acknowledge(acknowledged_below.min(sequence));
         if sequence < place.acknowledged_below {
-            return Admission::Stale;
+            return Err(NotExecuted::Stale);
         }
         // The window bounds the number of replies that a session stores (I18). The command is not executed, and the
         // client may send it again when it has acknowledged earlier ones.
         if sequence - place.acknowledged_below >= self.window {
-            return Admission::BeyondWindow;
+            return Err(NotExecuted::BeyondWindow);
         }
-        if place.replies.iter().any(|reply| reply.sequence == sequence) {
-            return Admission::Duplicate;
+        let reply = place.entry(sequence);
+        if reply.sequence == sequence {
+            return Err(NotExecuted::Duplicate);
         }
-        Admission::Execute
+        (reply.sequence, reply.kept) = (sequence, true);
+        execute(&mut reply.bytes);
+        let (length, capacity) = (reply.bytes.len() as u64, reply.bytes.capacity());
+        ensures!("I18", place.replies.len() as u64 / 2 < self.window, "a session keeps too many replies");
+        if capacity > SPARE || length > self.max_bytes / SHARE || self.bytes + length > self.max_bytes {
+            self.make_room(index, sequence);
+        } else {
+            self.bytes += length;
+        }
+        self.digest = mix(self.digest ^ session.0.rotate_left(17) ^ sequence) ^ length;
+        ensures!("I18", self.bytes <= self.max_bytes, "sessions keep {} bytes of replies", self.bytes);
+        Ok(())
     }
 
-    /// Stores the reply of a command that was just executed, because [`admit`](Self::admit) returned
-    /// [`Admission::Execute`] for it.
-    pub(crate) fn record(&mut self, session: SessionId, sequence: u64, bytes: &[u8]) {
-        let (index, _) = Self::place(session);
-        requires!(
-            "I13",
-            self.places[index].replies.iter().all(|reply| reply.sequence != sequence),
-            "{session:?} command {sequence} took effect twice"
-        );
-        requires!(
-            "I18",
-            sequence - self.places[index].acknowledged_below < self.window,
-            "{session:?} command {sequence} took effect beyond the session's window"
-        );
-        // Which replies are kept depends on the table alone, and not on this machine's memory, because snapshots
-        // contain them and must be equal on all replicas (I15).
+    /// Fits a new reply, which is not counted yet, into the limits: older replies are discarded, or this one is. That
+    /// depends on the table alone, and not on this machine's memory, because snapshots contain the replies and must be
+    /// equal on all replicas (I15).
+    #[inline(never)]
+    fn make_room(&mut self, index: usize, sequence: u64) {
+        let mut bytes = core::mem::take(&mut self.places[index].entry(sequence).bytes);
         let length = bytes.len() as u64;
         let kept = length <= self.max_bytes / SHARE;
         while kept && self.bytes + length > self.max_bytes {
             self.evict_oldest_replies();
         }
-        self.keep(index);
-        let place = &mut self.places[index];
-        let below = place.acknowledged_below;
-        let reply = match place.replies.iter_mut().position(|reply| reply.sequence < below) {
-            // An acknowledged reply is replaced, so that the list never becomes longer than the window (I18).
-            Some(spare) => &mut place.replies[spare],
-            None => {
-                place.replies.push(StoredReply::default());
-                place.replies.last_mut().expect("one was just pushed")
-            }
-        };
-        (reply.sequence, reply.kept) = (sequence, kept);
-        if kept {
-            reply.bytes.clear();
-            reply.bytes.extend_from_slice(bytes);
-            self.bytes += length;
+        if !kept {
+            bytes.clear();
         }
-        self.digest = mix(self.digest ^ session.0.rotate_left(17) ^ sequence) ^ bytes.len() as u64;
-        ensures!("I18", place.replies.len() as u64 <= self.window, "{session:?} keeps too many replies");
-        ensures!("I18", self.bytes <= self.max_bytes, "sessions keep {} bytes of replies", self.bytes);
+        bytes.shrink_to(SPARE);
+        self.bytes += bytes.len() as u64;
+        *self.places[index].entry(sequence) = StoredReply { sequence, kept, bytes };
     }
 
     /// Discards the replies of the least recently used session that has any. The sequence numbers stay, so that none of
@@ -261,9 +298,10 @@ impl Sessions {
 
     /// Returns the reply of a command that took effect and is not acknowledged, if the reply was kept. This changes
     /// nothing, so the leader may also call it for a command that is not decided.
+    #[inline(always)]
     pub(crate) fn reply(&self, session: SessionId, sequence: u64) -> Option<&[u8]> {
         let place = self.get(session)?;
-        let found = place.replies.iter().find(|reply| reply.sequence == sequence)?;
+        let found = place.reply(sequence)?;
         (sequence >= place.acknowledged_below && found.kept).then_some(&found.bytes)
     }
 
@@ -346,16 +384,14 @@ impl Session {
         out.u32(self.generation);
         out.u64(self.acknowledged_below);
         out.u64(self.last_used.0);
-        // Replies are written in ascending order, and without acknowledged ones, because the order and the reusable
-        // buffers in memory differ between replicas.
-        let from = |least: u64| self.replies.iter().filter(move |reply| reply.sequence >= least);
-        let mut least = Some(self.acknowledged_below);
-        out.u32(from(self.acknowledged_below).count() as u32);
-        while let Some(reply) = least.and_then(|least| from(least).min_by_key(|reply| reply.sequence)) {
+        // Acknowledged entries and the length of the ring differ between replicas, so neither is written.
+        let sequences = (self.acknowledged_below..=u64::MAX).take(self.replies.len());
+        let replies = sequences.filter_map(|sequence| self.reply(sequence));
+        out.u32(replies.clone().count() as u32);
+        for reply in replies {
             out.u64(reply.sequence);
             out.u8(u8::from(reply.kept));
-            out.block(if reply.kept { &reply.bytes } else { &[] });
-            least = reply.sequence.checked_add(1);
+            out.block(&reply.bytes);
         }
         let length = (out.len() - at - 4) as u32;
         out[at..at + 4].copy_from_slice(&length.to_le_bytes());
@@ -382,7 +418,7 @@ impl Session {
             least = sequence.checked_add(1);
             let (kept, bytes) = (fields.u8()? == 1, fields.block()?);
             require(kept || bytes.is_empty())?;
-            session.replies.push(StoredReply { sequence, kept, bytes: bytes.into() });
+            *session.entry(sequence) = StoredReply { sequence, kept, bytes: bytes.into() };
         }
         fields.end()?;
         Ok(session)

@@ -294,8 +294,9 @@ impl SnapshotReader {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sessions::Admission;
+    use super::super::batch::BatchCommand;
     use super::*;
+    use crate::client::Verb;
     use crate::machine::{Buffered, StateMachine};
     use proptest::prelude::*;
 
@@ -328,11 +329,11 @@ mod tests {
             return;
         }
         let session = crate::id::SessionId(1 << 32 | u64::from(command % 3));
-        if sessions.admit(session, slot, slot, Slot(slot)) == Admission::Execute {
-            let mut reply = Vec::new();
-            machine.apply(WallTime(0), &[command; 9][..usize::from(command % 10)], &mut reply);
-            sessions.record(session, slot, &reply);
-        }
+        let payload = &[command; 9][..usize::from(command % 10)];
+        let command =
+            BatchCommand { session, sequence: slot, acknowledged_below: slot, verb: Verb::Command, payload };
+        let _ =
+            sessions.execute_once(&command, Slot(slot), |reply| machine.apply(WallTime(0), payload, reply));
     }
 
     fn written(

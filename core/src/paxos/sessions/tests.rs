@@ -1,18 +1,30 @@
 //! The session table: admission, eviction, bounds and encoding.
 
 use super::*;
+use crate::client::Verb;
+
+/// Passes a decided command to the table, which has this reply if it is executed.
+fn run(
+    table: &mut Sessions,
+    session: SessionId,
+    sequence: u64,
+    acknowledged_below: u64,
+    slot: Slot,
+    reply: &[u8],
+) -> Result<(), NotExecuted> {
+    let command = BatchCommand { session, sequence, acknowledged_below, verb: Verb::Command, payload: &[] };
+    table.execute_once(&command, slot, |bytes| bytes.extend_from_slice(reply))
+}
 
 #[test]
 fn a_command_executes_once_and_its_reply_is_kept_until_acknowledged() {
     let mut table = Sessions::new(2, 4, 256);
     let session = table.open(Slot(0));
-    assert_eq!(table.admit(session, 1, 1, Slot(1)), Admission::Execute);
-    table.record(session, 1, b"one");
-    assert_eq!(table.admit(session, 1, 1, Slot(2)), Admission::Duplicate);
+    assert_eq!(run(&mut table, session, 1, 1, Slot(1), b"one"), Ok(()));
+    assert_eq!(run(&mut table, session, 1, 1, Slot(2), b""), Err(NotExecuted::Duplicate));
     assert_eq!(table.reply(session, 1), Some(&b"one"[..]));
-    assert_eq!(table.admit(session, 2, 2, Slot(3)), Admission::Execute);
-    table.record(session, 2, b"two");
-    assert_eq!(table.admit(session, 1, 1, Slot(4)), Admission::Stale);
+    assert_eq!(run(&mut table, session, 2, 2, Slot(3), b"two"), Ok(()));
+    assert_eq!(run(&mut table, session, 1, 1, Slot(4), b""), Err(NotExecuted::Stale));
     assert_eq!(table.reply(session, 1), None);
 }
 
@@ -21,15 +33,10 @@ fn commands_of_a_session_may_arrive_in_any_order_within_its_window() {
     let mut table = Sessions::new(2, 4, 256);
     let session = table.open(Slot(0));
     for sequence in [3, 1, 4, 2] {
-        assert_eq!(table.admit(session, sequence, 1, Slot(1)), Admission::Execute);
-        table.record(session, sequence, b"");
+        assert_eq!(run(&mut table, session, sequence, 1, Slot(1), b""), Ok(()));
     }
-    assert_eq!(table.admit(session, 5, 1, Slot(1)), Admission::BeyondWindow);
-    assert_eq!(
-        table.admit(session, 5, 9, Slot(1)),
-        Admission::Execute,
-        "it acknowledges what is below itself"
-    );
+    assert_eq!(run(&mut table, session, 5, 1, Slot(1), b""), Err(NotExecuted::BeyondWindow));
+    assert_eq!(run(&mut table, session, 5, 9, Slot(1), b""), Ok(()), "it acknowledges what is below itself");
 }
 
 /// I24.
@@ -37,13 +44,12 @@ fn commands_of_a_session_may_arrive_in_any_order_within_its_window() {
 fn the_session_unused_for_longest_is_evicted_and_recognised() {
     let mut table = Sessions::new(2, 4, 256);
     let (first, second) = (table.open(Slot(0)), table.open(Slot(1)));
-    assert_eq!(table.admit(first, 1, 1, Slot(2)), Admission::Execute);
-    table.record(first, 1, b"");
+    assert_eq!(run(&mut table, first, 1, 1, Slot(2), b""), Ok(()));
     let third = table.open(Slot(3));
-    assert_eq!(table.admit(second, 1, 1, Slot(4)), Admission::Unknown);
-    assert_eq!(table.admit(third, 1, 1, Slot(4)), Admission::Execute);
-    assert_eq!(table.admit(first, 1, 1, Slot(4)), Admission::Duplicate);
-    assert_eq!(table.admit(SessionId::NONE, 1, 1, Slot(4)), Admission::Unknown);
+    assert_eq!(run(&mut table, second, 1, 1, Slot(4), b""), Err(NotExecuted::Unknown));
+    assert_eq!(run(&mut table, third, 1, 1, Slot(4), b""), Ok(()));
+    assert_eq!(run(&mut table, first, 1, 1, Slot(4), b""), Err(NotExecuted::Duplicate));
+    assert_eq!(run(&mut table, SessionId::NONE, 1, 1, Slot(4), b""), Err(NotExecuted::Unknown));
 }
 
 #[test]
@@ -51,38 +57,40 @@ fn replies_are_bounded_in_bytes_and_commands_without_replies_are_remembered() {
     let mut table = Sessions::new(4, 40, 256);
     let (first, second) = (table.open(Slot(0)), table.open(Slot(0)));
     for sequence in 1..=16 {
-        assert_eq!(table.admit(first, sequence, 1, Slot(sequence)), Admission::Execute);
-        table.record(first, sequence, &[7; 16]);
+        assert_eq!(run(&mut table, first, sequence, 1, Slot(sequence), &[7; 16]), Ok(()));
     }
-    assert_eq!(table.admit(first, 17, 1, Slot(17)), Admission::Execute);
-    table.record(first, 17, &[7; 17]);
+    assert_eq!(run(&mut table, first, 17, 1, Slot(17), &[7; 17]), Ok(()));
     assert_eq!((table.reply(first, 16).is_some(), table.reply(first, 17)), (true, None), "too long for one");
-    assert_eq!(table.admit(second, 1, 1, Slot(18)), Admission::Execute);
-    table.record(second, 1, b"one");
+    assert_eq!(run(&mut table, second, 1, 1, Slot(18), b"one"), Ok(()));
     assert_eq!(
         (table.reply(first, 16), table.reply(second, 1)),
         (None, Some(&b"one"[..])),
         "the oldest goes"
     );
     for sequence in 1..=17 {
-        assert_eq!(table.admit(first, sequence, 1, Slot(19)), Admission::Duplicate);
+        assert_eq!(run(&mut table, first, sequence, 1, Slot(19), b""), Err(NotExecuted::Duplicate));
     }
     let mut copy =
         decoded_as(&encoded(&mut table), 7, || Sessions::new(4, 40, 256)).expect("a table of ours");
     assert_eq!((copy.bytes, table.bytes), (3, 3));
     assert_eq!(encoded(&mut copy), encoded(&mut table));
     // Acknowledging a command frees the space of its reply.
-    assert_eq!(table.admit(second, 2, 2, Slot(20)), Admission::Execute);
+    assert_eq!(run(&mut table, second, 2, 2, Slot(20), b""), Ok(()));
     assert_eq!(table.bytes, 0);
 }
 
 #[test]
-#[should_panic(expected = "contract I13")]
-fn recording_twice_violates_the_contract() {
-    let mut table = Sessions::new(2, 4, 256);
+fn a_long_reply_takes_no_more_memory_than_it_has_bytes() {
+    let mut table = Sessions::new(2, 4, 1 << 20);
     let session = table.open(Slot(0));
-    table.record(session, 1, b"");
-    table.record(session, 1, b"");
+    let command =
+        BatchCommand { session, sequence: 1, acknowledged_below: 1, verb: Verb::Command, payload: &[] };
+    let reply = |bytes: &mut Vec<u8>| {
+        bytes.reserve(1 << 16);
+        bytes.resize(100, 7);
+    };
+    assert_eq!(table.execute_once(&command, Slot(1), reply), Ok(()));
+    assert_eq!((table.bytes, table.places[0].replies[0].bytes.capacity()), (100, 100));
 }
 
 fn encoded(table: &mut Sessions) -> Vec<u8> {
@@ -117,12 +125,45 @@ fn act(table: &mut Sessions, slot: u64, choice: u64) {
     let generation = table.places.get(index).map_or(0, |place| place.generation);
     let session = SessionId(u64::from(generation) << 32 | index as u64);
     let (sequence, acknowledged) = (choice / 28 % 9, choice / 252 % 9);
-    if table.admit(session, sequence, acknowledged, Slot(slot)) == Admission::Execute {
-        table.record(session, sequence, &choice.to_le_bytes()[..(choice % 9) as usize]);
-    }
+    let _ = run(
+        table,
+        session,
+        sequence,
+        acknowledged,
+        Slot(slot),
+        &choice.to_le_bytes()[..(choice % 9) as usize],
+    );
 }
 
 proptest::proptest! {
+    #[test]
+    fn a_session_keeps_the_same_replies_as_a_map(steps in proptest::collection::vec((0u64..14, 0u64..9), 0..200)) {
+        let mut table = Sessions::new(1, 6, 1 << 20);
+        let (session, mut below, mut replies) = (table.open(Slot(0)), 1, BTreeMap::new());
+        for (serial, (ahead, acknowledged)) in steps.into_iter().enumerate() {
+            // Acknowledgements are rare enough that the window fills, and some leap over all of it.
+            let sequence = below - 1 + ahead;
+            let acknowledged = if acknowledged < 6 { 0 } else { below + (acknowledged - 5).pow(2) };
+            below = below.max(acknowledged.min(sequence));
+            replies = replies.split_off(&below);
+            let expected = match sequence.checked_sub(below) {
+                None => Err(NotExecuted::Stale),
+                Some(6..) => Err(NotExecuted::BeyondWindow),
+                Some(_) if replies.contains_key(&sequence) => Err(NotExecuted::Duplicate),
+                Some(_) => Ok(()),
+            };
+            let reply = alloc::vec![serial as u8; serial];
+            proptest::prop_assert_eq!(run(&mut table, session, sequence, acknowledged, Slot(1), &reply), expected);
+            if expected.is_ok() {
+                replies.insert(sequence, reply);
+            }
+            for sequence in 0..below + 20 {
+                proptest::prop_assert_eq!(table.reply(session, sequence), replies.get(&sequence).map(Vec::as_slice));
+            }
+            proptest::prop_assert_eq!(table.bytes, replies.values().map(|reply| reply.len() as u64).sum::<u64>());
+        }
+    }
+
     #[test]
     fn a_table_written_while_commands_execute_is_that_of_the_freeze(
         before in proptest::collection::vec(0u64..3000, 0..60),
@@ -179,8 +220,7 @@ fn the_highest_sequence_number_is_encoded_and_decoded() {
     let mut table = Sessions::new(4, 4, 256);
     let session = table.open(Slot(0));
     for sequence in [u64::MAX, u64::MAX - 1] {
-        assert_eq!(table.admit(session, sequence, u64::MAX - 1, Slot(1)), Admission::Execute);
-        table.record(session, sequence, b"last");
+        assert_eq!(run(&mut table, session, sequence, u64::MAX - 1, Slot(1), b"last"), Ok(()));
     }
     let bytes = encoded(&mut table);
     let mut copy = decoded(&bytes, 7).expect("a table of ours");
@@ -191,8 +231,7 @@ fn the_highest_sequence_number_is_encoded_and_decoded() {
 fn a_table_beyond_the_limits_is_refused_and_reserves_nothing() {
     let mut table = Sessions::new(4, 4, 256);
     let session = table.open(Slot(0));
-    assert_eq!(table.admit(session, 3, 1, Slot(1)), Admission::Execute);
-    table.record(session, 3, b"three");
+    assert_eq!(run(&mut table, session, 3, 1, Slot(1), b"three"), Ok(()));
     let bytes = encoded(&mut table);
     assert!(decoded(&bytes, 7).is_ok());
     let refused = |at: usize, value: u8| {
