@@ -2,7 +2,7 @@
 //! them.
 //!
 //! A [`Pool`] provides a [`BufferMut`]; freezing it gives a [`Buffer`], which is cheap to clone and to slice and never
-//! changes again. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady state nothing is
+//! changes while it is shared. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady state nothing is
 //! allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one needs no storage.
 //!
 //! A process runs on one thread, so the count is not atomic, which would cost a simulation a tenth of its time. The
@@ -55,10 +55,10 @@ impl Buffer {
         (self.span >> 32) as usize
     }
 
-    /// Whether no other handle shares this buffer's storage.
-    #[inline]
-    pub fn is_unique(&self) -> bool {
-        self.storage.as_ref().is_none_or(|storage| Counted::strong_count(storage) == 1)
+    /// The bytes for writing, if no other handle shares them.
+    pub fn get_mut(&mut self) -> Option<&mut [u8]> {
+        let place = self.start()..self.start() + self.len();
+        Counted::get_mut(self.storage.as_mut()?).map(|bytes| &mut bytes[place])
     }
 
     /// The part `start..end` of this buffer, sharing its storage.
@@ -215,6 +215,7 @@ impl Pool {
         }
     }
 
+    #[inline]
     fn keep(&mut self, spare: BufferMut) {
         let capacity = spare.capacity();
         if (1..=MAX_IDLE_CAPACITY).contains(&capacity)

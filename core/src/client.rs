@@ -64,7 +64,7 @@ impl<'a> Request<'a> {
     ///
     /// # Errors
     /// [`Malformed`] if the checksum is wrong, or the version or the verb is unknown.
-    #[inline]
+    #[inline(always)]
     pub fn decode(frame: &'a [u8]) -> Result<Self, Malformed> {
         let mut fields = open(frame)?;
         let verb = match fields.u8()? {
@@ -146,6 +146,7 @@ impl<'a> Response<'a> {
     ///
     /// # Errors
     /// [`Malformed`] if the checksum is wrong, or the version or the status is unknown.
+    #[inline(always)]
     pub fn decode(frame: &'a [u8]) -> Result<Self, Malformed> {
         let mut fields = open(frame)?;
         let status = match fields.u8()? {
@@ -181,7 +182,7 @@ fn seal(header: &[u8], payload: &[u8], out: &mut Vec<u8>) {
     checksum.copy_from_slice(&xxh3_64(rest).to_le_bytes());
 }
 
-#[inline]
+#[inline(always)]
 fn open(frame: &[u8]) -> Result<Reader<'_>, Malformed> {
     let mut fields = Reader::new(frame);
     let checksum = fields.u64()?;

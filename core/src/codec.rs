@@ -67,7 +67,7 @@ pub(crate) fn word(bytes: &[u8], at: usize) -> u32 {
 }
 
 /// Like [`word`], for eight bytes.
-#[inline]
+#[inline(always)]
 pub(crate) fn long(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
@@ -75,26 +75,27 @@ pub(crate) fn long(bytes: &[u8], at: usize) -> u64 {
 /// Reads fields from the front of bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
-    bytes: &'a [u8],
-    at: usize,
+    rest: &'a [u8],
+    /// Number of all bytes, including those that were read.
+    length: usize,
 }
 
 impl<'a> Reader<'a> {
     /// Reads from the beginning of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Reader { bytes, at: 0 }
+        Reader { rest: bytes, length: bytes.len() }
     }
 
     /// The number of bytes read so far.
     #[inline]
     pub fn position(&self) -> usize {
-        self.at
+        self.length - self.rest.len()
     }
 
     /// The number of bytes left.
     #[inline]
     pub fn remaining(&self) -> usize {
-        self.bytes.len() - self.at
+        self.rest.len()
     }
 
     /// The next `count` bytes.
@@ -103,9 +104,11 @@ impl<'a> Reader<'a> {
     /// [`Malformed`] if fewer are left; the same holds for every method below.
     #[inline]
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
-        let end = self.at.checked_add(count).ok_or(Malformed)?;
-        let taken = self.bytes.get(self.at..end).ok_or(Malformed)?;
-        self.at = end;
+        let Some((taken, rest)) = self.rest.split_at_checked(count) else {
+            core::hint::cold_path();
+            return Err(Malformed);
+        };
+        self.rest = rest;
         Ok(taken)
     }
 
@@ -162,9 +165,9 @@ impl<'a> Reader<'a> {
     /// [`Malformed`] if the bytes end first.
     #[inline]
     pub fn block_of(&mut self, whole: &Buffer) -> Result<Buffer, Malformed> {
-        debug_assert_eq!(whole.len(), self.bytes.len());
+        debug_assert_eq!(whole.len(), self.length);
         let length = self.u32()? as usize;
-        let start = self.at;
+        let start = self.position();
         self.bytes(length)?;
         Ok(whole.slice(start, start + length))
     }

@@ -8,9 +8,10 @@ use crate::storage::{Completion, Geometry, Range};
 use alloc::vec::Vec;
 
 /// One input. A process receives one in each turn.
-#[derive(Debug, PartialEq, Eq)]
-// A tag of its own is faster to match than one that the compiler hides in a field.
-#[repr(u8)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+// A tag of its own is faster to match than one that the compiler hides in a field. If it is shorter than a word, the rest
+// of an input is copied in misaligned pieces, and reading its fields has to wait for the copy.
+#[repr(u64)]
 pub enum Input {
     /// The first input of every incarnation.
     Start(Start),
@@ -109,30 +110,18 @@ pub struct ControlCommand {
     pub bytes: Buffer,
 }
 
-// Drivers pass a clone to each turn. A derived one is too long to be inlined, although they know the variant.
-impl Clone for Input {
+impl Input {
+    /// Returns another handle to the input's bytes. A driver keeps it during the turn, and recycles it afterwards.
     #[inline(always)]
-    fn clone(&self) -> Self {
-        match *self {
-            Input::Start(ref start) => Input::Start(start.clone()),
-            Input::Receive { from, kind, group, ref frame } => {
-                Input::Receive { from, kind, group, frame: frame.clone() }
-            }
-            Input::Timer { id } => Input::Timer { id },
-            Input::EndOfBurst => Input::EndOfBurst,
-            Input::Completed { op, ref result } => Input::Completed { op, result: result.clone() },
-            Input::Request { group, connection, session, sequence, ref bytes } => {
-                Input::Request { group, connection, session, sequence, bytes: bytes.clone() }
-            }
-            Input::Writable { peer } => Input::Writable { peer },
-            Input::Closed { connection } => Input::Closed { connection },
-            Input::Control(ref command) => Input::Control(command.clone()),
-            Input::Landed { from, region, range } => Input::Landed { from, region, range },
+    pub fn bytes(&self) -> Buffer {
+        match self {
+            Input::Receive { frame: bytes, .. }
+            | Input::Request { bytes, .. }
+            | Input::Completed { result: Completion::Data(bytes), .. } => bytes.clone(),
+            _ => Buffer::new(),
         }
     }
-}
 
-impl Input {
     /// The name of the input, as the trace prints it.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -2,9 +2,8 @@
 
 use crate::buffer::{Buffer, BufferMut, Pool};
 use crate::id::{ConnectionId, DeviceId, GroupId, Kind, ObservationKind, OperationId, PeerSet, TimerId};
-use crate::input::Input;
 use crate::output::Output;
-use crate::storage::{Chain, Completion, Durability, Range};
+use crate::storage::{Chain, Durability, Range};
 use crate::time::Instant;
 use alloc::vec::Vec;
 
@@ -60,17 +59,6 @@ impl Outbox {
         }
         if self.chains.len() < SPARE_CHAINS {
             self.chains.push(chain);
-        }
-    }
-
-    /// Takes back the buffer of an input whose turn has ended.
-    #[inline(always)]
-    pub fn recycle_input(&mut self, input: Input) {
-        match input {
-            Input::Receive { frame: bytes, .. }
-            | Input::Request { bytes, .. }
-            | Input::Completed { result: Completion::Data(bytes), .. } => self.pool.recycle(bytes),
-            _ => {}
         }
     }
 
@@ -155,11 +143,6 @@ impl Outbox {
     #[inline]
     pub fn outputs_mut(&mut self) -> &mut Vec<Output> {
         &mut self.outputs
-    }
-
-    /// Moves the outputs from the index `first` on to `into`.
-    pub fn take_from(&mut self, first: usize, into: &mut Vec<Output>) {
-        into.extend(self.outputs.drain(first..));
     }
 
     /// Takes the outputs in exchange for an empty list (`spare`), which the next turn fills. A second call puts

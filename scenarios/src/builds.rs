@@ -76,7 +76,7 @@ impl Process for OldBuild {
         ];
         if let Some((_, what)) = findings.iter().find(|(is_found, _)| *is_found) {
             // The replica may have halted, and nothing after that would be observed.
-            out.take_from(earlier, &mut Vec::new());
+            out.outputs_mut().truncate(earlier);
             out.observe(ObservationKind::CONTRACT, |text| {
                 text.extend(format!("I38 {what} reached a build of version 1").bytes());
             });

@@ -408,9 +408,15 @@ impl Scene for PaxosScene {
             rested.see(by, &step, seen.devices, own, device)?;
         }
         self.judge.see(by, &step)?;
-        self.leases.as_mut().map_or(Ok(()), |leases| leases.see(by, &step))?;
-        self.regular.as_mut().map_or(Ok(()), |regular| regular.see(by, &step))?;
-        self.transfers.as_mut().map_or(Ok(()), |transfers| transfers.see(by, &step))?;
+        if let Some(leases) = &mut self.leases {
+            leases.see(by, &step)?;
+        }
+        if let Some(regular) = &mut self.regular {
+            regular.see(by, &step)?;
+        }
+        if let Some(transfers) = &mut self.transfers {
+            transfers.see(by, &step)?;
+        }
         self.replay.see(by, &step)?;
         let replay = &self.replay;
         self.held.see(by, &step, |command| replay.length(command))

@@ -354,50 +354,38 @@ impl DeviceModel {
         });
     }
 
-    /// Appends the visible contents of a range. Of writes in flight, the read sees the units for which `landed`
+    /// Passes the visible contents of a range to `part`, as bytes and their offset within the range. Later parts replace
+    /// earlier ones, and everything else is zero. Of writes in flight, the read sees the units for which `landed`
     /// returns true.
-    pub(crate) fn read(&self, range: Range, landed: impl Fn(u64) -> bool, into: &mut Vec<u8>) {
-        let begin = into.len();
-        into.reserve(range.length as usize);
-        self.read_landed(range, into);
+    pub(crate) fn read(
+        &self,
+        range: Range,
+        landed: impl Fn(u64) -> bool,
+        mut part: impl FnMut(usize, &[u8]),
+    ) {
         let (unit, last) = (self.unit(), range.at + range.length);
+        for place in written_in(&self.written, range.at as usize, last.min(self.extent) as usize) {
+            if !place.is_empty() {
+                part(place.start - range.at as usize, &self.visible[place]);
+            }
+        }
         for flight in &self.in_flight {
             let end = (flight.at + flight.buffer.len() as u64).min(last);
             let mut at = flight.at.max(range.at);
             while at < end {
                 let next = ((at / unit + 1) * unit).min(end);
                 if landed(at / unit) {
-                    let (to, from) = (begin + (at - range.at) as usize, (at - flight.at) as usize);
-                    let length = (next - at) as usize;
-                    into[to..to + length].copy_from_slice(&flight.buffer[from..from + length]);
+                    let bytes = &flight.buffer[(at - flight.at) as usize..(next - flight.at) as usize];
+                    part((at - range.at) as usize, bytes);
                 }
                 at = next;
             }
         }
     }
 
-    /// Whether nothing was ever written to a range, and no write is in flight.
-    pub(crate) fn is_blank(&self, range: Range) -> bool {
-        let (first, last) = (range.at as usize, (range.at + range.length) as usize);
-        self.in_flight.is_empty() && written_in(&self.written, first, last).next().is_none()
-    }
-
     /// Zeroes the device, because its memory survives no crash.
     pub(crate) fn wipe(&mut self) {
         self.format(self.geometry(), &[]);
-    }
-
-    fn read_landed(&self, range: Range, into: &mut Vec<u8>) {
-        let (begin, first, length) = (into.len(), range.at as usize, range.length as usize);
-        into.reserve(length);
-        // Writing zeros is faster than copying them from pages that no cache holds.
-        for place in written_in(&self.written, first, (first + length).min(self.extent as usize).max(first)) {
-            if !place.is_empty() {
-                into.resize(begin + place.start - first, 0);
-                into.extend_from_slice(&self.visible[place]);
-            }
-        }
-        into.resize(begin + length, 0);
     }
 
     /// Handles a crash of the process while the kernel keeps running: writes that landed count as completed, and each

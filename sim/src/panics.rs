@@ -61,7 +61,7 @@ pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, ou
         CATCHING.with_borrow_mut(|catching| catching.message = message);
         resume_unwind(Box::new(()));
     }
-    out.take_from(0, &mut Vec::new());
+    out.outputs_mut().clear();
     out.halt(&format!("panicked: {message}"));
 }
 

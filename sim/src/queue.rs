@@ -17,10 +17,22 @@ const SLOT_BITS: u32 = 24;
 
 /// When a payload is due.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct QueueEntry {
-    pub(crate) at: u64,
-    /// The sequence number, and below it the index of the payload, which never decides because sequence numbers differ.
-    order: u64,
+pub(crate) struct QueueEntry(u128);
+
+impl QueueEntry {
+    /// The entry is one number, because that is compared without a branch. The index of the payload is its lowest part,
+    /// and never decides because sequence numbers differ.
+    fn new(at: u64, sequence: u64, slot: u32) -> Self {
+        QueueEntry(u128::from(at) << 64 | u128::from(sequence << SLOT_BITS | u64::from(slot)))
+    }
+
+    pub(crate) fn at(self) -> u64 {
+        (self.0 >> 64) as u64
+    }
+
+    fn slot(self) -> u32 {
+        self.0 as u32 % (1 << SLOT_BITS)
+    }
 }
 
 /// The events of the next 33 ms, at most one in each tick.
@@ -46,9 +58,9 @@ impl Wheel {
     /// Adds an entry, unless its tick is taken or outside the wheel. Returns whether it was added.
     #[inline(always)]
     fn insert(&mut self, entry: QueueEntry) -> bool {
-        let tick = Self::tick_of(entry.at);
+        let tick = Self::tick_of(entry.at());
         let (word, bit) = (tick / WORD, 1 << (tick % WORD));
-        if Self::word_of(entry.at).wrapping_sub(self.begin) >= WORD as u64 || self.ticks[word] & bit != 0 {
+        if Self::word_of(entry.at()).wrapping_sub(self.begin) >= WORD as u64 || self.ticks[word] & bit != 0 {
             return false;
         }
         self.entries[tick] = entry;
@@ -67,7 +79,7 @@ impl Wheel {
 
     #[inline(always)]
     fn remove(&mut self, entry: QueueEntry) {
-        let tick = Self::tick_of(entry.at);
+        let tick = Self::tick_of(entry.at());
         let word = tick / WORD;
         self.ticks[word] &= !(1 << (tick % WORD));
         self.words &= !(u64::from(self.ticks[word] == 0) << word);
@@ -111,7 +123,7 @@ impl<T> Queue<T> {
         let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
         self.slab[slot as usize].get_or_insert_with(payload);
         self.pushed += 1;
-        let entry = QueueEntry { at, order: self.pushed << SLOT_BITS | u64::from(slot) };
+        let entry = QueueEntry::new(at, self.pushed, slot);
         if !self.wheel.insert(entry) {
             self.push_to_heap(entry);
         }
@@ -141,13 +153,13 @@ impl<T> Queue<T> {
     /// Removes and returns the next payload, whose entry is `first`.
     #[inline(always)]
     pub(crate) fn remove(&mut self, first: QueueEntry) -> T {
-        if self.heap.peek().is_some_and(|far| far.0.order == first.order) {
+        if self.heap.peek().is_some_and(|far| far.0 == first) {
             self.heap.pop();
         } else {
             self.wheel.remove(first);
         }
-        self.wheel.begin = self.wheel.begin.max(Wheel::word_of(first.at));
-        let slot = (first.order % (1 << SLOT_BITS)) as u32;
+        self.wheel.begin = self.wheel.begin.max(Wheel::word_of(first.at()));
+        let slot = first.slot();
         self.free.push(slot);
         self.slab[slot as usize].take().expect("an entry has a payload")
     }
@@ -174,7 +186,7 @@ mod tests {
                     queue.push(at, serial);
                     reference.insert((at, serial));
                 } else {
-                    let next = queue.first().map(|first| (first.at, queue.remove(first)));
+                    let next = queue.first().map(|first| (first.at(), queue.remove(first)));
                     assert_eq!(next, reference.pop_first());
                     now = next.map_or(now, |(at, _)| at);
                 }

@@ -221,6 +221,7 @@ impl World {
         self.free_submissions.push(s as u32);
     }
 
+    #[inline(always)]
     fn schedule(&mut self, s: usize, at: u64, milestone: Milestone) {
         let generation = self.submissions[s].generation;
         self.queue.push_with(at, || QueuedEvent::Storage { submission: s as u32, generation, milestone });

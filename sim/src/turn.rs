@@ -70,16 +70,15 @@ impl World {
     pub(crate) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &self.nodes[n];
         if node.is_blocked() || !node.inbox.is_empty() {
-            return self.enqueue_input(n, &input, carried);
+            return self.enqueue_input(n, input, carried);
         }
-        self.take(n, &input, carried, scene);
-        self.out.recycle_input(input);
+        self.take(n, input, carried, scene);
         self.serve(n, scene);
     }
 
     /// Queues an input for a node that takes none now.
     #[cold]
-    fn enqueue_input(&mut self, n: usize, input: &Input, carried: Carried) {
+    fn enqueue_input(&mut self, n: usize, input: Input, carried: Carried) {
         let node = &mut self.nodes[n];
         if node.paused {
             self.effects.count(Effect::Paused);
@@ -88,7 +87,7 @@ impl World {
                 node.stale = Some(node.clock.read(self.now));
             }
         }
-        node.inbox.push_back((input.clone(), carried));
+        node.inbox.push_back((input, carried));
     }
 
     /// Runs turns until the node is blocked or has no more input.
@@ -105,7 +104,11 @@ impl World {
                 node.close_due = false;
                 node.burst_open = false;
                 node.burst_inputs = 0;
-                self.turn(n, &Input::EndOfBurst, Carried::default(), scene);
+                self.turn(n, Input::EndOfBurst, Carried::default(), scene);
+                // Most calls end here, and need not go through the other conditions again.
+                if self.nodes[n].inbox.is_empty() {
+                    return;
+                }
             } else {
                 return;
             }
@@ -120,14 +123,13 @@ impl World {
         if matches!(input, Input::Timer { id } if !node.timers.is_current(id.0, carried.id as u32)) {
             node.stale = None;
         } else {
-            self.take(n, &input, carried, scene);
-            self.out.recycle_input(input);
+            self.take(n, input, carried, scene);
         }
     }
 
     /// Runs the turn of one input and decides when its burst ends.
     #[inline(always)]
-    fn take(&mut self, n: usize, input: &Input, carried: Carried, scene: &mut dyn Scene) {
+    fn take(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
         node.burst_inputs += 1;
         if !node.burst_open && !node.close_due {
@@ -136,7 +138,9 @@ impl World {
                 self.open_burst(n);
             }
         }
+        let bytes = input.bytes();
         self.turn(n, input, carried, scene);
+        self.out.pool().recycle(bytes);
     }
 
     #[inline(never)]
@@ -166,7 +170,7 @@ impl World {
 
     /// Runs one turn. Each caller has its own copy of this function, in which the kind of the input is known.
     #[inline(always)]
-    fn turn(&mut self, n: usize, input: &Input, carried: Carried, scene: &mut dyn Scene) {
+    fn turn(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         if self.instant_turns >= TURNS_PER_INSTANT {
             return self.livelock(n);
         }
@@ -177,8 +181,8 @@ impl World {
             now = node.observe_clock_faults(now, &mut self.effects);
         }
         let Some(process) = node.process.as_deref_mut() else { return };
-        self.trace.turn(self.now, n as u8, node.incarnation, now, input, carried);
-        match input {
+        self.trace.turn(self.now, n as u8, node.incarnation, now, &input, carried);
+        match &input {
             // The process receives the completion in this turn: barriers submitted from now on cover its writes.
             Input::Completed { op, .. } => {
                 node.devices[..node.device_count].iter_mut().for_each(|device| device.complete(*op));
@@ -188,9 +192,9 @@ impl World {
         }
         self.running = Some(n as u8);
         if self.halt_on_panic {
-            crate::panics::turn_or_halt(process, now, input.clone(), &mut self.out);
+            crate::panics::turn_or_halt(process, now, input, &mut self.out);
         } else {
-            process.turn(now, input.clone(), &mut self.out);
+            process.turn(now, input, &mut self.out);
         }
         self.running = None;
         if node.slow != 0 {

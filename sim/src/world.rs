@@ -239,7 +239,7 @@ impl World {
             return false;
         }
         let Some(first) = self.queue.first() else { return false };
-        let at = first.at;
+        let at = first.at();
         if at > self.end {
             self.now = self.end;
             self.over = true;
@@ -295,7 +295,7 @@ impl World {
 
     /// Processes all events up to and including true time `at`, and advances the clock to it.
     pub fn run_until(&mut self, at: Instant, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
-        while !self.over && self.queue.first().is_some_and(|next| next.at <= at.as_nanos()) {
+        while !self.over && self.queue.first().is_some_and(|next| next.at() <= at.as_nanos()) {
             self.step(scene, trace);
         }
         if !self.over && self.now < at.as_nanos() {

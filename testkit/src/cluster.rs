@@ -202,9 +202,9 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
 
     /// Runs one turn of node `id` and executes its outputs.
     pub fn turn(&mut self, id: usize, input: Input) {
-        let now = self.now();
-        self.nodes[id].replica.turn(now, input.clone(), &mut self.out);
-        self.out.recycle_input(input);
+        let (now, bytes) = (self.now(), input.bytes());
+        self.nodes[id].replica.turn(now, input, &mut self.out);
+        self.out.pool().recycle(bytes);
         if !self.out.outputs().is_empty() {
             self.carry_out_all(id);
         }
@@ -213,7 +213,7 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
     #[inline(never)]
     fn carry_out_all(&mut self, id: usize) {
         let mut outputs = take(self.out.outputs_mut());
-        for output in &mut outputs {
+        for mut output in outputs.drain(..) {
             if !self.nodes[id].is_up {
                 break;
             }
@@ -221,11 +221,10 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
                 log.push((id, output.clone()));
             }
             match output {
-                Output::Respond { bytes, .. } if !self.nodes[id].cut => self.responses.push(take(bytes)),
-                _ => self.carry_out(id, output),
+                Output::Respond { bytes, .. } if !self.nodes[id].cut => self.responses.push(bytes),
+                _ => self.carry_out(id, &mut output),
             }
         }
-        outputs.clear();
         *self.out.outputs_mut() = outputs;
     }
 
@@ -381,12 +380,14 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
     }
 
     /// Like `request`, for a request that does not acknowledge all earlier ones.
+    #[inline]
     pub fn send(&mut self, to: usize, session: SessionId, sequence: u64, request: Request<'_>) {
         let mut bytes = self.out.buffer();
         request.encode(&mut bytes);
         let bytes = bytes.freeze();
         let connection = ConnectionId(session.0);
-        let input = Input::Request { group: GROUP, connection, session, sequence, bytes };
-        self.nodes[to].inbox.push_back(input);
+        // The input is built in its place, as the outbox builds outputs.
+        let input = || Input::Request { group: GROUP, connection, session, sequence, bytes };
+        self.nodes[to].inbox.extend(std::iter::once_with(input));
     }
 }

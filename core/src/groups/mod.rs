@@ -105,7 +105,7 @@ impl<P: Process> Groups<P> {
         self.active |= 1 << index;
         let (earlier, mut outputs) = (out.outputs().len(), core::mem::take(&mut self.outputs));
         self.processes[index].turn(now, input, out);
-        out.take_from(earlier, &mut outputs);
+        outputs.extend(out.outputs_mut().drain(earlier..));
         outputs.drain(..).for_each(|output| self.translate(index, output, out));
         self.outputs = outputs;
     }

@@ -73,7 +73,7 @@ impl Pieces {
     }
 
     pub(super) fn in_flight(&self) -> u32 {
-        self.writes.len() as u32 + self.reads.len() as u32 + u32::from(self.sync.is_some())
+        (self.writes.len() + self.reads.len() + usize::from(self.sync.is_some())) as u32
     }
 
     pub(super) fn is_stuck(&self) -> bool {

@@ -121,6 +121,9 @@ pub struct Journal {
     update: Option<Update>,
     /// The position at which the ring ends. It follows from the metadata, and is stored because every turn needs it.
     limit: u64,
+    /// The sizes in bytes of the ring and of its reserve for promises, which are stored for the same reason.
+    lap: u64,
+    reserve: u64,
     /// The position after the last group, a multiple of the unit.
     tail: u64,
     /// The checksum of the last record submitted.
@@ -180,6 +183,8 @@ impl Journal {
             operation: beginnings.operation,
             update: None,
             limit: space::limit(&metadata),
+            lap: metadata.layout.lap(),
+            reserve: space::reserve(&metadata.layout),
             tail: metadata.layout.padded(tail.end),
             previous: tail.checksum,
             open: None,
@@ -248,6 +253,7 @@ impl Journal {
     }
 
     /// Whether a write found the device full and waits for [`retry`](Self::retry).
+    #[inline]
     pub fn is_stuck(&self) -> bool {
         let waits = |write: &InFlight| write.waiting;
         self.group.as_ref().is_some_and(|group| waits(&group.write))
@@ -258,7 +264,7 @@ impl Journal {
 
     /// Whether an operation is in flight, or waits because the device was full.
     pub fn is_busy(&self) -> bool {
-        self.in_flight() > 0
+        self.group.is_some() || self.mark.is_some() || self.update.is_some() || self.pieces.in_flight() > 0
     }
 
     fn in_flight(&self) -> u32 {

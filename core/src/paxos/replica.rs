@@ -206,7 +206,7 @@ impl<M: ChunkedMachine> Replica<M> {
 impl<M: ChunkedMachine> Process for Replica<M> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let result = match &mut self.state {
-            ReplicaState::Running(running) => running.turn(&mut self.service, now, &input, out),
+            ReplicaState::Running(running) => running.turn(&mut self.service, now, input, out),
             _ => self.start_up(now, input, out),
         };
         if let Err(ended) = result {

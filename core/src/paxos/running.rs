@@ -46,9 +46,10 @@ impl Running {
         &mut self,
         service: &mut Service<M>,
         now: Now,
-        input: &Input,
+        input: Input,
         out: &mut Outbox,
     ) -> Result<(), HaltReason> {
+        let ends_burst = matches!(input, Input::EndOfBurst);
         self.on_input(service, now, input, out)?;
         self.follow_up(service, now, out);
         if !self.paxos.supports_version() {
@@ -56,7 +57,7 @@ impl Running {
         }
         // This comes last, because reads were served in this turn as well, and their responses count towards the burst
         // that ends now.
-        if matches!(input, Input::EndOfBurst) {
+        if ends_burst {
             service.end_burst();
         }
         Ok(())
@@ -67,21 +68,19 @@ impl Running {
         &mut self,
         service: &mut Service<M>,
         now: Now,
-        input: &Input,
+        input: Input,
         out: &mut Outbox,
     ) -> Result<(), HaltReason> {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
-        match *input {
-            Input::Receive { from, kind, ref frame, .. } => {
-                receive(paxos, snapshots, turn, from, kind, frame)
-            }
-            Input::Request { group, connection, session, sequence, ref bytes } => {
+        match input {
+            Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
+            Input::Request { group, connection, session, sequence, bytes } => {
                 let waiter = Waiter { connection, session, sequence };
                 // A request for another group must not reach the state of this one (I17).
                 if group != paxos.acceptor.config.group {
                     waiter.respond(Status::Malformed, None, &[], turn.out);
-                } else if let Err(status) = turn.step(|turn| request(paxos, service, turn, waiter, bytes)) {
+                } else if let Err(status) = turn.step(|turn| request(paxos, service, turn, waiter, &bytes)) {
                     waiter.respond(status, paxos.leader, &[], turn.out);
                 }
             }
@@ -92,10 +91,10 @@ impl Running {
                 Some(timer) => turn.step(|turn| on_timer(paxos, &service.machine, turn, timer)),
                 None => {}
             },
-            Input::Completed { op, ref result } => return completed(paxos, snapshots, turn, op, result),
+            Input::Completed { op, result } => return completed(paxos, snapshots, turn, op, result),
             Input::Start(_) => panic!("the driver started a replica that is already running"),
-            Input::Control(ref command) => {
-                turn.step(|turn| control::run(command, paxos, snapshots, service.applied(), turn));
+            Input::Control(command) => {
+                turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn));
             }
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
@@ -154,12 +153,12 @@ fn completed(
     snapshots: &mut Snapshots,
     turn: &mut StorageTurn<'_>,
     op: OperationId,
-    result: &Completion,
+    result: Completion,
 ) -> Result<(), HaltReason> {
     if let Some(operation) = turn.storage.take_operation(op) {
-        return turn.step(|turn| paxos.on_region_completion(turn, operation, result));
+        return turn.step(|turn| paxos.on_region_completion(turn, operation, &result));
     }
-    match turn.storage.completed(turn.now, op, result.clone(), turn.out) {
+    match turn.storage.completed(turn.now, op, result, turn.out) {
         JournalEvent::Durable => {
             // This is reported before any reply that depends on it, because the simulator then checks on the
             // device that these records would survive a power loss (I7).

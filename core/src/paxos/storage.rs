@@ -263,6 +263,7 @@ impl Storage {
 impl Storage {
     /// Whether the log has room for a value of `bytes` bytes without using the reserve, after `staged` bytes of records
     /// that are not appended yet.
+    #[inline(always)]
     pub(crate) fn has_room(&self, staged: u64, bytes: usize) -> bool {
         self.journal.has_room_after(staged, ID + bytes)
     }
@@ -289,14 +290,15 @@ impl Storage {
     /// journal's ring are in use.
     #[inline(always)]
     pub(crate) fn is_filled(&self, quarters: u64, log_bytes: u64, config: &Config) -> bool {
-        log_bytes * 4 >= config.log_bytes * quarters || self.is_ring_filled(quarters)
+        u128::from(log_bytes) * 4 >= u128::from(config.log_bytes) * u128::from(quarters)
+            || self.is_ring_filled(quarters)
     }
 
     /// Whether at least `quarters` quarters of the journal's ring are in use.
     #[inline(always)]
     pub(crate) fn is_ring_filled(&self, quarters: u64) -> bool {
-        let (used, lap) = self.journal.log_used();
-        used * 4 >= lap * quarters
+        let (_, lap) = self.journal.log_used();
+        self.journal.free() <= lap / 4 * (4 - quarters)
     }
 
     /// Whether there is no room for the largest command. A small journal or log cannot always hold a full batch, so a

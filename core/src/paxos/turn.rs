@@ -88,6 +88,7 @@ impl Turn<'_> {
     }
 
     /// Whether the journal has room for a value of `bytes` bytes without using its reserve.
+    #[inline(always)]
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         self.storage.has_room(self.effects.record_bytes, bytes)
     }

@@ -8,32 +8,36 @@
 use crate::buffer::{Buffer, BufferMut};
 use alloc::vec::Vec;
 
-/// Capacity in bytes of the buffers on the first shelf. The capacity doubles with every second shelf.
+/// Capacity in bytes of the buffers on the first shelf. The capacity doubles with every fourth shelf.
 const SMALLEST: usize = 64;
 /// Number of buffers. A buffer on the last one can hold the largest batch of the default configuration; larger buffers
 /// are not kept.
-const SIZE_CLASSES: usize = 25;
+const SIZE_CLASSES: usize = 49;
 /// Maximum total capacity of the spare buffers in bytes: the default limit of a log's values.
 const MOST: usize = 64 << 20;
 
 /// Buffers that no slot of the log needs any more.
-#[derive(Default)]
 pub(crate) struct ValueBuffers {
     buffers: [Vec<BufferMut>; SIZE_CLASSES],
     /// Total capacity of the spare buffers in bytes.
     bytes: usize,
 }
 
+impl Default for ValueBuffers {
+    fn default() -> Self {
+        ValueBuffers { buffers: [const { Vec::new() }; SIZE_CLASSES], bytes: 0 }
+    }
+}
+
 /// Returns the capacity in bytes of the buffers on a shelf.
 fn room(class: usize) -> usize {
-    (SMALLEST << (class / 2)) / 2 * (2 + class % 2)
+    (SMALLEST << (class / 4)) / 4 * (4 + class % 4)
 }
 
 /// Returns the last shelf whose buffers have a capacity of at most `bytes` bytes.
 fn below(bytes: usize) -> Option<usize> {
     let doublings = (bytes / SMALLEST).checked_ilog2()? as usize;
-    let class = 2 * doublings;
-    Some(class + usize::from(bytes >= room(class + 1)))
+    Some(4 * doublings + (bytes >> doublings) / (SMALLEST / 4) % 4)
 }
 
 impl ValueBuffers {
@@ -75,16 +79,16 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn a_buffer_is_reused_if_it_wastes_at_most_a_third() {
+    fn a_buffer_is_reused_if_it_wastes_at_most_a_fifth() {
         let mut buffers = ValueBuffers::default();
         let first = buffers.copy_of(&[1; 128]);
         let address = first.as_ptr();
         buffers.recycle(first);
-        let small = buffers.copy_of(&[2; 96]);
+        let small = buffers.copy_of(&[2; 112]);
         assert_ne!(small.as_ptr(), address, "it would waste the rest");
-        let second = buffers.copy_of(&[3; 97]);
-        assert_eq!((second.as_ptr(), &second[..]), (address, &[3; 97][..]));
-        assert_eq!([0, 1, 2, 3, SIZE_CLASSES - 1].map(room), [64, 96, 128, 192, 256 << 10]);
+        let second = buffers.copy_of(&[3; 113]);
+        assert_eq!((second.as_ptr(), &second[..]), (address, &[3; 113][..]));
+        assert_eq!([0, 1, 2, 3, SIZE_CLASSES - 1].map(room), [64, 80, 96, 112, 256 << 10]);
         for class in 0..SIZE_CLASSES {
             assert_eq!(below(room(class)), Some(class));
             assert_eq!(below(room(class) - 1), class.checked_sub(1));

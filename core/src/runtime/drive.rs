@@ -274,8 +274,9 @@ impl<R: Runtime> Drive<'_, R> {
     ) {
         let before = self.out.outputs().len();
         tap.input(now, &input);
-        process.turn(now, input.clone(), &mut self.out);
-        self.out.recycle_input(input);
+        let bytes = input.bytes();
+        process.turn(now, input, &mut self.out);
+        self.out.pool().recycle(bytes);
         let outputs = &self.out.outputs()[before..];
         tap.outputs(outputs);
         // Timers are set at once: a later turn of this burst must not get one that this turn cancelled.

@@ -99,8 +99,8 @@ impl DeviceModel {
 
     /// The visible contents of a range.
     pub(crate) fn read_visible(&self, range: Range) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        self.read_landed(range, &mut bytes);
+        let mut bytes = vec![0; range.length as usize];
+        self.read(range, |_| false, |at, part| bytes[at..][..part.len()].copy_from_slice(part));
         bytes
     }
 

@@ -21,8 +21,7 @@ fn put(device: &mut DeviceModel, pool: &mut Pool, number: u32, at: u64, byte: u8
 }
 
 fn at(device: &DeviceModel, sector: u64) -> u8 {
-    let mut bytes = vec![];
-    device.read(Range { at: sector * 512, length: 512 }, |_| false, &mut bytes);
+    let bytes = device.read_visible(Range { at: sector * 512, length: 512 });
     assert!(bytes.iter().all(|byte| *byte == bytes[0]), "a sector is never torn");
     bytes[0]
 }

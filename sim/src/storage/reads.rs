@@ -4,9 +4,10 @@
 //! each time, in memory that the allocator has just returned to the kernel, took a fifth of a campaign's time.
 
 use super::{READ_MIX, SubmissionPhase};
+use crate::disk::DeviceModel;
 use crate::scene::Scene;
 use crate::world::World;
-use seedfast_core::{Buffer, BufferMut, Completion, Failure};
+use seedfast_core::{Buffer, Completion, Failure, Range};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
@@ -20,38 +21,41 @@ const MOST_HASHES: usize = 4096;
 /// Memory for long reads. It is kept from one run to the next, and affects none.
 #[derive(Default)]
 pub(crate) struct LongReads {
-    /// The results of the last reads. Processes may still hold them.
-    lent: Vec<Buffer>,
-    zeros: Buffer,
-    /// The hash of `zeros` up to each length that was read.
-    hashes: BTreeMap<usize, u64>,
+    /// The buffers of the last reads, which processes may still hold, and the parts of each that are not zero.
+    lent: Vec<(Buffer, Vec<core::ops::Range<usize>>)>,
+    /// The hashes of zeros, by their number.
+    blank: BTreeMap<usize, u64>,
 }
 
 impl LongReads {
-    /// Returns the hash of `length` zeros, and these zeros.
-    fn blank(&mut self, length: usize) -> (u64, Buffer) {
-        if self.zeros.len() < length {
-            self.zeros = Buffer::from(vec![0; length]);
-        }
-        if self.hashes.len() == MOST_HASHES {
-            self.hashes.clear();
-        }
-        let zeros = self.zeros.slice(0, length);
-        let hash = *self.hashes.entry(length).or_insert_with(|| XxHash3_64::oneshot(&zeros));
-        (hash, zeros)
-    }
-
-    /// Returns the bytes that `read` appends to an empty buffer.
-    fn filled(&mut self, read: impl FnOnce(&mut Vec<u8>)) -> Buffer {
+    /// Reads as [`DeviceModel::read`] does, and returns the hash of the bytes, and the bytes.
+    fn read(&mut self, device: &DeviceModel, range: Range, landed: impl Fn(u64) -> bool) -> (u64, Buffer) {
+        let length = range.length as usize;
         // The buffer that was used last is the most likely one to be in the processor's caches.
-        let free = self.lent.iter().rposition(Buffer::is_unique).map(|index| self.lent.remove(index));
-        let mut buffer = free.and_then(|free| BufferMut::try_from(free).ok()).unwrap_or_default();
-        read(&mut buffer);
-        let buffer = buffer.freeze();
-        if self.lent.len() < MOST_BUFFERS {
-            self.lent.push(buffer.clone());
+        let free = self
+            .lent
+            .iter_mut()
+            .rposition(|(buffer, _)| buffer.len() >= length && buffer.get_mut().is_some());
+        let (mut buffer, mut parts) =
+            free.map_or_else(|| (vec![0; length].into(), Vec::new()), |index| self.lent.remove(index));
+        let bytes = buffer.get_mut().expect("no process holds this buffer");
+        parts.drain(..).for_each(|part| bytes[part].fill(0));
+        device.read(range, landed, |at, part| {
+            bytes[at..][..part.len()].copy_from_slice(part);
+            parts.push(at..at + part.len());
+        });
+        let read = buffer.slice(0, length);
+        if self.blank.len() == MOST_HASHES {
+            self.blank.clear();
         }
-        buffer
+        let compute = || XxHash3_64::oneshot(&read);
+        let hash =
+            if parts.is_empty() { *self.blank.entry(length).or_insert_with(compute) } else { compute() };
+        if self.lent.len() == MOST_BUFFERS {
+            self.lent.remove(0);
+        }
+        self.lent.push((buffer, parts));
+        (hash, read)
     }
 }
 
@@ -71,16 +75,14 @@ impl World {
         }
         let draws = self.submissions[s].timing.part(READ_MIX);
         let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
-        let read = |into: &mut Vec<u8>| device.read(range, |unit| draws.bits(unit) & 1 == 0, into);
-        let hashed = |bytes: Buffer| (XxHash3_64::oneshot(&bytes), bytes);
+        let landed = |unit| draws.bits(unit) & 1 == 0;
         let (hash, bytes) = if range.length <= LONG {
-            let mut buffer = self.out.buffer();
-            read(&mut buffer);
-            hashed(buffer.freeze())
-        } else if device.is_blank(range) {
-            self.long_reads.blank(range.length as usize)
+            let mut bytes = self.out.buffer();
+            bytes.resize(range.length as usize, 0);
+            device.read(range, landed, |at, part| bytes[at..][..part.len()].copy_from_slice(part));
+            (XxHash3_64::oneshot(&bytes), bytes.freeze())
         } else {
-            hashed(self.long_reads.filled(read))
+            self.long_reads.read(device, range, landed)
         };
         self.release(s);
         self.completed(n, op, Completion::Data(bytes), hash, scene);

@@ -89,7 +89,7 @@ impl Trace {
     /// Begins a record whose fields of fixed size have at most `N` bytes.
     #[inline(always)]
     fn record<const N: usize>(&mut self, tag: u8) -> Fields<'_, N> {
-        self.records += 1;
+        self.records = self.records.wrapping_add(1);
         self.buffer.fields(tag)
     }
 

@@ -2,7 +2,7 @@
 
 use super::Journal;
 use crate::journal::frame::HEADER;
-use crate::journal::layout::GRAIN;
+use crate::journal::layout::{GRAIN, Layout};
 use crate::journal::metadata::Metadata;
 
 /// Maximum size in bytes of the part of the log that is reserved for promises.
@@ -19,6 +19,11 @@ pub(super) fn limit(metadata: &Metadata) -> u64 {
     head - head % metadata.layout.segment + metadata.layout.lap()
 }
 
+/// Returns the size in bytes of the part of the log that is reserved for promises.
+pub(super) fn reserve(layout: &Layout) -> u64 {
+    layout.padded((layout.lap() / 8).min(MAX_RESERVE))
+}
+
 impl Journal {
     /// Number of free bytes in the log, including the reserve for promises.
     pub fn free(&self) -> u64 {
@@ -28,11 +33,7 @@ impl Journal {
     /// Returns how many bytes of the log are in use, from the oldest segment to the next group, and how many the log
     /// has.
     pub fn log_used(&self) -> (u64, u64) {
-        (self.layout.lap() - self.free(), self.layout.lap())
-    }
-
-    fn reserve_bytes(&self) -> u64 {
-        self.layout.padded((self.layout.lap() / 8).min(MAX_RESERVE))
+        (self.lap - self.free(), self.lap)
     }
 
     /// Whether the log has room for a record with a payload of `bytes` bytes without using the reserve for promises,
@@ -42,29 +43,31 @@ impl Journal {
     }
 
     /// Whether [`has_room`](Self::has_room) will hold once `staged` bytes of other records were appended.
+    #[inline(always)]
     pub fn has_room_after(&self, staged: u64, bytes: usize) -> bool {
         let record = record_of(bytes);
         if record > self.layout.segment || self.is_stuck() {
             return false;
         }
-        self.end_after(staged + record) + self.reserve_bytes() <= self.limit
+        self.end_after(staged + record) + self.reserve <= self.limit
     }
 
     /// Whether the log has room for records of `records` bytes in total, each with the size that [`record_of`] returns,
     /// if they may use half of the reserve. The other half remains for promises, because a replica that cannot append
     /// one must stop.
     pub fn fits_with_reserve(&self, records: u64) -> bool {
-        !self.is_stuck() && self.end_after(records) + self.reserve_bytes() / 2 <= self.limit
+        !self.is_stuck() && self.end_after(records) + self.reserve / 2 <= self.limit
     }
 
     /// Whether half of the reserve remains after another record of `length` bytes.
     pub(super) fn leaves_reserve(&self, length: usize) -> bool {
         let record = (length as u64).next_multiple_of(GRAIN);
-        self.end_after(record) + self.reserve_bytes() / 2 <= self.limit
+        self.end_after(record) + self.reserve / 2 <= self.limit
     }
 
     /// Returns an upper bound of the position at which the log ends if `records` bytes of records are added to the open
     /// group.
+    #[inline(always)]
     pub(super) fn end_after(&self, records: u64) -> u64 {
         let open = self.open.as_ref().map_or(0, |group| group.len() as u64) + records;
         let left = self.layout.segment - self.tail % self.layout.segment;
@@ -83,7 +86,7 @@ impl Journal {
     /// only one segment is in use, wherever that segment ends.
     pub fn largest_group(&self) -> u64 {
         let segment = self.layout.segment;
-        let others = self.layout.lap() - segment - self.layout.padded(self.reserve_bytes() / 2);
+        let others = self.lap - segment - self.layout.padded(self.reserve / 2);
         let split = others.saturating_sub(segment) / 2;
         (split - split % self.layout.unit()).max(others.min(segment))
     }
@@ -96,7 +99,7 @@ impl Journal {
         }
         let segment = self.layout.segment;
         let left = segment - self.tail % segment;
-        let most = self.limit.saturating_sub(self.reserve_bytes()).saturating_sub(self.tail);
+        let most = self.limit.saturating_sub(self.reserve).saturating_sub(self.tail);
         let split = most.saturating_sub(left + segment) / 2;
         let group =
             if split > segment { split } else { most.min(left).max(most.saturating_sub(left).min(segment)) };

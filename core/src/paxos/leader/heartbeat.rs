@@ -158,9 +158,11 @@ impl Leader {
     /// itself: it still leads, so it has promised no higher ballot.
     pub(crate) fn confirmed(&self, acceptor: &Acceptor) -> u64 {
         let majority = acceptor.config.voters.majority();
-        let rounds = || self.peers.iter().map(|peer| peer.round).chain([self.round]);
-        let by_majority = |round: u64| rounds().filter(|other| *other >= round).count() >= majority;
-        rounds().fold(0, |best, round| if round > best && by_majority(round) { round } else { best })
+        let by_majority =
+            |round| 1 + self.peers.iter().filter(|peer| peer.round >= round).count() >= majority;
+        let rounds = self.peers.iter().map(|peer| peer.round);
+        let alone = if majority == 1 { self.round } else { 0 };
+        rounds.fold(alone, |best, round| if round > best && by_majority(round) { round } else { best })
     }
 
     /// Reports a read that is served to the oracles.

@@ -83,6 +83,7 @@ impl Leader {
     /// # Errors
     /// Why the command is rejected: `Malformed` if no batch can hold it, so that a retry would be useless; `Overloaded`
     /// if the window, the memory for the log or the journal is full (I18).
+    #[inline(always)]
     pub(crate) fn submit(
         &mut self,
         acceptor: &mut Acceptor,

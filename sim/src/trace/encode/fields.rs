@@ -10,14 +10,15 @@ use std::ops::Deref;
 #[derive(Default)]
 pub(super) struct TraceBuffer {
     bytes: Vec<u8>,
-    length: usize,
+    /// It never exceeds the length of `bytes`, which is at most 2 GiB, so sums with it need no check for overflow.
+    length: u32,
 }
 
 impl Deref for TraceBuffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.bytes[..self.length]
+        &self.bytes[..self.length as usize]
     }
 }
 
@@ -28,23 +29,25 @@ impl TraceBuffer {
 
     /// Makes room for `more` bytes, and returns it together with the length that is to include them.
     #[inline(always)]
-    fn room(&mut self, more: usize) -> (&mut [u8], &mut usize) {
-        if self.bytes[self.length..].len() < more {
-            return self.grow(more);
+    fn room(&mut self, more: usize) -> (&mut [u8], &mut u32) {
+        let (start, end) = (self.length as usize, self.length as usize + more);
+        if self.bytes.len() < end {
+            return self.grow(end);
         }
-        (&mut self.bytes[self.length..][..more], &mut self.length)
+        (&mut self.bytes[start..end], &mut self.length)
     }
 
     #[cold]
-    fn grow(&mut self, more: usize) -> (&mut [u8], &mut usize) {
-        self.bytes.resize((self.length + more).next_power_of_two(), 0);
-        (&mut self.bytes[self.length..][..more], &mut self.length)
+    fn grow(&mut self, end: usize) -> (&mut [u8], &mut u32) {
+        assert!(end <= 1 << 31, "one event has recorded more than 2 GiB");
+        self.bytes.resize(end.next_power_of_two(), 0);
+        (&mut self.bytes[self.length as usize..end], &mut self.length)
     }
 
     #[inline(always)]
     pub(super) fn extend_from_slice(&mut self, bytes: &[u8]) {
         let (room, length) = self.room(bytes.len());
-        *length += bytes.len();
+        *length = length.wrapping_add(bytes.len() as u32);
         room.copy_from_slice(bytes);
     }
 
@@ -67,13 +70,13 @@ impl TraceBuffer {
 pub(super) struct Fields<'a, const N: usize> {
     bytes: &'a mut [u8; N],
     length: usize,
-    total: &'a mut usize,
+    total: &'a mut u32,
 }
 
 impl<const N: usize> Fields<'_, N> {
     #[inline(always)]
     pub(super) fn end(self) {
-        *self.total += self.length;
+        *self.total = self.total.wrapping_add(self.length as u32);
     }
 
     #[inline(always)]
