@@ -47,8 +47,10 @@ impl ValueBuffers {
         if class >= SIZE_CLASSES {
             return Buffer::copy_from(bytes);
         }
-        let mut buffer = match self.buffers[class].pop() {
-            Some(spare) => {
+        // A buffer that is a little too large is better than an allocation.
+        let spare = (class..SIZE_CLASSES).take(2).find_map(|class| Some((class, self.buffers[class].pop()?)));
+        let mut buffer = match spare {
+            Some((class, spare)) => {
                 self.bytes -= room(class);
                 spare
             }
@@ -79,15 +81,15 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn a_buffer_is_reused_if_it_wastes_at_most_a_fifth() {
+    fn a_buffer_is_reused_if_it_wastes_at_most_a_third() {
         let mut buffers = ValueBuffers::default();
         let first = buffers.copy_of(&[1; 128]);
         let address = first.as_ptr();
         buffers.recycle(first);
-        let small = buffers.copy_of(&[2; 112]);
+        let small = buffers.copy_of(&[2; 96]);
         assert_ne!(small.as_ptr(), address, "it would waste the rest");
-        let second = buffers.copy_of(&[3; 113]);
-        assert_eq!((second.as_ptr(), &second[..]), (address, &[3; 113][..]));
+        let second = buffers.copy_of(&[3; 97]);
+        assert_eq!((second.as_ptr(), &second[..]), (address, &[3; 97][..]));
         assert_eq!([0, 1, 2, 3, SIZE_CLASSES - 1].map(room), [64, 80, 96, 112, 256 << 10]);
         for class in 0..SIZE_CLASSES {
             assert_eq!(below(room(class)), Some(class));
