@@ -1,5 +1,5 @@
-//! XXH3-64, the checksum of all frames and records. With the cargo feature `simd`, long inputs are hashed with the
-//! widest vector instructions that the processor has. The results are the same.
+//! XXH3-64, the checksum of all frames and records. With the cargo feature `simd`, long inputs are hashed with
+//! vector instructions that are selected at run time. The results are the same.
 
 use crate::codec::long;
 use twox_hash::XxHash3_64;
@@ -16,7 +16,7 @@ const PRIMES: [u64; 2] = [0x9e37_79b1_85eb_ca87, 0x1656_6791_9e37_79f9];
 /// Returns the checksum of `bytes`.
 ///
 /// Most frames have 17 to 64 bytes. Their case of the algorithm is written out here, because the library's general code
-/// takes twice as long for them.
+/// is not inlined and loads the secret from memory.
 #[inline(always)]
 pub fn xxh3_64(bytes: &[u8]) -> u64 {
     let length = bytes.len();
@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn checksums_equal_those_of_another_implementation() {
         let bytes: [u8; 2200] = core::array::from_fn(|index| mix(index as u64 + 1) as u8);
-        for bytes in (0..bytes.len()).map(|length| &bytes[length % 7..length.max(7)]).chain([&[][..]]) {
+        for bytes in (0..bytes.len() - 7).map(|length| &bytes[length % 7..][..length]) {
             assert_eq!(super::xxh3_64(bytes), xxh3::xxh3_64(bytes), "{} bytes", bytes.len());
             assert_eq!(super::xxh3_64_with_seed(bytes, 77), xxh3::xxh3_64_with_seed(bytes, 77));
         }
