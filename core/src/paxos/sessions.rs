@@ -22,10 +22,10 @@
 use super::Slot;
 use super::batch::BatchCommand;
 use crate::codec::{Malformed, Reader, Write};
-use crate::ensures;
 use crate::id::SessionId;
 use crate::machine::Chunk;
 use crate::random::mix;
+use crate::{ensures, requires};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -240,10 +240,13 @@ impl Sessions {
         if sequence - place.acknowledged_below >= self.window {
             return Err(NotExecuted::BeyondWindow);
         }
+        let below = place.acknowledged_below;
         let reply = place.entry(sequence);
         if reply.sequence == sequence {
             return Err(NotExecuted::Duplicate);
         }
+        requires!("I13", reply.sequence < below, "a command takes effect twice, or displaces another one");
+        requires!("I18", sequence - below < self.window, "a command takes effect beyond its window");
         (reply.sequence, reply.kept) = (sequence, true);
         execute(&mut reply.bytes);
         let (length, capacity) = (reply.bytes.len() as u64, reply.bytes.capacity());

@@ -93,6 +93,15 @@ fn a_long_reply_takes_no_more_memory_than_it_has_bytes() {
     assert_eq!((table.bytes, table.places[0].replies[0].bytes.capacity()), (100, 100));
 }
 
+#[test]
+#[should_panic(expected = "contract I13")]
+fn overwriting_the_entry_of_an_unacknowledged_command_violates_the_contract() {
+    let mut table = Sessions::new(2, 4, 256);
+    let session = table.open(Slot(0));
+    table.places[0].entry(1).sequence = 2;
+    let _ = run(&mut table, session, 1, 1, Slot(1), b"");
+}
+
 fn encoded(table: &mut Sessions) -> Vec<u8> {
     let mut bytes = Vec::new();
     table.freeze();
