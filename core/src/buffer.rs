@@ -2,8 +2,9 @@
 //! them.
 //!
 //! A [`Pool`] provides a [`BufferMut`]; freezing it gives a [`Buffer`], which is cheap to clone and to slice and never
-//! changes while it is shared. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady state nothing is
-//! allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one needs no storage.
+//! changes while it is shared. The owner of the last handle may [`recycle`](Pool::recycle) it, so that in a steady
+//! state nothing is allocated. All of it is safe code: a buffer is a counted `Vec<u8>` and a range, and an empty one
+//! needs no storage.
 //!
 //! A process runs on one thread, so the count is not atomic, which would cost a simulation a tenth of its time. The
 //! cargo feature `send` makes it atomic, for a host that moves buffers or a replica between threads. Each mutable
