@@ -25,8 +25,9 @@
 use crate::expiry::NEVER;
 use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table};
 use crate::value::StoredValue;
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, OccupiedEntry};
 use alloc::vec::Vec;
 use core::ops::Bound;
 use seedfast_core::codec::Write;
@@ -88,25 +89,46 @@ impl FrozenStore {
         }
     }
 
-    /// Returns the next place for the walk.
-    fn next(&self, table: &Table) -> Option<KeyPosition> {
-        if self.current.is_some() {
-            return self.current.clone();
+    /// Appends entries until there is no room left. Returns whether all of them are written.
+    ///
+    /// The walk merges the keys of the table with the saved ones. No command runs meanwhile, so it has to search for
+    /// its position only once.
+    fn entries(&mut self, table: &Table, room: &mut usize, out: &mut Vec<u8>) -> bool {
+        let from = match self.current.take() {
+            Some(current) => Bound::Included(current),
+            None => self.passed.clone().map_or(Bound::Unbounded, Bound::Excluded),
+        };
+        let mut keys = table.keys_from(from).peekable();
+        let mut passed = self.passed.take().map(Cow::Owned);
+        let mut is_done = false;
+        while *room > 0 {
+            let saved =
+                self.kept.first_entry().filter(|saved| keys.peek().is_none_or(|key| saved.key() <= *key));
+            let (place, is_whole) = if let Some((place, content)) = saved.map(OccupiedEntry::remove_entry) {
+                // The table's entry is newer than the freeze.
+                keys.next_if(|key| **key == place);
+                let is_whole = content.as_ref().is_none_or(|content| self.entry(&place, content, room, out));
+                if content.is_none() {
+                    *room = room.saturating_sub(PASSED_OVER);
+                } else if !is_whole {
+                    self.kept.insert(place.clone(), content);
+                }
+                (Cow::Owned(place), is_whole)
+            } else if let Some(place) = keys.next() {
+                let content = table.at(place).expect("the order names what is in the table");
+                (Cow::Borrowed(place), self.entry(place, content, room, out))
+            } else {
+                is_done = true;
+                break;
+            };
+            if is_whole {
+                (passed, self.offset) = (Some(place), 0);
+            } else {
+                self.current = Some(place.into_owned());
+            }
         }
-        let from = self.passed.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        let kept = self.kept.range((from, Bound::Unbounded)).next().map(|(place, _)| place);
-        let there = table.behind(self.passed.as_ref());
-        match (kept, there) {
-            (Some(kept), Some(there)) => Some(kept.min(there).clone()),
-            (one, other) => one.or(other).cloned(),
-        }
-    }
-
-    fn pass(&mut self, place: KeyPosition) {
-        self.kept.remove(&place);
-        self.passed = Some(place);
-        self.current = None;
-        self.offset = 0;
+        self.passed = passed.map(Cow::into_owned);
+        is_done
     }
 
     /// Appends the remaining bytes of `part`, at most `room`. Returns whether the part is complete.
@@ -164,32 +186,8 @@ impl FrozenStore {
                     self.head = head;
                 }
                 StoreSection::Entries => {
-                    let Some(place) = self.next(table) else {
+                    if self.entries(table, &mut room, out) {
                         (self.part, self.offset) = (StoreSection::Digest, 0);
-                        continue;
-                    };
-                    // The saved entry is removed while it is read, and put back if it was not written completely.
-                    let whole = match self.kept.remove(&place) {
-                        Some(None) => {
-                            room = room.saturating_sub(PASSED_OVER);
-                            true
-                        }
-                        Some(Some(content)) => {
-                            let whole = self.entry(&place, &content, &mut room, out);
-                            if !whole {
-                                self.kept.insert(place.clone(), Some(content));
-                            }
-                            whole
-                        }
-                        None => {
-                            let content = table.at(&place).expect("the order names what is in the table");
-                            self.entry(&place, content, &mut room, out)
-                        }
-                    };
-                    if whole {
-                        self.pass(place);
-                    } else {
-                        self.current = Some(place);
                     }
                 }
                 StoreSection::Digest => {

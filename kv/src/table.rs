@@ -407,11 +407,9 @@ impl Table {
             && self.order.len() == self.entries.count
     }
 
-    /// Returns the first entry after `passed` in the order of a walk. Code outside this module may depend on no other
-    /// order.
-    pub(crate) fn behind(&self, passed: Option<&KeyPosition>) -> Option<&KeyPosition> {
-        let from = passed.map_or(Bound::Unbounded, Bound::Excluded);
-        self.order.range((from, Bound::Unbounded)).next()
+    /// Returns the keys from `from` on, in the order of a walk. Code outside this module may depend on no other order.
+    pub(crate) fn keys_from(&self, from: Bound<KeyPosition>) -> impl Iterator<Item = &KeyPosition> {
+        self.order.range((from, Bound::Unbounded))
     }
 
     /// Returns the value and revision at a place in the order.
