@@ -68,6 +68,10 @@ impl Drop for AlignedMemory {
 
 /// Size of a pooled block, in bytes.
 pub(crate) const BLOCK: usize = 64 << 10;
+/// Maximum number of separate allocations that are kept for reuse, and the maximum size of each in bytes. A busy journal
+/// writes groups that are longer than a block, and new memory would have to be cleared for each of them.
+const SPARES: usize = 4;
+const MAX_SPARE: usize = 1 << 20;
 
 /// Aligned memory that belongs to one request: a block of the pool, or a separate allocation.
 pub(crate) enum Block {
@@ -81,12 +85,15 @@ pub(crate) enum Block {
 pub(crate) struct BlockPool {
     memory: AlignedMemory,
     free: Vec<u32>,
+    /// Separate allocations that no request uses, the one that was used last at the end.
+    spares: Vec<AlignedMemory>,
 }
 
 impl BlockPool {
     /// Creates a pool of `count` blocks.
     pub(crate) fn new(count: u32) -> Self {
-        BlockPool { memory: AlignedMemory::new(count as usize * BLOCK), free: (0..count).rev().collect() }
+        let memory = AlignedMemory::new(count as usize * BLOCK);
+        BlockPool { memory, free: (0..count).rev().collect(), spares: Vec::with_capacity(SPARES) }
     }
 
     /// The memory of the whole pool, to be registered.
@@ -96,13 +103,15 @@ impl BlockPool {
 
     /// Takes a block of at least `length` bytes.
     pub(crate) fn take(&mut self, length: usize) -> Block {
-        match self.free.pop() {
-            Some(index) if length <= BLOCK => Block::Pooled(index),
-            other => {
-                self.free.extend(other);
-                Block::Own(AlignedMemory::new(length))
-            }
+        if let Some(index) = self.free.pop_if(|_| length <= BLOCK) {
+            return Block::Pooled(index);
         }
+        Block::Own(match self.spares.iter().rposition(|spare| spare.len() >= length) {
+            Some(index) => self.spares.remove(index),
+            // The next request may be a little longer.
+            None if length <= MAX_SPARE => AlignedMemory::new(length.next_power_of_two()),
+            None => AlignedMemory::new(length),
+        })
     }
 
     /// The bytes of a block.
@@ -126,8 +135,15 @@ impl BlockPool {
 
     /// Returns a block to the pool, or frees it.
     pub(crate) fn release(&mut self, block: Block) {
-        if let Block::Pooled(index) = block {
-            self.free.push(index);
+        match block {
+            Block::Pooled(index) => self.free.push(index),
+            Block::Own(memory) if memory.len() <= MAX_SPARE => {
+                if self.spares.len() == SPARES {
+                    self.spares.remove(0);
+                }
+                self.spares.push(memory);
+            }
+            Block::Own(_) => {}
         }
     }
 }
@@ -150,5 +166,21 @@ mod tests {
         blocks.release(first);
         assert!(matches!(blocks.take(BLOCK + 1), Block::Own(_)), "longer than a block");
         assert!(matches!(blocks.take(1), Block::Pooled(_)));
+    }
+
+    #[test]
+    fn long_blocks_are_reused_if_they_suffice_and_only_a_few_are_kept() {
+        let mut blocks = BlockPool::new(1);
+        let mut first = blocks.take(BLOCK + 1);
+        blocks.bytes(&mut first).fill(1);
+        blocks.release(first);
+        let (mut longer, mut equal) = (blocks.take(2 * BLOCK + 1), blocks.take(2 * BLOCK));
+        assert_eq!((blocks.bytes(&mut longer)[2 * BLOCK], blocks.bytes(&mut equal)[0]), (0, 1));
+        let huge = blocks.take(MAX_SPARE + 1);
+        blocks.release(huge);
+        assert!(blocks.spares.is_empty());
+        let many: Vec<Block> = (0..=SPARES).map(|_| blocks.take(MAX_SPARE)).collect();
+        many.into_iter().for_each(|block| blocks.release(block));
+        assert_eq!(blocks.spares.len(), SPARES);
     }
 }
