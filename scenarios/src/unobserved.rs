@@ -27,6 +27,10 @@ impl Process for Compared {
         let (name, earlier) = (input.name(), out.outputs().len());
         self.unobserved.turn(now, input.clone(), &mut self.out);
         self.observed.turn(now, input, out);
+        // Most turns have no outputs.
+        if out.outputs().len() == earlier && self.out.outputs().is_empty() {
+            return;
+        }
         let outputs = &out.outputs()[earlier..];
         let effects = outputs.iter().filter(|output| !matches!(output, Output::Observe { .. }));
         if !effects.eq(self.out.outputs()) {
@@ -38,7 +42,15 @@ impl Process for Compared {
             });
         }
         self.out.swap(&mut self.outputs);
-        self.outputs.clear();
+        for output in self.outputs.drain(..) {
+            match output {
+                Output::Send { frame: bytes, .. } | Output::Respond { bytes, .. } => {
+                    self.out.pool().recycle(bytes)
+                }
+                Output::Submit { chain, .. } => self.out.recycle_chain(chain),
+                _ => {}
+            }
+        }
     }
 
     fn room(&self, group: GroupId) -> Room {

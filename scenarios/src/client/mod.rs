@@ -405,7 +405,7 @@ impl WorkloadClient {
         if let Some(payload) = self.generate(operation.read_mode) {
             return self.begin_generated(payload, operation.read_mode, turn);
         }
-        let mut payload = Vec::new();
+        let mut payload = Vec::with_capacity(64);
         operation.encode(self.workload.padding, &mut payload);
         let process = self.process();
         let index =

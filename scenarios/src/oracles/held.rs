@@ -113,7 +113,8 @@ impl LogSizes {
                 let bytes = commands.iter().map(|command| COMMAND_HEADER + length(command)).sum();
                 *cell = HeldSlot { value, bytes, holders: 0 };
                 self.proposed += bytes;
-                if commands.is_empty() {
+                // No log can hold more than was ever proposed.
+                if commands.is_empty() || self.proposed <= self.most {
                     return Ok(());
                 }
                 let below =
