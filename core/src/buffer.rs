@@ -216,7 +216,7 @@ impl Pool {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn keep(&mut self, spare: BufferMut) {
         let capacity = spare.capacity();
         if (1..=MAX_IDLE_CAPACITY).contains(&capacity)

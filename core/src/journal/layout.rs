@@ -209,6 +209,11 @@ impl Layout {
         self.log() + position % self.lap()
     }
 
+    /// Number of bytes from a position to the end of its segment.
+    pub(super) fn left(&self, position: u64) -> u64 {
+        self.segment - position % self.segment
+    }
+
     /// The range of the device that the log takes.
     pub fn log_range(&self) -> Range {
         Range { at: self.log(), length: self.lap() }

@@ -126,6 +126,8 @@ pub struct Journal {
     reserve: u64,
     /// The position after the last group, a multiple of the unit.
     tail: u64,
+    /// Number of bytes from `tail` to the end of its segment. Every command needs it, and it takes a division.
+    left: u64,
     /// The checksum of the last record submitted.
     previous: u64,
     open: Option<BufferMut>,
@@ -186,6 +188,7 @@ impl Journal {
             lap: metadata.layout.lap(),
             reserve: space::reserve(&metadata.layout),
             tail: metadata.layout.padded(tail.end),
+            left: metadata.layout.left(metadata.layout.padded(tail.end)),
             previous: tail.checksum,
             open: None,
             latest_end: 0,
@@ -253,7 +256,7 @@ impl Journal {
     }
 
     /// Whether a write found the device full and waits for [`retry`](Self::retry).
-    #[inline]
+    #[inline(always)]
     pub fn is_stuck(&self) -> bool {
         let waits = |write: &InFlight| write.waiting;
         self.group.as_ref().is_some_and(|group| waits(&group.write))

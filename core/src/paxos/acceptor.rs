@@ -130,12 +130,6 @@ impl Acceptor {
         }
     }
 
-    /// Takes back the vector of a processed message.
-    pub(crate) fn recycle_entries(&mut self, mut entries: Vec<Entry>) {
-        entries.clear();
-        self.entries = entries;
-    }
-
     /// Returns the next hybrid timestamp: higher than every earlier one, and at least the wall-clock time.
     pub(crate) fn tick(&mut self, now: Now) -> WallTime {
         self.last_time = WallTime(self.last_time.0.saturating_add(1)).max(now.wall);

@@ -376,9 +376,9 @@ impl Paxos {
     }
 
     /// Processes a promise (phase 1b): a part of the sender's votes.
-    pub(crate) fn on_promise(&mut self, turn: &mut Turn<'_>, from: NodeId, promise: Promise) {
+    pub(crate) fn on_promise(&mut self, turn: &mut Turn<'_>, from: NodeId, promise: &Promise) {
         let Role::Candidate(candidate) = &mut self.role else { return };
-        let reported = candidate.on_promise(&self.acceptor, turn, from, promise);
+        let reported = candidate.on_promise(&self.acceptor, turn, from, promise.clone());
         if !matches!(reported, PromiseOutcome::Nothing | PromiseOutcome::Trimmed(_)) {
             // Progress postpones the election timeout. A peer that has trimmed open slots brings none: its promise does
             // not count yet.

@@ -72,20 +72,19 @@ impl Paxos {
     ///
     /// An entry for which this node does not vote is not rejected. The leader sends it again until it is decided, or
     /// receives the decided value if this node has one.
-    pub(crate) fn on_accept(&mut self, turn: &mut Turn<'_>, from: NodeId, accept: Accept) {
+    pub(crate) fn on_accept(&mut self, turn: &mut Turn<'_>, from: NodeId, accept: &Accept) {
         if !self.admits(turn, from, accept.ballot) {
             return;
         }
         if self.must_close_region(accept.ballot) {
-            return self.defer_leader(turn, from, accept.commit, Message::Accept(accept));
+            return self.defer_leader(turn, from, accept.commit, Message::Accept(accept.clone()));
         }
-        let Accept { ballot, commit, entries } = accept;
+        let Accept { ballot, commit, ref entries } = *accept;
         // A quorum has promised this ballot, although its prepare may not have reached this node. Its first accept or
         // heartbeat therefore counts as a prepare, and the promise is recorded before the votes.
         self.follow(turn, from, ballot);
         let allowance = self.note_accept();
-        let settled = self.vote_for_all(turn, ballot, &entries, allowance);
-        self.acceptor.recycle_entries(entries);
+        let settled = self.vote_for_all(turn, ballot, entries, allowance);
         self.advance_commit(turn, from, ballot, commit);
         // Acceptors that hold the decided value do not vote for this one, so the proposal may never reach a quorum.
         // Send the leader the decided value, or offer it a snapshot. The reply to the first such slot also contains the

@@ -59,6 +59,11 @@ impl Gather {
         self.answered = self.answered.saturating_add(commands as u32);
     }
 
+    /// Whether commands were answered since the last call of [`wait_until`](Self::wait_until).
+    pub(crate) fn has_answered(&self) -> bool {
+        self.answered > 0
+    }
+
     /// Decides whether the open batch, which has `held` commands, may be proposed now. If not, returns the time until
     /// which it waits, but at most `most` from now on.
     pub(crate) fn wait_until(&mut self, now: Instant, held: u32, most: Duration) -> Option<Instant> {

@@ -300,13 +300,13 @@ impl Paxos {
     /// They are appended to this node's journal although a quorum of others holds them. Every record also stores the
     /// decided prefix, and recovery takes the last vote or learned value of each slot below that prefix for the decided
     /// one (I3). Without the learned value it would find an outvoted vote of this node there, or nothing.
-    pub(crate) fn on_learn(&mut self, turn: &mut Turn<'_>, from: NodeId, learn: Learn) {
-        let Learn { decided, entries } = learn;
+    pub(crate) fn on_learn(&mut self, turn: &mut Turn<'_>, from: NodeId, learn: &Learn) {
+        let Learn { decided, ref entries } = *learn;
         let before = self.acceptor.log.decided();
         let mut is_full = false;
         let most =
             before.plus(self.acceptor.config.votes_ahead() + u64::from(MAX_MESSAGES) * LEARN_SLOTS as u64);
-        for entry in &entries {
+        for entry in entries {
             let slot = entry.slot;
             if slot < self.acceptor.log.first() || self.acceptor.log.is_chosen(slot) {
                 continue;
@@ -347,7 +347,6 @@ impl Paxos {
             turn.out.sometimes(true, "value-learned");
             acceptor.decide(slot, value, turn.out);
         }
-        self.acceptor.recycle_entries(entries);
         self.note_commit(turn, from, decided);
         let reached = self.acceptor.log.decided();
         let is_complete = reached > before && self.repair.arrived(turn.now, from, &self.acceptor.config);

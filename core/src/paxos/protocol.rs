@@ -96,9 +96,7 @@ impl Paxos {
         }
     }
 
-    /// Decodes a frame of another node and checks that a correct voter can have sent it. The code of the roles relies
-    /// on that: the ballot of a prepare, accept or heartbeat belongs to its sender (I9), and sums of slots do not
-    /// overflow.
+    /// Decodes a frame of another node. The message has to pass [`check`](Self::check) before it is processed.
     ///
     /// # Errors
     /// Why the frame is ignored.
@@ -112,9 +110,19 @@ impl Paxos {
             return Err(FrameError::Sender);
         }
         let address = Address { epoch, ..acceptor.address() };
-        // The message is checked in its place, because moving it takes longer than the checks.
-        let decoded = Message::decode_with(&address, from, kind, frame, &mut acceptor.entries);
-        let message = decoded.as_ref().map_err(|refusal| *refusal)?;
+        Message::decode_with(&address, from, kind, frame, &mut acceptor.entries)
+    }
+
+    /// Checks that a correct voter can have sent the message in `frame`, and records the sender's version. The code of
+    /// the roles relies on that: the ballot of a prepare, accept or heartbeat belongs to its sender (I9), and sums of
+    /// slots do not overflow.
+    ///
+    /// # Errors
+    /// Why the message is ignored.
+    #[inline(always)]
+    pub(crate) fn check(&mut self, from: NodeId, frame: &[u8], message: &Message) -> Result<(), FrameError> {
+        let acceptor = &mut self.acceptor;
+        let (members, epoch) = (&acceptor.members, epoch_of(frame));
         if !message.is_about_decisions() {
             if epoch != members.epoch {
                 return Err(FrameError::Epoch);
@@ -138,29 +146,29 @@ impl Paxos {
         if wants_to_lead && self.versions.of(from) < Some(self.versions.current) {
             return Err(FrameError::Version);
         }
-        decoded
+        Ok(())
     }
 
     /// Processes a message of another voter.
-    pub(crate) fn on_message(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
+    pub(crate) fn on_message(&mut self, turn: &mut Turn<'_>, from: NodeId, message: &Message) {
         if !self.acceptor.may_vote() {
             return self.on_message_without_vote(turn, from, message);
         }
-        match message {
+        match *message {
             Message::PreVote(pre_vote) => self.on_pre_vote(turn, from, pre_vote),
             Message::PreVoteReply(reply) => self.on_pre_vote_reply(turn, from, reply),
             Message::Prepare(prepare) => self.on_prepare(turn, from, prepare),
-            Message::Promise(promise) => self.on_promise(turn, from, promise),
+            Message::Promise(ref promise) => self.on_promise(turn, from, promise),
             Message::Reject(reject) => self.on_reject(turn, reject),
-            Message::Accept(accept) => self.on_accept(turn, from, accept),
+            Message::Accept(ref accept) => self.on_accept(turn, from, accept),
             Message::Heartbeat(heartbeat) => self.on_heartbeat(turn, from, heartbeat),
             // A reply that arrives after this node lost its leadership has no effect: the next leader proposes again
             // what may have been decided.
             Message::Accepted(_) | Message::HeartbeatReply(_) | Message::LeaseGrant(_) => {
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.on_reply(&mut self.acceptor, turn, from, &message);
+                    leader.on_reply(&mut self.acceptor, turn, from, message);
                     if let Message::HeartbeatReply(HeartbeatReply { ballot, round })
-                    | Message::LeaseGrant(LeaseGrant { ballot, round, .. }) = message
+                    | Message::LeaseGrant(LeaseGrant { ballot, round, .. }) = *message
                         && ballot == leader.ballot
                         && self.versions.of(from) >= Some(self.acceptor.config.newest_version)
                     {
@@ -169,7 +177,7 @@ impl Paxos {
                 }
             }
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),
-            Message::Learn(learn) => self.on_learn(turn, from, learn),
+            Message::Learn(ref learn) => self.on_learn(turn, from, learn),
             Message::Nominate(nominate) => self.on_nominate(turn, nominate),
             Message::Volunteer(volunteer) => {
                 if let Role::Leader(leader) = &mut self.role {
@@ -197,8 +205,8 @@ impl Paxos {
     /// A vote that this node lost may have been one of those that decided a slot. A promise of this node would not
     /// report it, and the next leader could decide another value there. Heartbeats need the same care: reads rely on
     /// voters that reject a leader after they promised a higher ballot, and this node may have lost such a promise.
-    fn on_message_without_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, message: Message) {
-        match message {
+    fn on_message_without_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, message: &Message) {
+        match *message {
             Message::Accept(Accept { ballot, commit, .. })
             | Message::Heartbeat(Heartbeat { ballot, commit, .. }) => {
                 if ballot >= self.acceptor.highest_seen && ballot.node() == from {
@@ -211,12 +219,12 @@ impl Paxos {
                 if !self.acceptor.members.retired.contains(self.acceptor.me) {
                     self.note_commit(turn, from, commit);
                 }
-                if let Message::Heartbeat(heartbeat) = message {
+                if let Message::Heartbeat(heartbeat) = *message {
                     self.report_progress(turn, from, heartbeat);
                 }
             }
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),
-            Message::Learn(learn) => self.on_learn(turn, from, learn),
+            Message::Learn(ref learn) => self.on_learn(turn, from, learn),
             _ => turn.out.sometimes(true, "amnesiac-silent"),
         }
     }
@@ -250,7 +258,7 @@ impl Paxos {
     }
 
     /// Ends a burst of inputs, after which `reads` reads are waiting.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn end_burst(&mut self, turn: &mut Turn<'_>, reads: usize) {
         if self.region.is_some() {
             self.advance_region(turn);

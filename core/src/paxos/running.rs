@@ -195,15 +195,18 @@ fn receive(
     kind: Kind,
     frame: &Buffer,
 ) {
-    match paxos.decode(from, kind, frame) {
+    // The message stays in its place, because moving it takes longer than checking it.
+    let decoded = paxos.decode(from, kind, frame);
+    let checked = decoded.as_ref().map_err(|refusal| *refusal);
+    match checked.and_then(|message| paxos.check(from, frame, message).map(|()| message)) {
         // Snapshots contain only decided values, so these three messages need no ballot. They are processed in every
         // role, and also by a replica that must not vote (I20).
-        Ok(Message::Snapshot(offer)) => snapshots.on_offer(paxos, turn, from, offer),
-        Ok(Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
-        Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, piece),
+        Ok(&Message::Snapshot(offer)) => snapshots.on_offer(paxos, turn, from, offer),
+        Ok(&Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
+        Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, piece.clone()),
         Ok(message) => {
             // A peer that fetched this node's snapshot now needs the slots after it, so they must not be trimmed yet.
-            if let Message::CatchUp(request) = message {
+            if let Message::CatchUp(request) = *message {
                 snapshots.note_catch_up(paxos, turn.now, from, request);
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
@@ -215,6 +218,10 @@ fn receive(
             turn.out.sometimes(true, "frame-refused");
             observe(turn.out, || Observation::Refused { from, why: refusal as u8 });
         }
+    }
+    // The vector of entries is used for the next message.
+    if let Ok(message @ (Message::Accept(_) | Message::Learn(_))) = decoded {
+        paxos.acceptor.entries = message.into_entries();
     }
 }
 

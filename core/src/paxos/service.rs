@@ -225,6 +225,14 @@ impl<M: ChunkedMachine> Service<M> {
     }
 }
 
+/// A received batch was checked for well-formed commands, and checksums protect it on the network and on the device. A
+/// malformed batch that is decided is therefore a bug in this program. If this replica skipped it, its state would differ
+/// from that of replicas that can read it (I15).
+#[cold]
+fn malformed(slot: Slot) -> ! {
+    panic!("the decided batch at slot {slot} is malformed")
+}
+
 /// Execution.
 impl<M: ChunkedMachine> Service<M> {
     /// Applies the value that is decided in the next slot (I11), and responds to `waiters`, the requests of its
@@ -238,12 +246,7 @@ impl<M: ChunkedMachine> Service<M> {
         out: &mut Outbox,
     ) -> Option<GroupSettings> {
         let (slot, batch) = (self.applied, &value.bytes);
-        // A received batch was checked for well-formed commands, and checksums protect it on the network and on the
-        // device. A malformed batch here is therefore a bug in this program. If this replica skipped it, its state
-        // would differ from that of replicas that can read it (I15).
-        let (Ok(mut commands), Ok(time)) = (BatchCommands::of(batch), time_of(batch)) else {
-            panic!("the decided batch at slot {slot} is malformed");
-        };
+        let Ok(time) = time_of(batch) else { malformed(slot) };
         // A new leader may have a slower clock than the one before it.
         self.time = self.time.max(time);
         self.machine.advance(self.time);
@@ -251,18 +254,14 @@ impl<M: ChunkedMachine> Service<M> {
             self.definition.members = Some(members);
         }
         self.executed.clear();
-        for (index, command) in commands.by_ref().enumerate() {
-            let Ok(command) = command else {
-                panic!("a command of the decided batch at slot {slot} is malformed")
-            };
-            // The leader added each command to the batch together with its request, so both have the same order.
-            // Replicas that did not propose this batch have no request to respond to.
-            let waiter = waiters.get(index);
-            match command.verb {
-                Verb::Command => self.execute_in_session(&command, waiter, me, out),
-                _ => self.execute_without_session(command, waiter, me, out),
-            }
-        }
+        // The leader added each command to the batch together with its request, so both have the same order. Replicas
+        // that did not propose this batch have no request to respond to.
+        let settings = if waiters.is_empty() {
+            self.execute_all(batch, || None, me, out)
+        } else {
+            let mut waiters = waiters.iter();
+            self.execute_all(batch, move || waiters.next(), me, out)
+        };
         if out.observing() {
             let (time, digest) = (self.time, self.digest());
             // The vector is moved into the observation and back, so that nothing is allocated.
@@ -277,6 +276,27 @@ impl<M: ChunkedMachine> Service<M> {
         waiters.clear();
         if waiters.capacity() > 0 && self.spare.len() < SPARE {
             self.spare.push(waiters);
+        }
+        settings
+    }
+
+    /// Executes the commands of a batch, each for the request that `waiter` returns, and returns the settings that follow
+    /// them. It is compiled twice, because the loop is shorter on replicas that never respond.
+    #[inline(never)]
+    fn execute_all<'a>(
+        &mut self,
+        batch: &[u8],
+        mut waiter: impl FnMut() -> Option<&'a Waiter>,
+        me: NodeId,
+        out: &mut Outbox,
+    ) -> Option<GroupSettings> {
+        let Ok(mut commands) = BatchCommands::of(batch) else { malformed(self.applied) };
+        for command in commands.by_ref() {
+            let Ok(command) = command else { malformed(self.applied) };
+            match command.verb {
+                Verb::Command => self.execute_in_session(&command, waiter(), me, out),
+                _ => self.execute_without_session(command, waiter(), me, out),
+            }
         }
         commands.settings()
     }

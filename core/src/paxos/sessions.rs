@@ -19,11 +19,13 @@
 //! sequence number is kept: the command still takes effect only once, and a client that retransmits it receives
 //! [`Status::Stale`](crate::client::Status::Stale).
 
+mod snapshot;
+
+pub(crate) use snapshot::SessionsDecoder;
+
 use super::Slot;
 use super::batch::BatchCommand;
-use crate::codec::{Malformed, Reader, Write};
 use crate::id::SessionId;
-use crate::machine::Chunk;
 use crate::random::mix;
 use crate::{ensures, requires};
 use alloc::boxed::Box;
@@ -115,20 +117,44 @@ impl Session {
         }
     }
 
-    /// Acknowledges the commands below `below`, and returns the number of bytes in their replies.
-    #[inline(always)]
-    fn acknowledge(&mut self, below: u64) -> u64 {
-        let mut bytes = 0;
-        if below > self.acknowledged_below {
-            let mask = self.replies.len().wrapping_sub(1);
-            // The ring has one entry for each of as many numbers as it is long, so earlier ones need no visit.
-            let first = below.saturating_sub(self.replies.len() as u64).max(self.acknowledged_below);
-            for sequence in first..below {
-                bytes += self.replies[sequence as usize & mask].forget();
-            }
-            self.acknowledged_below = below;
+    /// Acknowledges the commands below `below`, and subtracts their replies from `bytes`.
+    #[inline(never)]
+    fn acknowledge(&mut self, below: u64, bytes: &mut u64) {
+        // The ring has one entry for each of as many numbers as it is long, so earlier ones need no visit.
+        let first = below.saturating_sub(self.replies.len() as u64).max(self.acknowledged_below);
+        for sequence in first..below {
+            let position = self.position(sequence);
+            *bytes -= self.replies[position].forget();
         }
-        bytes
+        self.acknowledged_below = self.acknowledged_below.max(below);
+    }
+
+    /// Records what a command acknowledges, and returns the entry for it if it lies within the window.
+    #[inline(always)]
+    fn admit(
+        &mut self,
+        command: &BatchCommand<'_>,
+        window: u64,
+        bytes: &mut u64,
+    ) -> Result<&mut StoredReply, NotExecuted> {
+        let BatchCommand { sequence, acknowledged_below, .. } = *command;
+        // Most clients wait for each response, so the new command takes the place of the only earlier one.
+        if self.replies.len() == 1 && self.acknowledged_below < sequence && sequence <= acknowledged_below {
+            self.acknowledged_below = sequence;
+            *bytes -= self.replies[0].forget();
+            return Ok(&mut self.replies[0]);
+        }
+        // A command cannot acknowledge itself. It would be stale before it was executed.
+        self.acknowledge(acknowledged_below.min(sequence), bytes);
+        if sequence < self.acknowledged_below {
+            return Err(NotExecuted::Stale);
+        }
+        // The window bounds the number of replies that a session stores (I18). The command is not executed, and the
+        // client may send it again when it has acknowledged earlier ones.
+        if sequence - self.acknowledged_below >= window {
+            return Err(NotExecuted::BeyondWindow);
+        }
+        Ok(self.entry(sequence))
     }
 }
 
@@ -230,18 +256,8 @@ impl Sessions {
             return Err(NotExecuted::Unknown);
         }
         place.last_used = slot;
-        // A command cannot acknowledge itself. It would be stale before it was executed.
-        self.bytes -= place.acknowledge(acknowledged_below.min(sequence));
-        if sequence < place.acknowledged_below {
-            return Err(NotExecuted::Stale);
-        }
-        // The window bounds the number of replies that a session stores (I18). The command is not executed, and the
-        // client may send it again when it has acknowledged earlier ones.
-        if sequence - place.acknowledged_below >= self.window {
-            return Err(NotExecuted::BeyondWindow);
-        }
-        let below = place.acknowledged_below;
-        let reply = place.entry(sequence);
+        let below = place.acknowledged_below.max(acknowledged_below.min(sequence));
+        let reply = place.admit(command, self.window, &mut self.bytes)?;
         if reply.sequence == sequence {
             return Err(NotExecuted::Duplicate);
         }
@@ -312,181 +328,6 @@ impl Sessions {
     /// the contents, so snapshots contain it.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
-    }
-}
-
-/// The table in snapshots.
-impl Sessions {
-    /// Copies the session at a place that is about to change, if a snapshot has yet to write it. Every method that
-    /// changes a session must call this first, or the snapshot would contain a later state than its slot (I21).
-    #[inline(always)]
-    fn keep(&mut self, index: usize) {
-        if self.frozen.is_some() {
-            self.keep_frozen(index);
-        }
-    }
-
-    #[cold]
-    fn keep_frozen(&mut self, index: usize) {
-        if let Some(frozen) = &mut self.frozen
-            && frozen.next.unwrap_or(0) <= index
-            && index < frozen.count
-        {
-            frozen.kept.entry(index).or_insert_with(|| self.places[index].clone());
-        }
-    }
-
-    /// Freezes the table: from now on [`chunk`](Self::chunk) writes its current contents. The cost does not depend on
-    /// the size of the table, because a session is copied only if it changes.
-    pub(crate) fn freeze(&mut self) {
-        let (count, digest) = (self.places.len(), self.digest);
-        self.frozen = Some(Box::new(FrozenSessions { count, digest, next: None, kept: BTreeMap::new() }));
-    }
-
-    /// Appends whole sessions until `most` bytes were appended or more.
-    pub(crate) fn chunk(&mut self, most: usize, out: &mut Vec<u8>) -> Chunk {
-        let frozen = self.frozen.as_mut().expect("chunk() needs a frozen table");
-        let end = out.len() + most;
-        let mut index = frozen.next.unwrap_or_else(|| {
-            out.u32(frozen.count as u32);
-            out.u64(frozen.digest);
-            0
-        });
-        while index < frozen.count && out.len() < end {
-            match frozen.kept.remove(&index) {
-                // The session has changed since the freeze, and the snapshot needs its earlier state.
-                Some(kept) => kept.encode(out),
-                None => self.places[index].encode(out),
-            }
-            index += 1;
-        }
-        frozen.next = Some(index);
-        if index < frozen.count {
-            return Chunk::More;
-        }
-        self.frozen = None;
-        Chunk::Last
-    }
-
-    /// Cancels a freeze, if there is one.
-    pub(crate) fn thaw(&mut self) {
-        self.frozen = None;
-    }
-
-    /// Creates an empty table with the limits of this one, to be filled from a snapshot.
-    pub(crate) fn decoder(&self) -> SessionsDecoder {
-        let table = Sessions::new(self.most, self.window as u32, self.max_bytes as u32);
-        SessionsDecoder { table, left: None, bytes: Vec::new() }
-    }
-}
-
-impl Session {
-    fn encode(&self, out: &mut Vec<u8>) {
-        let at = out.len();
-        out.u32(0);
-        out.u32(self.generation);
-        out.u64(self.acknowledged_below);
-        out.u64(self.last_used.0);
-        // Acknowledged entries and the length of the ring differ between replicas, so neither is written.
-        let sequences = (self.acknowledged_below..=u64::MAX).take(self.replies.len());
-        let replies = sequences.filter_map(|sequence| self.reply(sequence));
-        out.u32(replies.clone().count() as u32);
-        for reply in replies {
-            out.u64(reply.sequence);
-            out.u8(u8::from(reply.kept));
-            out.block(&reply.bytes);
-        }
-        let length = (out.len() - at - 4) as u32;
-        out[at..at + 4].copy_from_slice(&length.to_le_bytes());
-    }
-
-    /// Decodes a session. The checks are necessary although the snapshot's checksum was correct: a fetched snapshot has
-    /// the checksum that its sender specified, and a faulty peer must not create a table beyond the limits (I18).
-    fn decode(bytes: &[u8], window: u64) -> Result<Self, Malformed> {
-        let mut fields = Reader::new(bytes);
-        let mut session = Session {
-            generation: fields.u32()?,
-            acknowledged_below: fields.u64()?,
-            last_used: Slot(fields.u64()?),
-            replies: Vec::new(),
-        };
-        let count = fields.u32()?;
-        require(session.generation > 0 && session.acknowledged_below > 0 && u64::from(count) <= window)?;
-        let mut least = Some(session.acknowledged_below);
-        for _ in 0..count {
-            let sequence = fields.u64()?;
-            // The numbers ascend, so no command occurs twice.
-            require(least.is_some_and(|least| sequence >= least))?;
-            require(sequence - session.acknowledged_below < window)?;
-            least = sequence.checked_add(1);
-            let (kept, bytes) = (fields.u8()? == 1, fields.block()?);
-            require(kept || bytes.is_empty())?;
-            *session.entry(sequence) = StoredReply { sequence, kept, bytes: bytes.into() };
-        }
-        fields.end()?;
-        Ok(session)
-    }
-}
-
-fn require(condition: bool) -> Result<(), Malformed> {
-    if condition { Ok(()) } else { Err(Malformed) }
-}
-
-/// Bytes of a session's encoding without its replies.
-const SESSION: u64 = 28;
-/// Bytes of a reply's encoding in addition to the reply itself.
-const REPLY: u64 = 13;
-
-/// A table that is being read from a snapshot, in pieces that may end anywhere.
-pub(crate) struct SessionsDecoder {
-    table: Sessions,
-    /// Number of sessions still to be read; `None` before the table's header was read.
-    left: Option<u32>,
-    /// Received bytes that are not a complete session yet.
-    bytes: Vec<u8>,
-}
-
-impl SessionsDecoder {
-    /// Reads the next bytes. Once the table is complete, returns how many of the last bytes do not belong to it.
-    ///
-    /// # Errors
-    /// [`Malformed`] if the bytes cannot belong to a table within the limits.
-    pub(crate) fn take(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
-        self.bytes.extend_from_slice(bytes);
-        let bytes = core::mem::take(&mut self.bytes);
-        let mut fields = Reader::new(&bytes);
-        let whole = loop {
-            let at = fields.position();
-            match self.left {
-                None => {
-                    let (Ok(count), Ok(digest)) = (fields.u32(), fields.u64()) else { break at };
-                    require(count <= self.table.most)?;
-                    self.table.digest = digest;
-                    self.left = Some(count);
-                }
-                Some(0) => return Ok(Some(fields.remaining())),
-                Some(left) => {
-                    let Ok(session) = fields.block() else { break at };
-                    let session = Session::decode(session, self.table.window)?;
-                    self.table.bytes +=
-                        session.replies.iter().map(|reply| reply.bytes.len() as u64).sum::<u64>();
-                    require(self.table.bytes <= self.table.max_bytes)?;
-                    self.table.places.push(session);
-                    self.left = Some(left - 1);
-                }
-            }
-        };
-        // The next session is incomplete, and its first bytes are kept until the rest arrives.
-        self.bytes = bytes;
-        self.bytes.drain(..whole);
-        // A session with a forged length would be collected in memory until the snapshot ends (I18).
-        require(self.bytes.len() as u64 <= self.table.max_bytes + SESSION + REPLY * self.table.window)?;
-        Ok(None)
-    }
-
-    /// Returns the table if it is complete.
-    pub(crate) fn end(self) -> Result<Sessions, Malformed> {
-        if self.left == Some(0) { Ok(self.table) } else { Err(Malformed) }
     }
 }
 

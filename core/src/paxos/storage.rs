@@ -290,15 +290,13 @@ impl Storage {
     /// journal's ring are in use.
     #[inline(always)]
     pub(crate) fn is_filled(&self, quarters: u64, log_bytes: u64, config: &Config) -> bool {
-        u128::from(log_bytes) * 4 >= u128::from(config.log_bytes) * u128::from(quarters)
-            || self.is_ring_filled(quarters)
+        log_bytes * 4 / quarters >= config.log_bytes || self.is_ring_filled(quarters)
     }
 
     /// Whether at least `quarters` quarters of the journal's ring are in use.
     #[inline(always)]
     pub(crate) fn is_ring_filled(&self, quarters: u64) -> bool {
-        let (_, lap) = self.journal.log_used();
-        self.journal.free() <= lap / 4 * (4 - quarters)
+        self.journal.free() <= self.journal.lap() / 4 * (4 - quarters)
     }
 
     /// Whether there is no room for the largest command. A small journal or log cannot always hold a full batch, so a

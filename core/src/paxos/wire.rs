@@ -182,11 +182,7 @@ impl Message {
         if kind != as_kind {
             return Err(FrameError::Kind);
         }
-        let message = Self::read_body(kind, &mut BodyReader { fields, frame, spare });
-        if matches!(&message, Ok(message) if !message.is_consistent()) {
-            return Err(FrameError::Damaged);
-        }
-        message
+        Self::read_body(kind, &mut BodyReader { fields, frame, spare })
     }
 
     /// Returns the vector of the message's entries, emptied for reuse.

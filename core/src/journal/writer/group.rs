@@ -118,6 +118,7 @@ impl Journal {
         let op = self.write(self.layout.offset(at), &buffer, Durability::Durable, out);
         let write = InFlight { op, at: self.layout.offset(at), buffer, waiting: false };
         self.tail = at + padded;
+        self.left = self.layout.left(self.tail);
         self.submitted_decided = decided;
         self.group =
             Some(Group { write, last: self.submitted, decided, checksum: self.previous, mark: self.durable });
@@ -134,8 +135,7 @@ impl Journal {
     /// Returns the position of the next group, and how many bytes of `records` it takes: as many as fit into its
     /// segment.
     fn place(&self, records: &[u8]) -> (u64, usize) {
-        let segment = self.layout.segment;
-        let left = segment - self.tail % segment;
+        let (segment, left) = (self.layout.segment, self.left);
         if self.layout.padded(records.len() as u64) <= left {
             return (self.tail, records.len());
         }

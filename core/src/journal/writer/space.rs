@@ -30,6 +30,11 @@ impl Journal {
         self.limit.saturating_sub(self.tail)
     }
 
+    /// Size of the log in bytes.
+    pub(crate) fn lap(&self) -> u64 {
+        self.lap
+    }
+
     /// Returns how many bytes of the log are in use, from the oldest segment to the next group, and how many the log
     /// has.
     pub fn log_used(&self) -> (u64, u64) {
@@ -70,8 +75,7 @@ impl Journal {
     #[inline(always)]
     pub(super) fn end_after(&self, records: u64) -> u64 {
         let open = self.open.as_ref().map_or(0, |group| group.len() as u64) + records;
-        let left = self.layout.segment - self.tail % self.layout.segment;
-        let padded = self.layout.padded(open);
+        let (left, padded) = (self.left, self.layout.padded(open));
         if padded <= left {
             self.tail + padded
         } else if padded <= self.layout.segment {
@@ -97,8 +101,7 @@ impl Journal {
         if self.is_stuck() {
             return 0;
         }
-        let segment = self.layout.segment;
-        let left = segment - self.tail % segment;
+        let (segment, left) = (self.layout.segment, self.left);
         let most = self.limit.saturating_sub(self.reserve).saturating_sub(self.tail);
         let split = most.saturating_sub(left + segment) / 2;
         let group =

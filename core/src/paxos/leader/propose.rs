@@ -211,7 +211,22 @@ impl Leader {
     /// Ends a burst: proposes the open batch unless it waits for more commands, sends the proposals, and starts one
     /// heartbeat round that confirms all new reads. Inputs arrive in bursts under load, and one batch, one group of
     /// records and one round for all of them cost as much as for a single command.
+    #[inline(always)]
     pub(crate) fn end_burst(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
+        // Most bursts bring only replies to heartbeats.
+        let has_batch = self.open.count() > 0 || self.needs_timestamp || self.gathering.is_some();
+        if has_batch || self.gather.has_answered() {
+            self.propose_if_due(acceptor, turn);
+        }
+        self.send_proposals(acceptor, turn);
+        if self.needs_round {
+            self.begin_round(acceptor, turn);
+        }
+    }
+
+    /// Proposes the open batch unless it waits for more commands.
+    #[inline(never)]
+    fn propose_if_due(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
         let config = &acceptor.config;
         let eager = self.next.0.saturating_sub(acceptor.log.decided().0) < u64::from(config.eager);
         // A batch without room for even an empty command is full.
@@ -231,10 +246,6 @@ impl Leader {
         // next decision, and share one slot then.
         if eager && until.is_none() {
             self.close_batch(acceptor, turn);
-        }
-        self.send_proposals(acceptor, turn);
-        if self.needs_round {
-            self.begin_round(acceptor, turn);
         }
     }
 
@@ -327,6 +338,9 @@ impl Leader {
             slot = slot.next();
         }
         turn.out.sometimes(!due.is_empty(), "accept-repeated");
+        if due.is_empty() {
+            return;
+        }
         // Peers lack different slots, and values are large, so each peer receives only those that it lacks.
         for peer in config.peers(acceptor.me).iter() {
             let missing = due.iter().filter(|(_, to)| to.contains(peer));

@@ -372,7 +372,7 @@ impl Paxos {
     fn resume(&mut self, turn: &mut Turn<'_>, deferred: Deferred) {
         turn.out.sometimes(true, "promise-waited-for-region");
         match deferred {
-            Deferred::Message(from, message) => self.on_message(turn, from, message),
+            Deferred::Message(from, message) => self.on_message(turn, from, &message),
             // The ballot was chosen before the wait, and a campaign needs one above the promise.
             Deferred::Campaign(ballot) if ballot > self.acceptor.promised && self.may_campaign(turn) => {
                 self.campaign(turn, ballot)

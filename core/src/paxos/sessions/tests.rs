@@ -1,7 +1,10 @@
 //! The session table: admission, eviction, bounds and encoding.
 
+use super::snapshot::require;
 use super::*;
 use crate::client::Verb;
+use crate::codec::Malformed;
+use crate::machine::Chunk;
 
 /// Passes a decided command to the table, which has this reply if it is executed.
 fn run(

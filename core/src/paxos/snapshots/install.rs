@@ -80,6 +80,11 @@ impl ReadingBack {
 }
 
 impl Persisting {
+    /// Whether a sync or an update of the metadata is in flight.
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.step, PersistPhase::Syncing | PersistPhase::Updating)
+    }
+
     pub(super) fn new(
         held: StoredSnapshot,
         members: Option<Members>,

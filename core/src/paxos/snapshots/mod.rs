@@ -58,6 +58,18 @@ enum SnapshotTask {
     Persisting(Persisting),
 }
 
+impl SnapshotTask {
+    /// Whether there is a task, and it does not only wait for a write.
+    fn can_continue(&self) -> bool {
+        match self {
+            SnapshotTask::Idle => false,
+            SnapshotTask::Taking(taking) => !taking.in_flight,
+            SnapshotTask::Persisting(persisting) => !persisting.is_waiting(),
+            SnapshotTask::Fetching(_) | SnapshotTask::ReadingBack(_) => true,
+        }
+    }
+}
+
 /// The state of a replica's snapshot management.
 #[derive(Default)]
 pub(crate) struct Snapshots {
@@ -173,7 +185,7 @@ impl Snapshots {
         }
         let mut installed = None;
         // Most turns have no such work, and moving it out and back would cost them more than this check.
-        if !matches!(self.work, SnapshotTask::Idle) || self.offer.is_some() {
+        if self.work.can_continue() || self.offer.is_some() {
             let work = core::mem::take(&mut self.work);
             (self.work, installed) = match self.take_offer(paxos, service, turn, work) {
                 SnapshotTask::Idle => (SnapshotTask::Idle, None),

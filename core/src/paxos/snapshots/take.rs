@@ -31,7 +31,7 @@ pub(super) struct Taking {
     /// The end offset of each piece, which is needed to send the snapshot to peers.
     ends: Vec<u64>,
     /// Whether a piece is being written. The next one is encoded only afterwards.
-    in_flight: bool,
+    pub(super) in_flight: bool,
     begun: Instant,
 }
 

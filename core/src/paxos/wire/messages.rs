@@ -51,7 +51,8 @@ macro_rules! messages {
                     $(kind::$kind => {
                         let fields = $body::read(body)?;
                         body.fields.end()?;
-                        Ok(Message::$variant(fields))
+                        let message = Message::$variant(fields);
+                        if message.is_consistent() { Ok(message) } else { Err(FrameError::Damaged) }
                     })*
                     _ => Err(FrameError::Damaged),
                 }
@@ -344,7 +345,7 @@ pub struct SnapshotName {
 impl Message {
     /// Whether the fields agree with each other, as receivers assume.
     #[inline(always)]
-    pub(super) fn is_consistent(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         match *self {
             // The candidate treats all slots below `to` as reported, and a vote under its own ballot or a higher one
             // would take precedence over one that may have decided the slot (I6).
