@@ -14,6 +14,8 @@ pub struct Room {
     pub requests: usize,
     /// Maximum total length of the requests in bytes, with [`EACH`](Self::EACH) added for each request.
     pub bytes: usize,
+    /// The first request that needs room may count as many bytes as this, even if that is more than `bytes`.
+    pub first: usize,
     /// A request of more bytes than this needs no room, because it is refused at once.
     pub largest: usize,
 }
@@ -22,7 +24,7 @@ impl Room {
     /// Bytes that are counted for each request in addition to its length.
     pub const EACH: usize = 16;
     /// Room for any number of requests of any length.
-    pub const ANY: Room = Room { requests: usize::MAX, bytes: usize::MAX, largest: usize::MAX };
+    pub const ANY: Room = Room { requests: usize::MAX, bytes: usize::MAX, first: 0, largest: usize::MAX };
 }
 
 /// A deterministic state machine that runs one turn at a time.

@@ -2,10 +2,12 @@
 
 use seedfast_core::client::{Request, Verb};
 use seedfast_core::process::Room;
-use seedfast_core::runtime::clients::{Clients, Connection};
+use seedfast_core::runtime::clients::{Clients, Connection, MAX_WAIT};
 use seedfast_core::runtime::drive::{self, Ports, Stop, drive};
 use seedfast_core::runtime::{Membership, Runtime};
-use seedfast_core::{Buffer, Duration, GroupId, Input, NodeId, Now, Outbox, Process, SessionId};
+use seedfast_core::{
+    Buffer, Duration, GroupId, Input, NodeId, Now, OperationId, Outbox, Output, Process, SessionId,
+};
 use seedfast_runtime_sim::{AsyncNode, SimRuntime};
 use seedfast_sim::{Network, NoTrace, Scene, Schedule, World};
 use std::cell::RefCell;
@@ -40,12 +42,12 @@ impl Process for Full {
 }
 
 /// A node that drives this process and runs the clients that `begin` starts.
-struct Node {
-    process: Full,
+struct Node<P> {
+    process: P,
     begin: fn(&SimRuntime, &Clients),
 }
 
-impl Scene for Node {
+impl<P: Process + Clone + 'static> Scene for Node<P> {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let (mut process, begin) = (self.process.clone(), self.begin);
         Box::new(AsyncNode::new(move |runtime, first| async move {
@@ -66,11 +68,15 @@ impl Scene for Node {
 fn received(room: Room, response: usize, begin: fn(&SimRuntime, &Clients)) -> Vec<u64> {
     let process = Full { room, response, received: Rc::default() };
     let received = process.received.clone();
+    run(process, begin);
+    received.take()
+}
+
+fn run(process: impl Process + Clone + 'static, begin: fn(&SimRuntime, &Clients)) {
     let (network, end) = (Network::lan(), 20_000_000_000);
     let schedule = Schedule { nodes: 1, clients: 0, end, network, ..Schedule::default() };
     let outcome = World::new().run(1, &schedule, &mut Node { process, begin }, &mut NoTrace);
     assert_eq!(outcome.broken, None);
-    received.take()
 }
 
 fn ask(connection: &Connection, sequence: u64, bytes: Vec<u8>) {
@@ -112,4 +118,48 @@ fn queries_that_waited_for_long_are_passed_on_only_as_fast_as_their_client_reads
         });
     });
     assert_eq!(received, [1]);
+}
+
+/// A process that has room until its first operation completes.
+#[derive(Clone, Default)]
+struct Shrinking {
+    completed: Option<Now>,
+    /// How long after that each request arrived.
+    delays: Rc<RefCell<Vec<Duration>>>,
+}
+
+impl Process for Shrinking {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        match (input, self.completed) {
+            // No device supports this, so the completion is the first input of the next burst.
+            (Input::Start(start), _) => {
+                let op = OperationId { incarnation: start.incarnation, number: 1 };
+                out.push(Output::Revoke { op, region: 0 });
+            }
+            (Input::Completed { .. }, _) => self.completed = Some(now),
+            (Input::Request { .. }, Some(then)) => {
+                self.delays.borrow_mut().push(now.monotonic.since(then.monotonic));
+            }
+            _ => {}
+        }
+    }
+
+    fn room(&self, _: GroupId) -> Room {
+        if self.completed.is_some() { Room { requests: 0, ..Room::ANY } } else { Room::ANY }
+    }
+}
+
+#[test]
+fn a_request_waits_if_an_earlier_input_of_its_burst_takes_the_room() {
+    let process = Shrinking::default();
+    let delays = process.delays.clone();
+    run(process, |runtime, clients| {
+        let connection = clients.connect();
+        ask(&connection, 1, vec![0; 100]);
+        runtime.spawn(async move {
+            let _open = connection;
+            pending::<()>().await
+        });
+    });
+    assert_eq!(delays.take(), [MAX_WAIT]);
 }

@@ -1,9 +1,11 @@
 //! The loop that drives a process from a runtime. The simulated world and real machines run the same loop.
 //!
 //! Each round is one burst. The available inputs are collected (completions first, because they free resources that
-//! other inputs wait for), then the clocks are sampled, each input gets a turn, and [`Input::EndOfBurst`] gets the last
-//! one. Only then do the outputs of all these turns take effect, in order. So a burst costs the runtime one submission,
-//! and a crash loses a suffix of the outputs, as `docs/boundary.md` section 1 allows.
+//! other inputs wait for), then the clocks are sampled, and each input gets a turn. Requests of clients follow, as far as
+//! these turns have left room, and [`Input::EndOfBurst`] gets the last turn.
+//!
+//! Only then do the outputs of all these turns take effect, in order. So a burst costs the runtime one submission, and a
+//! crash loses a suffix of the outputs, as `docs/boundary.md` section 1 allows.
 
 use super::clients::Clients;
 use super::{Alarm, Device, Endpoint, Runtime, remember};
@@ -159,6 +161,7 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
         out: Outbox::new(runtime.observing()),
         spare: Vec::new(),
         inputs: Vec::new(),
+        now: None,
         timers: ProcessTimers::default(),
         alarm: runtime.alarm(),
         halted: None,
@@ -167,12 +170,12 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
     };
     drive.inputs.push(Input::Start(start));
     loop {
-        drive.burst(process, tap);
+        drive.finish_burst(process, tap);
         drive.execute_outputs(ports, tap);
         if let Some(why) = drive.halted.take() {
             return DriveEnd::Halted(why);
         }
-        if poll_fn(|cx| drive.poll_inputs(cx, &*process, ports)).await == PollOutcome::Stop {
+        if poll_fn(|cx| drive.poll_burst(cx, process, ports, tap)).await == PollOutcome::Stop {
             return DriveEnd::Stopped;
         }
     }
@@ -189,6 +192,8 @@ struct Drive<'a, R: Runtime> {
     out: Outbox,
     spare: Vec<Output>,
     inputs: Vec<Input>,
+    /// The clock readings of the current burst, from its first input on.
+    now: Option<Now>,
     timers: ProcessTimers,
     alarm: R::Alarm,
     halted: Option<String>,
@@ -199,13 +204,14 @@ struct Drive<'a, R: Runtime> {
 }
 
 impl<R: Runtime> Drive<'_, R> {
-    /// Collects the available inputs. The completions of operations that are not supported are already there and come
-    /// first. Ready if there is any input, or a timer is due.
-    fn poll_inputs(
+    /// Begins a burst with the inputs from devices and peers, and collects requests for it. The completions of operations
+    /// that are not supported are already there and come first. Ready if there is any input, or a timer is due.
+    fn poll_burst(
         &mut self,
         cx: &mut Context<'_>,
-        process: &(impl Process + ?Sized),
+        process: &mut (impl Process + ?Sized),
         ports: &mut Ports<R>,
+        tap: &mut (impl Tap + ?Sized),
     ) -> Poll<PollOutcome> {
         if ports.stop.is_requested(cx) {
             return Poll::Ready(PollOutcome::Stop);
@@ -219,9 +225,12 @@ impl<R: Runtime> Drive<'_, R> {
             let _ = device.poll_completed(cx, &mut self.inputs, MAX_INPUTS);
         }
         let _ = ports.endpoint.poll_receive(cx, &mut self.inputs, MAX_INPUTS);
+        // These inputs may change the room: a late reply to a heartbeat makes a leader shrink its batches. No other task
+        // runs meanwhile, so the requests have still arrived before the clocks are sampled (leases rely on that).
+        self.run_inputs(process, tap);
         self.poll_clients(cx, process, &ports.clients);
         let due = self.alarm.poll_due(cx).is_ready();
-        if due || !self.inputs.is_empty() {
+        if due || self.now.is_some() || !self.inputs.is_empty() {
             self.bursts += 1;
             return Poll::Ready(PollOutcome::Inputs);
         }
@@ -244,15 +253,21 @@ impl<R: Runtime> Drive<'_, R> {
         }
     }
 
-    /// Runs one turn for each input, one for each due timer, and one for the end of the burst.
-    fn burst(&mut self, process: &mut (impl Process + ?Sized), tap: &mut (impl Tap + ?Sized)) {
-        let now = self.runtime.now();
+    /// Runs one turn for each input that was collected.
+    fn run_inputs(&mut self, process: &mut (impl Process + ?Sized), tap: &mut (impl Tap + ?Sized)) {
         let mut inputs = core::mem::take(&mut self.inputs);
-        let mut any = !inputs.is_empty();
         for input in inputs.drain(..) {
+            let now = *self.now.get_or_insert_with(|| self.runtime.now());
             self.turn(now, input, process, tap);
         }
         self.inputs = inputs;
+    }
+
+    /// Runs one turn for each remaining input, one for each due timer, and one for the end of the burst.
+    fn finish_burst(&mut self, process: &mut (impl Process + ?Sized), tap: &mut (impl Tap + ?Sized)) {
+        self.run_inputs(process, tap);
+        let mut any = self.now.is_some();
+        let now = self.now.take().unwrap_or_else(|| self.runtime.now());
         // Timers come last, because an input of this burst may have changed or cancelled them. Their number is bounded,
         // because a timer may set itself to an instant that has passed; the alarm triggers the others.
         for _ in 0..MAX_INPUTS {

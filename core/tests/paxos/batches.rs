@@ -1,11 +1,13 @@
 //! How commands are collected into batches, how much room a replica reports, and when an idle journal writes its mark.
 
 use crate::common::{elected, propose, tick};
-use seedfast_core::client::{REQUEST_HEADER, Response, Status, Verb};
+use seedfast_core::client::{REQUEST_HEADER, Request, Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::process::Room;
+use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Duration, Input, Process, SessionId};
 use seedfast_testkit::cluster::{GROUP, TestCluster};
+use std::task::{Context, Waker};
 
 fn decided(cluster: &TestCluster, id: usize) -> u64 {
     cluster.status(id).decided.0
@@ -99,6 +101,49 @@ fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
     assert_eq!(responses(&cluster), [(1, Status::Overloaded)], "one more command is refused");
     cluster.settle();
     assert!(room(&cluster, leader).requests > 0, "and there is room again");
+}
+
+/// Returns a cluster whose leader has limited its bytes in flight, because its followers paused under load.
+fn after_a_pause() -> (TestCluster, usize) {
+    let (mut cluster, leader) = elected(3, |_| {});
+    cluster.run(Duration::from_millis(200));
+    let unlimited = cluster.nodes[leader].replica.room(GROUP);
+    propose(&mut cluster, leader, SessionId::NONE, 1, &[7; 20_000]);
+    for _ in 0..5 {
+        cluster.now += Duration::from_millis(50).as_nanos();
+        cluster.fire_timers();
+    }
+    cluster.settle();
+    assert_eq!(cluster.statuses(), [Status::Done]);
+    assert!(cluster.nodes[leader].replica.room(GROUP).requests < unlimited.requests, "there is a limit");
+    (cluster, leader)
+}
+
+#[test]
+fn a_leader_that_limits_its_bytes_in_flight_refuses_nothing_that_it_reported_room_for() {
+    for size in [8, 300, 5_000, 200_000] {
+        let (mut cluster, leader) = after_a_pause();
+        let clients = Clients::new(1 << 20);
+        let connections = [(); 3].map(|()| clients.connect());
+        let count = (600_000 / size).min(600) as u64;
+        for sequence in 0..count {
+            let mut bytes = Vec::new();
+            Request { verb: Verb::Once, acknowledged_below: 0, payload: &vec![7; size] }.encode(&mut bytes);
+            connections[sequence as usize % 3].request(GROUP, SessionId::NONE, sequence, bytes.into());
+        }
+        for _ in 0..1_000 {
+            let (mut inputs, cx) = (Vec::new(), &mut Context::from_waker(Waker::noop()));
+            let room = |group| cluster.nodes[leader].replica.room(group);
+            let _ = clients.poll_within(cx, &mut inputs, 1_024, room, |_, _| 0);
+            cluster.nodes[leader].inbox.extend(inputs);
+            cluster.round();
+            cluster.now += 100_000;
+            cluster.fire_timers();
+        }
+        let statuses = cluster.statuses();
+        let done = statuses.iter().filter(|status| **status == Status::Done).count();
+        assert_eq!((done as u64, statuses.len() as u64), (count, count), "commands of {size} bytes");
+    }
 }
 
 #[test]

@@ -131,18 +131,21 @@ impl Leader {
         let most = config.batch_commands as usize;
         let max_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
         let largest = REQUEST_HEADER + batch::largest_payload(config.batch_bytes);
-        let (requests, bytes) = match self.window_left(acceptor, storage) as usize {
+        let one_batch = REQUEST_HEADER + batch::largest_payload(max_bytes as u32) + Room::EACH;
+        let (requests, bytes, first) = match self.window_left(acceptor, storage) as usize {
             // While the window is full, commands can only join the open batch.
-            0 => (most.saturating_sub(count), max_bytes.saturating_sub(held)),
+            0 => (most.saturating_sub(count), max_bytes.saturating_sub(held), 0),
             // A command that does not fit into the open batch starts the next one, so each batch may be only half full.
-            // There is always room for a command of the maximum size: the driver passes on requests in order, and one
-            // without room holds up all requests behind it.
-            batches => ((batches * most / 2).max(1), (batches * max_bytes / 2).max(largest + Room::EACH)),
+            // There is always room for one command of the maximum size, even if batches are limited to less: the driver
+            // passes on requests in order, and one without room holds up all requests behind it.
+            batches => {
+                ((batches * most / 2).max(1), (batches * max_bytes / 2).max(one_batch), largest + Room::EACH)
+            }
         };
         // The open batch is in neither the log nor the journal yet, but will need room in both.
         let log = config.log_bytes.saturating_sub(acceptor.log.bytes()).saturating_sub(held as u64);
-        let journal = storage.room(config.batch_bytes).saturating_sub(held as u64);
-        Room { requests, bytes: bytes.min(log as usize).min(journal as usize), largest }
+        let free = log.min(storage.room(config.batch_bytes).saturating_sub(held as u64)) as usize;
+        Room { requests, bytes: bytes.min(free), first: first.min(free), largest }
     }
 
     /// How many more batches of the maximum size may be proposed before one is decided. Besides the window, the

@@ -172,12 +172,12 @@ impl ClientTable {
                 return DispatchResult::Busy;
             }
             if !is_query && request.bytes.len() <= room.largest {
-                if weight > room.bytes {
+                if weight > room.bytes.max(core::mem::take(&mut room.first)) {
                     // Only queries pass from now on, so that small requests do not overtake this one again and again.
                     (room.bytes, poll.lacked_room) = (0, true);
                     return DispatchResult::NoRoom;
                 }
-                (room.bytes, poll.had_room) = (room.bytes - weight, true);
+                (room.bytes, poll.had_room) = (room.bytes.saturating_sub(weight), true);
             }
             (room.requests, poll.passed) = (room.requests - 1, poll.passed + 1);
             let Some(QueuedRequest { session, sequence, bytes, .. }) = line.requests.pop_front() else {

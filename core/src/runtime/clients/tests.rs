@@ -152,7 +152,7 @@ fn a_request_that_can_never_fit_does_not_wait() {
     let connection = clients.connect();
     [101, 100, 101].into_iter().for_each(|length| ask(&connection, 1, length));
     let mut inputs = Vec::new();
-    let room = Room { requests: 9, bytes: 0, largest: 100 };
+    let room = Room { requests: 9, bytes: 0, first: 0, largest: 100 };
     let mut within =
         |room| context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0)).is_ready();
     assert!(within(room));
@@ -168,7 +168,7 @@ fn a_request_that_can_never_fit_does_not_show_that_there_is_room() {
     ask(&waiting, 1, 100);
     ask(&other, 2, 101);
     let mut inputs = Vec::new();
-    let room = Room { requests: 9, bytes: 0, largest: 100 };
+    let room = Room { requests: 9, bytes: 0, first: 0, largest: 100 };
     assert!(context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0)).is_ready());
     assert_eq!((inputs.len(), is_shut(&clients)), (1, true));
 }
