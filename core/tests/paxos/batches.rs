@@ -147,6 +147,19 @@ fn a_leader_that_limits_its_bytes_in_flight_refuses_nothing_that_it_reported_roo
 }
 
 #[test]
+fn a_group_of_one_has_no_links_that_could_limit_its_batches() {
+    let (mut cluster, leader) = elected(1, |_| {});
+    let before = cluster.nodes[leader].replica.room(GROUP).requests;
+    cluster.hang(Some(leader));
+    propose(&mut cluster, leader, SessionId::NONE, 1, &[7; 20_000]);
+    cluster.run(Duration::from_millis(500));
+    cluster.hang(None);
+    cluster.settle();
+    assert_eq!(cluster.statuses(), [Status::Done]);
+    assert_eq!(cluster.nodes[leader].replica.room(GROUP).requests, before);
+}
+
+#[test]
 fn a_journal_writes_its_mark_when_it_has_been_idle_for_a_while() {
     let writes = |rest: Duration| {
         let (mut cluster, leader) = elected(3, |config| config.rest = rest);
