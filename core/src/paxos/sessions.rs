@@ -308,13 +308,6 @@ impl Sessions {
         self.bytes -= self.places[index].replies.iter_mut().map(StoredReply::forget).sum::<u64>();
     }
 
-    /// Maximum size in bytes of a table with these limits in a snapshot. A session takes 28 bytes without its replies,
-    /// and a reply 13 bytes without its contents.
-    pub(crate) fn max_encoded_len(most: u32, window: u32, max_bytes: u32) -> u64 {
-        let session = 28 + u64::from(window) * 13;
-        12 + u64::from(most) * session + u64::from(max_bytes)
-    }
-
     /// Returns the reply of a command that took effect and is not acknowledged, if the reply was kept. This changes
     /// nothing, so the leader may also call it for a command that is not decided.
     #[inline(always)]

@@ -60,6 +60,12 @@ impl Sessions {
         Chunk::Last
     }
 
+    /// Maximum size in bytes of a table with these limits in a snapshot.
+    pub(crate) fn max_encoded_len(most: u32, window: u32, max_bytes: u32) -> u64 {
+        let session = SESSION + u64::from(window) * REPLY;
+        12 + u64::from(most) * session + u64::from(max_bytes)
+    }
+
     /// Cancels a freeze, if there is one.
     pub(crate) fn thaw(&mut self) {
         self.frozen = None;
