@@ -68,7 +68,8 @@ pub fn store(sketch: &mut Sketch, draw: &mut Draw) {
     }
 }
 
-/// Draws the frame limit: the server's default, or little more than replicas need.
+/// Draws the frame limit: the server's default, or little more than replicas need. [`Sketch::plan`] raises it if
+/// a later draw makes batches larger.
 pub fn frames(sketch: &mut Sketch, draw: &mut Draw) {
     let least = least_frame_limit(paxos_scene::config(sketch.nodes, &sketch.workload).batch_bytes);
     sketch.frame_limit = match draw.between(0, 99) {

@@ -19,6 +19,7 @@ pub mod rdma;
 use crate::deadlines::Deadlines;
 use crate::paxos_scene;
 use crate::workload::{self, Workload};
+use seedfast_core::paxos::wire::least_frame_limit;
 use seedfast_core::random::{Random, mix};
 use seedfast_core::transport::Limits;
 use seedfast_sim::{
@@ -66,8 +67,15 @@ fn name(text: &str) -> u64 {
 
 impl Draw {
     /// Draws a number from `low` to `high`, both inclusive.
+    ///
+    /// # Panics
+    /// If `low` is above `high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        low + self.0.below(high - low + 1)
+        assert!(low <= high, "no number can be drawn from the empty range {low}..={high}");
+        match (high - low).checked_add(1) {
+            Some(count) => low + self.0.below(count),
+            None => self.0.next(),
+        }
     }
 
     /// Returns true with a probability of `percent` in a hundred.
@@ -220,15 +228,22 @@ impl Sketch {
     }
 
     /// Returns the plan: all faults and the heal in order of time. The run continues after the clients' last request
-    /// for twice the time that liveness allows.
+    /// for twice the time that liveness allows, and the frame limit is at least what the largest batch needs.
     pub fn plan(mut self) -> Plan {
+        // What depends on other settings is derived here, because no draw follows that could change them.
+        let config = paxos_scene::config(self.nodes, &self.workload);
+        let frame_limit = match self.frame_limit {
+            // This stands for the world's default.
+            0 => 0,
+            drawn => drawn.max(least_frame_limit(config.batch_bytes)),
+        };
         self.faults.push(Timed { at: self.heal, fault: Fault::Heal });
         self.faults.sort_by_key(|timed| timed.at);
         let mut schedule = Schedule {
             nodes: self.nodes,
             clients: self.workers + 1,
             end: 0,
-            frame_limit: self.frame_limit,
+            frame_limit,
             network: self.network,
             disk: self.disk,
             rdma: self.rdma,
@@ -237,7 +252,6 @@ impl Sketch {
             faults: self.faults,
             ..Schedule::default()
         };
-        let config = paxos_scene::config(self.nodes, &self.workload);
         let bound = Deadlines::of(&config, &schedule, &self.workload).converged(self.workload.commands);
         schedule.end = self.heal + self.workload.after_heal_millis * MILLI + 2 * bound.as_nanos() + SECOND;
         Plan { workload: self.workload.to_plan(), schedule }
@@ -264,6 +278,7 @@ mod tests {
         assert_eq!(seen.into_iter().collect::<Vec<_>>(), [3, 4, 5]);
         let signs: std::collections::BTreeSet<i64> = (0..100).map(|_| draw.around_zero(1)).collect();
         assert_eq!(signs.into_iter().collect::<Vec<_>>(), [-1, 0, 1]);
+        assert!((0..100).any(|_| draw.between(0, u64::MAX) >> 63 == 1));
         assert!(draw.node(3) < 3 && draw.one_of(&[7]) == 7);
         assert!((0..100).all(|_| draw.percent(100) && !draw.percent(0)));
     }
