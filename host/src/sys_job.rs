@@ -54,7 +54,9 @@ impl JobProcess {
             // SAFETY: the child has not been awaited, so its id was not reused.
             unsafe {
                 libc::kill(id, libc::SIGKILL);
-                libc::waitpid(id, &mut status, 0);
+                while libc::waitpid(id, &mut status, 0) == -1
+                    && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
+                {}
             }
         }
         ExitStatus::from_raw(status)

@@ -93,11 +93,14 @@ impl RealRuntime {
     /// The signal handlers cannot be installed.
     pub async fn terminated(&self) -> Result<(), Error> {
         let explain = |why| Error::Exhausted(format!("signals cannot be listened to: {why}"));
-        let pipe = sys_signal::termination().map_err(explain)?;
-        let request = RingRequest::Listen { pipe: Rc::new(pipe), into: Vec::with_capacity(8) };
-        match OneShot::new(&self.machine, request).result().await {
-            0.. => Ok(()),
-            why => Err(explain(std::io::Error::from_raw_os_error(-why))),
+        let pipe = Rc::new(sys_signal::termination().map_err(explain)?);
+        loop {
+            let request = RingRequest::Listen { pipe: pipe.clone(), into: Vec::with_capacity(8) };
+            match OneShot::new(&self.machine, request).result().await {
+                0.. => return Ok(()),
+                why if why == -libc::EINTR => {}
+                why => return Err(explain(std::io::Error::from_raw_os_error(-why))),
+            }
         }
     }
 

@@ -46,10 +46,13 @@ pub(crate) fn direct_alignment(file: &File) -> Option<(u32, u32)> {
 /// Allocates `length` bytes for a file, so that writing them later cannot find the file system full.
 pub(crate) fn allocate(file: &File, length: u64) -> io::Result<()> {
     let length = libc::off_t::try_from(length).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
-    // SAFETY: the call accesses no memory of this process.
-    match unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, length) } {
-        0 => Ok(()),
-        why => Err(io::Error::from_raw_os_error(why)),
+    loop {
+        // SAFETY: the call accesses no memory of this process.
+        match unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, length) } {
+            0 => return Ok(()),
+            libc::EINTR => {}
+            why => return Err(io::Error::from_raw_os_error(why)),
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, ask, assert_contains, encoded, run, until, wait_until};
+use common::{Cluster, ask, assert_contains, encoded, program, run, signal, until, wait_until};
 use seedfast_core::transport::Hello;
 use seedfast_core::{ClusterId, NodeId};
 use seedfast_kv::Command;
@@ -11,6 +11,7 @@ use seedfast_server::client::{Client, Failed};
 use std::fs;
 use std::io::Read;
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -169,4 +170,33 @@ fn without_authentication_a_replica_listens_beyond_loopback_only_on_request() {
     until("the warning", || {
         ask(cluster.nodes[0].clients, &["PING"]).ok().filter(|_| cluster.log(0).contains("INSECURE"))
     });
+}
+
+/// Stopping and continuing a process interrupts its read of a socket that has a timeout.
+#[test]
+fn a_tool_that_is_interrupted_while_it_waits_gets_its_reply() {
+    let mut cluster = Cluster::formatted(1);
+    let [own, key] = certificate(&cluster, "server");
+    let server = format!("127.0.0.1:{}", cluster.nodes[0].clients);
+    for (of_replica, of_tool) in [(&[][..], &[][..]), (&["--tls-cert", &own, "--tls-key", &key], &["--tls-ca", &own])] {
+        serve(&mut cluster, 0, of_replica);
+        let status = [&["status", "--server", &server], of_tool].concat();
+        wait_until("the replica", || run(&status).code == 0);
+        let replica = cluster.nodes[0].child.as_ref().unwrap();
+        let wait_for = |id: u32, states: &[&str]| {
+            let stat = || fs::read_to_string(format!("/proc/{id}/stat")).unwrap();
+            wait_until("a state of the process", || states.iter().any(|state| stat().contains(state)));
+        };
+        signal(replica, "STOP");
+        wait_for(replica.id(), &[") T "]);
+        let tool = program().args(status).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        for (state, name) in [(") S ", "STOP"), (") T ", "CONT")].repeat(2) {
+            wait_for(tool.id(), &[state, ") Z "]);
+            signal(&tool, name);
+        }
+        signal(replica, "CONT");
+        let output = tool.wait_with_output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        cluster.kill(0);
+    }
 }

@@ -9,7 +9,8 @@ use seedfast_kv::Command;
 use seedfast_kv::native::frame::{put_request, take_answer};
 use seedfast_kv::resp::answer::RespValue;
 use seedfast_kv::resp::ask;
-use std::io::{self, Read, Write};
+use seedfast_server::access::BlockingStream;
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -26,23 +27,23 @@ const TINY: (u32, u32) = (2_000, 1_000);
 /// Sessions with stored replies: their number, the replies of each, and the length of a reply in bytes.
 const KEPT: (usize, u64, usize) = (8, 64, 1 << 20);
 
-fn connect(port: u16) -> io::Result<TcpStream> {
+fn connect(port: u16) -> io::Result<BlockingStream> {
     let stream = TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), ATTEMPT)?;
     stream.set_read_timeout(Some(ATTEMPT))?;
     stream.set_write_timeout(Some(Duration::from_millis(200)))?;
-    Ok(stream)
+    Ok(BlockingStream::Plain(stream))
 }
 
 /// Opens connections that request a large value repeatedly and read no response. They last until the caller drops them.
-pub(super) fn unread(replica: &ReplicaPorts) -> io::Result<Vec<TcpStream>> {
+pub(super) fn unread(replica: &ReplicaPorts) -> io::Result<Vec<BlockingStream>> {
     let (connections, times, length) = UNREAD;
     let until = Instant::now() + ATTEMPT;
     RespConnection::open(replica.resp, until)?.words(&[b"SET", b"large", &vec![b'x'; length]], until)?;
     let mut request = Vec::new();
     (0..times).for_each(|_| ask::words(&[b"GET", b"large"], &mut request));
-    let stream = || -> io::Result<TcpStream> {
+    let stream = || -> io::Result<BlockingStream> {
         let mut stream = connect(replica.resp)?;
-        stream.write_all(&request)?;
+        stream.send(&request)?;
         Ok(stream)
     };
     (0..connections).map(|_| stream()).collect()
@@ -50,14 +51,14 @@ pub(super) fn unread(replica: &ReplicaPorts) -> io::Result<Vec<TcpStream>> {
 
 /// Opens connections that each send a request without its last bytes. The server may reject and close some of them,
 /// which is correct too.
-pub(super) fn half_sent(replica: &ReplicaPorts) -> io::Result<Vec<TcpStream>> {
+pub(super) fn half_sent(replica: &ReplicaPorts) -> io::Result<Vec<BlockingStream>> {
     let (connections, length) = HALF_SENT;
     let mut large = format!("*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n${length}\r\n").into_bytes();
     large.resize(large.len() + length - 10, b'x');
     let many = format!("*{}\r\n{}", TINY_ARGUMENTS + 1, "$1\r\nx\r\n".repeat(TINY_ARGUMENTS)).into_bytes();
     let streams = [&large, &many].into_iter().cycle().take(connections).map(|request| {
         let mut stream = connect(replica.resp)?;
-        let _ = stream.write_all(request);
+        let _ = stream.send(request);
         Ok(stream)
     });
     streams.collect()
@@ -153,7 +154,7 @@ fn native(
     Request { verb, acknowledged_below: 1, payload }.encode(&mut request);
     put_request(&mut frame, session, sequence, &request);
     let mut stream = connect(replica.native)?;
-    stream.write_all(&frame)?;
+    stream.send(&frame)?;
     let answer = next(&mut stream, &mut Vec::new())?;
     let Response { status, session, .. } =
         Response::decode(&answer).map_err(|_| io::ErrorKind::InvalidData)?;
@@ -162,7 +163,7 @@ fn native(
 
 /// Reads the next response. The caller waits for each response before it sends another request, so this is the one to
 /// its last request.
-fn next(stream: &mut TcpStream, received: &mut Vec<u8>) -> io::Result<Vec<u8>> {
+fn next(stream: &mut BlockingStream, received: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; 64 << 10];
     loop {
         if let Some(answer) = take_answer(received).map_err(|_| io::ErrorKind::InvalidData)? {
@@ -196,7 +197,7 @@ pub(super) fn large_answers(replica: &ReplicaPorts) -> Result<(), String> {
         for sequence in 1..=5 {
             let mut frame = Vec::new();
             put_request(&mut frame, SessionId::NONE, sequence, &request);
-            stream.write_all(&frame)?;
+            stream.send(&frame)?;
             next(&mut stream, &mut received)?;
         }
         Ok(())

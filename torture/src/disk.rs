@@ -119,8 +119,8 @@ impl FileSystem {
         for size in [1 << 20, BLOCK, 1024] {
             let zeros = vec![0; size];
             loop {
-                match file.write(&zeros) {
-                    Ok(_) => {}
+                match file.write_all(&zeros) {
+                    Ok(()) => {}
                     Err(why) if why.kind() == io::ErrorKind::StorageFull => break,
                     Err(why) => return Err(why),
                 }

@@ -188,6 +188,7 @@ fn forward(mut from: &TcpStream, mut to: &TcpStream, shared: &SharedProxy) -> io
         let count = match from.read(&mut bytes) {
             Ok(count) => count,
             Err(why) if matches!(why.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => continue,
+            Err(why) if why.kind() == io::ErrorKind::Interrupted => continue,
             Err(why) => return Err(why),
         };
         if count == 0 {

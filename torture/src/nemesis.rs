@@ -9,9 +9,9 @@ use super::resp::trigger;
 use super::watch::{self, StatusPoller};
 use super::writer::WriteMeter;
 use crate::{TortureError, TortureResult, failed};
+use seedfast_server::access::BlockingStream;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -43,7 +43,7 @@ pub(crate) struct Nemesis<'a> {
     /// Controls and counters of the writers of large values.
     pub(crate) meter: &'a WriteMeter,
     /// Open connections of clients that read nothing or have sent an incomplete request.
-    pub(crate) held: Vec<TcpStream>,
+    pub(crate) held: Vec<BlockingStream>,
     /// A log with a line for every fault.
     pub(crate) log: File,
     /// Journals put aside by the self-test.
@@ -231,7 +231,7 @@ impl Nemesis<'_> {
 
     /// Keeps connections open until the round heals. Opening them may fail, because the server may reject them or may
     /// have lost leadership.
-    fn hold(&mut self, streams: io::Result<Vec<TcpStream>>) {
+    fn hold(&mut self, streams: io::Result<Vec<BlockingStream>>) {
         match streams {
             Ok(streams) => self.held.extend(streams),
             Err(why) => self.note(&format!("not all of these clients could connect: {why}")),

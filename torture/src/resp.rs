@@ -8,7 +8,8 @@ use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
 use seedfast_kv::{Command, Reply, reply};
 use seedfast_scenarios::client::operations::{PlannedOperation, ReadMode};
-use std::io::{self, Read, Write};
+use seedfast_server::access::BlockingStream;
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,7 +21,7 @@ const PAUSE_MILLIS: u64 = 40;
 
 /// A connection, with the received bytes that have not been decoded yet.
 pub struct RespConnection {
-    stream: TcpStream,
+    stream: BlockingStream,
     received: Vec<u8>,
 }
 
@@ -32,7 +33,7 @@ impl RespConnection {
     pub fn open(port: u16, deadline: Instant) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), left(deadline)?)?;
         stream.set_nodelay(true)?;
-        Ok(RespConnection { stream, received: Vec::new() })
+        Ok(RespConnection { stream: BlockingStream::Plain(stream), received: Vec::new() })
     }
 
     /// Sends a request and waits for its response.
@@ -40,8 +41,8 @@ impl RespConnection {
     /// # Errors
     /// `InvalidData` if the response is invalid; otherwise the connection is lost, or the time is over.
     pub fn ask(&mut self, request: &[u8], deadline: Instant) -> io::Result<RespValue> {
-        self.stream.set_write_timeout(Some(left(deadline)?))?;
-        self.stream.write_all(request)?;
+        self.stream.socket().set_write_timeout(Some(left(deadline)?))?;
+        self.stream.send(request)?;
         let mut bytes = vec![0; 16 << 10];
         loop {
             match take(&mut self.received) {
@@ -49,7 +50,7 @@ impl RespConnection {
                 Ok(None) => {}
                 Err(_) => return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is invalid")),
             }
-            self.stream.set_read_timeout(Some(left(deadline)?))?;
+            self.stream.socket().set_read_timeout(Some(left(deadline)?))?;
             match self.stream.read(&mut bytes)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 count => self.received.extend_from_slice(&bytes[..count]),

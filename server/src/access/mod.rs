@@ -1,5 +1,7 @@
 //! Connections of clients to a replica, with TLS and a password if it requires them.
 
+mod uninterrupted;
+
 use crate::security::SecureStream;
 use rustls::client::WantsClientCert;
 use rustls::crypto::CryptoProvider;
@@ -13,6 +15,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use uninterrupted::Uninterrupted;
 
 /// Maximum length of a password in bytes.
 pub const LONGEST_PASSWORD: usize = 512;
@@ -60,18 +63,19 @@ impl Access {
         for address in address.to_socket_addrs()? {
             socket = socket.or_else(|_| TcpStream::connect_timeout(&address, timeout));
         }
-        let mut socket = socket?;
+        let socket = socket?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(timeout))?;
         socket.set_write_timeout(Some(timeout))?;
         let Some(config) = self.tls.clone() else { return Ok(BlockingStream::Plain(socket)) };
         let mut tls = client_of(config, address).map_err(io::Error::other)?;
-        tls.complete_io(&mut socket)?;
+        tls.complete_io(&mut Uninterrupted(&socket))?;
         Ok(BlockingStream::Tls(Box::new(StreamOwned::new(tls, socket))))
     }
 }
 
-/// A connection that [`Access::connect`] has opened.
+/// A connection that [`Access::connect`] has opened. Interrupted reads and writes are retried within the timeouts of its
+/// socket.
 pub enum BlockingStream {
     /// Without TLS.
     Plain(TcpStream),
@@ -94,8 +98,12 @@ impl BlockingStream {
     /// The connection is broken, or the timeout has passed.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
-            BlockingStream::Plain(socket) => socket.write_all(bytes),
-            BlockingStream::Tls(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
+            BlockingStream::Plain(socket) => Uninterrupted(socket).write_all(bytes),
+            BlockingStream::Tls(stream) => {
+                let mut socket = Uninterrupted(&stream.sock);
+                let mut tls = rustls::Stream::new(&mut stream.conn, &mut socket);
+                tls.write_all(bytes).and_then(|()| tls.flush())
+            }
         }
     }
 }
@@ -103,8 +111,8 @@ impl BlockingStream {
 impl Read for BlockingStream {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
-            BlockingStream::Plain(socket) => socket.read(into),
-            BlockingStream::Tls(stream) => stream.read(into),
+            BlockingStream::Plain(socket) => Uninterrupted(socket).read(into),
+            BlockingStream::Tls(stream) => rustls::Stream::new(&mut stream.conn, &mut Uninterrupted(&stream.sock)).read(into),
         }
     }
 }
