@@ -144,13 +144,19 @@ impl Client {
         self.came.clear();
         let address = self.addresses.iter().find(|(known, _)| *known == node);
         let (_, address) = address.expect("the state machine selects from the given nodes");
-        let (mut stream, mut verdict) =
-            (self.access.connect(address, self.timeout(until)?.unwrap_or_default())?, [1]);
-        if let Some(password) = self.access.password() {
+        let open = || self.access.connect(address, self.timeout(until)?.unwrap_or_default());
+        if self.access.spellings().is_empty() {
+            return open();
+        }
+        for password in self.access.spellings() {
+            let (mut stream, mut verdict) = (open()?, [0]);
             stream.send(&[&(password.len() as u32).to_le_bytes(), password.as_bytes()].concat())?;
             stream.read_exact(&mut verdict)?;
+            if verdict == [1] {
+                return Ok(stream);
+            }
         }
-        if verdict == [1] { Ok(stream) } else { Err(io::Error::other("the password was refused")) }
+        Err(io::Error::other("the password was refused"))
     }
 }
 

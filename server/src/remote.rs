@@ -116,8 +116,10 @@ fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue,
         Access::from_files(at.tls_ca.as_deref(), at.password_file.as_deref()).map_err(ExitError::usage)?;
     let reply = access.connect(address, TIMEOUT).and_then(|mut stream| {
         // If the password is wrong, the reply to the request shows that too.
-        if let Some(password) = access.password() {
-            exchange(&mut stream, &[b"AUTH", password.as_bytes()])?;
+        for password in access.spellings() {
+            if !matches!(exchange(&mut stream, &[b"AUTH", password.as_bytes()])?, RespValue::Error(_)) {
+                break;
+            }
         }
         exchange(&mut stream, words)
     });

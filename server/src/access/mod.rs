@@ -1,12 +1,21 @@
-//! Connections of clients to a replica, with TLS and a password if it requires them.
+//! Connections of clients to a replica, with TLS and a password if it requires them, and the one place that reads
+//! files with passwords, secrets, certificates and keys.
 
+mod passwords;
+mod pem;
+mod text;
 mod uninterrupted;
+
+pub(crate) use passwords::PasswordFile;
+pub use passwords::read_passwords;
+pub(crate) use pem::read_key;
+pub use pem::{read_authorities, read_certificates};
+pub(crate) use text::read_bytes;
 
 use crate::security::SecureStream;
 use rustls::client::WantsClientCert;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, ConfigBuilder, RootCertStore, StreamOwned};
 use seedfast_core::runtime::Stream;
 use seedfast_runtime_real::RealStream;
@@ -24,7 +33,8 @@ pub const LONGEST_PASSWORD: usize = 512;
 #[derive(Clone, Default)]
 pub struct Access {
     tls: Option<Arc<ClientConfig>>,
-    password: Option<String>,
+    /// The spellings of the password; none if there is no password.
+    spellings: Vec<String>,
 }
 
 impl Access {
@@ -36,13 +46,22 @@ impl Access {
         let anonymous = |roots| Arc::new(trusting(roots).with_no_client_auth());
         Ok(Access {
             tls: authorities.map(read_authorities).transpose()?.map(anonymous),
-            password: passwords.map(read_passwords).transpose()?.and_then(|all| all.into_iter().next()),
+            spellings: passwords
+                .map(PasswordFile::read)
+                .transpose()?
+                .map_or(Vec::new(), |file| file.first().to_vec()),
         })
     }
 
     /// The password, which each protocol sends in its own way.
     pub fn password(&self) -> Option<&str> {
-        self.password.as_deref()
+        self.spellings.first().map(String::as_str)
+    }
+
+    /// Returns the password as it is in its file and, if an editor has added to it, without that. A replica may know
+    /// either.
+    pub(crate) fn spellings(&self) -> &[String] {
+        &self.spellings
     }
 
     /// Puts TLS, if there is an authority to trust, around a stream of the runtime that is connected to `host:port`.
@@ -112,7 +131,9 @@ impl Read for BlockingStream {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
             BlockingStream::Plain(socket) => Uninterrupted(socket).read(into),
-            BlockingStream::Tls(stream) => rustls::Stream::new(&mut stream.conn, &mut Uninterrupted(&stream.sock)).read(into),
+            BlockingStream::Tls(stream) => {
+                rustls::Stream::new(&mut stream.conn, &mut Uninterrupted(&stream.sock)).read(into)
+            }
         }
     }
 }
@@ -140,50 +161,4 @@ pub fn client_of(config: Arc<ClientConfig>, address: &str) -> Result<ClientConne
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(|why| format!("{host}: {why}"))?;
     ClientConnection::new(config, name).map_err(|why| why.to_string())
-}
-
-/// Reads the certificates in a PEM file.
-///
-/// # Errors
-/// The file cannot be read, or has none.
-pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-        Ok(all) if all.is_empty() => {
-            Err(format!("{} contains no certificate: name a PEM file with one", path.display()))
-        }
-        read => read.map_err(|why| {
-            format!("{} cannot be read ({why}): name a PEM file with certificates", path.display())
-        }),
-    }
-}
-
-/// Reads the certificates of authorities from a PEM file.
-///
-/// # Errors
-/// As [`read_certificates`], or one of them is invalid.
-pub fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
-    let mut roots = RootCertStore::empty();
-    for certificate in read_certificates(path)? {
-        roots
-            .add(certificate)
-            .map_err(|why| format!("{} has an invalid certificate: {why}", path.display()))?;
-    }
-    Ok(roots)
-}
-
-/// Reads a file with one password on each line.
-///
-/// # Errors
-/// The file cannot be read, has no password, or one that is too long.
-pub fn read_passwords(path: &Path) -> Result<Vec<String>, String> {
-    let text =
-        std::fs::read_to_string(path).map_err(|why| format!("{} cannot be read: {why}", path.display()))?;
-    let all: Vec<String> = text.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
-    if all.is_empty() || all.iter().any(|password| password.len() > LONGEST_PASSWORD) {
-        return Err(format!(
-            "{} needs a password of 1 to {LONGEST_PASSWORD} bytes on each line",
-            path.display()
-        ));
-    }
-    Ok(all)
 }

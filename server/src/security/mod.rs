@@ -9,19 +9,20 @@ mod secret;
 mod stream;
 
 use crate::access::{
-    LONGEST_PASSWORD, provider, read_authorities, read_certificates, read_passwords, trusting,
+    LONGEST_PASSWORD, PasswordFile, provider, read_authorities, read_bytes, read_certificates, read_key,
+    trusting,
 };
 use crate::exit_error::ExitError;
 use clap::Args;
 pub(crate) use peer_transport::RdmaUse;
 pub(crate) use runtime::{SecureListener, SecureRuntime};
 use rustls::client::Resumption;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{PrivateKeyDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use secret::SHORTEST_SECRET;
 use seedfast_core::runtime::{Stream, read, write_all};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -78,8 +79,17 @@ struct Secrets {
     from_peers: Option<Arc<ServerConfig>>,
     to_peers: Option<Arc<ClientConfig>>,
     from_clients: Option<Arc<ServerConfig>>,
-    passwords: Option<Vec<String>>,
-    peer_secrets: Option<Vec<String>>,
+    passwords: Option<PasswordFile>,
+    peer_secrets: Option<PasswordFile>,
+    /// For each address of a peer, the index of the first secret's spelling that the next connection proves.
+    spelling_for: BTreeMap<String, usize>,
+}
+
+impl Secrets {
+    fn log_warnings(&self) {
+        let files = self.passwords.iter().chain(&self.peer_secrets);
+        files.flat_map(|file| &file.warnings).for_each(|warning| warn!("{warning}"));
+    }
 }
 
 /// The last valid contents of the files. Connections that are open keep those with which they began.
@@ -94,6 +104,7 @@ impl SecurityOptions {
     pub(crate) fn watch(&self) -> Result<Credentials, ExitError> {
         let (options, mut loaded) = (self.clone(), self.contents());
         let credentials = Credentials(Arc::new(Mutex::new(self.load().map_err(ExitError::usage)?)));
+        credentials.current().log_warnings();
         let (shared, has_files) = (credentials.clone(), !loaded.is_empty());
         // A file system that hangs must not stop the replica, so this has a thread of its own.
         let reload = move || {
@@ -106,6 +117,7 @@ impl SecurityOptions {
                 }
                 match options.load() {
                     Ok(secrets) if options.contents() == seen => {
+                        secrets.log_warnings();
                         (*shared.current(), loaded, refused) = (secrets, seen.clone(), Vec::new());
                         info!("certificates and passwords were reloaded");
                     }
@@ -143,12 +155,13 @@ impl SecurityOptions {
             insecure: _,
         } = self;
         let files = [peer_ca, peer_cert, peer_key, peer_secret_file, tls_cert, tls_key, password_file];
-        files.into_iter().flatten().map(|path| std::fs::read(path).ok()).collect()
+        files.into_iter().flatten().map(|path| read_bytes(path).ok()).collect()
     }
 
     fn load(&self) -> Result<Secrets, String> {
-        let passwords = self.password_file.as_deref().map(read_passwords).transpose()?;
-        let peer_secrets = self.peer_secret_file.as_deref().map(read_peer_secrets).transpose()?;
+        let passwords = self.password_file.as_deref().map(PasswordFile::read).transpose()?;
+        let read_secrets = |path| PasswordFile::read_secrets(path, SHORTEST_SECRET);
+        let peer_secrets = self.peer_secret_file.as_deref().map(read_secrets).transpose()?;
         let mut secrets = Secrets { passwords, peer_secrets, ..Secrets::default() };
         let unusable = |certificate: &Path, why| {
             format!("{} cannot be used with its key ({why}): check both files", certificate.display())
@@ -228,26 +241,22 @@ fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
     builder.expect("the default provider has the default versions")
 }
 
-fn read_peer_secrets(path: &Path) -> Result<Vec<String>, String> {
-    let secrets = read_passwords(path)?;
-    if secrets.iter().any(|secret| secret.len() < SHORTEST_SECRET) {
-        return Err(format!(
-            "{} has a secret of less than {SHORTEST_SECRET} bytes: create one with `openssl rand -hex 32`",
-            path.display()
-        ));
-    }
-    Ok(secrets)
-}
-
-fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_file(path).map_err(|why| {
-        format!("{} cannot be read ({why}): name a PEM file with an unencrypted private key", path.display())
-    })
-}
-
 impl Credentials {
     fn current(&self) -> MutexGuard<'_, Secrets> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the secret to prove to the peer at `address`, if peers have one, and what to call when the peer has
+    /// accepted it. A refusal is only a closed connection, so each attempt takes the next spelling until one succeeds.
+    fn secret_for(&self, address: &str) -> Option<(String, impl FnOnce() + use<>)> {
+        let Secrets { peer_secrets, spelling_for, .. } = &mut *self.current();
+        let spellings = peer_secrets.as_ref()?.first();
+        let index = spelling_for.get(address).map_or(0, |index| index % spellings.len());
+        spelling_for.insert(address.to_owned(), index + 1);
+        let (credentials, address) = (self.clone(), address.to_owned());
+        Some((spellings[index].clone(), move || {
+            _ = credentials.current().spelling_for.insert(address, index)
+        }))
     }
 
     /// Whether clients need a password.
@@ -257,7 +266,11 @@ impl Credentials {
 
     /// Whether this is one of the passwords. The time that it takes does not show how much of one is right.
     pub(crate) fn accepts(&self, password: &[u8]) -> bool {
-        self.current().passwords.iter().flatten().any(|known| known.as_bytes().ct_eq(password).into())
+        self.current()
+            .passwords
+            .iter()
+            .flat_map(PasswordFile::all)
+            .any(|known| known.as_bytes().ct_eq(password).into())
     }
 
     /// Returns whether a native client may continue. If there are passwords, its stream begins with one, after a length

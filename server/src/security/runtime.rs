@@ -57,7 +57,8 @@ impl Listener for SecureListener {
             self.listeners.iter_mut().map(|listener| listener.poll_accept(cx)).find(Poll::is_ready);
         let socket = ready!(accepted.unwrap_or(Poll::Pending))?;
         if let (Audience::Peers, Some(secrets)) = (self.audience, &self.credentials.current().peer_secrets) {
-            return Poll::Ready(Ok(SecureStream::with_secret(socket, secrets, true)));
+            let secrets: Vec<String> = secrets.all().cloned().collect();
+            return Poll::Ready(Ok(SecureStream::with_secret(socket, &secrets, true, || {})));
         }
         let config = match self.audience {
             Audience::Peers => self.credentials.current().from_peers.clone(),
@@ -84,8 +85,8 @@ impl Runtime for SecureRuntime {
 
     async fn connect(&self, address: &str) -> Result<SecureStream, Error> {
         let socket = self.rdma.connect(&self.real, address).await?;
-        if let Some(secrets) = &self.credentials.current().peer_secrets {
-            return Ok(SecureStream::with_secret(socket, secrets, false));
+        if let Some((secret, on_proven)) = self.credentials.secret_for(address) {
+            return Ok(SecureStream::with_secret(socket, &[secret], false, on_proven));
         }
         let config = self.credentials.current().to_peers.clone();
         let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;

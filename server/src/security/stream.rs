@@ -29,6 +29,7 @@ struct UnprovenState {
     received: Vec<u8>,
     /// What was written meanwhile.
     held: Vec<u8>,
+    on_proven: Box<dyn FnOnce()>,
 }
 
 struct TlsState {
@@ -52,16 +53,26 @@ impl SecureStream {
     }
 
     /// Creates a stream that carries no data until both ends have proven that they know one of `secrets`.
-    pub(super) fn with_secret(mut socket: RealStream, secrets: &[String], is_listener: bool) -> Self {
+    pub(super) fn with_secret(
+        mut socket: RealStream,
+        secrets: &[String],
+        is_listener: bool,
+        on_proven: impl FnOnce() + 'static,
+    ) -> Self {
         let (handshake, mut first) =
             SecretHandshake::new(secrets, seedfast_runtime_real::entropy(), is_listener);
         socket.write(&mut first);
-        let unproven = Some(Box::new(UnprovenState { handshake, received: Vec::new(), held: Vec::new() }));
+        let unproven = Some(Box::new(UnprovenState {
+            handshake,
+            received: Vec::new(),
+            held: Vec::new(),
+            on_proven: Box::new(on_proven),
+        }));
         SecureStream { socket, tls: None, unproven }
     }
 
     fn poll_proven(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        while let Some(UnprovenState { handshake, received, held }) = self.unproven.as_deref_mut() {
+        while let Some(UnprovenState { handshake, received, held, .. }) = self.unproven.as_deref_mut() {
             let missing = handshake.expected() - received.len();
             if missing > 0 {
                 if ready!(self.socket.poll_read(cx, received, missing))? == 0 {
@@ -76,7 +87,7 @@ impl SecureStream {
             received.clear();
             if is_proven {
                 reply.append(held);
-                self.unproven = None;
+                self.unproven.take().into_iter().for_each(|state| (state.on_proven)());
             }
             self.socket.write(&mut reply);
         }

@@ -1,6 +1,8 @@
 //! Certificates and passwords on real processes.
 
+#[path = "../common/mod.rs"]
 mod common;
+mod saved_files;
 
 use common::{Cluster, ask, assert_contains, encoded, program, run, signal, until, wait_until};
 use seedfast_core::transport::Hello;
@@ -178,7 +180,9 @@ fn a_tool_that_is_interrupted_while_it_waits_gets_its_reply() {
     let mut cluster = Cluster::formatted(1);
     let [own, key] = certificate(&cluster, "server");
     let server = format!("127.0.0.1:{}", cluster.nodes[0].clients);
-    for (of_replica, of_tool) in [(&[][..], &[][..]), (&["--tls-cert", &own, "--tls-key", &key], &["--tls-ca", &own])] {
+    for (of_replica, of_tool) in
+        [(&[][..], &[][..]), (&["--tls-cert", &own, "--tls-key", &key], &["--tls-ca", &own])]
+    {
         serve(&mut cluster, 0, of_replica);
         let status = [&["status", "--server", &server], of_tool].concat();
         wait_until("the replica", || run(&status).code == 0);
