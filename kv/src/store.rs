@@ -40,6 +40,11 @@ impl Store {
         Store { limits: limits.clamped(), ..Self::default() }
     }
 
+    /// Returns the limits that apply now, which the log or a snapshot may have set.
+    pub fn limits(&self) -> Limits {
+        self.limits
+    }
+
     /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.table.len()

@@ -1,5 +1,6 @@
 //! Status of a running replica: sections of `INFO`, metrics, readiness, and log messages about changes.
 
+mod capacity;
 mod changes;
 mod document;
 mod metrics;
@@ -209,6 +210,11 @@ impl Monitor {
         }
         line(text, "bytes_of_keys_and_values", bytes);
         line(text, "bytes_at_most", crate::format::limits(self.identity.size).total * self.replicas.len());
+        self.each_group(text, '_', |replica, _, text| {
+            line(text, "stored_bytes", replica.store(Store::bytes));
+            line(text, "stored_bytes_limit", replica.store(|store| store.limits().total));
+            line(text, "store_full", u8::from(replica.store(capacity::is_full)));
+        });
     }
 
     fn ring(&self, text: &mut String) {
@@ -230,6 +236,8 @@ impl Monitor {
             runtime.sleep(runtime.now().monotonic + GLANCE).await;
             for (logged, replica) in logged.iter_mut().zip(replicas) {
                 logged.update(replica, service.leader(replica.group()), identity.node);
+                replica
+                    .store(|store| logged.capacity.update(store, replica.label(), runtime.now().monotonic));
             }
             let is_led = replicas.iter().all(|replica| replica.get().leader().is_some());
             // Until the next configuration has a leader, this replica may have the only copy of the last writes.

@@ -165,6 +165,28 @@ fn a_replica_reports_how_full_its_log_is() {
 }
 
 #[test]
+fn a_replica_reports_that_its_store_is_full_and_that_it_has_room_again() {
+    let cluster = Cluster::start(1);
+    let shows = |is_full: u8| {
+        // A quarter of the 12 MiB that the log leaves.
+        let [metrics, info] = [' ', ':']
+            .map(|sign| [format!("stored_bytes_limit{sign}3145728"), format!("store_full{sign}{is_full}")]);
+        assert_contains(&get(cluster.nodes[0].metrics, "/metrics").unwrap().1, &[&metrics[0], &metrics[1]]);
+        assert_contains(&cluster.info(0), &[&info[0], &info[1]]);
+    };
+    cluster.leader();
+    shows(0);
+    let value = "x".repeat(250_000);
+    let refused = (0..20).find(|key| cluster.ask(&["SET", &key.to_string(), &value]).starts_with("-OOM"));
+    assert_eq!(refused, Some(12));
+    cluster.wait_for_log(0, "the store is full");
+    shows(1);
+    assert_eq!(cluster.ask(&["DEL", "0", "1"]), "2");
+    assert_eq!(cluster.wait_for_log(0, "the store has room again").matches("the store is full").count(), 1);
+    shows(0);
+}
+
+#[test]
 fn a_replica_raises_its_limit_of_open_files() {
     let cluster = Cluster::formatted(1);
     let limits = |text: &str| {

@@ -1,5 +1,6 @@
 //! Log messages about changes in one group.
 
+use super::capacity::CapacityLog;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::paxos::ReplicaStatus;
 use seedfast_core::{NodeId, PeerSet};
@@ -12,6 +13,7 @@ pub(super) struct LoggedState {
     leader: Option<NodeId>,
     /// The peers whose builds are older than the group.
     outdated: PeerSet,
+    pub(super) capacity: CapacityLog,
 }
 
 impl LoggedState {

@@ -1,6 +1,6 @@
 //! The metrics of the groups, of the transport and of the ring.
 
-use super::{Monitor, transport};
+use super::{Monitor, capacity, transport};
 use crate::machine::of_store;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
@@ -10,7 +10,7 @@ use std::fmt::Write;
 type GroupMetric = fn(&Replica<BoxedMachine>, &ReplicaStatus) -> u64;
 
 /// The name, the description and the value of each metric of a group.
-const OF_A_GROUP: [(&str, &str, GroupMetric); 14] = [
+const OF_A_GROUP: [(&str, &str, GroupMetric); 16] = [
     ("drained", "Whether this replica leads only if no other one can.", |_, status| {
         status.steering.is_drained.into()
     }),
@@ -32,6 +32,14 @@ const OF_A_GROUP: [(&str, &str, GroupMetric); 14] = [
     ("stored_bytes", "Bytes of keys and values.", |replica, _| {
         of_store(replica.machine(), Store::bytes) as u64
     }),
+    ("stored_bytes_limit", "Maximum bytes of keys and values.", |replica, _| {
+        of_store(replica.machine(), |store| store.limits().total) as u64
+    }),
+    (
+        "store_full",
+        "Whether the store is so close to its limit that it may refuse a command.",
+        |replica, _| of_store(replica.machine(), capacity::is_full).into(),
+    ),
     ("foreign_frames_total", "Refused frames of another cluster or group.", |replica, _| {
         replica.foreign_frames()
     }),
