@@ -6,6 +6,7 @@
 
 mod credits;
 mod grant;
+mod relisten;
 mod stream;
 mod writer;
 
@@ -16,6 +17,7 @@ pub(crate) use writer::{QueuedWrite, RegionWriter};
 use crate::connect::{OneShot, explain};
 use crate::executor::TaskId;
 use crate::machine::Machine;
+use crate::runtime::RealRuntime;
 use crate::sys_rdma::{QueuePair, RdmaEvent, RdmaId};
 use crate::sys_ring::RingRequest;
 use crate::sys_verbs::{self, Verbs};
@@ -37,6 +39,8 @@ const MOST_WAITING: usize = 32;
 const READS: u8 = 4;
 /// With busy polling, the time after the last completion from which a task waits for a notification instead.
 const SPIN: Duration = Duration::from_millis(1);
+/// The interval at which a listener whose device was removed tries to listen again.
+const RELISTEN: Duration = Duration::from_secs(1);
 
 /// What the RDMA connections of a runtime have done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -229,20 +233,21 @@ pub(crate) struct RdmaListener {
 impl RdmaListener {
     pub(crate) async fn open(machine: &Rc<Machine>, address: &str) -> Result<Self, Error> {
         let (verbs, places) = (verbs()?, machine.lookups.resolve(address).await?);
-        let listening = RdmaId::new(verbs).and_then(|id| {
-            id.listen(places[0], MOST_WAITING)?;
+        let listen = move |place| -> io::Result<(Readiness, RdmaId)> {
+            let id = RdmaId::new(verbs)?;
+            id.listen(place, MOST_WAITING)?;
             Ok((Readiness::new(id.events()?), id))
-        });
-        let (mut events, id) = listening.map_err(|why| explain_rdma(address, &why))?;
-        let address = format!("{RDMA_PREFIX}{}", id.addresses()[0]);
+        };
+        let first = listen(places[0]).map_err(|why| explain_rdma(address, &why))?;
+        let bound = first.1.addresses()[0];
+        let address = format!("{RDMA_PREFIX}{bound}");
         let queue = Rc::<RefCell<AcceptQueue>>::default();
         let (host, accepted) = (machine.clone(), queue.clone());
         let task = machine.spawn(Box::pin(async move {
-            loop {
-                // A request that cannot be served is rejected, and its sender reports that.
-                let RdmaEvent::Request(request, greeting) = events.next_event(&host, &id).await else {
-                    continue;
-                };
+            let next_event =
+                async |(events, id): &mut (Readiness, RdmaId)| events.next_event(&host, id).await;
+            // A request that cannot be served is rejected, and its sender reports that.
+            let accept = |request, greeting: Vec<u8>| {
                 if let Some(region) = greeting.strip_prefix(grant::PROTOCOL) {
                     let _ = grant::accept(&host, request, region);
                 } else if greeting.starts_with(stream::PROTOCOL)
@@ -253,7 +258,9 @@ impl RdmaListener {
                     queue.streams.push_back(stream);
                     queue.waker.take().into_iter().for_each(Waker::wake);
                 }
-            }
+            };
+            let runtime = RealRuntime { machine: host.clone() };
+            relisten::serve(runtime, RELISTEN, first, || listen(bound), next_event, accept).await;
         }));
         Ok(RdmaListener { machine: machine.clone(), task, queue, address })
     }
