@@ -7,6 +7,8 @@ use crate::id::{
 use crate::storage::{Completion, Geometry, Range};
 use alloc::vec::Vec;
 
+pub use crate::compat::names::input::*;
+
 /// One input. A process receives one in each turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 // A tag of its own is faster to match than one that the compiler hides in a field. If it is shorter than a word, the rest

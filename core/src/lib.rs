@@ -24,6 +24,7 @@ pub mod buffer;
 pub mod checksum;
 pub mod client;
 pub mod codec;
+mod compat;
 mod contract;
 pub mod groups;
 pub mod id;
@@ -43,6 +44,7 @@ pub mod time;
 pub mod transport;
 pub mod wal;
 
+pub use crate::compat::names::root::*;
 pub use buffer::{Buffer, BufferMut, Pool};
 pub use contract::CONTRACTS;
 pub use id::{

@@ -21,6 +21,7 @@ extern crate alloc;
 
 pub mod blocks;
 pub mod command;
+mod compat;
 pub mod expiry;
 pub mod integer;
 pub mod limits;

@@ -14,6 +14,8 @@ use seedfast_sim::{Outcome, Plan};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
+pub use crate::compat::names::bundle::*;
+
 /// The format that this build writes. It also reads those of all earlier builds: format 1 had no `events`.
 pub const FORMAT: i64 = 2;
 

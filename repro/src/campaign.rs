@@ -18,6 +18,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+pub use crate::compat::names::campaign::*;
+
 /// The settings of a campaign.
 #[derive(Clone)]
 pub struct Campaign {

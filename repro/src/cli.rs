@@ -104,6 +104,8 @@ pub(crate) struct RunArgs {
     /// Do not shrink the first failure of each kind afterwards (30 s each at most, 90 s in all)
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    #[command(flatten)]
+    pub(crate) removed: crate::compat::flags::RemovedFlags,
     /// Percentage of seeds that are run twice and compared byte for byte; unless 0, the first of each scenario is too
     #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub(crate) rerun: u8,

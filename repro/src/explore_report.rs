@@ -5,6 +5,7 @@ use crate::explore::{Exploration, ExploreSettings};
 use crate::identity::{self, BuildIdentity};
 use crate::text::{Paint, count, grouped};
 use seedfast_scenarios::explore::{CrashCase, CrashViolation, ExplorerTally, model_name};
+use seedfast_scenarios::probes::former_number;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -149,7 +150,9 @@ pub(crate) fn replayed(
 /// Returns the JSON object on one line.
 pub(crate) fn json(setting: &ExploreSettings, found: &Exploration) -> String {
     let total = &found.total;
-    let rows: Map<String, Value> = total.met().map(|(row, times)| (row.to_string(), json!(times))).collect();
+    let mut rows: Map<String, Value> =
+        total.met().map(|(row, times)| (row.to_string(), json!(times))).collect();
+    rows.extend(total.met().filter_map(|(row, times)| Some((former_number(row)?.to_owned(), json!(times)))));
     let object = json!({
         "explored": "journal",
         "models": setting.models.iter().map(|model| model_name(*model)).collect::<Vec<_>>(),

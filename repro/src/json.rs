@@ -10,6 +10,7 @@ use crate::seeds::SeedRange;
 use crate::shrink::{self, ShrunkFailure};
 use crate::tally::{Frequency, Tally};
 use crate::worker::FailedSeed;
+use seedfast_scenarios::probes::former_name;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +31,8 @@ pub(crate) fn findings(
         "shard": span.shard.to_string(),
         "jobs": campaign.jobs,
         "shrunk": shrink::json(small),
+        // Release 0.1.0 had guided campaigns. Only they had a value here, and in `stuck.bundle`.
+        "guided": null,
         "build": BuildIdentity::current(),
     });
     format!("{}\n", joined(object(findings, saved), fields))
@@ -77,7 +80,7 @@ fn object(findings: &Findings, saved: &Saved) -> Value {
         "failures": findings.total.failures + u64::from(findings.stuck.is_some()),
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
-        "probes_not_reached": findings.unreached.iter().map(|probe| probe.name).collect::<Vec<_>>(),
+        "probes_not_reached": findings.unreached.iter().flat_map(|probe| names(probe.name)).collect::<Vec<_>>(),
         "failed": findings.signatures.values().flat_map(|signature| &signature.examples)
             .map(|one| failure(one, saved)).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
@@ -92,7 +95,7 @@ fn object(findings: &Findings, saved: &Saved) -> Value {
             "second": one.difference.as_ref().map(|difference| &difference.second),
         })).collect::<Vec<_>>(),
         "stuck": findings.stuck.map(|Stuck { scenario, seed, after }| json!({
-            "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(),
+            "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(), "bundle": null,
             "replay": ReplayHint::Seed.command(scenario.name(), seed),
         })),
         "scenarios": findings.scenarios.iter()
@@ -100,6 +103,12 @@ fn object(findings: &Findings, saved: &Saved) -> Value {
             .collect::<Vec<_>>(),
     });
     joined(tally(&findings.total, findings.wall), fields)
+}
+
+/// Returns the name of a probe and its former name. Only the output has both, so nothing that is saved or added up
+/// counts a probe twice.
+fn names(probe: &str) -> impl Iterator<Item = String> {
+    [probe.to_owned()].into_iter().chain(former_name(probe))
 }
 
 /// Returns the fields with the sums of one scenario or of all.
@@ -113,6 +122,11 @@ fn tally(tally: &Tally, wall: Duration) -> Value {
         .iter()
         .map(|(name, frequency)| (name.clone(), json!(frequency.seeds as f64 / tally.seeds.max(1) as f64)))
         .collect();
+    let probes = tally
+        .probes
+        .iter()
+        .flat_map(|(name, frequency)| names(name).map(|name| (name, json!(frequency.times))));
+    let probes: Map<String, Value> = probes.collect();
     json!({
         "seeds": tally.seeds,
         "failures": tally.failures,
@@ -125,7 +139,7 @@ fn tally(tally: &Tally, wall: Duration) -> Value {
         "rerun_mismatches": tally.rerun_mismatches,
         "trace_hash_sum": format!("{:032x}", tally.trace_hash),
         "faults": times(&tally.effects),
-        "probes": times(&tally.probes),
+        "probes": probes,
         "efficacy": efficacy,
     })
 }

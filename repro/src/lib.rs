@@ -18,6 +18,7 @@ pub mod campaign;
 mod ci;
 pub mod cli;
 mod collect;
+mod compat;
 pub mod duration;
 mod events;
 pub mod execute;
@@ -52,6 +53,7 @@ pub mod text;
 pub mod user_error;
 mod worker;
 
+pub use compat::names::root::*;
 pub use seedfast_macros::test;
 pub use seedfast_scenarios::replicated::Replicated;
 pub use seedfast_scenarios::story;

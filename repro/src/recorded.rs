@@ -14,6 +14,8 @@ use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_sim::trace::TraceReader;
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::names::recorded::*;
+
 /// Maximum size in bytes of the compressed events.
 pub const HEAD: usize = 48 << 10;
 /// Maximum number of marks.

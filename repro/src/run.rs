@@ -40,6 +40,7 @@ pub(crate) fn run(
     options: &RunArgs,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
+    options.removed.warn(console);
     let setting = setting(scenarios, options)?;
     let campaign = &setting.campaign;
     let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));

@@ -2,7 +2,6 @@
 
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
-use crate::options::OUTGOING_DEAD_AFTER;
 use crate::runtime::RealRuntime;
 use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
@@ -51,7 +50,7 @@ async fn connect_to_first(
 
 async fn connect_to(machine: &Rc<Machine>, place: SocketAddr) -> io::Result<Rc<OpenFile<TcpStream>>> {
     let tcp = Rc::new(machine.add_file(sys_socket::unconnected(&place)?));
-    sys_socket::prepare(&tcp, OUTGOING_DEAD_AFTER)?;
+    sys_socket::prepare(&tcp, machine.options.network.outgoing_dead_after)?;
     let request = RingRequest::Connect { socket: tcp.clone(), address: Box::new(place.into()) };
     match OneShot::new(machine, request).result().await {
         0 => {}

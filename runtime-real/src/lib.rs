@@ -16,6 +16,7 @@
 
 mod address;
 mod alarms;
+mod compat;
 mod connect;
 mod contention;
 pub mod device;
@@ -40,6 +41,7 @@ mod sys_uring;
 mod sys_verbs;
 mod transports;
 
+pub use crate::compat::names::root::*;
 pub use device::RealDevice;
 pub use options::Options;
 pub use rdma::{RDMA_PREFIX, RdmaCounters, check_rdma};

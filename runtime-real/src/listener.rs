@@ -1,7 +1,6 @@
 //! Listening for streams.
 
 use crate::machine::{Machine, Owner};
-use crate::options::DEAD_AFTER;
 use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
@@ -112,10 +111,11 @@ impl Listener for SocketListener {
             let mut state = self.port.state.borrow_mut();
             if let Some(accepted) = state.accepted.pop_front() {
                 let tcp = TcpStream::from(accepted);
+                let dead_after = self.machine.options.network.dead_after;
                 // A stream that has broken meanwhile cannot be prepared, and is dropped.
-                if sys_socket::prepare(&tcp, DEAD_AFTER).is_ok() {
+                if sys_socket::prepare(&tcp, dead_after).is_ok() {
                     let tcp = Rc::new(self.machine.add_file(tcp));
-                    let unread_after = Some(DEAD_AFTER.times(UNREAD));
+                    let unread_after = Some(dead_after.times(UNREAD));
                     return Poll::Ready(Ok(SocketStream::new(self.machine.clone(), tcp, unread_after)));
                 }
                 continue;

@@ -1,17 +1,18 @@
 //! Options of a runtime.
 
 use seedfast_core::time::Duration;
+use seedfast_core::transport::Limits;
 
 /// Time without a response from the other end's kernel after which an accepted stream counts as broken. While a send
 /// waits for the other end to read, it is twenty times as long.
-pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(30);
+const DEAD_AFTER: Duration = Duration::from_secs(30);
 /// The same time for a stream that this process opened. It also limits how long the other end may leave its receive
 /// buffer full. It is short because the owner of such a stream opens a new one at once, while TCP waits ever longer
 /// between retransmissions, so that the old stream would remain silent for many seconds after a network failure has
 /// ended.
-pub(crate) const OUTGOING_DEAD_AFTER: Duration = Duration::from_secs(3);
+const OUTGOING_DEAD_AFTER: Duration = Duration::from_secs(3);
 /// How long a dropped stream may continue to send the bytes that were written to it.
-pub(crate) const LINGER: Duration = Duration::from_secs(5);
+const LINGER: Duration = Duration::from_secs(5);
 
 /// How a single write is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +35,16 @@ pub struct Options {
     pub(crate) busy: bool,
     pub(crate) durably: Option<Durably>,
     pub(crate) direct: bool,
+    pub(crate) network: NetworkOptions,
+}
+
+/// The timeouts of streams and the limits of the transport between peers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NetworkOptions {
+    pub(crate) dead_after: Duration,
+    pub(crate) outgoing_dead_after: Duration,
+    pub(crate) linger: Duration,
+    pub(crate) limits: Limits,
 }
 
 impl Default for Options {
@@ -49,6 +60,12 @@ impl Default for Options {
             busy: false,
             durably: None,
             direct: true,
+            network: NetworkOptions {
+                dead_after: DEAD_AFTER,
+                outgoing_dead_after: OUTGOING_DEAD_AFTER,
+                linger: LINGER,
+                limits: Limits::default(),
+            },
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::transports::{RealListener, RealStream, TcpOrRdma};
 use crate::{sys_os, sys_signal};
 use seedfast_core::runtime::{Alarm, Error, Membership, Runtime, Task};
 use seedfast_core::time::{Duration, Instant, Now};
-use seedfast_core::transport::{Limits, Mesh};
+use seedfast_core::transport::Mesh;
 use std::future::Future;
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -139,7 +139,7 @@ impl Runtime for RealRuntime {
     }
 
     async fn endpoint(&self, membership: Membership) -> Result<Mesh<RealRuntime>, Error> {
-        Mesh::open(self, membership, Limits::default()).await
+        Mesh::open(self, membership, self.machine.options.network.limits).await
     }
 
     async fn device(&self, name: &str) -> Result<RealDevice, Error> {

@@ -8,7 +8,6 @@
 
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
-use crate::options::{DEAD_AFTER, LINGER};
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
 use seedfast_core::runtime::{Ends, Error, Stream, remember};
@@ -44,6 +43,7 @@ pub(crate) struct SocketStream {
 struct Socket {
     tcp: Rc<OpenFile<TcpStream>>,
     /// How long the other end may read nothing while a send waits for it, if that is longer than usual.
+    dead_after: Duration,
     unread_after: Option<Duration>,
     receiving: RefCell<Receiving>,
     sending: RefCell<Sending>,
@@ -93,6 +93,11 @@ fn wake(waker: &mut Option<Waker>) {
 }
 
 impl SocketStream {
+    /// Returns the address of the other end.
+    pub(crate) fn peer_address(&self) -> Option<String> {
+        self.socket.tcp.peer_addr().ok().map(|address| address.to_string())
+    }
+
     /// Creates the stream of a connected socket. With `unread_after`, the other end may read nothing for that long
     /// while a send waits for it.
     pub(crate) fn new(
@@ -102,6 +107,7 @@ impl SocketStream {
     ) -> Self {
         let socket = Socket {
             tcp,
+            dead_after: machine.options.network.dead_after,
             unread_after,
             receiving: RefCell::default(),
             sending: RefCell::default(),
@@ -159,7 +165,7 @@ impl Socket {
     fn extend_limit(&self, sending: &mut Sending, extended: bool) {
         let Some(unread_after) = self.unread_after else { return };
         if std::mem::replace(&mut sending.extended, extended) != extended {
-            let after = if extended { unread_after } else { DEAD_AFTER };
+            let after = if extended { unread_after } else { self.dead_after };
             // An error means that the stream is already gone, which reading reports.
             let _ = sys_socket::set_user_timeout(&self.tcp, after);
         }
@@ -401,7 +407,7 @@ impl Drop for SocketStream {
         self.machine.ring.borrow_mut().hurry();
         // The remaining bytes are sent in the background; if the other end does not accept them in time, the stream
         // is cut off.
-        let until = self.machine.monotonic() + LINGER;
+        let until = self.machine.monotonic() + self.machine.options.network.linger;
         let mut alarm = crate::runtime::RealAlarm::new(self.machine.clone());
         let (machine, socket) = (self.machine.clone(), self.socket.clone());
         machine.lingering.update(|count| count + 1);

@@ -5,6 +5,7 @@ use crate::runtime::{Inner, RuntimeOwner, SimRuntime};
 use crate::stream::Path;
 use seedfast_core::{Buffer, Instant, Now, SessionId, WallTime};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, WALL_EPOCH};
+use std::cell::Cell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -22,6 +23,8 @@ pub struct AsyncClient {
     inner: Rc<Inner>,
     executor: Executor,
     begin: Option<ClientFactory>,
+    /// Whether `main` has returned.
+    pub(crate) finished: Rc<Cell<bool>>,
 }
 
 impl AsyncClient {
@@ -34,6 +37,7 @@ impl AsyncClient {
             inner: Inner::new(RuntimeOwner::Client(client.0), false),
             executor: Executor::new(),
             begin: Some(Box::new(move |runtime| Box::pin(main(runtime)))),
+            finished: Rc::default(),
         }
     }
 
@@ -45,7 +49,11 @@ impl AsyncClient {
             ClientInput::Start { entropy } => {
                 inner.choices.seed(&entropy);
                 if let Some(begin) = self.begin.take() {
-                    inner.spawned.spawn(begin(SimRuntime(inner.clone())));
+                    let (main, finished) = (begin(SimRuntime(inner.clone())), self.finished.clone());
+                    inner.spawned.spawn(Box::pin(async move {
+                        main.await;
+                        finished.set(true);
+                    }));
                 }
             }
             ClientInput::Response { bytes, node, .. } => inner.chunk(Path::Server(node), &bytes),

@@ -16,6 +16,7 @@
 mod alarms;
 mod choices;
 mod client;
+mod compat;
 mod device;
 mod executor;
 mod node;
@@ -23,6 +24,7 @@ mod runtime;
 mod stream;
 
 pub use client::AsyncClient;
+pub use compat::*;
 pub use device::SimDevice;
 pub use executor::SimTask;
 pub use node::AsyncNode;

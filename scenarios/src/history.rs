@@ -8,6 +8,8 @@ use crate::words::Notation;
 use seedfast_core::NodeId;
 use std::fmt::{self, Write as _};
 
+pub use crate::compat::names::history::*;
+
 /// A key of the workload: a list that only grows, or a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {

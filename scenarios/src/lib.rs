@@ -3,6 +3,7 @@
 
 mod builds;
 pub mod client;
+mod compat;
 pub mod component;
 pub mod deadlines;
 pub mod efficacy;
@@ -33,6 +34,8 @@ pub mod words;
 pub mod workload;
 
 use seedfast_sim::Scenario;
+
+pub use crate::compat::names::root::*;
 
 /// Returns every scenario, the default mix first and those with a planted bug last.
 pub fn all() -> Vec<&'static dyn Scenario> {

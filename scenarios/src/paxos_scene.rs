@@ -9,7 +9,7 @@ mod devices;
 mod machine;
 mod watched;
 
-pub use configuration::{config, device_of, format_of, store_limits};
+pub use configuration::*;
 
 use crate::builds::Builds;
 use crate::client::operations::keys;

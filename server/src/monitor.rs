@@ -126,6 +126,7 @@ impl Monitor {
         }
         let _ = writeln!(text, "journal: {}, {means}", size::print(identity.journal_bytes()));
         let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
+        let _ = writeln!(text, "peers heard: {}", mesh.connected_peers().len()); // The name in 0.1.0.
         self.each_group(text, ' ', |shared, status, text| self.group_status(shared, status, text));
     }
 
@@ -183,6 +184,7 @@ impl Monitor {
     fn peers(&self, text: &mut String) {
         let counts = self.mesh.counts();
         line(text, "peers_connected", self.mesh.connected_peers().len());
+        line(text, "peers_heard", self.mesh.connected_peers().len()); // The name in 0.1.0.
         for (name, _, value) in transport(&counts) {
             line(text, name, value);
         }
@@ -318,6 +320,7 @@ impl Monitor {
             cluster = format_args!("{:032x}", identity.cluster.0),
             version = env!("CARGO_PKG_VERSION"),
             origin,
+            standing = origin, // The name in 0.1.0.
             clients,
             peers,
             "the replica starts"

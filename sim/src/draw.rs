@@ -62,6 +62,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use seedfast_core::random::mix;
 
+pub use crate::compat::names::draw::*;
+
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Purpose of a draw.

@@ -28,6 +28,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
+pub use crate::compat::names::images::*;
 pub use hash::{hash, hash_word};
 pub use medium::{CrashModel, Medium};
 pub use seen::VisitedImages;

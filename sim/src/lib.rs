@@ -8,6 +8,7 @@
 mod check;
 mod clients;
 mod clock;
+mod compat;
 mod describe;
 mod disk;
 pub mod draw;

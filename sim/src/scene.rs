@@ -319,6 +319,16 @@ pub trait Scene {
 
     /// Makes the scene collect its protocol trace.
     fn collect_events(&mut self) {}
+
+    #[doc(hidden)]
+    #[deprecated = "only guided campaigns called it"]
+    fn states(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "only guided campaigns called it"]
+    fn collect_states(&mut self) {}
 }
 
 /// The plan that a seed is expanded to before anything runs: explicit, and possible to save and edit.

@@ -256,7 +256,7 @@ impl World {
 
     /// Checks after an event whether the run continues.
     #[inline]
-    fn settle(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> bool {
+    pub(crate) fn settle(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> bool {
         if self.moved {
             self.moved = false;
             if scene.progress() == Progress::Done {

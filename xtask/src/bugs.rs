@@ -50,6 +50,9 @@ struct BugResult {
 
 /// Measures the named bugs, or all.
 pub(crate) fn run(options: &Options) -> TaskResult {
+    if options.has("guide") {
+        eprintln!("warning: --guide has no effect, because guided campaigns were removed: omit it");
+    }
     let limit = options.number("seeds", SEEDS)?;
     let ranges = options.number("ranges", RANGES)?;
     let flavours = flavours(options.value("contracts"))?;

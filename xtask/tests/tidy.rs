@@ -132,11 +132,12 @@ fn processes_are_described_in_technical_terms() {
         "lives",
     ];
     let mut found = Vec::new();
-    // The changelog has to quote former names.
-    for (name, text) in
-        files(|name| name != file!() && name != "CHANGELOG.md" && !name.starts_with("LICENSE"))
-    {
-        for (number, line) in text.to_lowercase().lines().enumerate() {
+    // Released names stay as they are. These files define or list them, and `released` occur in other files too.
+    let exempt = [file!(), "LICENSE", "docs/upgrading.md", "xtask/interface/", "/compat/"];
+    let released = ["peers_heard", "\"peers heard", "log.lives", "pub(crate) lives:"];
+    for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
+        let text = released.iter().fold(text.to_lowercase(), |text, name| text.replace(name, ""));
+        for (number, line) in text.lines().enumerate() {
             let word = line.split(|c: char| !c.is_alphabetic()).find(|word| vague.contains(word));
             found.extend(word.map(|word| format!("{name}:{}: {word}", number + 1)));
         }

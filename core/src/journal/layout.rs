@@ -7,6 +7,8 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
+pub use crate::compat::names::journal_layout::*;
+
 /// Every offset and length of the format is a multiple of this, in bytes: a cache line.
 pub const GRAIN: u64 = 64;
 /// Minimum size in bytes of the place for one metadata copy. The size is a power of two.
@@ -185,12 +187,12 @@ impl Layout {
     }
 
     /// The offset of snapshot area A (0) or B (1).
-    pub fn snapshot(&self, index: u64) -> u64 {
+    pub const fn snapshot(&self, index: u64) -> u64 {
         2 * self.copy + 2 * self.unit + index * self.area
     }
 
     /// The offset of the log.
-    pub fn log(&self) -> u64 {
+    pub const fn log(&self) -> u64 {
         self.snapshot(2)
     }
 
@@ -200,12 +202,12 @@ impl Layout {
     }
 
     /// Number of bytes of the device that the journal takes.
-    pub fn end(&self) -> u64 {
+    pub const fn end(&self) -> u64 {
         self.log() + self.lap()
     }
 
     /// The device offset of a position in the log. Positions grow forever, and wrap around the ring.
-    pub fn offset(&self, position: u64) -> u64 {
+    pub const fn offset(&self, position: u64) -> u64 {
         self.log() + position % self.lap()
     }
 
@@ -215,7 +217,7 @@ impl Layout {
     }
 
     /// The range of the device that the log takes.
-    pub fn log_range(&self) -> Range {
+    pub const fn log_range(&self) -> Range {
         Range { at: self.log(), length: self.lap() }
     }
 

@@ -24,6 +24,7 @@ pub mod row;
 pub mod survey;
 pub mod writer;
 
+pub use crate::compat::names::journal::*;
 pub use decide::ExpectedOwner;
 pub use frame::RecordKind;
 pub use layout::{DeviceOrigin, FormatError, Identity, Layout, Options, format};

@@ -24,11 +24,13 @@ use crate::codec::long;
 use crate::ensures;
 use crate::id::{DeviceId, Incarnation, OperationId};
 use crate::outbox::Outbox;
-use crate::storage::{Completion, Durability, Failure, Geometry, Range, Step};
+use crate::storage::{Completion, Durability, Failure, Geometry, Range, Step as ChainStep};
 use alloc::vec;
 use alloc::vec::Vec;
 use image::DeviceImage;
 use repair::{erase, rewrite_marks};
+
+pub use crate::compat::names::journal_recovery::*;
 
 /// Maximum number of bytes in one read, which is all of a small journal. Both metadata copies lie within the first
 /// read.
@@ -102,8 +104,8 @@ impl Recovery {
     pub fn begin(setting: RecoveryOptions, out: &mut Outbox) -> Self {
         let waiting = OperationId { incarnation: setting.incarnation, number: FIRST_OPERATION };
         let mut chain = out.chain();
-        chain.push(Step::Drain);
-        chain.push(Step::Persist(Range { at: 0, length: setting.geometry.capacity }));
+        chain.push(ChainStep::Drain);
+        chain.push(ChainStep::Persist(Range { at: 0, length: setting.geometry.capacity }));
         out.submit(waiting, setting.device, chain, Durability::Durable);
         Recovery {
             setting,
@@ -377,7 +379,7 @@ impl Recovery {
             metadata.encode(&mut bytes);
             let padded = layout.padded(bytes.len() as u64);
             bytes.resize(padded as usize, 0);
-            chain.push(Step::Write { at, buffer: bytes.freeze() });
+            chain.push(ChainStep::Write { at, buffer: bytes.freeze() });
         }
         let marks_rewritten = rewrite_marks(&metadata, &copies, &end, writer, &mut chain, out);
         erase(&view, &end, &mut chain, out);

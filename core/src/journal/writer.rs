@@ -27,6 +27,8 @@ use alloc::collections::VecDeque;
 use checkpoint::Update;
 use group::Group;
 
+pub use crate::compat::names::journal_writer::*;
+
 /// The log has no room left, not even in the reserve for promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
@@ -111,7 +113,7 @@ pub struct Journal {
     pub(super) identity: Identity,
     pub(super) device: DeviceId,
     /// The incarnation of the process, which is part of the id of every operation.
-    incarnation: Incarnation,
+    pub(crate) incarnation: Incarnation,
     /// The incarnation in its records, which is higher than that of every earlier writer.
     pub(super) writer: u32,
     queue_depth: u32,

@@ -46,6 +46,7 @@ mod value_buffers;
 mod versions;
 pub mod wire;
 
+pub use crate::compat::names::paxos::*;
 pub use crate::journal::format;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};

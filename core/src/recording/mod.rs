@@ -18,6 +18,7 @@ mod record;
 mod recorder;
 mod replay;
 
+pub use crate::compat::names::recording::*;
 pub use block::seal;
 pub use header::RecordingHeader;
 pub use reading::{RecordingReader, RecordingSource, Unreadable};

@@ -23,6 +23,7 @@ mod properties;
 mod refused;
 mod registry;
 
+pub use crate::compat::names::transport::*;
 pub use backoff::Backoff;
 pub use frame::{Decoder, HEADER, Seal, peek};
 pub use hello::{HELLO, Hello, OLDEST, VERSION};

@@ -12,6 +12,8 @@ use seedfast_core::buffer::Pool;
 use seedfast_core::codec::{Reader, Write};
 use seedfast_core::{Buffer, SessionId};
 
+pub use crate::compat::names::native_frame::*;
+
 /// The maximum length of a response, in bytes. A transaction can contain small replies after large ones that reach the
 /// store's limit; each of them is less than three times as long as its command.
 pub const LONGEST_ANSWER: usize = Limits::DEFAULT.reply + 3 * LONGEST_REQUEST;

@@ -12,6 +12,7 @@ mod connections;
 pub mod frame;
 mod serve;
 
+pub use crate::compat::names::native::*;
 pub use call::Client;
 pub use connections::Connections;
 pub use serve::serve;

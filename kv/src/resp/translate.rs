@@ -10,6 +10,8 @@ use crate::integer;
 use alloc::vec::Vec;
 use seedfast_core::codec::{Reader, Write};
 
+pub use crate::compat::names::resp_translate::*;
+
 /// Properties of a translated command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Translation {

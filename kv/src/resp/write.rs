@@ -7,6 +7,8 @@ use crate::integer::Decimal;
 use alloc::vec::Vec;
 use core::fmt::{self, Display, Write};
 
+pub use crate::compat::names::resp_write::*;
+
 /// The RESP version of a connection. It is 2 until the client sends `HELLO 3`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RespVersion {
@@ -20,7 +22,7 @@ pub enum RespVersion {
 /// Appends replies to a buffer. An array, map or set begins with its size, and its items are the replies written next.
 pub struct ReplyWriter<'a> {
     out: &'a mut Vec<u8>,
-    version: RespVersion,
+    pub(crate) version: RespVersion,
 }
 
 impl<'a> ReplyWriter<'a> {

@@ -17,6 +17,8 @@ use seedfast_core::client::{Response, Status};
 use seedfast_core::runtime::{Ends, remember};
 use seedfast_core::{Buffer, ClusterId, GroupId, Instant, NodeId, Now, invariant};
 
+pub use crate::compat::names::server_service::*;
+
 /// A replica as clients reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {

@@ -6,7 +6,6 @@
 use super::credits::{FlowControl, MessageHeader, RECEIVES, SENDS};
 use super::{CompletionWatch, RdmaCounters};
 use crate::machine::Machine;
-use crate::options::LINGER;
 use crate::runtime::RealAlarm;
 use crate::sys_rdma::{MESSAGE, QueuePair, RdmaEvent, RdmaId};
 use crate::sys_verbs::WorkCompletion;
@@ -186,7 +185,7 @@ async fn drive(shared: Rc<RefCell<RdmaConnection>>, mut watch: CompletionWatch) 
         if !connection.is_over() && connection.take_completions() {
             watch.saw_completion();
         }
-        linger.set(connection.dropped.map(|dropped| dropped + LINGER));
+        linger.set(connection.dropped.map(|dropped| dropped + machine.options.network.linger));
         if connection.dropped.is_some() && (connection.flow.is_delivered() || linger.poll_due(cx).is_ready())
         {
             connection.end(io::ErrorKind::ConnectionAborted);

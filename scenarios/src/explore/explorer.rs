@@ -15,6 +15,8 @@ use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::images::{Choice, Image, ImageSelection, Medium, Space, VisitedImages};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+pub use crate::compat::names::explore_explorer::*;
+
 /// Purposes of random draws. Each purpose has its own independent stream.
 const STEPS: u64 = 10;
 const IMAGES: u64 = 20;

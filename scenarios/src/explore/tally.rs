@@ -2,6 +2,8 @@
 
 use seedfast_core::journal::{Row, Rows};
 
+pub use crate::compat::names::explore_tally::*;
+
 /// Counters summed over sequences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExplorerTally {

@@ -30,6 +30,8 @@
 
 use crate::history::{Function, History, Key, Operation, OperationEnd, ReadValue};
 
+pub use crate::compat::names::linearizable_appends::*;
+
 /// The reads of one key.
 #[derive(Clone, Default)]
 struct Witness {

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+pub use crate::compat::names::linearizable_general::*;
+
 /// A sequential object.
 pub trait SequentialModel {
     /// The type of its state.

@@ -16,6 +16,8 @@ use seedfast_core::paxos::observe::VoteSeen;
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use std::collections::BTreeSet;
 
+pub use crate::compat::names::oracles_durability::*;
+
 #[derive(Clone, Copy, Default)]
 struct Vote {
     /// The ballot of the vote; [`Ballot::ZERO`] if there is none.

@@ -106,8 +106,9 @@ impl Events {
                 ("stop-sign", format!(r#""v":"{:016x}",{}"#, value.0, configuration(next)))
             }
             ProtocolStep::Configure { members } => ("configure", configuration(members)),
-            // These steps refer to journal records, which no other event does.
-            ProtocolStep::Durable { .. } | ProtocolStep::RegionClosed { .. } => return,
+            ProtocolStep::Durable { last, .. } => ("durable", format!(r#""r":{last}"#)),
+            // This step concerns only the node's own storage.
+            ProtocolStep::RegionClosed { .. } => return,
         };
         self.line(by, name, &fields);
     }

@@ -44,7 +44,7 @@ pub struct Liveness {
     /// When the clients had finished.
     quiet: Option<Instant>,
     /// Whether damage may strike any number of nodes, so that no response is required.
-    no_node_spared: bool,
+    pub(crate) no_node_spared: bool,
 }
 
 impl Liveness {

@@ -6,6 +6,8 @@ use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Target};
 use std::ops::Range;
 
+pub use crate::compat::names::sampler_faults::*;
+
 /// Draws a time in `when`.
 pub(super) fn time(draw: &mut Draw, when: &Range<Nanos>) -> Nanos {
     draw.between(when.start, when.end.max(when.start + 1) - 1)

@@ -31,7 +31,7 @@ pub struct StorySettings {
 }
 
 /// Returns the configuration of `node`: the server's defaults, but with election timeouts that differ between nodes.
-fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
+pub(super) fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
     let mut config = Config::new(GROUP, PeerSet::first(usize::from(nodes)));
     config.election_min = Duration::from_millis(300 + 200 * u64::from(node));
     config.election_max = config.election_min + Duration::from_millis(20);
@@ -78,10 +78,12 @@ pub(super) struct ObservedNode {
     pub(super) leads: Option<Ballot>,
     pub(super) promised: Ballot,
     pub(super) applied: Vec<String>,
+    /// The first slot that it has not applied.
+    pub(super) slots: u64,
 }
 
 pub(super) struct StoryScene {
-    settings: StorySettings,
+    pub(super) settings: StorySettings,
     nodes: Vec<ObservedNode>,
     judge: Judge,
     opened: Option<SessionId>,
@@ -242,6 +244,7 @@ impl StoryScene {
             ProtocolStep::Apply { slot, executed, .. } => {
                 let words = self.words_of(executed.iter());
                 self.nodes[index].applied.extend(words.iter().cloned());
+                self.nodes[index].slots = slot.0 + 1;
                 self.by_slot.insert(*slot, words);
                 return None;
             }
@@ -250,6 +253,7 @@ impl StoryScene {
                 let words =
                     self.by_slot.range(..*slot).flat_map(|(_, words)| words.iter().cloned()).collect();
                 self.nodes[index].applied = words;
+                self.nodes[index].slots = slot.0;
                 format!("installs a snapshot below slot {slot}")
             }
             ProtocolStep::Trim { below } => format!("trims its log below slot {below}"),

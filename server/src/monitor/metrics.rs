@@ -61,6 +61,11 @@ impl Monitor {
             let _ = writeln!(text, "seedfast_{name} {value}");
         };
         metric(
+            "peers_heard",
+            "Deprecated: use seedfast_peers_connected.",
+            self.mesh.connected_peers().len() as u64,
+        );
+        metric(
             "peers_connected",
             "Peers whose stream to this node is open.",
             self.mesh.connected_peers().len() as u64,

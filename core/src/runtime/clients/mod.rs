@@ -145,6 +145,13 @@ impl Clients {
         shared.producing -= produced;
     }
 
+    #[doc(hidden)]
+    #[deprecated = "`poll_within` returns what waits"]
+    pub fn is_waiting(&self) -> bool {
+        let table = self.0.borrow();
+        !table.turns.is_empty() || !table.notifications.is_empty()
+    }
+
     /// Number of requests without a response, over all connections.
     pub fn in_flight(&self) -> usize {
         self.0.borrow().in_flight

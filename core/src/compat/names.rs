@@ -1,0 +1,134 @@
+//! The former names of renamed items. Each module here is re-exported by the module of the crate that had them.
+//!
+//! A struct with named fields gets a type alias, for which the compiler warns. Everything else is imported under its
+//! former name, because an alias is no constructor and `use Alias::*` finds no variants.
+
+pub(crate) mod root {
+    pub use crate::compat::clock;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ControlCommand`"]
+    pub type Command = crate::ControlCommand;
+}
+
+pub(crate) mod input {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ControlCommand`"]
+    pub type Command = crate::ControlCommand;
+}
+
+pub(crate) mod journal {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ExpectedOwner`"]
+    pub type Expected = crate::journal::ExpectedOwner;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `JournalEvent`"]
+    pub use crate::journal::JournalEvent as Happened;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordKind`"]
+    pub use crate::journal::RecordKind as Kind;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecoveryOptions`"]
+    pub type Setting = crate::journal::RecoveryOptions;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `DeviceOrigin`"]
+    pub use crate::journal::DeviceOrigin as Standing;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecoveryStatus`"]
+    pub use crate::journal::RecoveryStatus as Step;
+}
+
+pub(crate) mod journal_frame {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordKind`"]
+    pub use crate::journal::RecordKind as Kind;
+}
+
+pub(crate) mod journal_layout {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `DeviceOrigin`"]
+    pub use crate::journal::DeviceOrigin as Standing;
+}
+
+pub(crate) mod journal_recovery {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecoveryOptions`"]
+    pub type Setting = crate::journal::RecoveryOptions;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecoveryStatus`"]
+    pub use crate::journal::RecoveryStatus as Step;
+}
+
+pub(crate) mod journal_survey {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `SurveyedFrame`"]
+    pub type Found<'a> = crate::journal::survey::SurveyedFrame<'a>;
+}
+
+pub(crate) mod journal_writer {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `JournalEvent`"]
+    pub use crate::journal::JournalEvent as Happened;
+}
+
+pub(crate) mod nvm {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `DirtyLines`"]
+    pub type Lines = crate::nvm::DirtyLines;
+}
+
+pub(crate) mod paxos {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ReplicaStatus`"]
+    pub type Standing = crate::paxos::ReplicaStatus;
+}
+
+pub(crate) mod paxos_wire {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `FrameError`"]
+    pub use crate::paxos::wire::FrameError as Refusal;
+}
+
+pub(crate) mod recording {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ReplayDifference`"]
+    pub type Difference = crate::recording::ReplayDifference;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordingEnd`"]
+    pub use crate::recording::RecordingEnd as End;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordingHeader`"]
+    pub type Header = crate::recording::RecordingHeader;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordingReader`"]
+    pub type Reading<S> = crate::recording::RecordingReader<S>;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordingEntry`"]
+    pub use crate::recording::RecordingEntry as Record;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RecordingSource`"]
+    pub use crate::recording::RecordingSource as Source;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `ReplayedTurn`"]
+    pub type Turn = crate::recording::ReplayedTurn;
+}
+
+pub(crate) mod runtime_drive {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `DriveEnd`"]
+    pub use crate::runtime::drive::DriveEnd as Ended;
+}
+
+pub(crate) mod transport {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `MeshCounters`"]
+    pub type Counts = crate::transport::MeshCounters;
+    #[doc(hidden)]
+    #[deprecated = "renamed to `MeshView`"]
+    pub type Watch<R> = crate::transport::MeshView<R>;
+}
+
+pub(crate) mod paxos_control {
+    #[doc(hidden)]
+    #[deprecated = "use `Control::Snapshot`"]
+    pub const SNAPSHOT: &[u8] = b"snapshot";
+}
