@@ -5,15 +5,18 @@ until leader 0
 propose w to 0
 advance 100ms
 forget
-cut 0 | 1 2
 operator 0 remove 1
+advance 1ms
+starve accept for 100ms
+advance 2ms
+cut 0 | 1 2
 until leader 2
 propose x to 2
 advance 100ms
 mend
 advance 1s
 events configuration
-    209ms n0 proposes configuration 1 of [0, 2]
+    211ms n0 proposes configuration 1 of [0, 2]
 show
   n0 follows    promised 1.0   applied: w x
   n1 follows    promised 2.2   applied: w x

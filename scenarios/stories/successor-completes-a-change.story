@@ -5,8 +5,9 @@ until leader 0
 propose w to 0
 advance 100ms
 forget
-starve accepted for 100ms
 operator 0 remove 0
+advance 3ms
+starve accepted for 100ms
 advance 20ms
 crash 0
 advance 1s
@@ -15,11 +16,11 @@ advance 100ms
 restart 0
 advance 2s
 events configuration
-    209ms n0 proposes configuration 1 of [1, 2]
-    930ms n2 proposes configuration 1 of [1, 2]
-    932ms n2 enters configuration 1 of [1, 2]
-    933ms n1 enters configuration 1 of [1, 2]
-   1367ms n0 enters configuration 1 of [1, 2]
+    211ms n0 proposes configuration 1 of [1, 2]
+    932ms n2 proposes configuration 1 of [1, 2]
+    934ms n2 enters configuration 1 of [1, 2]
+    935ms n1 enters configuration 1 of [1, 2]
+   1370ms n0 enters configuration 1 of [1, 2]
 show
   n0 follows    promised 1.0   applied: w x
   n1 follows    promised 3.2   applied: w x

@@ -7,6 +7,7 @@
 //!
 //! A [`MemberChange`] is sent in the same way. For it and for an upgrade, the payload of the response is empty, or the
 //! reason for a refusal as a sentence; the status is [`Status::Overloaded`] if the request may succeed in a moment.
+//! The leader drops an accepted removal unless a majority of the remaining voters then votes for a new proposal.
 
 use super::Slot;
 use super::acceptor::Acceptor;

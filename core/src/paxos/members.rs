@@ -267,7 +267,8 @@ impl fmt::Display for ChangeRefused {
             ChangeRefused::NotMember(NodeId(node)) => write!(f, "replica {node} is not a member: check its id"),
             ChangeRefused::LastVoter => f.write_str("the last voter cannot be removed: add another one first"),
             ChangeRefused::NoQuorum => f.write_str(
-                "fewer than a majority of the remaining voters respond: start or remove those that do not first",
+                "fewer than a majority of the remaining voters respond and can vote: start, replace or remove the others \
+                 first",
             ),
             ChangeRefused::OldVersion => f.write_str("the members cannot change in version 1: finish the upgrade first"),
             ChangeRefused::OldBuild(NodeId(node)) => {

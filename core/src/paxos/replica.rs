@@ -21,7 +21,7 @@ use crate::input::Input;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
-use crate::time::Now;
+use crate::time::{Duration, Now};
 use alloc::boxed::Box;
 use alloc::string::String;
 
@@ -123,6 +123,12 @@ impl<M: ChunkedMachine> Replica<M> {
     /// The newest version that a peer supports according to its last frame. Only the leader has recent ones of all.
     pub fn version_of(&self, peer: NodeId) -> Option<u8> {
         self.paxos()?.versions.of(peer)
+    }
+
+    /// For how long another voter has not replied to this replica, or `None` if this replica does not lead.
+    pub fn silence_of(&self, voter: NodeId, now: Now) -> Option<Duration> {
+        let Role::Leader(leader) = &self.paxos()?.role else { return None };
+        Some(now.monotonic.since(leader.last_reply(voter)?))
     }
 
     /// Number of frames that were refused because they belong to another cluster or group.

@@ -119,6 +119,43 @@ fn impossible_and_overlapping_changes_are_refused_with_a_reason() {
     }
 }
 
+/// The last reply of the failed voter is recent, so only a later one shows whether it runs.
+#[test]
+fn a_voter_is_not_removed_just_after_another_one_failed() {
+    let (mut cluster, leader) = with_spares();
+    let (down, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let ballot = cluster.status(leader).leads;
+    cluster.nodes[down].cut = true;
+    assert_eq!(ask(&mut cluster, leader, &format!("remove {other}")), Ok(()));
+    cluster.request(leader, Verb::Once, SessionId(1), 1, &[1; 8]);
+    cluster.settle();
+    assert_eq!(cluster.statuses(), [Status::Done], "clients are served meanwhile");
+    cluster.run(SECOND.times(3));
+    assert_eq!((members(&cluster, leader).epoch, cluster.status(leader).leads), (0, ballot));
+    assert_eq!(ask(&mut cluster, leader, &format!("remove {down}")), Ok(()));
+    cluster.run(SECOND);
+    assert!(members(&cluster, leader).retired.contains(NodeId(down as u8)));
+}
+
+#[test]
+fn a_voter_is_not_removed_while_another_one_confirms_heartbeats_but_is_too_far_behind_to_vote() {
+    let (mut cluster, leader) = with_spares();
+    let (behind, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.nodes[behind].cut = true;
+    for sequence in 1..=600 {
+        cluster.request(leader, Verb::Once, SessionId(1), sequence, &[1; 8]);
+        cluster.run(Duration::from_millis(2));
+    }
+    cluster.nodes[behind].cut = false;
+    for (lost, epoch) in [(Some(kind::CATCH_UP), 0), (None, 1)] {
+        cluster.lost = lost;
+        cluster.run(SECOND.times(3));
+        assert_eq!(ask(&mut cluster, leader, &format!("remove {other}")), Ok(()));
+        cluster.run(SECOND.times(3));
+        assert_eq!(members(&cluster, leader).epoch, epoch);
+    }
+}
+
 #[test]
 fn the_members_outlive_the_log_even_if_the_metadata_has_no_room_for_their_addresses() {
     let (mut cluster, leader) = with_spares();

@@ -94,8 +94,11 @@ fn competing_leaders(sketch: &mut Sketch, draw: &mut Draw) {
     let mut at = draw.between(800, 2_000) * MILLI;
     for _ in 0..4 {
         if draw.percent(60) {
-            let node = NodeId(draw.node(sketch.nodes));
-            operator::change(sketch, at, &MemberChange::Remove(node));
+            // A leader that is cut off proposes no removal from an odd number of voters, because no vote confirms it.
+            let (node, spare) = (draw.node(sketch.nodes), sketch.nodes - 1);
+            let is_odd = (sketch.nodes - sketch.workload.spares as u8) % 2 == 1;
+            let change = if is_odd { operator::add(spare, None) } else { MemberChange::Remove(NodeId(node)) };
+            operator::change(sketch, at, &change);
         }
         let lasts = draw.between(600, 1_500) * MILLI;
         sketch.fault(at, Fault::Isolate { target: Target::Focus, clients_too: false, lasts });

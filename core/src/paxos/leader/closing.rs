@@ -2,6 +2,7 @@
 
 use super::Leader;
 use crate::id::NodeId;
+use crate::paxos::Slot;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch;
 use crate::paxos::log::Value;
@@ -14,6 +15,9 @@ use crate::time::{Instant, Now};
 pub(super) enum ChangePhase {
     /// No change is in progress, and none begins before this time.
     Open { not_before: Instant },
+    /// A majority of the voters that remain has yet to vote in `slot` or above, which is proposed after the request.
+    /// Clients are served as usual.
+    Confirming { next: Members, slot: Slot, until: Instant },
     /// A change was accepted in this burst. The driver has already admitted the burst's other requests.
     Requested(Members),
     /// The leader accepts no requests, and finishes those that it has.
@@ -48,7 +52,16 @@ impl Leader {
         if next.encode().len() > batch::largest_payload(config.batch_bytes) {
             return Err(ChangeRefused::TooLong);
         }
-        self.closing = ChangePhase::Requested(next);
+        // The voters that decide the stop-sign are a majority of the next configuration too, with the learner if it is
+        // promoted, unless an odd number of voters shrinks. A recent reply is not enough then: its sender may have failed
+        // since, or confirm heartbeats while it is too far behind to vote.
+        if next.voters.len() < config.voters.len() && next.voters.majority() == config.voters.majority() {
+            let until = now.monotonic + config.election_max.times(4);
+            self.closing = ChangePhase::Confirming { next, slot: self.next, until };
+            self.needs_timestamp = true;
+        } else {
+            self.closing = ChangePhase::Requested(next);
+        }
         Ok(())
     }
 
@@ -64,6 +77,14 @@ impl Leader {
     #[cold]
     pub(crate) fn close(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, reads: usize) {
         let (now, timeout) = (turn.now.monotonic, acceptor.config.election_max);
+        if let ChangePhase::Confirming { next, slot, until } = &self.closing {
+            let voted = self.peers.iter().filter(|peer| peer.voted > *slot).map(|peer| peer.node);
+            if next.voters.and(voted.chain([acceptor.me]).collect()).len() >= next.voters.majority() {
+                self.closing = ChangePhase::Requested(next.clone());
+            } else if *until <= now {
+                self.closing = ChangePhase::Open { not_before: now };
+            }
+        }
         if let ChangePhase::Requested(next) = &self.closing {
             self.closing = ChangePhase::Draining { next: next.clone(), until: now + timeout.times(4) };
         }

@@ -84,6 +84,8 @@ struct PeerProgress {
     last_reply: Instant,
     /// The highest heartbeat round that this peer has confirmed.
     round: u64,
+    /// The slot after the highest one in which this peer has acknowledged a vote.
+    voted: Slot,
     lease: PeerLease,
     /// The latest ring that this peer has offered for one-sided accepts.
     ring: Option<RemoteRing>,
@@ -139,6 +141,7 @@ impl Leader {
             node,
             last_reply: now.monotonic,
             round: FIRST_ROUND,
+            voted: Slot(0),
             lease: PeerLease::default(),
             ring: None,
         };
@@ -220,6 +223,11 @@ impl Leader {
         self.peers.iter().filter(|peer| !is_recent(peer.last_reply)).map(|peer| peer.node).collect()
     }
 
+    /// When the last reply of a voter arrived, or when this term began if that is later.
+    pub(crate) fn last_reply(&self, voter: NodeId) -> Option<Instant> {
+        self.peers.iter().find(|peer| peer.node == voter).map(|peer| peer.last_reply)
+    }
+
     /// The slot of the next proposal: all slots below it were proposed.
     pub(crate) fn next(&self) -> Slot {
         self.next
@@ -240,12 +248,11 @@ impl Leader {
         // not count here (I10), and a higher ballot may have been promised since (I16).
         match *reply {
             Message::Accepted(Accepted { ballot, first, count }) if ballot == self.ballot => {
-                if self.note_reply(acceptor, turn.now, from).is_none() {
-                    return;
-                }
                 // The range is limited to slots of this leader, because a faulty peer may acknowledge up to 2^32 of
                 // them.
                 let last = first.plus(u64::from(count)).min(self.next);
+                let Some(peer) = self.note_reply(acceptor, turn.now, from) else { return };
+                peer.voted = peer.voted.max(last);
                 let mut slot = first.max(acceptor.log.first());
                 while slot < last {
                     self.count_vote(acceptor, turn, from, slot);

@@ -66,6 +66,8 @@ impl Leader {
     ) {
         let now = turn.now.monotonic;
         let is_wanted = match self.transfer {
+            // The successor would not continue the change.
+            LeaderTransfer::None { .. } if matches!(self.closing, ChangePhase::Confirming { .. }) => false,
             // With equal priorities, two nodes would pass the leadership back and forth.
             LeaderTransfer::None { not_before } => {
                 not_before <= now && volunteer.priority > steering.priority
