@@ -88,12 +88,12 @@ impl fmt::Display for Refused {
             Refused::PeerReformatted { node, recorded, found } => write!(
                 f,
                 "{node} has journal {found}, but {recorded} is recorded for it: it was reformatted and has lost its \
-                 promises; restore its previous data directory, or format it as a replacement"
+                 promises; restore its previous data directory, or replace it by a new member"
             ),
             Refused::SelfReformatted { by, recorded, own } => write!(
                 f,
                 "{by} has recorded journal {recorded} for this node, which has {own}: this node was reformatted and \
-                 has lost its promises; restore its previous data directory, or format it as a replacement"
+                 has lost its promises; restore its previous data directory, or replace it by a new member"
             ),
             Refused::SelfRemoved(by) => write!(f, "{by} reports that this node was removed from the cluster"),
             Refused::Unrecorded(node) => {

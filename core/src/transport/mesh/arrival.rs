@@ -2,11 +2,11 @@
 
 use super::SharedMesh;
 use super::link::{before, encode_hello, read_hello};
-use super::records::admit;
+use super::records::{admit, heed};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, Task, accept, read};
 use crate::time::Duration;
-use crate::transport::{Decoder, Journals, Refused, Seal};
+use crate::transport::{Decoder, Refused, Seal};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::future::poll_fn;
@@ -63,20 +63,14 @@ async fn handshake<R: Runtime>(
     let (mine, mut bytes) = encode_hello(shared, from);
     stream.write(&mut bytes);
     let known = shared.state.borrow().peer(from).is_some();
-    let is_alone = shared.state.borrow().peers.is_empty();
     let admitted = match (mine.agree(&theirs), journals) {
         (Err(why), _) => Err(why),
-        // A node that founded its cluster alone has no peer to connect to after it was formatted again, and would serve
-        // an empty state beside the members that were added. Only their own connections can show that.
-        (Ok(_), Some(Journals { recorded: Some(recorded), .. }))
-            if is_alone && !shared.journal.may_follow(Some(recorded)) =>
-        {
-            let why = Refused::SelfReformatted { by: from, recorded, own: shared.journal };
-            shared.state.borrow_mut().retire(why);
-            Err(why)
-        }
-        (Ok(_), _) if !known => Err(Refused::NotAMember(from)),
+        // A founder that was formatted again does not connect to the members that were added later, and would serve an
+        // empty state beside them. Only their own connections can show that. Its peers report it when it connects.
+        (Ok(_), Some(journals)) if !known => heed(shared, from, journals).and(Err(Refused::NotAMember(from))),
         (Ok(_), None) => Err(Refused::Damaged),
+        // This stream only reports a removal, and carries no frames.
+        (Ok(_), Some(journals)) if journals.is_removed => heed(shared, from, journals),
         (Ok(_), Some(journals)) => admit(shared, from, journals.own, deadline).await,
     };
     if let Err(why) = admitted {
@@ -95,14 +89,14 @@ async fn ingest<R: Runtime>(
     stream: &mut R::Stream,
 ) -> Result<(), Refused> {
     let mut decoder = Decoder::new(Seal::new(shared.cluster, from), shared.limits.frame);
-    let mut bytes = Vec::new();
+    let (mut bytes, mut is_first) = (Vec::new(), true);
     loop {
         poll_fn(|cx| shared.state.borrow_mut().poll_room(cx, from)).await;
         match read(stream, &mut bytes, CHUNK).await {
             Ok(count) if count > 0 => {}
             _ => return Ok(()),
         }
-        shared.state.borrow_mut().ingest(from, &mut decoder, &bytes)?;
+        shared.state.borrow_mut().ingest(from, &mut decoder, &bytes, &mut is_first)?;
         bytes.clear();
     }
 }

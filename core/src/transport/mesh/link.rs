@@ -1,13 +1,14 @@
 //! Maintains the stream to one peer.
 
-use super::SharedMesh;
-use super::records::admit;
-use super::state::LinkState;
+use super::records::{admit, heed};
+use super::state::{ANNOUNCEMENT, LinkState};
+use super::{SharedMesh, removal};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, read, remember};
 use crate::time::{Duration, Instant};
 use crate::transport::{Backoff, HELLO, Hello, JOURNALS, Journals, Refused};
 use alloc::rc::Rc;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::future::{Future, poll_fn};
 use core::pin::pin;
@@ -18,16 +19,25 @@ pub(super) async fn keep<R: Runtime>(shared: Rc<SharedMesh<R>>, node: NodeId) {
     let limits = shared.limits;
     let mut backoff = Backoff::new(limits.min_delay, limits.max_delay);
     loop {
+        let Some(address) = shared.state.borrow().peer(node).map(|peer| String::from(peer.current_address()))
+        else {
+            return;
+        };
         let mut uptime = Duration::ZERO;
-        if let Some(mut stream) = open(&shared, node).await {
-            let since = shared.runtime.now().monotonic;
-            pump(&shared, node, &mut stream).await;
-            uptime = shared.runtime.now().monotonic.since(since);
-        }
+        let link = async {
+            if let Some(mut stream) = open(&shared, node, &address).await {
+                let since = shared.runtime.now().monotonic;
+                pump(&shared, node, &mut stream).await;
+                uptime = shared.runtime.now().monotonic.since(since);
+            }
+        };
+        // The machine at the previous address may be gone, and then only a timeout would end the attempt.
+        unless(link, poll_fn(|cx| shared.state.borrow_mut().poll_moved(cx, node, &address))).await;
         let wait = {
             let mut state = shared.state.borrow_mut();
             if let Some(peer) = state.peer_mut(node) {
                 peer.link = LinkState::BackingOff;
+                peer.is_reached = false;
                 peer.outgoing.clear();
             }
             backoff.ended(uptime, &mut state.random)
@@ -53,11 +63,15 @@ pub(super) async fn before<R: Runtime, T>(
     deadline: Instant,
     future: impl Future<Output = T>,
 ) -> Option<T> {
-    let mut future = pin!(future);
-    let mut late = pin!(shared.runtime.sleep(deadline));
+    unless(future, shared.runtime.sleep(deadline)).await
+}
+
+/// Returns the result of `future`, if it is ready no later than `end`.
+async fn unless<T>(future: impl Future<Output = T>, end: impl Future<Output = ()>) -> Option<T> {
+    let (mut future, mut end) = (pin!(future), pin!(end));
     poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
-        Poll::Pending => late.as_mut().poll(cx).map(|()| None),
+        Poll::Pending => end.as_mut().poll(cx).map(|()| None),
     })
     .await
 }
@@ -106,10 +120,9 @@ pub(super) fn encode_hello<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> 
 }
 
 /// Opens a stream to a peer and exchanges hellos; `None` if the peer does not respond or is refused.
-async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Stream> {
-    let address = shared.state.borrow().peer(node)?.address.clone();
+async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -> Option<R::Stream> {
     let deadline = shared.runtime.now().monotonic + shared.limits.hello;
-    let mut stream = before(shared, deadline, shared.runtime.connect(&address)).await?.ok()?;
+    let mut stream = before(shared, deadline, shared.runtime.connect(address)).await?.ok()?;
     let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
     let theirs = before(shared, deadline, read_hello(&mut stream)).await??;
@@ -118,31 +131,31 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<R::Str
         Err(why) => Err(why),
     };
     let admitted = match agreed {
-        Ok((_, Some(Journals { is_removed: true, .. }))) => {
-            let removed = &mut shared.state.borrow_mut().removed;
-            *removed = removed.with(shared.me);
-            Err(Refused::SelfRemoved(node))
-        }
-        Ok((theirs, Some(Journals { own, recorded, .. }))) => {
-            // This report can be trusted because this node connected to an address of the member list. An incoming
-            // connection may be anyone's, so it is ignored there.
-            if let Some(recorded) = recorded
-                && !shared.journal.may_follow(Some(recorded))
-            {
-                let why = Refused::SelfReformatted { by: node, recorded, own: shared.journal };
-                shared.state.borrow_mut().retire(why);
-                return None;
-            }
-            admit(shared, node, own, deadline).await.map(|()| theirs)
-        }
+        Ok((theirs, Some(journals))) => match heed(shared, node, journals) {
+            Ok(()) => admit(shared, node, journals.own, deadline).await.map(|()| theirs),
+            Err(why) => Err(why),
+        },
         Ok((_, None)) => Err(Refused::Damaged),
         Err(why) => Err(why),
     };
+    // A removed node runs at the address that its successor took over.
+    if let Err(Refused::Node { found, .. }) = admitted
+        && found != shared.me
+        && shared.state.borrow().removed.contains(found)
+    {
+        removal::report(shared, found, address).await;
+    }
     let mut state = shared.state.borrow_mut();
     match admitted {
         Ok(theirs) => {
             state.counts.links += 1;
-            state.peer_mut(node)?.frame_limit = theirs.frame_limit;
+            if let Some(text) = state.announcement.as_ref().filter(|text| !text.is_empty()) {
+                let mut bytes = Vec::new();
+                shared.seal.encode(ANNOUNCEMENT.0, ANNOUNCEMENT.1, text.as_bytes(), &mut bytes);
+                stream.write(&mut bytes);
+            }
+            let peer = state.peer_mut(node)?;
+            (peer.frame_limit, peer.is_reached) = (theirs.frame_limit, true);
             Some(stream)
         }
         Err(why) => {

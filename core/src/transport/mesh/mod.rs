@@ -1,12 +1,13 @@
 //! An [`Endpoint`] over any runtime's streams.
 //!
 //! One task per peer maintains a stream to it (`link`), one accepts streams (`arrival`), one per accepted stream
-//! reads it, and one records the peers' journals (`records`). The tasks and the endpoint share one state, which is
-//! never borrowed across an `await`.
+//! reads it, one records the peers' journals (`records`), and one for each removed node reports the removal at its
+//! address (`removal`). The tasks and the endpoint share one state, which is never borrowed across an `await`.
 
 mod arrival;
 mod link;
 mod records;
+mod removal;
 mod state;
 
 use super::registry::{PeerJournals, Registry};
@@ -54,7 +55,8 @@ impl Limits {
         incoming: 8 << 20,
         hello: Duration::from_secs(3),
         min_delay: Duration::from_millis(20),
-        max_delay: Duration::from_secs(2),
+        // A replica that was formatted again has to be reached before it can be elected.
+        max_delay: Duration::from_millis(250),
     };
 }
 
@@ -135,12 +137,32 @@ impl<R: Runtime> MeshView<R> {
         self.0.state.borrow().connected_peers()
     }
 
+    /// The peers to which a stream of this node is open.
+    pub fn reached_peers(&self) -> PeerSet {
+        self.0.state.borrow().peers_with(|peer| peer.is_reached)
+    }
+
+    /// The peers that last connected with a replacement journal, with which they never vote.
+    pub fn replacements(&self) -> PeerSet {
+        self.0.state.borrow().peers_with(|peer| peer.is_replacement)
+    }
+
+    /// What a peer has [announced](Mesh::announce) on its last stream to this node.
+    pub fn announcement(&self, node: NodeId) -> Option<String> {
+        self.0.state.borrow().peer(node)?.announced.clone()
+    }
+
+    /// The nodes that have reported another journal for this node.
+    pub fn objectors(&self) -> PeerSet {
+        self.0.state.borrow().objectors
+    }
+
     /// Whether a peer has refused this node because it was removed from the cluster.
     pub fn is_removed(&self) -> bool {
         self.0.state.borrow().removed.contains(self.0.me)
     }
 
-    /// Why this node no longer participates: a peer that it connected to has another journal recorded for it. The
+    /// Why this node no longer participates: another node has another journal recorded for it. The
     /// node's journal was reformatted, so the process must end.
     pub fn reformatted(&self) -> Option<Refused> {
         self.0.state.borrow().reformatted
@@ -230,9 +252,18 @@ impl<R: Runtime> Mesh<R> {
     }
 
     /// Keeps the present addresses of these peers, even if the process reports others. An operator's are more recent
-    /// than those in the log.
+    /// than those in the log. When one of them is removed, the mesh goes on reporting that at its address.
     pub fn pin(&mut self, peers: PeerSet) {
         self.pinned = peers;
+    }
+
+    /// Begins every stream that is opened from now on with `text`, unless it is empty, and accepts such announcements
+    /// from peers. If a peer's text has an address before its first `#`, the peer has moved, and is connected to there.
+    ///
+    /// An announcement is a frame of kind 255 and group 0. A peer that has not called this passes it to its process,
+    /// where a replica drops it.
+    pub fn announce(&mut self, text: &str) {
+        self.shared.state.borrow_mut().announcement = Some(text.into());
     }
 
     fn add(&mut self, node: NodeId, address: String) {
@@ -291,6 +322,13 @@ impl<R: Runtime> Endpoint for Mesh<R> {
             Some(_) if self.pinned.contains(node) => {}
             Some(address) => self.add(node, String::from_utf8_lossy(address).into_owned()),
             None => {
+                if let Some(address) = self.address_of(node).filter(|_| self.pinned.contains(node)) {
+                    self.tasks.push(self.shared.runtime.spawn(removal::keep(
+                        self.shared.clone(),
+                        node,
+                        address,
+                    )));
+                }
                 self.forget(node);
                 let removed = &mut self.shared.state.borrow_mut().removed;
                 *removed = removed.with(node);

@@ -3,10 +3,11 @@
 use super::SharedMesh;
 use super::link::before;
 use crate::id::NodeId;
+use crate::journal::DeviceOrigin;
 use crate::runtime::{Runtime, remember};
 use crate::time::{Duration, Instant};
 use crate::transport::registry::{PeerJournals, Registry};
-use crate::transport::{JournalId, Refused};
+use crate::transport::{JournalId, Journals, Refused};
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -95,6 +96,27 @@ pub(super) async fn keep<R: Runtime>(
     }
 }
 
+/// Acts on what `node` reports about this node.
+///
+/// # Errors
+/// This node was formatted again, or was removed.
+pub(super) fn heed<R: Runtime>(
+    shared: &SharedMesh<R>,
+    node: NodeId,
+    report: Journals,
+) -> Result<(), Refused> {
+    let mut state = shared.state.borrow_mut();
+    if report.is_removed {
+        state.removed = state.removed.with(shared.me);
+    }
+    if let Some(recorded) = report.recorded.filter(|recorded| !shared.journal.may_follow(Some(*recorded))) {
+        let why = Refused::SelfReformatted { by: node, recorded, own: shared.journal };
+        state.retire(node, why);
+        return Err(why);
+    }
+    if report.is_removed { Err(Refused::SelfRemoved(node)) } else { Ok(()) }
+}
+
 /// Admits `node` with this journal once the journal is recorded durably. So for every value decided with the node's
 /// vote, this node has a record of the journal that holds the vote, even after a crash.
 pub(super) async fn admit<R: Runtime>(
@@ -103,6 +125,7 @@ pub(super) async fn admit<R: Runtime>(
     journal: JournalId,
     deadline: Instant,
 ) -> Result<(), Refused> {
+    let is_replacement = journal.origin == DeviceOrigin::Replacement;
     let journal = {
         let records = &mut shared.state.borrow_mut().records;
         let recorded = records.of(node);
@@ -117,6 +140,9 @@ pub(super) async fn admit<R: Runtime>(
         }
         journal
     };
+    if let Some(peer) = shared.state.borrow_mut().peer_mut(node) {
+        peer.is_replacement = is_replacement;
+    }
     let durable = poll_fn(|cx| shared.state.borrow_mut().records.poll_durable(cx, node, journal));
     before(shared, deadline, durable).await.ok_or(Refused::Unrecorded(node))
 }

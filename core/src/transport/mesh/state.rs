@@ -3,7 +3,7 @@
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
-use crate::id::{NodeId, PeerSet};
+use crate::id::{GroupId, Kind, MAX_NODES, NodeId, PeerSet};
 use crate::input::Input;
 use crate::outbox::Outbox;
 use crate::random::Random;
@@ -18,6 +18,8 @@ use core::task::{Context, Poll, Waker};
 
 /// Maximum number of spare buffers for incoming frames.
 const SPARE: usize = 1024;
+/// The kind and the group of the frame with a node's announcement.
+pub(super) const ANNOUNCEMENT: (Kind, GroupId) = (Kind(u8::MAX), GroupId(0));
 
 pub(super) struct MeshState<R: Runtime> {
     pub(super) peers: Vec<Option<Peer<R>>>,
@@ -36,12 +38,22 @@ pub(super) struct MeshState<R: Runtime> {
     pub(super) records: KnownJournals,
     /// Why this node no longer participates: a peer has another journal recorded for it.
     pub(super) reformatted: Option<Refused>,
+    /// The nodes that have reported that.
+    pub(super) objectors: PeerSet,
+    /// The text with which this node begins its streams; `None` if it takes no part in announcements.
+    pub(super) announcement: Option<String>,
     /// The nodes that were removed from the cluster.
     pub(super) removed: PeerSet,
 }
 
 pub(super) struct Peer<R: Runtime> {
     pub(super) address: String,
+    /// The text with which the peer began its last stream.
+    pub(super) announced: Option<String>,
+    /// Whether the stream to the peer is open.
+    pub(super) is_reached: bool,
+    /// Whether the peer last connected with a replacement journal.
+    pub(super) is_replacement: bool,
     pub(super) outgoing: Outgoing,
     pub(super) link: LinkState,
     /// Maximum length in bytes of a frame that the peer accepts.
@@ -54,6 +66,8 @@ pub(super) struct Peer<R: Runtime> {
     pub(super) task: Option<R::Task>,
     pub(super) sender: Option<Waker>,
     reader: Option<Waker>,
+    /// The task that waits for a change of the address.
+    dialer: Option<Waker>,
 }
 
 /// The state of the stream to a peer.
@@ -76,6 +90,9 @@ impl<R: Runtime> Peer<R> {
     pub(super) fn new(address: String, limits: Limits) -> Self {
         Peer {
             address,
+            announced: None,
+            is_reached: false,
+            is_replacement: false,
             outgoing: Outgoing::new(limits.outgoing),
             link: LinkState::Wanted,
             frame_limit: limits.frame,
@@ -85,7 +102,14 @@ impl<R: Runtime> Peer<R> {
             task: None,
             sender: None,
             reader: None,
+            dialer: None,
         }
+    }
+
+    /// The address to connect to: the one that the peer has announced, or else the configured one.
+    pub(super) fn current_address(&self) -> &str {
+        let announced = self.announced.as_deref().and_then(|text| text.split('#').next());
+        announced.filter(|address| !address.is_empty()).unwrap_or(&self.address)
     }
 }
 
@@ -94,6 +118,8 @@ impl<R: Runtime> MeshState<R> {
         MeshState {
             records,
             reformatted: None,
+            objectors: PeerSet::EMPTY,
+            announcement: None,
             removed: PeerSet::EMPTY,
             peers: Vec::new(),
             arrivals: Vec::new(),
@@ -139,6 +165,18 @@ impl<R: Runtime> MeshState<R> {
     /// The peers with an open incoming stream.
     pub(super) fn connected_peers(&self) -> PeerSet {
         self.arrivals.iter().filter_map(|arrival| arrival.from).collect()
+    }
+
+    pub(super) fn peers_with(&self, holds: impl Fn(&Peer<R>) -> bool) -> PeerSet {
+        let nodes = PeerSet::first(self.peers.len()).iter();
+        nodes.filter(|node| self.peer(*node).is_some_and(&holds)).collect()
+    }
+
+    /// Ready once the peer's address is another one than `address`.
+    pub(super) fn poll_moved(&mut self, cx: &Context<'_>, node: NodeId, address: &str) -> Poll<()> {
+        let Some(peer) = self.peer_mut(node) else { return Poll::Pending };
+        remember(&mut peer.dialer, cx);
+        if peer.current_address() == address { Poll::Pending } else { Poll::Ready(()) }
     }
 
     /// Registers an incoming stream and returns its id; `None` if there are too many.
@@ -190,11 +228,14 @@ impl<R: Runtime> MeshState<R> {
 
     /// Stops participating, because this node's journal was reformatted and it must not vote: from now on no frame is
     /// sent, and none is passed to the process.
-    pub(super) fn retire(&mut self, why: Refused) {
+    pub(super) fn retire(&mut self, by: NodeId, why: Refused) {
         self.reformatted = Some(why);
+        // A stranger's hello may name any id.
+        if usize::from(by.0) < MAX_NODES {
+            self.objectors = self.objectors.with(by);
+        }
         self.inbox.clear();
         self.peers.iter_mut().flatten().for_each(|peer| peer.outgoing.clear());
-        self.refuse(why);
     }
 
     /// Counts a dropped frame that is longer than `limit`. The process gets no notice of free room later, because a
@@ -239,25 +280,38 @@ impl<R: Runtime> MeshState<R> {
         }
     }
 
-    /// Decodes bytes from a peer and queues their frames for the process.
+    /// Decodes bytes from a peer and queues their frames for the process. `is_first` holds until the stream's first
+    /// frame, which replaces the peer's announcement.
     pub(super) fn ingest(
         &mut self,
         from: NodeId,
         decoder: &mut Decoder,
         bytes: &[u8],
+        is_first: &mut bool,
     ) -> Result<(), Refused> {
         if let Some(why) = self.reformatted {
             return Err(why);
         }
-        let MeshState { inbox, pool, counts, peers, .. } = self;
-        let mut unread = 0;
+        let MeshState { inbox, pool, counts, peers, announcement, .. } = self;
+        let (mut unread, mut announced) = (0, None);
         let result = decoder.push(bytes, pool, |kind, group, frame| {
+            if core::mem::take(is_first) && announcement.is_some() {
+                let text =
+                    ((kind, group) == ANNOUNCEMENT).then(|| String::from_utf8_lossy(&frame).into_owned());
+                if announced.insert(text).is_some() {
+                    return;
+                }
+            }
             unread += HEADER + frame.len();
             counts.received += 1;
             inbox.push_back(Input::Receive { from, kind, group, frame });
         });
         if let Some(peer) = peers.get_mut(usize::from(from.0)).and_then(Option::as_mut) {
             peer.unread += unread;
+            if let Some(text) = announced.filter(|text| *text != peer.announced) {
+                peer.announced = text;
+                peer.dialer.take().into_iter().for_each(Waker::wake);
+            }
         }
         if unread > 0 {
             self.wake_driver();
