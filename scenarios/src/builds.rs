@@ -1,5 +1,5 @@
-//! The build with which each incarnation of a replica starts: the current one, one of version 1, or one with other
-//! defaults.
+//! The build with which each incarnation of a replica starts: the current one, one of version 1, one with other
+//! defaults, or one without leases.
 
 use crate::paxos_scene::store_limits;
 use crate::replicated::TestedMachine;
@@ -36,11 +36,15 @@ impl Builds {
         seed: u64,
         node: NodeId,
     ) -> Box<dyn Process> {
+        let draw = mix(seed ^ mix(self.last_change.as_nanos() + u64::from(node.0)));
+        if self.is_founded && mix(draw) % 100 < workload.unleased_percent {
+            config.clock_drift = 0;
+        }
         if let Some(machine) = &self.machine {
             return Box::new(Replica::new(config, machine.initial()).expect("the configuration was checked"));
         }
         let (mut limits, now) = (store_limits(workload), self.last_change.as_nanos());
-        let is_odd = mix(seed ^ mix(now + u64::from(node.0))) % 2 == 1;
+        let is_odd = draw % 2 == 1;
         let is_old = now < workload.old_builds_millis * 1_000_000
             && config.voters.contains(node)
             && (now == 0 || is_odd);

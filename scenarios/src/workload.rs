@@ -126,6 +126,7 @@ settings! {
     old_builds_millis = 0, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with a build of version 1; 0: the group is founded with the newest version.";
     other_defaults = 0, "other-defaults", 0..=1, before 0, "Whether replicas that start after the first decision have other limits than the group.";
     clock_drift = SHIPPED.clock_drift as u64, "clock-drift", 0..=250_000, before 0, "The bound of the clocks' drift that leases rely on, in parts per million; 0: no leases.";
+    unleased_percent = 0, "unleased-percent", 0..=100, before 0, "The percentage of restarts after which a replica runs without leases.";
     heartbeat_millis = SHIPPED.heartbeat.as_nanos() / MILLI, "heartbeat-millis", 1..=60_000, before 50, "The interval between a leader's heartbeats.";
     election_min_millis = SHIPPED.election_min.as_nanos() / MILLI, "election-min-millis", 2..=60_000, before 300, "The shortest election timeout.";
     election_max_millis = SHIPPED.election_max.as_nanos() / MILLI, "election-max-millis", 3..=60_000, before 600, "The longest election timeout.";

@@ -56,6 +56,7 @@ fn sketch(seed: u64) -> Sketch {
         draw.one_of(&families)(&mut sketch, &mut draw, &when);
     }
     operator::reset(&mut sketch);
+    operator::restarts_without_leases(&mut sketch, &mut draws.of("restarts without leases"));
     sketch
 }
 

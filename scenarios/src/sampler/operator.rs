@@ -95,3 +95,8 @@ pub fn leases(sketch: &mut Sketch, draw: &mut Draw, bound: u64) {
     (workload.clock_drift, workload.anywhere_percent) = (bound, draw.one_of(&[0, 50, 100]));
     workload.staleness_millis = draw.one_of(&[0, 0, 40, 200, 2_000]);
 }
+
+/// In some runs, turns leases off in some of the replicas that restart. Their earlier grants still bind them.
+pub(crate) fn restarts_without_leases(sketch: &mut Sketch, draw: &mut Draw) {
+    sketch.workload.unleased_percent = draw.one_of(&[0, 0, 0, 60]);
+}
