@@ -1,6 +1,7 @@
 //! Passes waiting requests to the process, as far as their groups have room. A group without room holds up only the
 //! connections whose next request is for it.
 
+use super::limits::is_large;
 use super::line::{DispatchResult, QueuedRequest, Scheduling};
 use super::{ClientTable, Clients};
 use crate::client::is_query;
@@ -83,7 +84,7 @@ impl Clients {
                     shared.turns.push_back(place);
                 }
                 DispatchResult::NoRoom => blocked += 1,
-                // Only small responses of other groups may overtake this one.
+                // Only small responses may overtake this one.
                 DispatchResult::Busy => (blocked, producing) = (blocked + 1, 0),
             }
         }
@@ -162,13 +163,17 @@ impl ClientTable {
                 line.turn = Scheduling::Blocked(response);
                 return DispatchResult::All;
             }
-            if response > 0 && self.producing > 0 && self.producing + response > producing {
-                // With unlimited room, requests are passed on to be refused, and small responses need not wait.
+            if is_large(response) && self.producing > 0 && self.producing + response > producing {
+                // A read in the log is in production until its slot is decided. A connection with a pipeline of large
+                // ones must not keep its place for all of them.
+                if into.len() > before {
+                    return DispatchResult::Most;
+                }
+                // With unlimited room, requests are passed on to be refused, and smaller responses need not wait.
                 if poll.is_unlimited {
                     poll.lacked_room = true;
                     return DispatchResult::NoRoom;
                 }
-                room.requests = 0;
                 return DispatchResult::Busy;
             }
             if !is_query && request.bytes.len() <= room.largest {
@@ -191,7 +196,7 @@ impl ClientTable {
             let response = response.min(u32::MAX as usize);
             line.expected.push_back(response as u32);
             line.producing += response;
-            self.producing += response;
+            self.producing += if is_large(response) { response } else { 0 };
             self.total = self.total - weight + response;
             invariant!(
                 "I18",

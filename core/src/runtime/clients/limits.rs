@@ -2,6 +2,12 @@
 
 use crate::time::Duration;
 
+/// Whether a response of this many bytes counts towards [`Limits::producing`]. Smaller ones, such as those to writes,
+/// neither wait for large ones nor hold them up. The room of the process bounds their number.
+pub(super) fn is_large(response: usize) -> bool {
+    response > 320
+}
+
 /// Limits on what the connections of one node hold, in bytes unless stated otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -14,7 +20,7 @@ pub struct Limits {
     /// further requests of the connection wait until the client reads. A single response may be larger.
     pub responses: usize,
     /// Responses in production for all connections together. The limit lets the process return to its heartbeats in
-    /// time. A single response may be larger.
+    /// time. A single response may be larger, and those of a few hundred bytes do not count.
     pub producing: usize,
     /// Total of all connections: requests, partially received requests, and responses. Above half of it, a connection
     /// may have only one request without a response; above all of it, connections are

@@ -67,7 +67,7 @@ pub(super) enum Scheduling {
 pub(super) enum DispatchResult {
     /// All requests that may be passed on now were.
     All,
-    /// The batch is full. The connection has more requests, and the others take their turns first.
+    /// The batch is full, or the responses in production have reached their limit. The connection has more requests, and the others take their turns first.
     Most,
     /// The next request has to wait, but those of other connections may pass.
     NoRoom,

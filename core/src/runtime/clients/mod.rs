@@ -32,6 +32,7 @@ use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::task::{Context, Poll, Waker};
 use gate::GroupGate;
+use limits::is_large;
 use line::{ConnectionState, QueuedRequest, Scheduling};
 
 /// The generation of an index before its first use. Generations wrap around. Starting just below the maximum makes
@@ -55,7 +56,7 @@ struct ClientTable {
     free: Vec<u32>,
     /// Requests without a response over all connections. A shutdown waits until there is none.
     in_flight: usize,
-    /// Expected bytes of the responses that the process has yet to send, over all connections.
+    /// Expected bytes of the large responses that the process has yet to send, over all connections.
     producing: usize,
     /// Bytes that all connections hold, as [`Limits::total`] counts them.
     total: usize,
@@ -142,7 +143,7 @@ impl Clients {
             (answered, expected)
         });
         shared.in_flight -= answered;
-        shared.producing -= produced;
+        shared.producing -= if is_large(produced) { produced } else { 0 };
     }
 
     #[doc(hidden)]
@@ -354,7 +355,12 @@ impl Drop for Connection {
             );
             shared.total -= gone.bytes();
             shared.in_flight -= gone.in_flight;
-            shared.producing -= gone.producing;
+            shared.producing -= gone
+                .expected
+                .iter()
+                .map(|bytes| *bytes as usize)
+                .filter(|bytes| is_large(*bytes))
+                .sum::<usize>();
             if gone.turn == Scheduling::Queued {
                 shared.turns.retain(|queued| *queued as usize != place);
             }

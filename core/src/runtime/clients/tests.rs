@@ -270,6 +270,30 @@ fn responses_in_production_are_limited_except_for_a_single_large_one() {
 }
 
 #[test]
+fn a_pipeline_of_large_responses_holds_up_neither_small_ones_nor_the_turns_of_other_connections() {
+    let clients = Clients::with_limits(Limits { producing: 1000, ..Limits::SHIPPED });
+    let [greedy, reader, writer]: [Connection; 3] = core::array::from_fn(|_| clients.connect());
+    let passed_on = || {
+        let (mut inputs, room) = (Vec::new(), Room { bytes: 1 << 20, ..Room::ANY });
+        // Each response is as long as its request.
+        let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, request| request.len()));
+        let sequence =
+            |input| if let Input::Request { sequence, .. } = input { Some(sequence) } else { None };
+        inputs.into_iter().filter_map(sequence).collect::<Vec<_>>()
+    };
+    (1..=3).for_each(|sequence| ask(&greedy, sequence, 5_000));
+    ask(&reader, 10, 5_000);
+    ask(&writer, 20, 30);
+    assert_eq!(passed_on(), [1, 20]);
+    ask(&writer, 21, 30);
+    assert_eq!(passed_on(), [21]);
+    clients.respond(greedy.id(), Buffer::new());
+    assert_eq!(passed_on(), [10], "it waits neither for the pipeline nor for the small responses");
+    clients.respond(reader.id(), Buffer::new());
+    assert_eq!(passed_on(), [2]);
+}
+
+#[test]
 fn requests_that_are_refused_do_not_wait_for_responses_in_production() {
     let clients = Clients::with_limits(Limits { producing: 1000, ..FEW });
     let connections: Vec<Connection> = (0..3).map(|_| clients.connect()).collect();
@@ -281,8 +305,7 @@ fn requests_that_are_refused_do_not_wait_for_responses_in_production() {
         let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, response));
         inputs.len()
     };
-    assert_eq!(passed_on(Room { bytes: 9000, ..Room::ANY }), 1);
-    assert_eq!(passed_on(Room::ANY), 1, "the last one passes the second");
+    assert_eq!(passed_on(Room::ANY), 2, "the last one passes the second");
     assert_eq!(passed_on(Room::ANY), 0);
 }
 
