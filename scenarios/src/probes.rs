@@ -36,6 +36,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("leader-stepped-down", "A leader stepped down."),
     ("leader-with-narrow-links", "A leader stepped down because its links carry too little."),
     ("leader-with-slow-device", "A leader stepped down because of its own device."),
+    ("leader-with-slow-snapshot", "A leader whose snapshot took too long to make room found a successor."),
     ("leader-without-quorum", "A leader that reached no quorum stepped down."),
     ("leader-without-votes", "A leader that received no quorum of votes stepped down."),
     ("learner-promoted", "A leader began to make a learner a voter."),
@@ -103,6 +104,10 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("vote-repeated", "An acceptor voted under a new ballot for the value that it already stores."),
     ("voted-out-of-order", "An acceptor voted in a slot before it voted in an earlier one."),
     ("votes-above-stop-sign", "A new leader dropped votes above a stop-sign."),
+    (
+        "votes-below-damaged-snapshot",
+        "A replica recovered votes that its damaged snapshot should have replaced.",
+    ),
     ("votes-in-revoked-region", "A follower found votes in its region after a revocation or a restart."),
     ("votes-recovered", "A replica recovered votes from its journal."),
     ("votes-too-far-ahead", "An election failed because reported votes were too far ahead."),

@@ -30,9 +30,9 @@ events n2
     775ms n2 has a durable snapshot below slot 8
     775ms n2 trims its log below slot 8
     775ms n2 installs a snapshot below slot 8
-   1018ms n2 promises 2.1, no votes
-   1020ms n2 accepts slot 8 under 2.1
-   1070ms n2 learns that slot 8 is decided
+   1078ms n2 promises 2.1, no votes
+   1080ms n2 accepts slot 8 under 2.1
+   1130ms n2 learns that slot 8 is decided
 show
   n0 down
   n1 leads 2.1  promised 2.1   applied: a b c d e f

@@ -20,37 +20,37 @@ restart 0
 restart 2
 forget
 until leader
-  n2
+  n0
 advance 100ms
 events
     926ms n2 restarts, promised 2.2, 4 votes
     926ms n0 restarts, promised 1.0, 4 votes
-   1165ms n2 prepares 3.2 from slot 3
-   1165ms n2 promises 3.2, votes 3@2.2
-   1166ms n0 promises 3.2, votes 3@1.0
-   1167ms n2 leads 3.2
-   1167ms n2 proposes a no-op at 3 under 3.2
-   1167ms n2 proposes a no-op at 4 under 3.2
-   1168ms n2 accepts slot 3 under 3.2
-   1168ms n2 accepts slot 4 under 3.2
-   1169ms n0 accepts slot 3 under 3.2
-   1169ms n0 accepts slot 4 under 3.2
-   1170ms n2 learns that slot 3 is decided
-   1170ms n2 learns that slot 4 is decided
-   1218ms n0 learns that slot 3 is decided
-   1218ms n0 learns that slot 4 is decided
+   1338ms n0 prepares 3.0 from slot 3
+   1338ms n0 promises 3.0, votes 3@1.0
+   1519ms n2 promises 3.0, votes 3@2.2
+   1520ms n0 leads 3.0
+   1520ms n0 proposes a no-op at 3 under 3.0
+   1520ms n0 proposes a no-op at 4 under 3.0
+   1520ms n0 accepts slot 3 under 3.0
+   1520ms n0 accepts slot 4 under 3.0
+   1521ms n2 accepts slot 3 under 3.0
+   1521ms n2 accepts slot 4 under 3.0
+   1522ms n0 learns that slot 3 is decided
+   1522ms n0 learns that slot 4 is decided
+   1571ms n2 learns that slot 3 is decided
+   1571ms n2 learns that slot 4 is decided
 show
-  n0 follows    promised 3.2   applied: w
+  n0 leads 3.0  promised 3.0   applied: w
   n1 down
-  n2 leads 3.2  promised 3.2   applied: w
+  n2 follows    promised 3.0   applied: w
 # n1, which voted for neither value, learns the decision.
 restart 1
 advance 500ms
-retry a to 2
+retry a to 0
 advance 100ms
 answers
-  a from n2: done
+  a from n0: done
 show
-  n0 follows    promised 3.2   applied: w a
-  n1 follows    promised 3.2   applied: w a
-  n2 leads 3.2  promised 3.2   applied: w a
+  n0 leads 3.0  promised 3.0   applied: w a
+  n1 follows    promised 3.0   applied: w a
+  n2 follows    promised 3.0   applied: w a

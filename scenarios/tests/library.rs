@@ -4,7 +4,8 @@ mod common;
 
 use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
-use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, SNAPSHOTS, STANDARD};
+use seedfast_scenarios::full_stack::FULL_STACK;
+use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, SNAPSHOTS, STANDARD};
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
@@ -86,7 +87,9 @@ fn the_standard_schedule_matches_its_description() {
 /// that all others had trimmed; a candidate that lost, after a snapshot, votes that it was about to report; a leader
 /// without room; a header cut in two by an unreadable line; a ring that was full of the same values under one ballot
 /// after the other; a replica that waited long for each unreachable peer before it asked the leader for values; one
-/// that stayed with a slow source for the second half of a snapshot; candidates that repeated their prepares too seldom.
+/// that stayed with a slow source for the second half of a snapshot; candidates that repeated their prepares too seldom;
+/// a replica with a damaged snapshot and one that lagged, which refused each other; writes that waited behind large reads
+/// in the log; a leader whose device was too slow for a snapshot.
 ///
 /// The plans are saved, because samplers change; settings added since then are missing in them.
 #[test]
@@ -105,6 +108,9 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 82_024, include_str!("plans/everything-82024.json")),
         (&EVERYTHING, 198_796, include_str!("plans/everything-198796.json")),
         (&EVERYTHING, 125_974, include_str!("plans/everything-125974.json")),
+        (&EVERYTHING, 29_745_227_020_587, include_str!("plans/everything-29745227020587.json")),
+        (&FULL_STACK, 12_767_949_576_766, include_str!("plans/full-stack-12767949576766.json")),
+        (&PARTIAL_FAILURE, 51, include_str!("plans/partial-failure-51.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),
         (&NO_GOOD_COPY, 188, include_str!("plans/no-good-copy-188.json")),

@@ -278,7 +278,9 @@ impl Paxos {
         let follows = self.election.last_contact.is_some_and(|at| now < at + config.election_min);
         // A promise of this node would begin after the first slot that the candidate needs, so it could not be used.
         // The candidate would only keep this node from campaigning until it has fetched a snapshot.
-        let far_behind = decided.0 + u64::from(config.window) < log.decided().0 || decided < log.first();
+        // Below the base of its log this node has only votes, which the candidate can get in no other way than phase 1.
+        let can_catch_up = decided.0 + u64::from(config.window) < log.decided().0 && decided >= log.base();
+        let far_behind = can_catch_up || decided < log.first();
         turn.out.sometimes(far_behind, "pre-vote-refused-far-behind");
         // A candidate may retry the ballot that it was promised, unless it has led under it. Its prepares counted as
         // contacts here, so `follows` must not apply to it.
@@ -332,10 +334,14 @@ impl Paxos {
         requires!("I9", ballot.node() == me, "{ballot} is not this node's");
         requires!("I20", !self.acceptor.amnesiac, "an amnesiac campaigns under {ballot}");
         requires!("I9", ballot > spent, "{ballot} was led under, or is not above {spent}");
-        // A lease binds this node's own promise like any other (I36). The election timer causes the next attempt.
-        if self.grantor.is_bound(turn.now, &self.acceptor.config) {
+        // A lease binds this node's own promise like any other (I36). The next attempt follows soon after its end, at a
+        // random time, because the leases of nodes that restarted together end together.
+        if self.grantor.is_bound(turn.now) {
             self.role = Role::Follower;
-            return;
+            let apart = Duration::from_nanos(
+                self.election.random.below(self.acceptor.config.heartbeat.as_nanos() * 2),
+            );
+            return turn.out.timer(Timer::Election.id(), Some(self.grantor.bound_until() + apart));
         }
         if self.must_close_region(ballot) {
             return self.defer(Deferred::Campaign(ballot));

@@ -32,7 +32,7 @@ impl Paxos {
             return;
         }
         // The leader may be serving reads with this node's lease (I36). The candidate repeats its prepare.
-        if ballot > self.acceptor.promised && self.grantor.is_bound(turn.now, &self.acceptor.config) {
+        if ballot > self.acceptor.promised && self.grantor.is_bound(turn.now) {
             return turn.out.sometimes(true, "prepare-during-lease");
         }
         if self.must_close_region(ballot) {
@@ -215,7 +215,7 @@ impl Paxos {
         }
         self.follow(turn, from, ballot);
         self.advance_commit(turn, from, ballot, commit);
-        if self.acceptor.config.has_leases() {
+        if self.grantor.may_grant(turn, &self.acceptor.config) {
             let grant = self.grantor.grant(turn.now, heartbeat, &self.acceptor.config);
             self.acceptor.send(PeerSet::one(from), &Message::LeaseGrant(grant), turn.out);
         }

@@ -11,6 +11,7 @@
 //! it lasts (I36). Only the rates of the monotonic clocks matter, which [`Config::clock_drift`] bounds. If they differ
 //! by more, reads can be stale; agreement never depends on a clock.
 
+use super::acceptor::Acceptor;
 use super::config::Config;
 use super::protocol::Paxos;
 use super::turn::Turn;
@@ -29,6 +30,10 @@ pub(crate) struct Grantor {
     /// The ballot and the round of the latest grant.
     granted: (Ballot, u64),
     until: Instant,
+    /// When a grant of the previous incarnation has ended at the latest.
+    inherited: Instant,
+    /// The position from which on the journal holds a promise, once this node follows a leader.
+    first_promise: Option<u64>,
     /// The last ballot whose leader has replied to a grant.
     pub(crate) acked_ballot: Ballot,
     /// Once the slots below this one are applied, the state contains every write acknowledged before this time.
@@ -42,24 +47,47 @@ fn term(config: &Config) -> Duration {
     config.election_min.over(4).times(3)
 }
 
+/// Returns when a grant that the previous incarnation of `acceptor` may have made has ended.
+///
+/// Grants are not durable, and neither are the settings under which they were made. So a node assumes that it made one
+/// just before it started, even if it now runs without leases. It cannot have made one if its journal holds no promise
+/// ([`Grantor::may_grant`]), or if there is no other voter.
+fn inherited_until(started: Instant, acceptor: &Acceptor) -> Instant {
+    let has_peers = !acceptor.config.peers(acceptor.me).is_empty();
+    if acceptor.promised > Ballot::ZERO && has_peers { started + term(&acceptor.config) } else { started }
+}
+
 impl Grantor {
-    pub(crate) fn new(started: Instant, entropy: &[u8; 32]) -> Self {
+    /// Creates the state of a node that started at `started` and has restored `acceptor`.
+    pub(crate) fn new(started: Instant, acceptor: &Acceptor, entropy: &[u8; 32]) -> Self {
         let clock_offset = entropy.iter().fold(0, |sum, byte| mix(sum ^ u64::from(*byte)));
         Grantor {
             started,
             clock_offset,
             granted: (Ballot::ZERO, 0),
             until: started,
+            inherited: inherited_until(started, acceptor),
+            first_promise: None,
             acked_ballot: Ballot::ZERO,
             pending: None,
             current_at: None,
         }
     }
 
-    /// Whether this node must not promise a new ballot, not even its own. Grants are not durable, so a node assumes
-    /// that it made one just before it started.
-    pub(crate) fn is_bound(&self, now: Now, config: &Config) -> bool {
-        config.has_leases() && now.monotonic < self.until.max(self.started + term(config))
+    /// Whether this node must not promise a new ballot, not even its own.
+    pub(crate) fn is_bound(&self, now: Now) -> bool {
+        now.monotonic < self.bound_until()
+    }
+
+    /// When the last grant of this node ends.
+    pub(crate) fn bound_until(&self) -> Instant {
+        self.until.max(self.inherited)
+    }
+
+    /// Whether this node, which follows a leader, grants leases. It begins only when a promise is durable, because the
+    /// next incarnation would otherwise find an empty journal and not wait for the end of the grant.
+    pub(crate) fn may_grant(&mut self, turn: &Turn<'_>, config: &Config) -> bool {
+        config.has_leases() && *self.first_promise.get_or_insert(turn.position()) <= turn.storage.durable()
     }
 
     /// Grants a lease in reply to a heartbeat of the leader that this node follows.

@@ -248,10 +248,10 @@ impl Paxos {
     /// Returns the request for what this replica lacks: decided values in at most `messages` messages, or a snapshot if
     /// it has no state.
     ///
-    /// Without a state, every snapshot from the first slot of the log on is useful, because the log continues it.
+    /// Without a state, every snapshot from the base of the log on is useful, because the log continues it.
     pub(crate) fn catch_up(&self, messages: u8) -> Message {
         let (log, has_state) = (&self.acceptor.log, self.acceptor.has_state);
-        let from = if has_state { log.decided() } else { log.first() };
+        let from = if has_state { log.decided() } else { log.base() };
         Message::CatchUp(CatchUp { from, stateless: !has_state, messages })
     }
 

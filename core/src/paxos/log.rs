@@ -63,9 +63,11 @@ impl Cell {
 /// - Slots below `decided` are known to be decided; `decided` itself is the first that is not (I11).
 /// - Votes from `first` on are kept even if their slots are decided. A candidate may not have learned of the decision,
 ///   and has to find the value in the promises (I6).
+/// - Slots from `first` up to `base` are covered by a damaged snapshot. They hold a vote, but no decided value.
 #[derive(Default)]
 pub(crate) struct Log {
     first: Slot,
+    base: Slot,
     decided: Slot,
     cells: VecDeque<Cell>,
     bytes: u64,
@@ -79,7 +81,21 @@ pub(crate) struct Log {
 impl Log {
     /// Creates an empty log that follows a snapshot of all slots below `first`.
     pub(crate) fn behind(first: Slot) -> Self {
-        Log { first, decided: first, ..Log::default() }
+        Log { first, base: first, decided: first, ..Log::default() }
+    }
+
+    /// Extends the log downwards by this acceptor's last vote in the slot before the first one, which is durable. The
+    /// slot is decided, but the vote may be for another value.
+    pub(crate) fn prepend_vote(&mut self, ballot: Ballot, epoch: u32, vote: Value) {
+        let cell = Cell { ballot, epoch, vote, ..Cell::default() };
+        self.bytes += cell.bytes();
+        self.cells.push_front(cell);
+        self.first = Slot(self.first.0 - 1);
+    }
+
+    /// The first slot whose decided value can be held. Only a snapshot that reaches it is continued by this log.
+    pub(crate) fn base(&self) -> Slot {
+        self.base.max(self.first)
     }
 
     /// The first slot that is still held.

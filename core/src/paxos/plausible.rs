@@ -8,7 +8,7 @@ use super::members::Members;
 use super::wire::{
     Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
     Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
-    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    SlowSnapshot, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use super::{Ballot, Slot};
 use crate::id::NodeId;
@@ -59,7 +59,9 @@ impl Acceptor {
             Message::Accepted(Accepted { ballot, first, .. }) => own(*ballot) && within(*first),
             Message::Heartbeat(Heartbeat { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
             Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => own(*ballot),
-            Message::Nominate(Nominate { ballot }) => theirs(*ballot),
+            Message::Nominate(Nominate { ballot }) | Message::SlowSnapshot(SlowSnapshot { ballot, .. }) => {
+                theirs(*ballot)
+            }
             Message::Volunteer(Volunteer { ballot, .. }) => own(*ballot),
             Message::TakeOver(TakeOver { ballot, commit, .. }) => theirs(*ballot) && within(*commit),
             Message::LeaseGrant(LeaseGrant { ballot, .. }) => own(*ballot),

@@ -67,7 +67,8 @@ impl Paxos {
         let election = Election::new(started, acceptor.promised, entropy);
         let steering = Steering::default();
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
-        let (grantor, catch_up_goal) = (Grantor::new(started, entropy), (Slot::END, Instant::ZERO));
+        let (grantor, catch_up_goal) =
+            (Grantor::new(started, &acceptor, entropy), (Slot::END, Instant::ZERO));
         Paxos {
             acceptor,
             role: Role::Follower,
@@ -179,9 +180,10 @@ impl Paxos {
             Message::CatchUp(request) => self.on_catch_up(turn, from, request),
             Message::Learn(ref learn) => self.on_learn(turn, from, learn),
             Message::Nominate(nominate) => self.on_nominate(turn, nominate),
+            Message::SlowSnapshot(slow) => self.on_slow_snapshot(turn, slow),
             Message::Volunteer(volunteer) => {
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.on_volunteer(turn, &self.steering, from, volunteer);
+                    leader.on_volunteer(&self.acceptor, turn, &self.steering, from, volunteer);
                 }
             }
             Message::TakeOver(take_over) => self.on_take_over(turn, from, take_over),

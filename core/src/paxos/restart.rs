@@ -31,6 +31,7 @@ use crate::outbox::Outbox;
 use crate::storage::Completion;
 use crate::time::{Instant, Now, WallTime};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 const DEVICE: DeviceId = DeviceId(0);
@@ -113,8 +114,9 @@ impl Restart {
             return Err(HaltReason::Settings);
         }
         let acceptor = restore_all(&start, config, &restored, found);
-        let first = acceptor.log.first();
+        let first = acceptor.log.base();
         out.sometimes(acceptor.log.end() > Slot(0), "votes-recovered");
+        out.sometimes(acceptor.log.first() < first, "votes-below-damaged-snapshot");
         if acceptor.amnesiac {
             observe(out, || Observation::Amnesiac);
         }
@@ -151,6 +153,9 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     // Records of slots that the snapshot covers may be missing; those of later slots are complete.
     let mut log = Log::behind(Slot(snapshot.map_or(0, |snapshot| snapshot.slot)));
     let (mut promised, mut last_time) = (Ballot::ZERO, WallTime(0));
+    if matches!(restored.snapshot, SnapshotFound::Damaged(_)) && start.devices.len() == 1 {
+        restore_covered_votes(&mut log, &found);
+    }
     // In the order of the journal: a later vote in the same slot replaces an earlier one.
     for found in found {
         restore(&mut log, &mut promised, &mut last_time, found);
@@ -163,6 +168,8 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     let decided = acceptor.log.reached.take().or_else(|| Members::decode(&restored.configuration).ok());
     let members = decided.filter(|members| acceptor.is_later(members));
     acceptor.set_members(members.unwrap_or_else(|| acceptor.members.clone()));
+    // Restored votes of an earlier configuration help no candidate of this one.
+    acceptor.log.trim(acceptor.members.first.min(acceptor.log.base()));
     // If this node leads later, its batches must have later timestamps than those that it has voted for.
     acceptor.last_time = last_time;
     // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be read
@@ -170,6 +177,31 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     acceptor.has_state = snapshot.is_none();
     acceptor.amnesiac = restored.origin == DeviceOrigin::Replacement;
     acceptor
+}
+
+/// Restores the votes that a damaged snapshot should have replaced, as far as the journal still holds them. The only
+/// replica with a state that this one reaches may lack these slots. It can then find their values in phase 1 and decide
+/// them again, and afterwards supply a snapshot.
+///
+/// A promise must report the last vote of every slot that it covers (I8). Segments are released oldest first, so the last
+/// vote that was found in a slot is the last one cast, but a slot without any may have had one. The log therefore extends
+/// only down to the first such slot. The caller excludes replicas with a region, whose last votes there may not have been
+/// copied to the journal.
+fn restore_covered_votes(log: &mut Log, found: &[RecoveredRecord]) {
+    let mut votes: BTreeMap<Slot, (Ballot, u32, &Value)> = BTreeMap::new();
+    for record in found.iter().filter(|record| record.kind == RecordKind::Vote && record.slot < log.first()) {
+        // A record with only the id refers to the vote before it, whose segment may have been released.
+        let named =
+            votes.remove(&record.slot).map(|(_, _, value)| value).filter(|value| value.id == record.value.id);
+        if let Some(value) = if record.value.bytes.is_empty() { named } else { Some(&record.value) } {
+            votes.insert(record.slot, (record.ballot, record.epoch, value));
+        }
+    }
+    while let Some((slot, (ballot, epoch, value))) = votes.pop_last()
+        && slot.next() == log.first()
+    {
+        log.prepend_vote(ballot, epoch, value.clone());
+    }
 }
 
 /// A record of the journal, kept until the first slot of the log is known.
@@ -204,7 +236,7 @@ fn named(log: &Log, slot: Slot, id: ValueId) -> Value {
     value.expect("I23: the journal holds every value that it names").clone()
 }
 
-/// Restores the state that one journal record describes. Votes and learned values below the log's first slot are
+/// Restores the state that one journal record describes. Votes and learned values below the log's base are
 /// skipped, because a snapshot covers them.
 fn restore(log: &mut Log, promised: &mut Ballot, last_time: &mut WallTime, found: RecoveredRecord) {
     let RecoveredRecord { kind, slot, ballot, value, decided, epoch } = found;
@@ -217,13 +249,13 @@ fn restore(log: &mut Log, promised: &mut Ballot, last_time: &mut WallTime, found
         *promised = (*promised).max(ballot);
     }
     match kind {
-        RecordKind::Vote if slot >= log.first() => {
+        RecordKind::Vote if slot >= log.base() => {
             let value = if value.bytes.is_empty() { named(log, slot, value.id) } else { value };
             // Everything that was read is durable, and so is position 0.
             log.vote(slot, ballot, value, 0);
         }
         // A learned value is the decided one, whatever this node has voted for in the slot.
-        RecordKind::Learned if slot >= log.first() => log.choose(slot, value),
+        RecordKind::Learned if slot >= log.base() => log.choose(slot, value),
         _ => {}
     }
     // Every slot below `decided` was decided when this record was written, and its value is in this record or an

@@ -1,5 +1,5 @@
-//! Planned changes of the leader: on an operator's request, away from a drained node, or to a node with a higher
-//! priority. This is the successor's side; `leader/transfer.rs` has that of the leader.
+//! Planned changes of the leader: on an operator's request, away from a node that is drained or too slow to make room, or
+//! to a node with a higher priority. This is the successor's side; `leader/transfer.rs` has that of the leader.
 //!
 //! ```text
 //! leader                          successor                       other voters
@@ -18,7 +18,7 @@ use super::config::Config;
 use super::protocol::{Paxos, Role};
 use super::timer::Timer;
 use super::turn::Turn;
-use super::wire::{Message, Nominate, PreVote, PreVoteReply, TakeOver, Volunteer};
+use super::wire::{Message, Nominate, PreVote, PreVoteReply, SlowSnapshot, TakeOver, Volunteer};
 use crate::id::{NodeId, PeerSet};
 use crate::time::{Instant, Now};
 
@@ -28,6 +28,9 @@ use crate::time::{Instant, Now};
 const CLAIM_DELAY: u64 = 8;
 /// Maximum number of times that this delay doubles.
 const MAX_DOUBLINGS: u32 = 8;
+/// How many times as fast as its leader a node must write snapshots to take over. Under sustained overload every replica
+/// is without room for a part of each snapshot, and a successor with the same device would gain nothing.
+const FASTER: u64 = 4;
 
 /// What an operator has set for this incarnation of a replica, and its part in a planned change of the leader.
 #[derive(Default)]
@@ -89,6 +92,14 @@ impl Paxos {
         }
     }
 
+    /// Processes the nomination of a leader that cannot make room. Only a node that would do better replies.
+    pub(crate) fn on_slow_snapshot(&mut self, turn: &mut Turn<'_>, slow: SlowSnapshot) {
+        let is_faster = turn.storage.snapshot_time.longest(turn.now).as_nanos() <= slow.nanos / FASTER;
+        if is_faster && !turn.storage.is_full(self.acceptor.log.bytes(), &self.acceptor.config) {
+            self.on_nominate(turn, Nominate { ballot: slow.ballot });
+        }
+    }
+
     /// Volunteers without a nomination if this node has a priority. Only the leader can compare it with its own.
     pub(crate) fn claim_leadership(&mut self, turn: &mut Turn<'_>) {
         let is_due = self.steering.priority > 0 && self.steering.claims_from <= turn.now.monotonic;
@@ -141,7 +152,7 @@ impl Paxos {
         // A late message belongs to a transfer that the leader has given up. It serves clients again by now.
         if take_over.expires <= turn.now.monotonic.as_nanos()
             || !self.steering.reaches_quorum(turn.now, &self.acceptor.config)
-            || self.grantor.is_bound(turn.now, &self.acceptor.config)
+            || self.grantor.is_bound(turn.now)
             || !self.can_take_over(turn, take_over.ballot)
         {
             return turn.out.sometimes(true, "take-over-ignored");

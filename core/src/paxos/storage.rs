@@ -72,6 +72,34 @@ pub(crate) enum PendingReply {
     OwnAccept { ballot: Ballot, slot: Slot },
 }
 
+/// How long the device takes for a snapshot of this replica's own state, until it is durable.
+#[derive(Default)]
+pub(crate) struct SnapshotTime {
+    begun: Option<Instant>,
+    last: Duration,
+}
+
+impl SnapshotTime {
+    /// Records after each step of the snapshot task whether such a snapshot is in progress.
+    pub(crate) fn note(&mut self, now: Now, is_writing: bool) {
+        if is_writing {
+            self.begun.get_or_insert(now.monotonic);
+        } else if let Some(begun) = self.begun.take() {
+            self.last = now.monotonic.since(begun);
+        }
+    }
+
+    /// How long the snapshot in progress has taken so far.
+    pub(crate) fn current(&self, now: Now) -> Option<Duration> {
+        self.begun.map(|begun| now.monotonic.since(begun))
+    }
+
+    /// The longer of that time and the one of the previous snapshot.
+    pub(crate) fn longest(&self, now: Now) -> Duration {
+        self.last.max(self.current(now).unwrap_or_default())
+    }
+}
+
 /// The journal of a running replica and the replies that wait for it.
 pub(crate) struct Storage {
     pub(crate) journal: Journal,
@@ -81,6 +109,7 @@ pub(crate) struct Storage {
     waiting_since: Option<Instant>,
     /// How long operations usually take: the longest of the last times.
     usual: Duration,
+    pub(crate) snapshot_time: SnapshotTime,
     /// Whether the timer is set that writes the mark of an idle journal.
     is_idle_timer_set: bool,
     /// The configuration that new records belong to.
@@ -97,6 +126,7 @@ impl Storage {
             pending: VecDeque::new(),
             waiting_since: None,
             usual: Duration::ZERO,
+            snapshot_time: SnapshotTime::default(),
             is_idle_timer_set: false,
             epoch: 0,
             operations: VecDeque::new(),

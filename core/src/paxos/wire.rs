@@ -18,7 +18,7 @@ pub use entries::{Entry, least_frame_limit};
 pub use messages::{
     Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Message,
     Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
-    SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, kind,
+    SlowSnapshot, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, kind,
 };
 
 use crate::buffer::Buffer;

@@ -3,7 +3,7 @@
 use crate::common::elected;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::wire::{LeaseGrant, Message, Prepare, ReadIndex, kind};
+use seedfast_core::paxos::wire::{Heartbeat, LeaseGrant, Message, Prepare, ReadIndex, kind};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{ConnectionId, ControlCommand, Duration, Input, NodeId, Output, SessionId};
 use seedfast_testkit::cluster::{ADDRESS, TestCluster};
@@ -57,12 +57,11 @@ fn reads_under_a_lease_and_at_a_follower_cost_no_message() {
 /// I36.
 #[test]
 fn a_voter_promises_nothing_until_well_after_the_lease_has_ended_even_if_it_restarts() {
-    for restarts in [false, true] {
+    for drift_after_restart in [None, Some(100_000), Some(0)] {
         let (mut cluster, leader, follower) = leased(3);
         cluster.nodes[leader].cut = true;
-        if restarts {
-            cluster.crash(follower);
-            cluster.start(follower);
+        if let Some(drift) = drift_after_restart {
+            cluster.restart_with(follower, |config| config.clock_drift = drift);
         }
         let ballot = Ballot::new(9, NodeId((leader as u8 + 2) % 3));
         let mut without_lease = 0;
@@ -77,6 +76,26 @@ fn a_voter_promises_nothing_until_well_after_the_lease_has_ended_even_if_it_rest
         assert_eq!(cluster.status(follower).promised, ballot);
         assert!(without_lease >= millis(30).as_nanos(), "{without_lease} ns are no margin for the drift");
     }
+}
+
+/// A node whose journal holds no promise does not wait after its start, so it must not have granted anything.
+#[test]
+fn a_voter_grants_no_lease_before_its_first_promise_is_durable() {
+    let mut cluster = TestCluster::new(3, |config| config.clock_drift = 100_000);
+    (0..3).for_each(|id| cluster.start(id));
+    cluster.settle();
+    cluster.log = Some(Vec::new());
+    let grants = |cluster: &mut TestCluster, round| {
+        let heartbeat = Heartbeat { ballot: Ballot::new(1, NodeId(0)), round, commit: Slot(0) };
+        cluster.deliver(1, NodeId(0), &Message::Heartbeat(heartbeat));
+        let is_grant = |(_, output): &&(usize, Output)| matches!(output, Output::Send { kind, .. } if *kind == kind::LEASE_GRANT);
+        cluster.log.iter().flatten().filter(is_grant).count()
+    };
+    cluster.hang(Some(1));
+    assert_eq!((grants(&mut cluster, 1), grants(&mut cluster, 2)), (0, 0));
+    cluster.hang(None);
+    cluster.settle();
+    assert_eq!(grants(&mut cluster, 3), 1);
 }
 
 /// I37.

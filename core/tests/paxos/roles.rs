@@ -8,7 +8,7 @@ use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
     Accept, Accepted, CatchUp, Entry, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
     Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
-    SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, describe, kind,
+    SlowSnapshot, SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer, describe, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId, founding};
 use seedfast_core::{Buffer, Duration, Input, NodeId, Output, Step};
@@ -195,6 +195,7 @@ fn messages() -> Vec<(u8, &'static str, Message)> {
         (1, "without a grant", Message::ReadIndex(ReadIndex { ballot: old, commit: Slot(2), clock: 0 })),
         (1, "", Message::RegionOffer(offer)),
         (1, "without a region", Message::RegionBroken(RegionBroken { ballot: old, number: 1 })),
+        (1, "of two seconds", Message::SlowSnapshot(SlowSnapshot::new(old, 2_000_000_000))),
     ]
 }
 

@@ -63,6 +63,8 @@ fn a_promise_reports_the_first_vote_of_the_last_ballot_with_its_value() {
     replies(&mut cluster, 2, &accept(NEW, 1, 1));
     replies(&mut cluster, 2, &accept(NEW, 1, 9));
     restart(&mut cluster, 0);
+    // Until then, a lease of the previous incarnation might bind it (I36).
+    cluster.now += Duration::from_millis(225).as_nanos();
     let ballot = Ballot::new(5, NodeId(1));
     assert_eq!(replies(&mut cluster, 1, &prepare(ballot)), [promise(ballot, vec![vote(1, NEW, 1)])]);
 }

@@ -207,17 +207,46 @@ fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
     assert!(is_fetched(500 << 10));
 }
 
+fn damage_snapshots(lab: &mut Lab, victim: usize) {
+    let layout = Layout::new(&Geometry::disk(crate::lab::CAPACITY), &OPTIONS).expect("it fits");
+    for area in 0..2 {
+        let at = layout.snapshot(area) as usize + 130;
+        lab.cluster.nodes[victim].device.bytes[at] ^= 1;
+    }
+}
+
+/// I27. The only other replica lacks slots below the damaged snapshot, more than a window of them.
+#[test]
+fn a_replica_with_a_damaged_snapshot_and_one_that_lags_recover_together() {
+    let mut lab = Lab::new(3, |config| config.window = 2);
+    let session = lab.open_session();
+    lab.commands(session, 1, 3);
+    lab.converge(3);
+    let leader = lab.leader().expect("there is a leader");
+    let (victim, laggard) = ((leader + 1) % 3, (leader + 2) % 3);
+    lab.cluster.nodes[laggard].cut = true;
+    lab.commands(session, 3, 10);
+    lab.until("a snapshot", |lab| lab.cluster.status(victim).snapshot == Slot(8));
+    assert!(lab.cluster.status(laggard).decided < Slot(6));
+    lab.cluster.crash(leader);
+    lab.cluster.crash(victim);
+    damage_snapshots(&mut lab, victim);
+    lab.cluster.start(victim);
+    lab.cluster.nodes[laggard].cut = false;
+    lab.until("a leader", |lab| lab.leader() == Some(laggard));
+    lab.commands(session, 10, 12);
+    lab.cluster.start(leader);
+    lab.converge(12);
+    assert_eq!(installs(&lab, victim), 1);
+}
+
 #[test]
 fn a_replica_with_a_damaged_snapshot_still_votes_and_fetches_another() {
     let (mut lab, session) = served(40);
     let victim = (lab.leader().expect("there is a leader") + 1) % 3;
     let other = (victim + 1) % 3;
     lab.cluster.crash(victim);
-    let layout = Layout::new(&Geometry::disk(crate::lab::CAPACITY), &OPTIONS).expect("it fits");
-    for area in 0..2 {
-        let at = layout.snapshot(area) as usize + 130;
-        lab.cluster.nodes[victim].device.bytes[at] ^= 1;
-    }
+    damage_snapshots(&mut lab, victim);
     // There is no quorum without this replica: it must vote although it has no state.
     lab.cluster.crash(other);
     lab.cluster.lost = Some(kind::PIECE);

@@ -75,7 +75,7 @@ pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     // Writes are torn in every run: power fails while slow writes are in flight.
     let mut draw = draws.of("torn writes");
     media::torn_everywhere(&mut sketch, &mut draw, &(1_600 * MILLI..2_200 * MILLI));
-    media::torn_everywhere(&mut sketch, &mut draw, &(1_550 * MILLI..1_600 * MILLI));
+    media::torn_everywhere(&mut sketch, &mut draw, &(300 * MILLI..350 * MILLI));
     let times = draw.between(2, 4);
     media::torn_writes(&mut sketch, &mut draw, &(3_400 * MILLI..4_000 * MILLI), times);
 
@@ -133,6 +133,7 @@ pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     let mut draw = draws.of("leases");
     if draw.percent(25) && !sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Freeze { .. })) {
         operator::leases(&mut sketch, &mut draw, DRIFT / 1_000 + 1_000);
+        operator::restarts_without_leases(&mut sketch, &mut draws.of("restarts without leases"));
     }
     sketch
 }

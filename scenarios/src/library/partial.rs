@@ -8,9 +8,9 @@
 //! election timeout.
 
 use super::Mix;
-use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, bounds, environment, impaired, media};
+use crate::sampler::{Draw, Draws, MICRO, MILLI, SECOND, Sketch, bounds, environment, impaired, media};
 use crate::workload::{self, Workload};
-use seedfast_sim::{Impairment, Nanos, Network, Plan, Target};
+use seedfast_sim::{Disk, Impairment, Nanos, Network, Plan, Target};
 use std::ops::Range;
 
 /// The scenario of this module.
@@ -48,6 +48,7 @@ fn plan(seed: u64) -> Plan {
         77..=82 if nodes > 4 => {
             impaired::one_connected_node_with_an_old_ballot(&mut sketch, &mut draw, &strikes)
         }
+        83..=85 => leader_with_slow_snapshots(&mut sketch, &mut draw, &strikes),
         _ => impaired::minority(&mut sketch, &mut draws.of("impaired"), &strikes),
     }
     sketch.go_on();
@@ -76,6 +77,21 @@ fn leader_without_votes(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos
     }
     let target = Target::Node((first + others) % nodes);
     sketch.impair(when.end, target, Impairment::DevicesHang, None);
+}
+
+/// The leader's device becomes too slow for a snapshot of many pieces, while its votes are still in time. Its log is
+/// small, so it has no room for commands until the snapshot is written.
+fn leader_with_slow_snapshots(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
+    sketch.disk = Disk { write_min: 150 * MICRO, write_max: 200 * MICRO, ..environment::calm_disk() };
+    (sketch.disk.sync_min, sketch.disk.sync_max) = (20 * MICRO, 40 * MICRO);
+    let workload = &mut sketch.workload;
+    (workload.nvm, workload.log_kib, workload.journal_kib) = (0, draw.between(16, 24), 1_024);
+    (workload.padding, workload.piece_bytes) = (draw.between(1_200, 1_500), 920);
+    (workload.commands, workload.think_micros) = (60, 100_000);
+    (workload.lists, workload.read_percent, workload.registers) = (16, 5, 0);
+    // By then the state has hundreds of pieces.
+    sketch.impair(when.end + 4 * SECOND, Target::Focus, Impairment::DevicesSlow(100), None);
+    sketch.workers = 4;
 }
 
 /// The leader sends heartbeats but receives no replies, while clients only read. Without proposals, the missing replies

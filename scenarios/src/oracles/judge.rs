@@ -12,6 +12,7 @@ use super::one_value::OneValue;
 use super::ownership::Ownership;
 use super::prefix::StablePrefix;
 use super::service::ServiceOracles;
+use super::stranded::Stranded;
 use super::validity::Validity;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
@@ -35,6 +36,7 @@ pub struct Judge {
     acknowledged: Acknowledged,
     amnesia: Amnesia,
     liveness: Liveness,
+    stranded: Stranded,
     service: ServiceOracles,
     fresh: Option<CommandSeen>,
 }
@@ -56,6 +58,7 @@ impl Judge {
             acknowledged: Acknowledged::default(),
             amnesia: Amnesia::new(nodes),
             liveness: Liveness::new(nodes, deadlines.converged(commands)),
+            stranded: Stranded::new(nodes),
             service: ServiceOracles::new(nodes, deadlines),
             fresh: None,
         }
@@ -150,6 +153,7 @@ impl Judge {
             | ProtocolStep::Refused { .. }
             | ProtocolStep::Durable { .. } => {}
         }
+        self.stranded.see(by, step);
         self.service.see(by, step)?;
         self.look(by.at)
     }
@@ -176,8 +180,15 @@ impl Judge {
         if !self.liveness.is_healed() || self.liveness.is_satisfied() {
             return Ok(());
         }
+        self.note_stranded();
         let slot = self.fresh.and_then(|command| self.once.slot_of(command));
         self.liveness.look(at, slot, &self.prefix, &self.amnesia)
+    }
+
+    /// Passes the replicas that no candidate can count to the oracle of liveness.
+    fn note_stranded(&mut self) {
+        let stranded = self.stranded.all(self.liveness.impaired_nodes(), |node| self.amnesia.is_struck(node));
+        self.liveness.set_stranded(stranded);
     }
 
     /// Judges the service to clients after one of them took a turn at `at`. `waiting` is whether any command is in
@@ -190,6 +201,7 @@ impl Judge {
         if !self.liveness.is_healed() {
             return Ok(());
         }
+        self.note_stranded();
         if !self.liveness.is_required(&self.amnesia) {
             self.service.disturbed(at);
             return Ok(());
@@ -234,6 +246,7 @@ impl Judge {
         self.prefix.started(node, incarnation);
         if !up {
             self.service.down(node);
+            self.stranded.down(node);
         }
     }
 
@@ -299,6 +312,7 @@ impl Judge {
     /// # Errors
     /// The invariant that is violated at the end.
     pub fn finish(&mut self, at: Instant) -> Verdict {
+        self.note_stranded();
         let slot = self.fresh.and_then(|command| self.once.slot_of(command));
         self.liveness.finish(at, slot, &self.prefix, &self.amnesia)?;
         // Only after the replicas had time to converge must every running node have every acknowledged command.

@@ -34,6 +34,8 @@ pub struct Liveness {
     voters: PeerSet,
     /// The voters and the learner. Nothing is required of other nodes.
     members: PeerSet,
+    /// The voters whose promises no candidate can count, because their snapshots are damaged.
+    stranded: PeerSet,
     bound: Duration,
     /// When faults ended, or an impairment began or ended after that.
     healed: Option<Instant>,
@@ -54,6 +56,7 @@ impl Liveness {
             nodes: (0..nodes).map(|_| NodeHealth::default()).collect(),
             voters: PeerSet::first(nodes),
             members: PeerSet::first(nodes),
+            stranded: PeerSet::EMPTY,
             bound,
             healed: None,
             busy: Instant::ZERO,
@@ -92,6 +95,19 @@ impl Liveness {
         if let Some(healed) = &mut self.healed {
             *healed = at;
         }
+    }
+
+    /// The nodes of which an impairment is in effect.
+    pub(super) fn impaired_nodes(&self) -> PeerSet {
+        (0..self.nodes.len())
+            .filter(|node| self.nodes[*node].impaired)
+            .map(|node| NodeId(node as u8))
+            .collect()
+    }
+
+    /// Records the voters that are [stranded](super::stranded).
+    pub(super) fn set_stranded(&mut self, stranded: PeerSet) {
+        self.stranded = stranded;
     }
 
     /// Records that clients continue until `at`, whether or not faults have ended.
@@ -175,7 +191,10 @@ impl Liveness {
     fn has_quorum(&self, amnesia: &Amnesia) -> bool {
         let votes = |node: &usize| {
             let NodeHealth { refuses, impaired, .. } = self.nodes[*node];
-            !refuses && !impaired && !amnesia.is_amnesiac(*node)
+            !refuses
+                && !impaired
+                && !amnesia.is_amnesiac(*node)
+                && !self.stranded.contains(NodeId(*node as u8))
         };
         self.voters.iter().map(|node| usize::from(node.0)).filter(votes).count() >= self.voters.majority()
     }

@@ -46,6 +46,7 @@ pub mod service;
 pub mod serving;
 pub mod staleness;
 pub mod step;
+mod stranded;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -8,12 +8,20 @@ use crate::id::{NodeId, PeerSet};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::steering::Steering;
 use crate::paxos::turn::Turn;
-use crate::paxos::wire::{Message, Nominate, TakeOver, Volunteer};
-use crate::time::Instant;
+use crate::paxos::wire::{Message, Nominate, SlowSnapshot, TakeOver, Volunteer};
+use crate::time::{Duration, Instant};
 
 /// For how long a leader starts no transfer by itself after one that held up its clients in vain, in multiples of
 /// `election_max`. The time doubles with each such transfer.
 const RETRY_DELAY: u64 = 8;
+
+/// Returns how long a leader's snapshot has taken, if it is waiting for it to get room and that is long enough to look for
+/// a successor. A device can keep up with single votes and still be far too slow for the many pieces of a snapshot.
+fn slow_snapshot(acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Duration> {
+    let (storage, config) = (turn.storage, &acceptor.config);
+    let taken = storage.snapshot_time.current(turn.now)?;
+    (taken >= config.election_max.times(3) && storage.is_full(acceptor.log.bytes(), config)).then_some(taken)
+}
 
 /// The progress of a transfer of leadership.
 #[derive(Clone, Copy)]
@@ -59,7 +67,8 @@ impl Leader {
     /// Processes a peer's offer to lead.
     pub(crate) fn on_volunteer(
         &mut self,
-        turn: &Turn<'_>,
+        acceptor: &Acceptor,
+        turn: &mut Turn<'_>,
         steering: &Steering,
         from: NodeId,
         volunteer: Volunteer,
@@ -70,7 +79,9 @@ impl Leader {
             LeaderTransfer::None { .. } if matches!(self.closing, ChangePhase::Confirming { .. }) => false,
             // With equal priorities, two nodes would pass the leadership back and forth.
             LeaderTransfer::None { not_before } => {
-                not_before <= now && volunteer.priority > steering.priority
+                let is_slow = slow_snapshot(acceptor, turn).is_some();
+                turn.out.sometimes(is_slow, "leader-with-slow-snapshot");
+                not_before <= now && (is_slow || volunteer.priority > steering.priority)
             }
             LeaderTransfer::Seeking { nominees, .. } => nominees.contains(from),
             LeaderTransfer::Chosen { .. } | LeaderTransfer::Finishing { .. } => false,
@@ -109,8 +120,8 @@ impl Leader {
         }
     }
 
-    /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained. This
-    /// is called with every heartbeat.
+    /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained or
+    /// cannot make room. This is called with every heartbeat.
     pub(crate) fn continue_transfer(
         &mut self,
         acceptor: &Acceptor,
@@ -122,6 +133,10 @@ impl Leader {
             LeaderTransfer::None { not_before } => {
                 if steering.drained_since.is_some() && not_before <= now {
                     self.seek_successor(acceptor, turn, config.peers(acceptor.me));
+                } else if let Some(taken) = slow_snapshot(acceptor, turn) {
+                    // This is no transfer yet, so that an operator can still start one, or change the members.
+                    let slow = SlowSnapshot::new(self.ballot, taken.as_nanos());
+                    acceptor.send(config.voters, &Message::SlowSnapshot(slow), turn.out);
                 }
             }
             LeaderTransfer::Seeking { until, .. } if until <= now => {

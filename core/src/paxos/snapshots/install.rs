@@ -85,6 +85,11 @@ impl Persisting {
         matches!(self.step, PersistPhase::Syncing | PersistPhase::Updating)
     }
 
+    /// Whether the snapshot is that of a peer.
+    pub(super) fn is_fetched(&self) -> bool {
+        self.reading.is_some()
+    }
+
     pub(super) fn new(
         held: StoredSnapshot,
         members: Option<Members>,

@@ -199,6 +199,12 @@ impl Snapshots {
                 }
             };
         }
+        let is_writing = match &self.work {
+            SnapshotTask::Taking(_) => true,
+            SnapshotTask::Persisting(persisting) => !persisting.is_fetched(),
+            _ => false,
+        };
+        turn.storage.snapshot_time.note(turn.now, is_writing);
         // The task comes first, because it may have made a snapshot durable: what that snapshot covers is then
         // discarded in the same turn.
         self.release_segments(paxos, turn);
@@ -259,7 +265,7 @@ impl Snapshots {
     }
 
     /// Discards the slots that the durable snapshot covers, except for a tail from which a peer that lags a little can
-    /// catch up. If memory is short, the tail is discarded too.
+    /// catch up. If memory is short, the tail is discarded too. A damaged snapshot replaces nothing.
     fn trim_log(&mut self, paxos: &mut Paxos, turn: &mut StorageTurn<'_>) {
         // `durable` advances only when the pieces of a snapshot and the metadata that refers to them are durable (I22).
         let (durable, config) = (self.durable, &paxos.acceptor.config);
@@ -272,7 +278,7 @@ impl Snapshots {
             below <= durable,
             "trimming below {below}, but the durable snapshot ends at {durable}"
         );
-        if below > log.first() {
+        if below > log.first() && paxos.acceptor.has_state {
             log.trim(below);
         }
         let first = log.first();

@@ -5,7 +5,7 @@ use super::fields::BodyReader;
 use super::{
     Accept, Accepted, CatchUp, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease,
     Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject,
-    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    SlowSnapshot, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -76,6 +76,9 @@ impl fmt::Display for Message {
             }
             Message::RegionOffer(RegionOffer { ballot, number, until, below, .. }) => {
                 write!(f, "region-offer ballot={ballot} grant={number} until={until} below={below}")
+            }
+            Message::SlowSnapshot(SlowSnapshot { ballot, nanos }) => {
+                write!(f, "slow-snapshot ballot={ballot} millis={}", nanos / 1_000_000)
             }
             Message::RegionBroken(RegionBroken { ballot, number }) => {
                 write!(f, "region-broken ballot={ballot} grant={number}")

@@ -3,8 +3,8 @@
 use super::entries::{ENTRY, Entry};
 use super::messages::{
     Accept, Accepted, CatchUp, Fetch, Heartbeat, HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Nominate,
-    PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject, SnapshotName,
-    SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken, RegionOffer, Reject, SlowSnapshot,
+    SnapshotName, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};
@@ -58,6 +58,7 @@ fields!(SnapshotOffer { name, digest, decided });
 fields!(Fetch { name, offset, until });
 fields!(SnapshotPiece { name, offset, bytes });
 fields!(Nominate { ballot });
+fields!(SlowSnapshot { ballot, nanos });
 fields!(Volunteer { ballot, priority, expires });
 fields!(TakeOver { ballot, commit, expires });
 fields!(LeaseGrant { ballot, round, nanos, clock });

@@ -84,6 +84,7 @@ messages! {
     20, READ_INDEX, "read-index" => ReadIndex(ReadIndex);
     21, REGION_OFFER, "region-offer" => RegionOffer(RegionOffer);
     22, REGION_BROKEN, "region-broken" => RegionBroken(RegionBroken);
+    23, SLOW_SNAPSHOT, "slow-snapshot" => SlowSnapshot(SlowSnapshot);
 }
 
 /// Asks whether the receiver would promise a ballot.
@@ -245,6 +246,24 @@ pub struct SnapshotPiece {
 pub struct Nominate {
     /// The leader's ballot.
     pub ballot: Ballot,
+}
+
+/// A nomination by a leader that has no room for commands until its snapshot is written. It is meant only for followers
+/// that write snapshots much faster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlowSnapshot {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// How long the snapshot has taken so far, in nanoseconds.
+    pub nanos: u64,
+}
+
+impl SlowSnapshot {
+    /// Creates the message of the leader of `ballot`, whose snapshot has taken `nanos` nanoseconds so far.
+    pub fn new(ballot: Ballot, nanos: u64) -> Self {
+        SlowSnapshot { ballot, nanos }
+    }
 }
 
 /// A follower's offer to lead: it reaches a quorum and has caught up.

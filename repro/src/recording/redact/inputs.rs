@@ -117,6 +117,7 @@ impl Learned<'_> {
             | Message::ReadIndex(_)
             | Message::RegionOffer(_)
             | Message::RegionBroken(_)
+            | Message::SlowSnapshot(_)
             | Message::Reject(_)
             | Message::Accepted(_)
             | Message::Heartbeat(_)
