@@ -26,7 +26,8 @@
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
 compile_error!(
-    "seedfast-host needs Linux on x86-64 with glibc; on other machines, run the tests in a container"
+    "seedfast-host needs Linux on x86-64 with glibc: on an x86-64 machine, run the tests in a container of `rust:1`; on \
+     another, such as Apple silicon, in a virtual machine that emulates x86-64 with its own kernel (qemu-system-x86_64)"
 );
 
 mod antithesis;

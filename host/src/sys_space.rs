@@ -70,7 +70,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
     // SAFETY: the mapping replaces nothing, the loader is never freed, and the rest is the caller's promise.
     unsafe {
         map(SIMULATED, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|why| {
-            format!("16 TiB of addresses cannot be reserved for the nodes ({why}); remove the limit of `ulimit -v`")
+            format!("16 TiB of addresses cannot be reserved for the nodes ({why}): remove any limit of `ulimit -v`, and {}", sys_traps::NEEDS_A_KERNEL)
         })?;
         // glibc returns the block that was freed last.
         let first = std::hint::black_box(Box::into_raw(Box::new([0u8; 200])));

@@ -18,6 +18,11 @@ const HWCAP2_FSGSBASE: u64 = 2;
 /// An upper bound of the length of the vDSO, the code that Linux maps into each process.
 const VDSO: usize = 4 * 4096;
 
+/// What to do on a machine that lacks something. Emulators of single programs report the kernel version of their host, so
+/// a newer one does not help there.
+pub(crate) const NEEDS_A_KERNEL: &str = "use Linux 5.11 or newer that runs on x86-64 itself, or in a virtual machine that \
+     emulates it (qemu-system-x86_64); an amd64 container under QEMU's user mode or Rosetta has no such kernel";
+
 type SignalHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
 
 /// Sets the traps for the calling thread. System calls are trapped while `selector` is 1.
@@ -28,9 +33,7 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
     // SAFETY: all structures are complete, and the stack for signals is never freed.
     unsafe {
         if libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE == 0 {
-            return Err(
-                "this machine does not offer the instruction `wrfsbase`; use Linux 5.11 or newer".into()
-            );
+            return Err(format!("this machine does not offer the instruction `wrfsbase`: {NEEDS_A_KERNEL}"));
         }
         // A thread that has overflowed its stack needs another one for the handler.
         let stack = vec![0u8; 1 << 20].leak();
@@ -47,7 +50,9 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
         raw_call(libc::SYS_rt_sigaction, [libc::SIGSYS as usize, 0, action.as_mut_ptr() as usize, 8, 0, 0]);
         let dispatch = [PR_SET_SYSCALL_USER_DISPATCH, 1, action[2], 16, selector as usize, 0];
         if raw_call(libc::SYS_prctl, dispatch) != 0 || !trap_cycle_counter(true) {
-            return Err("system calls or the cycle counter cannot be trapped; use Linux 5.11 or newer".into());
+            return Err(format!(
+                "`prctl` cannot trap system calls or the cycle counter: allow it in the system call filter if there is one, and {NEEDS_A_KERNEL}"
+            ));
         }
         let tick = libc::timeval { tv_sec: 0, tv_usec: TICK.as_micros() as i64 };
         let timer = libc::itimerval { it_interval: tick, it_value: tick };
