@@ -55,8 +55,8 @@ const rest = () => new Promise((done) => setTimeout(done, 60));
 /// Opens a page from disk and returns the result of `look`, the body of a function; `None` without a browser.
 fn opened(scratch: &Scratch, page: &str, look: &str) -> Option<Value> {
     let Some(browser) = browser() else {
-        println!(
-            "skipped: no browser in PATH (install Debian's `chromium`, or name one with SEEDFAST_BROWSER)"
+        seedfast_testkit::skip::leave_out(
+            "no browser in PATH (install Debian's `chromium`, or name one with SEEDFAST_BROWSER)",
         );
         return None;
     };

@@ -137,6 +137,7 @@ mod tests {
 
     #[test]
     fn an_address_that_drops_packets_leaves_time_for_the_next_one() {
+        seedfast_testkit::needs_io_uring!();
         let listen = || TcpListener::bind("127.0.0.1:0").expect("loopback");
         let place = |listener: &TcpListener| listener.local_addr().expect("it is bound");
         let (full, free) = (listen(), listen());

@@ -154,6 +154,7 @@ mod tests {
 
     #[test]
     fn many_streams_can_be_opened_before_the_first_is_accepted() {
+        seedfast_testkit::needs_io_uring!();
         run(Options::new(), |runtime| async move {
             let listener = runtime.listen("127.0.0.1:0").await.expect("loopback");
             let address: SocketAddr = listener.address().parse().expect("it is bound");

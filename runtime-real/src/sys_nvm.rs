@@ -344,7 +344,11 @@ mod tests {
         // Stores in the page cache are not durable by this, but the instructions are the same, on memory that is
         // really mapped.
         let (path, _file, mut mapping) = mapped("lines");
-        let Some(instruction) = Instruction::of_this_processor() else { return };
+        let Some(instruction) = Instruction::of_this_processor() else {
+            return seedfast_testkit::skip::leave_out(
+                "this processor has no instruction that writes a line back",
+            );
+        };
         mapping.write_back = WriteBack::Lines(instruction);
         let chain = [
             Step::Write { at: 0, buffer: Buffer::copy_from(&[7; 256]) },

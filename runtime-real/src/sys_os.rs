@@ -129,6 +129,7 @@ mod tests {
 
     #[test]
     fn a_device_in_the_page_cache_is_read_from_its_medium_after_it_was_opened() {
+        seedfast_testkit::needs_io_uring!();
         // The directory of this program is on a disk more often than the one for temporary files.
         let path = std::env::current_exe().expect("this test").with_extension("cached");
         let _ = std::fs::remove_file(&path);
@@ -140,7 +141,7 @@ mod tests {
         let _ = unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
         if is_cached(&file) {
             let _ = std::fs::remove_file(&path);
-            return;
+            return seedfast_testkit::skip::leave_out("the build directory is on a file system in memory");
         }
         let mut byte = [0];
         std::io::Read::read_exact(&mut &file, &mut byte).expect("it has bytes");

@@ -151,11 +151,13 @@ fn conform_on(mut host: Loopback) {
 
 #[test]
 fn every_case_holds_with_the_default_options() {
+    seedfast_testkit::needs_io_uring!();
     conform("usual", Options::new(), "");
 }
 
 #[test]
 fn every_case_holds_with_the_features_of_an_older_kernel_and_a_small_ring() {
+    seedfast_testkit::needs_io_uring!();
     let options = Options::new()
         .deferred(false)
         .multishot(false)
@@ -169,11 +171,13 @@ fn every_case_holds_with_the_features_of_an_older_kernel_and_a_small_ring() {
 
 #[test]
 fn every_case_holds_with_busy_polling_and_synchronous_writes() {
+    seedfast_testkit::needs_io_uring!();
     conform("spinning", Options::new().busy_poll(true).write_through(true).files(8), "");
 }
 
 #[test]
 fn every_case_holds_on_mapped_memory() {
+    seedfast_testkit::needs_io_uring!();
     conform("mapped", Options::new(), "nvm:");
 }
 

@@ -57,17 +57,20 @@ fn an_append(name: &str, options: &Options, entries: u64) {
 
 #[test]
 fn a_durable_append_takes_one_system_call_and_no_allocation() {
+    seedfast_testkit::needs_io_uring!();
     // A write and its sync, with one completion.
     an_append("count-file", &Options::new().write_through(false), 2);
 }
 
 #[test]
 fn a_synchronous_write_is_one_request() {
+    seedfast_testkit::needs_io_uring!();
     an_append("count-through", &Options::new().write_through(true), 1);
 }
 
 #[test]
 fn a_durable_append_on_mapped_memory_does_not_use_the_ring() {
+    seedfast_testkit::needs_io_uring!();
     let (counts, allocations) = cost(COUNT, |count| appends(count, "count-mapped", "nvm:", &Options::new()));
     assert_eq!(counts, RingCounters::default());
     let each = COUNT as u64;
@@ -138,6 +141,7 @@ async fn reflect(runtime: RealRuntime, membership: Membership) {
 
 #[test]
 fn a_round_trip_of_a_frame_takes_two_system_calls_and_no_allocation() {
+    seedfast_testkit::needs_io_uring!();
     let (counts, allocations) = cost(COUNT, |count| bursts(count, 1));
     let each = COUNT as u64;
     // One send for each frame; receiving needs no further submissions.
@@ -150,6 +154,7 @@ fn a_round_trip_of_a_frame_takes_two_system_calls_and_no_allocation() {
 
 #[test]
 fn the_frames_of_a_burst_to_one_peer_are_sent_in_one_request() {
+    seedfast_testkit::needs_io_uring!();
     let (counts, allocations) = cost(COUNT, |count| bursts(count, 32));
     let each = COUNT as u64;
     assert!(counts.submissions <= each + each / 20, "{counts:?}");

@@ -25,6 +25,7 @@ fn a_device_is_created_in_full_length_and_does_not_replace_an_existing_file() {
 
 #[test]
 fn long_writes_in_many_steps_are_read_back_unchanged() {
+    seedfast_testkit::needs_io_uring!();
     for (name, prefix, options) in [
         ("long-direct", "", Options::new()),
         ("long-buffered", "", Options::new().direct(false).blocks(1)),
@@ -60,6 +61,7 @@ fn long_writes_in_many_steps_are_read_back_unchanged() {
 
 #[test]
 fn many_concurrent_submissions_complete_with_their_own_identifiers() {
+    seedfast_testkit::needs_io_uring!();
     let file = Temporary::device("many", 4 * MIB);
     let device = file.name();
     run(Options::new().entries(8).queue_depth(256), move |runtime| async move {
@@ -84,6 +86,7 @@ fn many_concurrent_submissions_complete_with_their_own_identifiers() {
 
 #[test]
 fn the_geometry_and_the_means_of_a_device_are_reported() {
+    seedfast_testkit::needs_io_uring!();
     let file = Temporary::device("shape", MIB + 100);
     let name = file.name();
     let report = async |runtime: &RealRuntime, name: &str| {
@@ -110,6 +113,7 @@ fn the_geometry_and_the_means_of_a_device_are_reported() {
 
 #[test]
 fn a_device_that_cannot_be_opened_is_refused_with_the_reason() {
+    seedfast_testkit::needs_io_uring!();
     let (empty, locked) = (Temporary::path("empty"), Temporary::device("locked", MIB));
     std::fs::write(&empty.0, b"").expect("room");
     // Another process locks the file with `flock` of util-linux, as an operator's script might.

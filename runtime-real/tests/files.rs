@@ -23,6 +23,7 @@ fn registered(before: RingCounters, after: RingCounters) -> bool {
 
 #[test]
 fn an_index_is_released_with_its_file_and_the_file_is_closed() {
+    seedfast_testkit::needs_io_uring!();
     let file = Temporary::device("places", 1 << 16);
     let name = file.name();
     run(Options::new().files(8), |runtime| async move {
@@ -35,6 +36,7 @@ fn an_index_is_released_with_its_file_and_the_file_is_closed() {
 
 #[test]
 fn files_without_an_index_in_the_table_are_used_by_their_descriptors() {
+    seedfast_testkit::needs_io_uring!();
     let files: Vec<_> = (0..12).map(|index| Temporary::device(&format!("beyond-{index}"), 1 << 16)).collect();
     let name = files[0].name();
     let others: Vec<_> = files[1..].iter().map(Temporary::name).collect();
@@ -59,6 +61,7 @@ fn files_without_an_index_in_the_table_are_used_by_their_descriptors() {
 
 #[test]
 fn streams_are_registered_too_and_dropping_one_ends_it_for_the_other_side() {
+    seedfast_testkit::needs_io_uring!();
     let address = free_addresses(1).remove(0);
     run(Options::new().files(8), |runtime| async move {
         let mut listener = runtime.listen(&address).await.expect("a free address");
@@ -85,6 +88,7 @@ fn streams_are_registered_too_and_dropping_one_ends_it_for_the_other_side() {
 
 #[test]
 fn a_thread_can_create_many_rings_one_after_the_other() {
+    seedfast_testkit::needs_io_uring!();
     for _ in 0..40 {
         assert_eq!(abilities(), abilities());
     }

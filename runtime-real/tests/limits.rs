@@ -15,6 +15,7 @@ const LIMITED: &str = "SEEDFAST_TEST_LIMITED_DEVICE";
 
 #[test]
 fn a_short_write_is_continued_and_a_full_device_is_reported() {
+    seedfast_testkit::needs_io_uring!();
     if let Ok(device) = std::env::var(LIMITED) {
         return limited(device);
     }

@@ -137,6 +137,7 @@ async fn run_node(runtime: RealRuntime, membership: Membership, device: String) 
 
 #[test]
 fn three_nodes_replicate_all_their_words_to_each_other() {
+    seedfast_testkit::needs_io_uring!();
     let members: Vec<_> = (0..NODES).map(NodeId).zip(free_addresses(NODES.into())).collect();
     let capacity = u64::from(NODES) * u64::from(WORDS) * 4096;
     let files: Vec<_> =

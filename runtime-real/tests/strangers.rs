@@ -67,6 +67,7 @@ fn frame(seal: Seal, frame: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_peer_receives_a_hello_and_its_frames_are_delivered() {
+    seedfast_testkit::needs_io_uring!();
     let seal = Seal::new(CLUSTER, NodeId(1));
     let (counts, inputs, answer) =
         meet(&[encoded(&hello()), frame(seal, b"one"), frame(seal, b"two")].concat());
@@ -82,6 +83,7 @@ fn a_peer_receives_a_hello_and_its_frames_are_delivered() {
 
 #[test]
 fn a_connection_that_is_not_from_a_peer_is_refused_with_the_right_reason() {
+    seedfast_testkit::needs_io_uring!();
     let seal = Seal::new(CLUSTER, NodeId(1));
     let mut damaged = frame(seal, b"vote");
     damaged[35] ^= 4;
@@ -113,6 +115,7 @@ fn a_connection_that_is_not_from_a_peer_is_refused_with_the_right_reason() {
 
 #[test]
 fn a_frame_with_the_seal_of_another_sender_is_refused_and_earlier_ones_are_delivered() {
+    seedfast_testkit::needs_io_uring!();
     let bytes = [
         encoded(&hello()),
         frame(Seal::new(CLUSTER, NodeId(1)), b"mine"),

@@ -12,6 +12,7 @@ use std::task::{Poll, Waker};
 
 #[test]
 fn a_task_is_woken_from_another_thread() {
+    seedfast_testkit::needs_io_uring!();
     for options in [Options::new(), Options::new().busy_poll(true)] {
         let rounds = run(options, |_| async {
             let mut rounds = 0;
@@ -40,6 +41,7 @@ fn a_task_is_woken_from_another_thread() {
 
 #[test]
 fn host_names_are_resolved_on_another_thread_and_invalid_addresses_are_refused() {
+    seedfast_testkit::needs_io_uring!();
     let address = free_addresses(1).remove(0);
     let port = address.rsplit_once(':').expect("host:port").1.to_owned();
     let received = run(Options::new(), move |runtime| async move {

@@ -7,4 +7,5 @@
 pub mod cluster;
 pub mod device;
 pub mod journal;
+pub mod skip;
 pub mod sum;

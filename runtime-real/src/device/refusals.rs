@@ -123,6 +123,7 @@ fn play(name: &str, options: &Options, story: impl AsyncFn(Failing) + Copy + 'st
 
 #[test]
 fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
+    seedfast_testkit::needs_io_uring!();
     play("refused-write", &Options::new().write_through(false), async |mut device| {
         for writes in [1, 2] {
             device.refuse(FailingRequest::Write, libc::EIO);
@@ -136,6 +137,7 @@ fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
 
 #[test]
 fn after_a_failed_sync_every_later_durable_write_fails() {
+    seedfast_testkit::needs_io_uring!();
     for writes in [1, 2] {
         for error in [libc::EIO, libc::ENOSPC, libc::EDQUOT] {
             play("refused-sync", &Options::new().write_through(false), async move |mut device| {
@@ -156,6 +158,7 @@ fn after_a_failed_sync_every_later_durable_write_fails() {
 
 #[test]
 fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
+    seedfast_testkit::needs_io_uring!();
     play("refused-through", &Options::new().write_through(true), async |mut device| {
         device.refuse(FailingRequest::Write, libc::EIO);
         for writes in [1, 1, 2] {
@@ -166,6 +169,7 @@ fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
 
 #[test]
 fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
+    seedfast_testkit::needs_io_uring!();
     for options in [Options::new().write_through(true), Options::new().write_quicker()] {
         play("alone", &options, async |mut device| {
             assert_eq!(device.append(1).await, Completion::Done);
@@ -184,6 +188,7 @@ fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
 
 #[test]
 fn both_methods_are_used_when_they_are_measured() {
+    seedfast_testkit::needs_io_uring!();
     play("timed", &Options::new().write_quicker(), async |mut device| {
         for _ in 0..50 {
             assert_eq!(device.append(1).await, Completion::Done);
@@ -195,6 +200,7 @@ fn both_methods_are_used_when_they_are_measured() {
 
 #[test]
 fn interrupted_requests_are_repeated_without_an_error() {
+    seedfast_testkit::needs_io_uring!();
     play("interrupted", &Options::new(), async |mut device| {
         for error in [libc::EINTR, libc::EAGAIN, libc::ECANCELED] {
             device.refuse(FailingRequest::Write, error);
@@ -207,6 +213,7 @@ fn interrupted_requests_are_repeated_without_an_error() {
 
 #[test]
 fn a_read_error_of_the_medium_is_reported_and_the_next_read_may_succeed() {
+    seedfast_testkit::needs_io_uring!();
     play("refused-read", &Options::new(), async |mut device| {
         for (error, failure) in [(libc::EIO, Failure::Media), (libc::EBADF, Failure::Device)] {
             device.refuse(FailingRequest::Read, error);

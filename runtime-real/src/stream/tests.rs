@@ -9,6 +9,7 @@ use std::time::Duration;
 
 #[test]
 fn bytes_that_the_socket_does_not_accept_at_once_are_sent_without_another_event() {
+    seedfast_testkit::needs_io_uring!();
     let small = 4096;
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     sys_socket::set(&listener, libc::SOL_SOCKET, libc::SO_RCVBUF, small).expect("a socket");
@@ -34,6 +35,7 @@ fn bytes_that_the_socket_does_not_accept_at_once_are_sent_without_another_event(
 
 #[test]
 fn a_dropped_stream_is_counted_until_everything_is_sent() {
+    seedfast_testkit::needs_io_uring!();
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let mine = TcpStream::connect(listener.local_addr().expect("it is bound")).expect("loopback");
     let (mut other, _) = listener.accept().expect("loopback");
@@ -75,6 +77,7 @@ fn no_buffer() -> RingCompletion {
 
 #[test]
 fn a_dropped_stream_that_found_no_buffer_does_not_receive_again() {
+    seedfast_testkit::needs_io_uring!();
     with_stream(|machine, stream| async move {
         let socket = stream.socket.clone();
         drop(stream);
@@ -85,6 +88,7 @@ fn a_dropped_stream_that_found_no_buffer_does_not_receive_again() {
 
 #[test]
 fn a_stream_with_a_full_buffer_receives_again_only_after_a_read() {
+    seedfast_testkit::needs_io_uring!();
     with_stream(|machine, mut stream| async move {
         let socket = stream.socket.clone();
         socket.receiving.borrow_mut().bytes = vec![7; MOST_RECEIVED];
@@ -97,6 +101,7 @@ fn a_stream_with_a_full_buffer_receives_again_only_after_a_read() {
 
 #[test]
 fn received_bytes_are_counted_until_they_are_read_and_their_memory_is_released() {
+    seedfast_testkit::needs_io_uring!();
     with_stream(|_, mut stream| async move {
         stream.socket.receiving.borrow_mut().bytes = vec![7; MOST_RECEIVED];
         let mut bytes = Vec::new();
@@ -111,6 +116,7 @@ fn received_bytes_are_counted_until_they_are_read_and_their_memory_is_released()
 
 #[test]
 fn a_client_may_read_nothing_for_longer_only_while_a_send_waits() {
+    seedfast_testkit::needs_io_uring!();
     let length = 32 << 20;
     let timeouts = run(Options::new(), move |runtime| async move {
         let mut listener = runtime.listen("127.0.0.1:0").await.expect("loopback");

@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
+use seedfast_testkit::skip;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -15,7 +16,9 @@ use std::time::{Duration, Instant};
 /// Maximum time to wait for an event, which normally occurs much earlier.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Returns the binary. Where the kernel refuses `io_uring`, it leaves out all tests of this program instead.
 pub(crate) fn program() -> Command {
+    skip::all_without_io_uring();
     Command::new(env!("CARGO_BIN_EXE_seedfast-kv"))
 }
 
@@ -67,6 +70,8 @@ pub(crate) struct Temporary(pub(crate) PathBuf);
 
 impl Temporary {
     pub(crate) fn new() -> Self {
+        // No directory may exist yet when the program ends, because nothing would remove it.
+        skip::all_without_io_uring();
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let name = format!("kv-{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);

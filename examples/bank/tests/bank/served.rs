@@ -66,6 +66,7 @@ fn resp(port: u16, command: &str) -> String {
 
 #[test]
 fn a_bank_is_formatted_served_backed_up_and_restored() {
+    seedfast_testkit::needs_io_uring!();
     let (here, [peers, clients, native]) = (empty("served"), ports());
     let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");
     bank(&here, &format!("format {member} --size 16MiB --data first")).expect("it is formatted");
@@ -95,6 +96,7 @@ fn a_bank_is_formatted_served_backed_up_and_restored() {
 
 #[test]
 fn what_needs_the_store_is_refused() {
+    seedfast_testkit::needs_io_uring!();
     let here = empty("refused");
     let format = "format --id 1 --cluster 1=127.0.0.1:1 --size 16MiB --data data";
     let refused = |words: &str, why: &str| {
