@@ -2,6 +2,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod deploy;
 mod saved_files;
 
 use common::{Cluster, ask, assert_contains, encoded, program, run, signal, until, wait_until};
