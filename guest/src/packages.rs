@@ -17,9 +17,11 @@ const PACKAGES: [&str; 8] = [
     "xz-utils",
 ];
 
-fn apt() -> Command {
-    let mut apt = Command::new("apt-get");
-    apt.args(["-q", "-y", "-o", "DPkg::Lock::Timeout=300"]).env("DEBIAN_FRONTEND", "noninteractive");
+/// Returns `apt-get`, behind `sudo` if the user is not root and the command needs that.
+fn apt(with_sudo: bool) -> Command {
+    let mut apt = Command::new(if with_sudo { "sudo" } else { "env" });
+    apt.args(with_sudo.then_some(["-n", "env"]).into_iter().flatten());
+    apt.args(["DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-y", "-o", "DPkg::Lock::Timeout=300"]);
     apt
 }
 
@@ -44,15 +46,16 @@ pub fn install(directory: &Path) -> TortureResult {
     }
     let missing: Vec<&str> = PACKAGES.into_iter().filter(|package| !is_installed(package)).collect();
     let is_root = text(Command::new("id").arg("-u"))?.trim() == "0";
-    if !missing.is_empty() && !is_root {
+    let may_install = is_root || output(Command::new("sudo").args(["-n", "true"])).is_ok();
+    if !missing.is_empty() && !may_install {
         return cannot(format!("the guest needs packages: run `sudo apt-get install {}`", missing.join(" ")));
     }
     if missing.is_empty() && kernel(directory).exists() {
         return Ok(());
     }
-    if is_root {
-        output(apt().arg("update"))?;
-        output(apt().args(["install", "--no-install-recommends"]).args(missing))?;
+    if may_install {
+        output(apt(!is_root).arg("update"))?;
+        output(apt(!is_root).args(["install", "--no-install-recommends"]).args(missing))?;
     }
     Ok(unpack_kernel(directory)?)
 }
@@ -82,7 +85,7 @@ fn unpack_kernel(directory: &Path) -> GuestResult {
     let draft = directory.join("kernel.new");
     let _ = fs::remove_dir_all(&draft);
     fs::create_dir_all(&draft)?;
-    output(apt().args(["download", name]).current_dir(&draft))?;
+    output(apt(false).args(["download", name]).current_dir(&draft))?;
     let package = entry(&draft, "linux-image-")?;
     output(Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&draft))?;
     fs::remove_file(package)?;

@@ -97,7 +97,7 @@ fn server_with_controls() -> TaskResult<PathBuf> {
 /// Runs both for CI, unless this machine cannot have the packages.
 pub(crate) fn short() -> TaskResult {
     if let Err(why) = seedfast_guest::install(&packages()) {
-        eprintln!("skipped: {why}");
+        crate::ci::leave_out(format!("guest and power cuts: {why}"));
         return Ok(());
     }
     hardware(&Options::default()).and_then(|()| power(&Options::default()))

@@ -10,6 +10,7 @@ mod determinism;
 mod edges;
 mod golden;
 mod guest;
+mod javascript;
 mod lines;
 mod mutants;
 mod options;
@@ -29,6 +30,8 @@ cargo xtask TASK
   ci                         runs everything that CI does, in order, until the first failure
   edges                      checks the dependencies between crates (ARCHITECTURE.md)
   tidy                       checks the style rules that can be checked automatically (xtask/tests/tidy.rs)
+  examples                   runs clippy over the examples that are workspaces of their own
+  javascript                 lints JavaScript files and checks their types (needs npm)
   determinism [--seeds N]    checks that a seed always gives the same trace, whatever the jobs, environment and profile
   golden [--bless]           compares the trace hashes of 100 seeds with xtask/golden/; --bless writes them
   spec [--quick]             checks the TLA+ specifications and that their broken variants are rejected
@@ -83,6 +86,8 @@ fn run(task: &str, arguments: &[&str]) -> TaskResult {
         "ci" => options(&[]).and_then(|_| ci::run()),
         "edges" => options(&[]).and_then(|_| edges::run()),
         "tidy" => options(&[]).and_then(|_| ci::tidy()),
+        "examples" => options(&[]).and_then(|_| ci::examples()),
+        "javascript" => options(&[]).and_then(|_| javascript::run()),
         "determinism" => determinism::run(&options(&["seeds="])?),
         "golden" => golden::run(&options(&["bless"])?),
         "spec" => spec::run(&options(&["quick"])?),
