@@ -3,6 +3,7 @@
 mod files;
 mod judges;
 mod network;
+mod plans;
 mod refusals;
 mod sys_bypass;
 mod threads;
