@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::imports;
 use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
+use seedfast::execute::refusing_on_panic;
 use seedfast_core::Instant;
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
@@ -107,7 +108,7 @@ impl Cluster {
         request: &JobRequest,
         trace: &mut Memory,
     ) -> Result<JobResponse, String> {
-        let (mut scene, state) = self.scene_and_state(&request.plan, request.seed)?;
+        let (mut scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
         let until = request.until.map(Instant::from_nanos);
         let run = RunRequest {
             until,
@@ -135,7 +136,7 @@ impl Cluster {
     }
 
     /// Removes this thread's job for the cluster from the list, or starts one.
-    fn take_job(&self, plan: &Plan) -> Result<ClusterJob, String> {
+    fn take_job(&self, plan: &Plan, seed: u64) -> Result<ClusterJob, String> {
         let cluster = Arc::downgrade(&self.declared);
         let running = JOBS.with_borrow_mut(|jobs| {
             jobs.retain(|job| job.cluster.strong_count() > 0);
@@ -147,7 +148,9 @@ impl Cluster {
         imports::warn_once();
         // The first world of a process installs a panic hook. A fork while another thread does that would inherit the
         // lock, so an empty run makes sure that it is over.
-        World::new().run(0, &Schedule::default(), &mut *self.scene(plan, 0)?, &mut NoTrace);
+        let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
+        World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
+        drop(scene);
         let process =
             JobProcess::start(self.times.spin_limit, |stream, is_ready| self.serve(&stream, &is_ready))
                 .map_err(|why| {
@@ -159,7 +162,7 @@ impl Cluster {
 
 impl PlanExecutor for Cluster {
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
-        let mut job = self.take_job(request.plan)?;
+        let mut job = self.take_job(request.plan, request.seed)?;
         let request = JobRequest {
             seed: request.seed,
             plan: request.plan.clone(),

@@ -3,9 +3,10 @@
 //! A runner executes every line that begins with `::`, so external text (an invariant's description, a path) is escaped
 //! as GitHub's documentation requires. It cannot end a line early.
 
-use crate::campaign::Findings;
+use crate::conclusion::Conclusion;
 use crate::report::{ReplayHint, Saved};
 use crate::text::count;
+use seedfast_scenarios::inert;
 
 /// A runner shows this number of errors for a step and discards the others.
 const MOST: usize = 10;
@@ -16,7 +17,8 @@ pub(crate) fn is_github_step() -> bool {
 }
 
 /// Returns the lines; the text is empty if nothing broke and nothing is missing.
-pub(crate) fn lines(findings: &Findings, saved: &Saved, missing: &[String]) -> String {
+pub(crate) fn lines(conclusion: &Conclusion, saved: &Saved, missing: &[String]) -> String {
+    let findings = &conclusion.findings;
     let mut found: Vec<(String, String)> = Vec::new();
     for (scenario, tally) in &findings.scenarios {
         let Some(first) = findings.mismatches.iter().find(|one| one.scenario == *scenario) else { continue };
@@ -44,18 +46,30 @@ pub(crate) fn lines(findings: &Findings, saved: &Saved, missing: &[String]) -> S
             format!("{}\nreplay it: {}{bundle}", shown.what, ReplayHint::Seed.command(scenario, shown.seed)),
         ));
     }
+    for (scenario, refused) in &conclusion.refusals.0 {
+        let first = &refused.examples[0];
+        found.push((
+            format!("{scenario}: {} could not be run", count(refused.seeds, "seed")),
+            format!("{}\nreplay it: {}", first.why, ReplayHint::Seed.command(scenario, first.seed)),
+        ));
+    }
     for what in missing {
         found.push(("a part of the campaign is missing".to_owned(), what.clone()));
     }
-    if found.len() > MOST {
-        let more = found.len() + 1 - MOST;
-        found.truncate(MOST - 1);
+    let interrupted =
+        conclusion.interrupted().map(|text| ("interrupted".to_owned(), format!("INTERRUPTED {text}")));
+    let most = MOST - interrupted.iter().len();
+    if found.len() > most {
+        let more = found.len() + 1 - most;
+        found.truncate(most - 1);
         found.push((
             format!("and {more} more kinds of failure"),
             "the log of this step shows them".to_owned(),
         ));
     }
-    found.iter().map(|(title, message)| error(title, message)).collect()
+    found.extend(interrupted);
+    // The runner copies the decoded message into the log, and other readers of the log have commands of their own.
+    found.iter().map(|(title, message)| error(&inert::text(title), &inert::text(message))).collect()
 }
 
 fn error(title: &str, message: &str) -> String {

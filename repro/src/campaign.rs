@@ -5,6 +5,8 @@
 
 use crate::board::{Board, SeedItem};
 use crate::collect::Collector;
+use crate::conclusion::Conclusion;
+use crate::refusal::Refusals;
 use crate::rerun::Mismatch;
 use crate::seeds::SeedRange;
 use crate::tally::Tally;
@@ -14,6 +16,7 @@ use seedfast_sim::{Probe, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -203,6 +206,30 @@ pub struct CampaignCheckpoint<'a> {
     pub stuck: Option<Stuck>,
 }
 
+/// Everything that a campaign has found so far.
+#[derive(Clone)]
+pub(crate) struct CampaignState {
+    /// The sums. Their number of seeds includes the refused ones, and their tallies do not.
+    pub(crate) sums: Sums,
+    pub(crate) refusals: Refusals,
+    pub(crate) wall: Duration,
+    /// The seed that did not end and so ended the campaign, if any.
+    pub(crate) stuck: Option<Stuck>,
+    /// Whether the campaign has ended: after all its seeds, at its time limit, or after a failure.
+    pub(crate) is_complete: bool,
+}
+
+impl CampaignState {
+    /// Returns the state of a campaign that is about to continue.
+    pub(crate) fn new(sums: Sums, refusals: Refusals, wall: Duration) -> Self {
+        CampaignState { sums, refusals, wall, stuck: None, is_complete: false }
+    }
+
+    fn checkpoint(&self, is_end: bool) -> CampaignCheckpoint<'_> {
+        CampaignCheckpoint { sums: &self.sums, wall: self.wall, is_end, stuck: self.stuck }
+    }
+}
+
 /// The progress of a campaign.
 #[derive(Clone, Copy, Debug)]
 pub struct CampaignProgress {
@@ -236,7 +263,8 @@ impl Campaign {
     /// Runs the campaign; `tick` is called several times a second.
     ///
     /// # Errors
-    /// If a scenario refuses its own plan or panics on it, or the harness panics.
+    /// If a scenario refuses its own plan or panics on it, because findings must not look like a pass then; or if the
+    /// harness panics.
     pub fn run(&self, tick: &mut dyn FnMut(&CampaignProgress)) -> Result<Findings, CampaignError> {
         self.resume(Sums::none(self.scenarios.len()), Duration::ZERO, tick, &mut |_| {})
     }
@@ -253,10 +281,47 @@ impl Campaign {
         tick: &mut dyn FnMut(&CampaignProgress),
         keep: &mut dyn FnMut(&CampaignCheckpoint<'_>),
     ) -> Result<Findings, CampaignError> {
-        let began = Instant::now();
+        let mut until_refused = |state: &CampaignState| {
+            if !state.refusals.is_empty() {
+                return ControlFlow::Break(());
+            }
+            keep(&state.checkpoint(false));
+            ControlFlow::Continue(())
+        };
+        let state =
+            self.proceed(CampaignState::new(sums, Refusals::default(), before), tick, &mut until_refused)?;
+        if let Some((_, first)) = state.refusals.first() {
+            return Err(CampaignError::UserError(UserError::new(first.why.clone())));
+        }
+        keep(&state.checkpoint(true));
+        Ok(self.conclude(state).findings)
+    }
+
+    /// Returns the state before the first seed.
+    pub(crate) fn start(&self) -> CampaignState {
+        CampaignState::new(Sums::none(self.scenarios.len()), Refusals::default(), Duration::ZERO)
+    }
+
+    /// Returns what is reported of a state.
+    pub(crate) fn conclude(&self, state: CampaignState) -> Conclusion {
+        let names: Vec<_> = self.scenarios.iter().map(|scenario| scenario.name()).collect();
+        let findings =
+            Findings::of(&names, state.sums, state.stuck, state.wall).with_unreached(&self.scenarios);
+        Conclusion { findings, refusals: state.refusals, interruption: None }
+    }
+
+    /// Continues from `state`, whatever seeds are refused. `keep` receives the state several times a second, and can
+    /// end the campaign at once: seeds that are running then are abandoned.
+    pub(crate) fn proceed(
+        &self,
+        state: CampaignState,
+        tick: &mut dyn FnMut(&CampaignProgress),
+        keep: &mut dyn FnMut(&CampaignState) -> ControlFlow<()>,
+    ) -> Result<CampaignState, CampaignError> {
+        let (began, before) = (Instant::now(), state.wall);
         let jobs = self.jobs.max(1);
         let deadline = self.limit.map(|limit| began + limit.saturating_sub(before));
-        let board = Arc::new(Board::new(self.scenarios.clone(), self.span, jobs, deadline, sums.seeds));
+        let board = Arc::new(Board::new(self.scenarios.clone(), self.span, jobs, deadline, state.sums.seeds));
         let (sender, reports) = mpsc::channel();
         for worker in 0..jobs {
             let (shared, sender, percent) = (board.clone(), sender.clone(), self.rerun_percent);
@@ -270,48 +335,38 @@ impl Campaign {
         }
         drop(sender);
 
-        let mut collector = Collector::new(self, &board, sums);
+        let mut collector = Collector::new(self, &board, state);
         let elapsed = || before + began.elapsed();
         let (mut ticked, mut resumed) = (began, began);
-        if collector.sums.is_over {
-            board.close();
-        }
-        while !collector.sums.is_over {
-            // The workers own the senders. When all of them have been dropped, all reports have been received.
-            match reports.recv_timeout(TICK) {
-                Ok(reports) => collector.take(reports).inspect_err(|_| board.close())?,
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
-            if collector.sums.is_over {
+        let is_complete = loop {
+            if collector.state.sums.is_over {
                 // Only seeds after the one that ended the campaign are still running.
-                board.close();
-                break;
+                break true;
             }
             if ticked.elapsed() >= TICK {
                 if ticked.elapsed() >= SUSPENDED {
                     resumed = Instant::now();
                 }
                 ticked = Instant::now();
+                collector.state.wall = elapsed();
                 tick(&collector.progress(elapsed()));
-                keep(&CampaignCheckpoint {
-                    sums: &collector.sums,
-                    wall: elapsed(),
-                    is_end: false,
-                    stuck: None,
-                });
-                collector.stuck = self.stuck(&board, jobs, resumed);
-                if collector.stuck.is_some() {
-                    board.close();
-                    break;
+                if keep(&collector.state).is_break() {
+                    break false;
+                }
+                collector.state.stuck = self.stuck(&board, jobs, resumed);
+                if collector.state.stuck.is_some() {
+                    break false;
                 }
             }
-        }
-        let (sums, stuck) = (collector.sums, collector.stuck);
-        let wall = elapsed();
-        keep(&CampaignCheckpoint { sums: &sums, wall, is_end: true, stuck });
-        let names: Vec<_> = self.scenarios.iter().map(|scenario| scenario.name()).collect();
-        Ok(Findings::of(&names, sums, stuck, wall).with_unreached(&self.scenarios))
+            // The workers own the senders. When all of them have been dropped, all reports have been received.
+            match reports.recv_timeout(TICK) {
+                Ok(reports) => collector.take(reports).inspect_err(|_| board.close())?,
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => break true,
+            }
+        };
+        board.close();
+        Ok(CampaignState { wall: elapsed(), is_complete, ..collector.state })
     }
 
     /// Returns the lowest seed that is being run, if it has been running for too long. Higher seeds are not considered
@@ -331,6 +386,6 @@ pub(crate) fn processors() -> usize {
 }
 
 /// Interval at which progress is reported and the watchdog checks the workers.
-const TICK: Duration = Duration::from_millis(100);
+pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// If two ticks are this far apart, the whole process was suspended, by Ctrl-Z or by a scheduler of jobs for example.
 const SUSPENDED: Duration = Duration::from_secs(2);

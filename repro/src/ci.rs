@@ -1,8 +1,8 @@
 //! Writes a campaign's findings in the formats of CI systems, in addition to the report.
 
 use crate::annotate;
-use crate::campaign::Findings;
 use crate::cli::CiOptions;
+use crate::conclusion::Conclusion;
 use crate::files;
 use crate::junit;
 use crate::report::Saved;
@@ -19,22 +19,22 @@ impl CiOptions {
     /// Runs after the campaign. `missing` describes what merged parts lack.
     pub(crate) fn write(
         &self,
-        findings: &Findings,
+        conclusion: &Conclusion,
         saved: &Saved,
         missing: &[String],
         is_json: bool,
         console: &mut Console<'_>,
     ) -> Result<(), UserError> {
         if let Some(path) = &self.junit {
-            files::write(path, junit::file(findings, saved, missing).as_bytes())?;
+            files::write(path, junit::file(conclusion, saved, missing).as_bytes())?;
         }
         if self.annotate || annotate::is_github_step() {
-            let lines = annotate::lines(findings, saved, missing);
+            let lines = annotate::lines(conclusion, saved, missing);
             // A runner executes commands on both streams, but a program that reads JSON reads only the results.
             if is_json {
-                console.note(&lines);
+                console.note_verbatim(&lines);
             } else {
-                console.print(&lines)?;
+                console.print_verbatim(&lines)?;
             }
         }
         Ok(())

@@ -8,9 +8,9 @@
 //! }
 //! ```
 //!
-//! Exit codes: 0 all held; 1 an invariant was violated; 2 usage or environment, or a scenario that panicked when it
-//! drew a plan or created a scene; 3 two runs of one seed differed. `show` gives no verdict: 0 once the picture is
-//! written.
+//! Exit codes: 0 all held; 1 an invariant was violated; 2 usage or environment, or a scenario that refused its own plan
+//! or panicked before a run; 3 two runs of one seed differed; 130 and 143 interrupted by SIGINT and SIGTERM. `show` gives
+//! no verdict: 0 once the picture is written.
 //!
 //! A process or a scene must not call [`std::process::exit`] (or abort): it would end the whole program with an exit
 //! code of its own and without a verdict, which nothing here can prevent. A process that cannot continue halts with
@@ -38,8 +38,8 @@ use std::time::Duration;
 #[derive(Parser)]
 #[command(name = "seedfast", version, disable_help_subcommand = true)]
 #[command(after_help = "Exit codes: 0 all held; 1 an invariant was violated; 2 usage or environment, or a \
-                        scenario that panicked outside a run; 3 two runs of one seed differed. `show` gives no verdict: \
-                        0 once the picture is written.")]
+                        scenario that refused its own plan or panicked outside a run; 3 two runs of one seed differed; \
+                        130 and 143 interrupted by SIGINT and SIGTERM. `show` gives no verdict: 0 once the picture is written.")]
 struct CommandLine {
     #[command(subcommand)]
     command: CliCommand,
@@ -66,6 +66,11 @@ enum CliCommand {
         json: bool,
     },
 }
+
+/// The default of `run --rerun`.
+pub(crate) const RERUN_PERCENT: u8 = 10;
+/// The default of `run --watchdog`.
+pub(crate) const WATCHDOG: Duration = Duration::from_secs(60);
 
 /// The options of `run`.
 #[derive(Args)]
@@ -107,7 +112,7 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) removed: crate::compat::flags::RemovedFlags,
     /// Percentage of seeds that are run twice and compared byte for byte; unless 0, the first of each scenario is too
-    #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100))]
+    #[arg(long, value_name = "PERCENT", default_value_t = RERUN_PERCENT, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub(crate) rerun: u8,
     /// Maximum wall-clock time of one seed before it counts as looping forever
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds)]
@@ -304,7 +309,10 @@ fn nanoseconds(text: &str) -> Result<Duration, UserError> {
 }
 
 /// Runs the whole program: parses the arguments of the process, runs the command, and returns the exit code.
+///
+/// It takes over SIGTERM and SIGINT by blocking them, which threads and child processes inherit. [`run_with`] does not.
 pub fn main(scenarios: &[&'static dyn Scenario]) -> ExitCode {
+    crate::interrupt::listen();
     let (mut out, mut err) = (io::stdout(), io::stderr());
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let mut console = Console {
@@ -345,7 +353,7 @@ pub fn run_with(
         console.note(&format!("error: {problem}\n"));
         return 2;
     }
-    let result = match parsed.command {
+    let result = panics::escaping(|| match parsed.command {
         CliCommand::Merge(options) => crate::merge::merge(scenarios, &options, console),
         CliCommand::Run(options) => run::run(scenarios, &options, console),
         CliCommand::Replay(options) => replay(scenarios, &options, console),
@@ -353,7 +361,7 @@ pub fn run_with(
         CliCommand::Shrink(options) => shrink::shrink(scenarios, &options, console),
         CliCommand::Show(options) => show::show(scenarios, &options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),
-    };
+    });
     result.unwrap_or_else(|problem| {
         console.note(&format!("error: {problem}\n"));
         2

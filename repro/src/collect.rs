@@ -1,7 +1,8 @@
 //! Collects the reports of workers, which arrive in any order, and merges them in the order of the seeds.
 
 use crate::board::Board;
-use crate::campaign::{Campaign, CampaignError, CampaignProgress, Signature, Stuck, Sums};
+use crate::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signature};
+use crate::refusal::{RefusedSeed, RefusedSeeds};
 use crate::rerun::Mismatch;
 use crate::worker::{FirstRun, WorkerReport};
 use std::collections::BTreeMap;
@@ -19,11 +20,17 @@ const SETTLE: u64 = 256;
 struct PendingSeed {
     ran: Option<Box<FirstRun>>,
     rechecked: Option<Option<Mismatch>>,
+    /// The scenario and its refusal of the first run, or of the second one.
+    refused: Option<(&'static str, RefusedSeed)>,
 }
 
 impl PendingSeed {
     fn is_complete(&self) -> bool {
-        self.ran.as_ref().is_some_and(|ran| !ran.is_rechecked || self.rechecked.is_some())
+        match &self.ran {
+            Some(ran) => !ran.is_rechecked || self.rechecked.is_some(),
+            // The report on a second run may overtake that on the first one.
+            None => self.refused.is_some() && self.rechecked.is_none(),
+        }
     }
 }
 
@@ -32,30 +39,32 @@ pub(crate) struct Collector<'a> {
     campaign: &'a Campaign,
     board: &'a Board,
     open: BTreeMap<u64, PendingSeed>,
-    /// The merged sums: those of all seeds below the index `sums.seeds`.
-    pub(crate) sums: Sums,
+    /// The merged results: those of all seeds below the index `sums.seeds`.
+    pub(crate) state: CampaignState,
     ran: u64,
     failed: u64,
-    pub(crate) stuck: Option<Stuck>,
 }
 
 impl<'a> Collector<'a> {
-    pub(crate) fn new(campaign: &'a Campaign, board: &'a Board, sums: Sums) -> Self {
-        let ran = sums.seeds;
-        let failed = sums.tallies.iter().map(|tally| tally.failures).sum();
-        Collector { campaign, board, open: BTreeMap::new(), sums, ran, failed, stuck: None }
+    pub(crate) fn new(campaign: &'a Campaign, board: &'a Board, state: CampaignState) -> Self {
+        let ran = state.sums.seeds;
+        let failed =
+            state.sums.tallies.iter().map(|tally| tally.failures).sum::<u64>() + state.refusals.seeds();
+        Collector { campaign, board, open: BTreeMap::new(), state, ran, failed }
     }
 
     pub(crate) fn take(&mut self, reports: Vec<WorkerReport>) -> Result<(), CampaignError> {
         reports.into_iter().try_for_each(|report| self.note(report))?;
-        let before = self.sums.seeds / SETTLE;
-        while !self.sums.is_over && self.open.get(&self.sums.seeds).is_some_and(PendingSeed::is_complete) {
-            let open = self.open.remove(&self.sums.seeds).expect("it was just found");
+        let before = self.state.sums.seeds / SETTLE;
+        while !self.state.sums.is_over
+            && self.open.get(&self.state.sums.seeds).is_some_and(PendingSeed::is_complete)
+        {
+            let open = self.open.remove(&self.state.sums.seeds).expect("it was just found");
             self.merge(open);
-            self.sums.seeds += 1;
+            self.state.sums.seeds += 1;
         }
-        if self.sums.seeds / SETTLE > before {
-            self.board.settle(self.sums.seeds);
+        if self.state.sums.seeds / SETTLE > before {
+            self.board.settle(self.state.sums.seeds);
         }
         Ok(())
     }
@@ -75,7 +84,15 @@ impl<'a> Collector<'a> {
                 self.open.entry(index).or_default().rechecked = Some(mismatch);
                 (index, is_bad)
             }
-            WorkerReport::Refused(problem) => return Err(CampaignError::UserError(problem)),
+            WorkerReport::Refused { item, problem, is_recheck } => {
+                let open = self.open.entry(item.index).or_default();
+                let refused = RefusedSeed { seed: item.seed, why: problem.without_advice() };
+                open.refused = Some((item.scenario.name(), refused));
+                open.rechecked = is_recheck.then_some(None);
+                self.ran += u64::from(!is_recheck);
+                self.failed += 1;
+                (item.index, false)
+            }
             WorkerReport::Panicked { item, message } => {
                 return Err(CampaignError::Panicked {
                     at: item.map(|item| (item.scenario.name(), item.seed)),
@@ -90,8 +107,13 @@ impl<'a> Collector<'a> {
     }
 
     fn merge(&mut self, open: PendingSeed) {
+        // A failure of the first run outranks a refusal of the second one.
+        let has_failed = open.ran.as_ref().is_some_and(|ran| ran.failure.is_some());
+        if let Some((scenario, refused)) = open.refused.filter(|_| !has_failed) {
+            return self.state.refusals.add(scenario, RefusedSeeds { seeds: 1, examples: vec![refused] });
+        }
         let ran = open.ran.expect("only complete seeds are merged");
-        let sums = &mut self.sums;
+        let sums = &mut self.state.sums;
         let tally = &mut sums.tallies[ran.item.place];
         tally.add(&ran.outcome);
         tally.rerun_checked += u64::from(ran.is_rechecked);

@@ -1,7 +1,7 @@
 //! Runs one plan in a world that may have run others before.
 
-use crate::identity;
 use crate::panics::quietly;
+use crate::report::ReplayHint;
 use crate::user_error::UserError;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
@@ -58,14 +58,18 @@ pub fn scene(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<Box<dyn 
     }
 }
 
+/// Calls `create`, which creates a scene for an executor, and turns its panic into the reason for a refusal.
+#[doc(hidden)]
+pub fn refusing_on_panic<T>(create: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    quietly(create).unwrap_or_else(|panic| Err(format!("it panicked when it created its scene: {panic}")))
+}
+
 fn refused(scenario: &dyn Scenario, seed: u64, why: &str) -> UserError {
     UserError::new(format!("scenario `{}` cannot run the plan of seed {seed}: {why}", scenario.name()))
 }
 
 fn panicked(scenario: &dyn Scenario, seed: u64, doing: &str, panic: &str) -> UserError {
     let name = scenario.name();
-    UserError::new(format!(
-        "scenario `{name}` panicked when it {doing} for seed {seed}: {panic}; `{} replay {name} {seed}` reproduces it",
-        identity::invocation()
-    ))
+    UserError::new(format!("scenario `{name}` panicked when it {doing} for seed {seed}: {panic}"))
+        .advising(format!("`{}` reproduces it", ReplayHint::Seed.command(name, seed)))
 }

@@ -112,13 +112,12 @@ pub(crate) fn explore(options: &Explore, console: &mut Console<'_>) -> Result<u8
         files::write(&path, shrunk.to_string().as_bytes())?;
         (found.shrunk, found.saved) = (Some(shrunk), Some(path));
     }
-    let text = if options.json {
+    if options.json {
         console.note(&report::violation(&found, crate::text::Paint(false)));
-        report::json(&setting, &found)
+        console.print_json(&report::json(&setting, &found))?;
     } else {
-        report::summary(&setting, &found, console.paint())
-    };
-    console.print(&text)?;
+        console.print(&report::summary(&setting, &found, console.paint()))?;
+    }
     Ok(u8::from(found.case.is_some()))
 }
 

@@ -104,7 +104,8 @@ pub(crate) fn violation(found: &Exploration, paint: Paint) -> String {
         first.sequence.ops.len()
     );
     text.push_str(&operations(case, paint));
-    let _ = writeln!(text, "  replay with: {} replay {}", identity::invocation(), path.display());
+    let _ =
+        writeln!(text, "  replay with: {} replay {}", identity::invocation(), crate::text::shell_path(path));
     text
 }
 

@@ -1,5 +1,6 @@
 //! Identifies a build, so that a bundle names the commit to check out and a replay can list the differences.
 
+use crate::text::{shell_path, shell_word};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::OnceLock;
@@ -128,11 +129,28 @@ fn on_or_off(on: bool) -> &'static str {
 /// Returns the command by which the user started this program, to which a subcommand can be appended: `cargo run
 /// --release --`, or the path as it was typed.
 pub fn invocation() -> String {
-    if std::env::var_os("CARGO_PKG_NAME").is_some() {
-        return through_cargo(std::env::current_exe().ok().as_deref());
+    let Some(package) = std::env::var_os("CARGO_PKG_NAME") else { return as_typed() };
+    let command = through_cargo(std::env::current_exe().ok().as_deref());
+    match (std::env::var_os("CARGO_MANIFEST_DIR"), std::env::current_dir()) {
+        (Some(directory), Ok(here)) if package != OURS && !BuildIdentity::current().is_ours() => {
+            for_package(command, Path::new(&directory), &here)
+        }
+        _ => command,
     }
-    let typed = std::env::args().next().unwrap_or_else(|| OURS.to_owned());
-    if typed.contains(char::is_whitespace) { format!("'{typed}'") } else { typed }
+}
+
+/// Makes cargo's `command` select the package in `directory`, which it does by itself only from within.
+fn for_package(command: String, directory: &Path, here: &Path) -> String {
+    if here.starts_with(directory) {
+        return command;
+    }
+    let manifest = directory.strip_prefix(here).unwrap_or(directory).join("Cargo.toml");
+    command.replacen("cargo run", &format!("cargo run --manifest-path {}", shell_path(&manifest)), 1)
+}
+
+/// Returns the path by which this executable was started. Cargo might build another one.
+pub(crate) fn as_typed() -> String {
+    shell_word(&std::env::args_os().next().unwrap_or_else(|| OURS.into()).to_string_lossy())
 }
 
 fn through_cargo(executable: Option<&Path>) -> String {
@@ -187,5 +205,8 @@ mod tests {
             "cargo run --release --example toy --"
         );
         assert_eq!(through_cargo(Some(Path::new("target/debug/mine"))), "cargo run --release --bin mine --");
+        let from = |here| for_package("cargo run --".to_owned(), Path::new("/all/mine"), Path::new(here));
+        assert_eq!(from("/all/mine/src"), "cargo run --");
+        assert_eq!(from("/all"), "cargo run --manifest-path mine/Cargo.toml --");
     }
 }

@@ -1,7 +1,8 @@
 //! Formats the results of a campaign as one JSON object.
 
 use crate::bundle;
-use crate::campaign::{Findings, Stuck};
+use crate::campaign::Stuck;
+use crate::conclusion::Conclusion;
 use crate::identity::BuildIdentity;
 use crate::merge::Merged;
 use crate::report::{ReplayHint, Saved};
@@ -18,14 +19,17 @@ use std::time::Duration;
 /// Returns the object of a campaign on one line.
 pub(crate) fn findings(
     setting: &RunSettings,
-    findings: &Findings,
+    conclusion: &Conclusion,
     saved: &Saved,
     small: &[ShrunkFailure],
 ) -> String {
     let campaign = &setting.campaign;
     let span = campaign.span;
     let fields = json!({
-        "exit_code": findings.exit_code(),
+        "exit_code": conclusion.exit_code(),
+        "interrupted": conclusion.interruption.as_ref().map(|interruption| json!({
+            "signal": interruption.signal.name, "resume": interruption.resume.as_ref().ok(),
+        })),
         "first_seed": span.first,
         "end_seed": end(span),
         "shard": span.shard.to_string(),
@@ -35,7 +39,7 @@ pub(crate) fn findings(
         "guided": null,
         "build": BuildIdentity::current(),
     });
-    format!("{}\n", joined(object(findings, saved), fields))
+    format!("{}\n", joined(object(conclusion, saved), fields))
 }
 
 /// Returns the object of merged parts on one line.
@@ -58,7 +62,7 @@ pub(crate) fn merged(merged: &Merged, saved: &Saved, exit_code: u8) -> String {
         }).collect::<Vec<_>>(),
         "build": merged.parts.first().map(|part| &part.kept.build),
     });
-    format!("{}\n", joined(object(&merged.findings, saved), fields))
+    format!("{}\n", joined(object(&merged.conclusion, saved), fields))
 }
 
 /// Returns the end of the seeds, unless they have no end.
@@ -75,8 +79,14 @@ fn joined(mut object: Value, fields: Value) -> Value {
 }
 
 /// Returns the fields with the findings.
-fn object(findings: &Findings, saved: &Saved) -> Value {
+fn object(conclusion: &Conclusion, saved: &Saved) -> Value {
+    let Conclusion { findings, refusals, .. } = conclusion;
     let fields = json!({
+        "refused": refusals.seeds(),
+        "refusals": refusals.0.iter().map(|(scenario, refused)| json!({
+            "scenario": scenario, "seeds": refused.seeds, "examples": refused.examples,
+            "replay": ReplayHint::Seed.command(scenario, refused.examples[0].seed),
+        })).collect::<Vec<_>>(),
         "failures": findings.total.failures + u64::from(findings.stuck.is_some()),
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),

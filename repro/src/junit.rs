@@ -2,14 +2,17 @@
 //!
 //! There is one suite for each scenario, always with the same two cases, so that a CI system can follow a case from
 //! build to build: `holds` (no invariant broke) and `repeats` (two runs of one seed gave the same bytes). A failed
-//! `holds` contains the reports of all its signatures, because readers keep only one failure of a case. Parts that are
-//! missing from a merge are a failed case in a suite of their own.
+//! `holds` contains the reports of all its signatures, because readers keep only one failure of a case. Refused seeds
+//! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
+//! in a suite of their own.
 
 use crate::campaign::Findings;
+use crate::conclusion::Conclusion;
 use crate::markup::{attribute, content};
 use crate::report::{self, ReplayHint, Saved};
 use crate::tally::Tally;
 use crate::text::{Paint, count};
+use seedfast_scenarios::inert;
 use std::fmt::Write as _;
 
 /// The suite for findings that belong to no scenario.
@@ -37,15 +40,22 @@ struct Suite {
 }
 
 /// Returns the file of a campaign that has ended, or of merged parts; `missing` describes what these lack.
-pub(crate) fn file(findings: &Findings, saved: &Saved, missing: &[String]) -> String {
+pub(crate) fn file(conclusion: &Conclusion, saved: &Saved, missing: &[String]) -> String {
+    let findings = &conclusion.findings;
     let mut suites: Vec<Suite> =
-        findings.scenarios.iter().map(|(name, tally)| suite(findings, saved, name, tally)).collect();
-    if !missing.is_empty() {
-        let outcome = JunitOutcome::Erred(
+        findings.scenarios.iter().map(|(name, tally)| suite(conclusion, saved, name, tally)).collect();
+    let outcome = match conclusion.interrupted() {
+        Some(text) => {
+            Some(JunitOutcome::Erred(format!("interrupted {text}"), "interrupted".to_owned(), String::new()))
+        }
+        None if missing.is_empty() => None,
+        None => Some(JunitOutcome::Erred(
             format!("missing: {}", missing.join("; ")),
             "missing".to_owned(),
             missing.join("\n"),
-        );
+        )),
+    };
+    if let Some(outcome) = outcome {
         let cases = vec![JunitCase { name: "complete", outcome }];
         suites.push(Suite { name: CAMPAIGN.to_owned(), properties: Vec::new(), cases });
     }
@@ -61,22 +71,24 @@ pub(crate) fn unfinished() -> String {
     xml(&[Suite { name: CAMPAIGN.to_owned(), properties: Vec::new(), cases }], None)
 }
 
-fn suite(findings: &Findings, saved: &Saved, name: &str, tally: &Tally) -> Suite {
+fn suite(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> Suite {
     let properties = vec![
         ("seeds", tally.seeds.to_string()),
         ("failures", tally.failures.to_string()),
+        ("refused", conclusion.refusals.0.get(name).map_or(0, |refused| refused.seeds).to_string()),
         ("events", tally.events.to_string()),
         ("rerun_checked", tally.rerun_checked.to_string()),
         ("trace_hash_sum", format!("{:032x}", tally.trace_hash)),
     ];
     let cases = vec![
-        JunitCase { name: "holds", outcome: holds(findings, saved, name, tally) },
-        JunitCase { name: "repeats", outcome: repeats(findings, name, tally) },
+        JunitCase { name: "holds", outcome: holds(conclusion, saved, name, tally) },
+        JunitCase { name: "repeats", outcome: repeats(&conclusion.findings, name, tally) },
     ];
     Suite { name: name.to_owned(), properties, cases }
 }
 
-fn holds(findings: &Findings, saved: &Saved, name: &str, tally: &Tally) -> JunitOutcome {
+fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> JunitOutcome {
+    let findings = &conclusion.findings;
     let (mut short, mut kinds, mut screens) = (Vec::new(), Vec::new(), String::new());
     for ((scenario, kind), signature) in &findings.signatures {
         if scenario != &name {
@@ -98,10 +110,17 @@ fn holds(findings: &Findings, saved: &Saved, name: &str, tally: &Tally) -> Junit
         kinds.push("stuck");
         screens.push_str(&report::stuck(stuck, Paint(false), ReplayHint::Seed));
     }
+    let has_failed = !short.is_empty();
+    if let Some(refused) = conclusion.refusals.0.get(name) {
+        short.push(format!("{} could not be run: {}", count(refused.seeds, "seed"), refused.examples[0].why));
+        kinds.push("refused");
+        screens.push_str(&report::refused(name, refused, Paint(false), ReplayHint::Seed));
+    }
     match short.is_empty() {
         true if tally.seeds == 0 => JunitOutcome::Skipped("no seed of it was run".to_owned()),
         true => JunitOutcome::Passed,
-        false => JunitOutcome::Failed(short.join("; "), kinds.join(" "), screens),
+        false if has_failed => JunitOutcome::Failed(short.join("; "), kinds.join(" "), screens),
+        false => JunitOutcome::Erred(short.join("; "), kinds.join(" "), screens),
     }
 }
 
@@ -166,7 +185,8 @@ fn xml(suites: &[Suite], seconds: Option<f64>) -> String {
         text.push_str("  </testsuite>\n");
     }
     text.push_str("</testsuites>\n");
-    text
+    // The file may be `/dev/stdout`, or be printed by a later step.
+    inert::xml(&text)
 }
 
 fn body(text: &mut String, element: &str, short: &str, kind: &str, all: &str) {
@@ -211,6 +231,7 @@ mod tests {
         for hostile in [
             "]]></failure><failure message=\"",
             "<!--<![CDATA[ &amp; &#0; ' \" >",
+            "##[error] ##vso[a]\n::error::\n--- a section_end:1\u{85}",
             "two\nlines\tand\r\na tab",
             "ünïcödé \u{1f41e} \u{202e}",
             "",

@@ -6,7 +6,9 @@
 use crate::campaign::{Findings, Sums};
 use crate::cli::{self, Merge};
 use crate::collect::MISMATCHES;
+use crate::conclusion::Conclusion;
 use crate::json;
+use crate::refusal::Refusals;
 use crate::report::{self, Saved};
 use crate::seeds::{SeedRange, Shard};
 use crate::state::{FILE, SavedCampaign};
@@ -30,7 +32,7 @@ pub(crate) struct CampaignPart {
 
 /// The merged parts.
 pub(crate) struct Merged {
-    pub(crate) findings: Findings,
+    pub(crate) conclusion: Conclusion,
     pub(crate) parts: Vec<CampaignPart>,
     /// Descriptions of what is missing from the whole campaign.
     pub(crate) missing: Vec<String>,
@@ -47,25 +49,31 @@ pub(crate) fn merge(
     options.ci.begin()?;
     let merged = add_up(scenarios, parts(&options.directories)?)?;
     let saved = bundles(&merged);
-    let Merged { findings, missing, .. } = &merged;
-    let is_lacking = findings.exit_code() == 0 && !missing.is_empty() && !options.partial;
-    let code = if is_lacking { 2 } else { findings.exit_code() };
+    let Merged { conclusion, missing, .. } = &merged;
+    let is_lacking = conclusion.exit_code() == 0 && !missing.is_empty() && !options.partial;
+    let code = if is_lacking { 2 } else { conclusion.exit_code() };
     let paint = console.paint();
     if options.json {
-        console.note(&report::failures(findings, &saved, Paint(false)));
-        console.print(&json::merged(&merged, &saved, code))?;
+        console.note(&report::failures(conclusion, &saved, Paint(false)));
+        console.print_json(&json::merged(&merged, &saved, code))?;
     } else {
         let mut text = format!("{}\n{}\n\n", cli::banner(), opening(&merged));
         text.push_str(&report::merged(&merged, paint));
-        text.push_str(&report::failures(findings, &saved, paint));
+        text.push_str(&report::failures(conclusion, &saved, paint));
         for what in missing {
             text.push_str(&format!("{}  {what}\n", paint.bad("MISSING")));
         }
-        text.push_str(&report::verdict(findings, paint));
+        if is_lacking {
+            let seeds = count(conclusion.findings.total.seeds, "seed");
+            text.push_str(&format!("{}  {seeds}, no invariant broken in these\n", paint.bad("INCOMPLETE")));
+        } else {
+            text.push_str(&conclusion.verdict(paint));
+        }
         console.print(&text)?;
     }
-    let absent = if is_lacking { missing.as_slice() } else { &[] };
-    options.ci.write(findings, &saved, absent, options.json, console)?;
+    let absent = if code == 2 && !options.partial { missing.as_slice() } else { &[] };
+    options.ci.write(conclusion, &saved, absent, options.json, console)?;
+    console.note(&conclusion.error().unwrap_or_default());
     if is_lacking {
         console.note(
             "error: nothing broke, but parts of the campaign are missing; run them, or accept the present parts with \
@@ -128,7 +136,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
         parts[..index].iter().try_for_each(|earlier| disjoint(earlier, part))?;
     }
     let mut names: Vec<&'static str> = Vec::new();
-    let mut sums = Sums::default();
+    let (mut sums, mut refusals) = (Sums::default(), Refusals::default());
     let (mut stuck, mut work, mut longest) = (None, Duration::ZERO, Duration::ZERO);
     for part in &parts {
         let kept = &part.kept;
@@ -141,6 +149,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
             sums.tallies[place].merge(tally);
         }
         kept.sums.signatures.values().for_each(|signature| sums.add_failures(signature.clone()));
+        kept.refusals.0.iter().for_each(|(scenario, refused)| refusals.add(scenario, refused.clone()));
         sums.mismatches.extend(kept.sums.mismatches.iter().cloned());
         if kept.stuck.is_some() {
             let here = kept.stuck(scenarios).ok_or_else(|| {
@@ -164,7 +173,8 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     });
     let run: Vec<_> = scenarios.iter().copied().filter(|one| names.contains(&one.name())).collect();
     let findings = Findings::of(&names, sums, stuck, longest).with_unreached(&run);
-    Ok(Merged { findings, missing: missing(&parts), work, parts })
+    let conclusion = Conclusion { findings, refusals, interruption: None };
+    Ok(Merged { conclusion, missing: missing(&parts), work, parts })
 }
 
 /// Fails if two parts ran the same seed of the same scenario.
@@ -287,7 +297,7 @@ fn opening(merged: &Merged) -> String {
         "merging {}: shard {} of {}",
         count(merged.parts.len() as u64, "part"),
         listed(&shards),
-        count(merged.findings.scenarios.len() as u64, "scenario")
+        count(merged.conclusion.findings.scenarios.len() as u64, "scenario")
     )
 }
 

@@ -2,22 +2,33 @@
 //! outside comes from a scenario that cannot draw its plan or create its scene, and is reported in one sentence; or it
 //! is a bug of Seedfast, and is printed as usual and reported with its seed.
 
+use seedfast_scenarios::inert;
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
 
-/// Runs `work`. If it panics, the panic is printed as usual, and its message is returned.
+/// Runs `work`. If it panics, the panic is printed as in [`escaping`], and its message is returned.
 pub(crate) fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
+    panic::catch_unwind(AssertUnwindSafe(|| escaping(work))).map_err(|payload| {
         let text = payload.downcast_ref::<String>().cloned();
         let text = text.or_else(|| payload.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         text.unwrap_or_else(|| "a panic without a message".to_owned())
     })
 }
 
+/// Runs `work`. If it panics, the panic is printed as usual, unless its message has to be escaped for a CI log. Panics
+/// elsewhere are left alone, because they may be those of a user's other tests.
+pub(crate) fn escaping<T>(work: impl FnOnce() -> T) -> T {
+    let outer = QUIET.with_borrow_mut(|quiet| std::mem::replace(&mut quiet.escapes, true));
+    let result = panic::catch_unwind(AssertUnwindSafe(work));
+    QUIET.with_borrow_mut(|quiet| quiet.escapes = outer);
+    result.unwrap_or_else(|panic| panic::resume_unwind(panic))
+}
+
 #[derive(Default)]
 struct Quiet {
     depth: u32,
+    escapes: bool,
     message: String,
 }
 
@@ -32,14 +43,21 @@ pub(crate) fn prepare() {
     HOOK.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            let is_quiet = QUIET.with_borrow_mut(|quiet| {
+            let (is_quiet, escapes) = QUIET.with_borrow_mut(|quiet| {
                 if quiet.depth > 0 {
                     quiet.message = message_of(info);
                 }
-                quiet.depth > 0
+                (quiet.depth > 0, quiet.escapes)
             });
-            if !is_quiet {
-                previous(info);
+            if is_quiet {
+                return;
+            }
+            let message = info.to_string();
+            match inert::text(&message) {
+                inert if escapes && inert != message && !seedfast_sim::is_catching_panics() => {
+                    eprintln!("{inert}")
+                }
+                _ => previous(info),
             }
         }));
     });

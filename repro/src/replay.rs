@@ -6,6 +6,8 @@ use crate::events::{self, Descriptions, Filter, LEGEND};
 use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
+use crate::interrupt;
+use crate::panics;
 use crate::recorded::{Comparison, RecordedEvents};
 use crate::report::{self, ReplayHint};
 use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
@@ -199,24 +201,28 @@ pub(crate) fn recorded(case: &ReplayTarget) -> Option<&SavedVerdict> {
 }
 
 /// Runs `work` on a thread of its own, so that a turn that loops forever does not block the program. Returns `None` if
-/// it takes longer than `patience`.
+/// it takes longer than `patience`, or if a campaign is interrupted.
 pub(crate) fn guarded<T: Send + 'static>(
     patience: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, UserError> {
     let (sender, receiver) = mpsc::channel();
     let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || {
-        let _ = sender.send(work());
+        let _ = sender.send(panics::escaping(work));
     });
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
-    match receiver.recv_timeout(patience) {
-        Ok(result) => Ok(Some(result)),
-        Err(RecvTimeoutError::Timeout) => Ok(None),
-        Err(RecvTimeoutError::Disconnected) => match thread.join() {
-            Err(panic) => std::panic::resume_unwind(panic),
-            Ok(()) => unreachable!("a thread that ended well has sent its result"),
-        },
+    let began = std::time::Instant::now();
+    while began.elapsed() < patience && interrupt::received().is_none() {
+        match receiver.recv_timeout(patience.min(crate::campaign::TICK)) {
+            Ok(result) => return Ok(Some(result)),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => match thread.join() {
+                Err(panic) => std::panic::resume_unwind(panic),
+                Ok(()) => unreachable!("a thread that ended well has sent its result"),
+            },
+        }
     }
+    Ok(receiver.try_recv().ok())
 }
 
 /// Runs the plan in a new world.
@@ -241,8 +247,9 @@ fn check(scenario: &'static dyn Scenario, seed: u64, plan: &Plan) -> Result<Opti
     let (outcome, bytes) = subject.record(&mut World::new())?;
     let mut warm = World::new();
     for other in (1..=WARM).map(|step| seed.wrapping_add(step)) {
-        let plan = execute::plan(scenario, other)?;
-        Subject { scenario, seed: other, plan: &plan }.run(&mut warm, &mut NoTrace)?;
+        // A refusal of another seed is no finding about this one.
+        let _ = execute::plan(scenario, other)
+            .and_then(|plan| Subject { scenario, seed: other, plan: &plan }.run(&mut warm, &mut NoTrace));
     }
     let reference = Reference { bytes: Some(&bytes), hash: outcome.trace_hash };
     let between = "between a run in a new world and one in a world that had run other seeds";

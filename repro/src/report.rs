@@ -2,18 +2,20 @@
 //! verdict.
 
 use crate::campaign::{Campaign, Findings, Signature, Stuck};
+use crate::conclusion::Conclusion;
 use crate::duration::human;
 use crate::identity::{self, BuildIdentity};
 use crate::merge::Merged;
+use crate::refusal::RefusedSeeds;
 use crate::rerun::{Difference, Mismatch, Origin};
 use crate::run::RunSettings;
 use crate::tally::{Frequency, Tally};
-use crate::text::{Paint, count, grouped, percent};
+use crate::text::{Paint, count, grouped, percent, shell_path, shell_word};
 use crate::worker::FailedSeed;
 use seedfast_sim::Probe;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The paths of written bundles, by the hashes of their plans.
 pub(crate) type Saved = BTreeMap<String, PathBuf>;
@@ -33,7 +35,7 @@ fn tables(findings: &Findings, paint: Paint) -> String {
 
 /// Formats the sums of merged parts.
 pub(crate) fn merged(merged: &Merged, paint: Paint) -> String {
-    let Merged { findings, parts, work, .. } = merged;
+    let Merged { conclusion: Conclusion { findings, .. }, parts, work, .. } = merged;
     let Findings { total, wall, .. } = findings;
     let mut text = tables(findings, paint);
     let _ = writeln!(
@@ -168,8 +170,10 @@ impl ReplayHint<'_> {
     pub(crate) fn command(self, scenario: &str, seed: u64) -> String {
         match self {
             ReplayHint::Test(command) => format!("SEEDFAST_SEED={seed} {command}"),
-            ReplayHint::Seed => format!("{} replay {scenario} {seed}", identity::invocation()),
-            ReplayHint::File(file) => format!("{} replay {file}", identity::invocation()),
+            ReplayHint::Seed => format!("{} replay {} {seed}", identity::invocation(), shell_word(scenario)),
+            ReplayHint::File(file) => {
+                format!("{} replay {}", identity::invocation(), shell_path(Path::new(file)))
+            }
         }
     }
 
@@ -182,13 +186,22 @@ impl ReplayHint<'_> {
 }
 
 /// Formats one report for each kind of failure.
-pub(crate) fn failures(findings: &Findings, saved: &Saved, paint: Paint) -> String {
-    failures_as(findings, saved, paint, ReplayHint::Seed)
+pub(crate) fn failures(conclusion: &Conclusion, saved: &Saved, paint: Paint) -> String {
+    failures_as(conclusion, saved, paint, ReplayHint::Seed)
 }
 
 /// Formats the same reports with another way to reproduce the failures.
-pub(crate) fn failures_as(findings: &Findings, saved: &Saved, paint: Paint, again: ReplayHint<'_>) -> String {
+pub(crate) fn failures_as(
+    conclusion: &Conclusion,
+    saved: &Saved,
+    paint: Paint,
+    again: ReplayHint<'_>,
+) -> String {
+    let Conclusion { findings, refusals, .. } = conclusion;
     let mut text = String::new();
+    for (scenario, seeds) in &refusals.0 {
+        text.push_str(&refused(scenario, seeds, paint, again));
+    }
     for (scenario, tally) in &findings.scenarios {
         let mut of_scenario = findings.mismatches.iter().filter(|one| one.scenario == *scenario);
         let Some(first) = of_scenario.next() else { continue };
@@ -361,12 +374,23 @@ pub(crate) fn mismatch(mismatch: &Mismatch, paint: Paint, again: ReplayHint<'_>)
     text
 }
 
+/// Formats the seeds of a scenario that could not be run.
+pub(crate) fn refused(scenario: &str, seeds: &RefusedSeeds, paint: Paint, again: ReplayHint<'_>) -> String {
+    let examples: Vec<u64> = seeds.examples.iter().map(|example| example.seed).collect();
+    let mut text = format!("{}  {scenario}, {}\n\n", paint.bad("REFUSED"), with_more(&examples, seeds.seeds));
+    for example in &seeds.examples {
+        let _ = writeln!(text, "  {}", example.why);
+    }
+    format!("{text}\n{}\n", how_to_replay(scenario, examples[0], None, paint, again))
+}
+
 /// Formats a seed that did not end.
 pub(crate) fn stuck(stuck: &Stuck, paint: Paint, again: ReplayHint<'_>) -> String {
     let (scenario, seed) = (stuck.scenario.name(), stuck.seed);
+    let option = if matches!(again, ReplayHint::Test(_)) { "`Check::watchdog`" } else { "--watchdog TIME" };
     format!(
         "{}  {scenario}, seed {seed}\n\n  it has been running for {}, so the watchdog assumes that a turn loops \
-         forever\n  (--watchdog TIME sets a longer limit)\n\n{}\n",
+         forever\n  ({option} sets a longer limit)\n\n{}\n",
         paint.bad("STUCK"),
         human(stuck.after.as_nanos()),
         how_to_replay(scenario, seed, None, paint, again)
@@ -374,10 +398,10 @@ pub(crate) fn stuck(stuck: &Stuck, paint: Paint, again: ReplayHint<'_>) -> Strin
 }
 
 /// Formats a panic that did not come from a process.
-pub(crate) fn harness_panic(at: Option<(&'static str, u64)>, message: &str) -> String {
+pub(crate) fn harness_panic(at: Option<(&'static str, u64)>, message: &str, again: ReplayHint<'_>) -> String {
     let line = match at {
         Some((scenario, seed)) => {
-            let line = ReplayHint::Seed.command(scenario, seed);
+            let line = again.command(scenario, seed);
             format!(" while it ran scenario `{scenario}`, seed {seed}:\n  {line}\n")
         }
         None => "\n".to_owned(),

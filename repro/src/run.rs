@@ -2,23 +2,25 @@
 //! findings.
 
 use crate::bundle::Bundle;
-use crate::campaign::{
-    Campaign, CampaignCheckpoint, CampaignError, CampaignProgress, Signatures, processors,
-};
+use crate::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signatures, processors};
 use crate::cli::{self, RunArgs};
+use crate::conclusion::Interruption;
 use crate::duration::human;
 use crate::files;
-use crate::identity::BuildIdentity;
+use crate::identity::{self, BuildIdentity};
+use crate::interrupt;
 use crate::json;
 use crate::progress::Meter;
-use crate::report::{self, Saved};
+use crate::report::{self, ReplayHint, Saved};
 use crate::scenarios;
 use crate::seeds::{self, SeedRange, Shard};
 use crate::shrink;
 use crate::state::{Opened, StateFile};
-use crate::text::{Console, Paint, count};
+use crate::text::{Console, Paint, count, shell_path, shell_word};
 use crate::user_error::UserError;
+use seedfast_scenarios::inert;
 use seedfast_sim::Scenario;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -41,6 +43,7 @@ pub(crate) fn run(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     options.removed.warn(console);
+    interrupt::defer();
     let setting = setting(scenarios, options)?;
     let campaign = &setting.campaign;
     let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
@@ -65,49 +68,118 @@ pub(crate) fn run(
             console.note(&line);
         }
     };
-    let mut keep = |checkpoint: &CampaignCheckpoint<'_>| {
-        if let Some(state_file) =
-            state_file.as_mut().filter(|state_file| checkpoint.is_end || state_file.is_due())
-        {
-            // Bundles are written first, so that the saved state never refers to one that does not exist.
-            bundles.put_examples(&checkpoint.sums.signatures);
-            state_file.keep(checkpoint);
+    let mut keep = |state: &CampaignState| {
+        if interrupt::received().is_some() {
+            return ControlFlow::Break(());
         }
+        if let Some(state_file) = state_file.as_mut().filter(|state_file| state_file.is_due()) {
+            // Bundles are written first, so that the saved state never refers to one that does not exist.
+            bundles.put_examples(&state.sums.signatures);
+            state_file.keep(state);
+        }
+        ControlFlow::Continue(())
     };
-    let result = campaign.resume(opened.sums, opened.before, &mut tick, &mut keep);
+    let result = campaign.proceed(opened.state, &mut tick, &mut keep);
     meter.clear();
-    let findings = match result {
-        Ok(findings) => findings,
+    let state = match result {
+        Ok(state) => state,
         Err(CampaignError::UserError(problem)) => return Err(problem),
         Err(CampaignError::Panicked { at, message }) => {
             // This is a bug in the harness and not a verdict, so the program ends with the same panic.
-            console.note(&report::harness_panic(at, &message));
-            panic!("{message}");
+            console.note(&report::harness_panic(at, &message, ReplayHint::Seed));
+            panic!("{}", inert::text(&message));
         }
     };
-    bundles.put_all(&findings.signatures);
+    bundles.put_examples(&state.sums.signatures);
+    if state.is_complete || state.stuck.is_some() {
+        bundles.put_quickest(&state.sums.signatures);
+    }
+    if let Some(state_file) = &mut state_file {
+        state_file.keep(&state);
+    }
     let BundleDirectory { saved, problem, .. } = bundles;
-    let problem = problem.or(state_file.and_then(|state_file| state_file.problem));
-    let small = match options.no_shrink {
+    let mut conclusion = campaign.conclude(state.clone());
+    let small = match options.no_shrink || interrupt::received().is_some() {
         true => Vec::new(),
-        false => shrink::campaign(campaign, &findings, directory, console),
+        false => shrink::campaign(campaign, &conclusion.findings, directory, console),
     };
-    let failures = report::failures(&findings, &saved, console.paint());
+    let unsaved = state_file.as_mut().and_then(|state_file| state_file.problem.take());
+    conclusion.interruption = interrupt::received().map(|signal| {
+        let kept = match state_file {
+            Some(_) => unsaved.clone().map_or(Ok(()), Err),
+            None => keep_once(directory, campaign, &state, console),
+        };
+        Interruption { signal, resume: kept.map(|()| resume_command(&setting, options, directory)) }
+    });
+
+    let paint = console.paint();
     if options.json {
-        console.note(&report::failures(&findings, &saved, Paint(false)));
-        console.print(&json::findings(&setting, &findings, &saved, &small))?;
+        console.note(&report::failures(&conclusion, &saved, Paint(false)));
+        console.print_json(&json::findings(&setting, &conclusion, &saved, &small))?;
     } else {
-        let mut text = report::summary(&setting, &findings, console.paint());
-        text.push_str(&failures);
-        text.push_str(&shrink::report(&small, console.paint()));
-        text.push_str(&report::verdict(&findings, console.paint()));
+        let mut text = report::summary(&setting, &conclusion.findings, paint);
+        text.push_str(&report::failures(&conclusion, &saved, paint));
+        text.push_str(&shrink::report(&small, paint));
+        text.push_str(&conclusion.verdict(paint));
         console.print(&text)?;
     }
-    options.ci.write(&findings, &saved, &[], options.json, console)?;
-    match problem {
-        Some(problem) => Err(problem),
-        None => Ok(findings.exit_code()),
+    let written = options.ci.write(&conclusion, &saved, &[], options.json, console);
+    let problem = written.err().or(problem).or(unsaved);
+    if conclusion.interruption.is_none() {
+        console.note(&conclusion.error().unwrap_or_default());
+        return problem.map_or(Ok(conclusion.exit_code()), Err);
     }
+    if let Some(problem) = &problem {
+        console.note(&format!("error: {problem}\n"));
+    }
+    if options.json || problem.is_some() {
+        console.note(&conclusion.verdict(Paint(false)));
+    }
+    Ok(conclusion.exit_code())
+}
+
+/// Saves the state of an interrupted campaign that has not saved it while it ran.
+fn keep_once(
+    directory: &Path,
+    campaign: &Campaign,
+    state: &CampaignState,
+    console: &mut Console<'_>,
+) -> Result<(), UserError> {
+    files::prepare_directory(directory)?;
+    let Opened { state_file, note, .. } = StateFile::open(directory, campaign, false)?;
+    let mut state_file = state_file
+        .ok_or_else(|| UserError::new(format!("another campaign is running in {}", directory.display())))?;
+    console.note(&note.unwrap_or_default());
+    state_file.keep(state);
+    state_file.problem.map_or(Ok(()), Err)
+}
+
+/// Returns the command that continues a campaign. It spells out the seeds and the shard, so that it also works outside
+/// the job in which `--shard auto` was resolved.
+fn resume_command(setting: &RunSettings, options: &RunArgs, directory: &Path) -> String {
+    let SeedRange { first, end, shard } = setting.campaign.span;
+    let time = |time: Duration| match time.subsec_nanos() {
+        0 => format!("{}s", time.as_secs()),
+        nanos => format!("{}.{}s", time.as_secs(), format!("{nanos:09}").trim_end_matches('0')),
+    };
+    let flag = |name: &str, is_set: bool| is_set.then(|| name.to_owned());
+    let options_given = [
+        options.seeds.map(|_| format!("--seeds {first}..{end}")),
+        options.shard.map(|_| format!("--shard {shard}")),
+        options.limit.map(|limit| format!("--for {}", time(limit))),
+        options.jobs.map(|jobs| format!("--jobs {jobs}")),
+        (options.rerun != cli::RERUN_PERCENT).then(|| format!("--rerun {}", options.rerun)),
+        (options.watchdog != cli::WATCHDOG).then(|| format!("--watchdog {}", time(options.watchdog))),
+        flag("--keep-going", options.keep_going),
+        flag("--no-shrink", options.no_shrink),
+        flag("--json", options.json),
+        flag("--annotate", options.ci.annotate),
+        options.ci.junit.as_ref().map(|path| format!("--junit {}", shell_path(path))),
+    ];
+    let mut words = vec![identity::as_typed(), "run".to_owned()];
+    words.extend(options.scenarios.iter().map(|name| shell_word(name)));
+    words.extend(options_given.into_iter().flatten());
+    format!("{} --out {} --resume", words.join(" "), shell_path(directory))
 }
 
 /// Derives the settings from the command line.
@@ -189,9 +261,8 @@ impl<'a> BundleDirectory<'a> {
         }
     }
 
-    /// Writes the quickest failures as well. A later seed may replace these as long as the campaign runs.
-    fn put_all(&mut self, signatures: &Signatures) {
-        self.put_examples(signatures);
+    /// Writes the quickest failures. A later seed may replace these as long as the campaign runs.
+    fn put_quickest(&mut self, signatures: &Signatures) {
         signatures.values().for_each(|signature| self.put(&signature.quickest.bundle));
     }
 

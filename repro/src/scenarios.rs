@@ -66,6 +66,6 @@ pub(crate) fn list(
         }
         text
     };
-    console.print(&text)?;
+    if json { console.print_json(&text) } else { console.print(&text) }?;
     Ok(0)
 }

@@ -5,14 +5,16 @@
 //! Because sums are merged in the order of the seeds, the result is bit for bit that of an uninterrupted campaign,
 //! except for the duration.
 
-use crate::campaign::{Campaign, CampaignCheckpoint, Stuck, Sums};
+use crate::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::names::{self, Name};
+use crate::refusal::Refusals;
 use crate::seeds::{SeedRange, Shard};
 use crate::text::count;
 use crate::user_error::UserError;
 use seedfast_sim::Scenario;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -24,8 +26,10 @@ pub(crate) const FILE: &str = "campaign.json";
 const INTERRUPTED: &str = "campaign.interrupted.json";
 /// The lock file, which is locked while a campaign runs.
 const LOCK: &str = ".campaign.lock";
-/// The format that this build writes and reads.
+/// The format of a campaign without refused seeds.
 const FORMAT: &str = "seedfast campaign, format 1";
+/// The format that adds `refusals`. Builds that cannot report them must not read such a file.
+const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -35,7 +39,7 @@ const SHARE: u32 = 20;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCampaign {
-    /// [`FORMAT`].
+    /// [`FORMAT`] or [`FORMAT_WITH_REFUSALS`].
     pub(crate) format: String,
     /// The build that ran the campaign.
     pub(crate) build: BuildIdentity,
@@ -59,6 +63,12 @@ pub(crate) struct SavedCampaign {
     pub(crate) stuck: Option<SavedStuck>,
     /// The results so far.
     pub(crate) sums: Sums,
+    /// The seeds that could not be run.
+    #[serde(default, skip_serializing_if = "Refusals::is_empty")]
+    pub(crate) refusals: Refusals,
+    /// The state of the search, in the file of a build that had `run --guide`.
+    #[serde(default, skip_serializing, rename = "guided")]
+    _guided: IgnoredAny,
 }
 
 /// A seed that did not end.
@@ -87,6 +97,8 @@ impl SavedCampaign {
             wall_nanos: 0,
             stuck: None,
             sums: Sums::none(campaign.scenarios.len()),
+            refusals: Refusals::default(),
+            _guided: IgnoredAny,
         }
     }
 
@@ -108,15 +120,21 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if head.format != FORMAT {
+        if head.format != FORMAT && head.format != FORMAT_WITH_REFUSALS {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}`; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and format 2; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         let shard = kept.shard.1 > 0 && kept.shard.0 < kept.shard.1;
-        if !shard || kept.first >= kept.end || kept.sums.tallies.len() != kept.scenarios.len() {
+        let lacks_examples = kept.refusals.0.values().any(|refused| refused.examples.is_empty())
+            || kept.sums.signatures.values().any(|signature| signature.examples.is_empty());
+        if !shard
+            || lacks_examples
+            || kept.first >= kept.end
+            || kept.sums.tallies.len() != kept.scenarios.len()
+        {
             return Err(wrong("its contents are inconsistent".to_owned()));
         }
         Ok(Some(kept))
@@ -182,9 +200,7 @@ pub(crate) struct Opened {
     /// `None` if another running process uses the directory.
     pub(crate) state_file: Option<StateFile>,
     /// The results so far.
-    pub(crate) sums: Sums,
-    /// The duration so far.
-    pub(crate) before: Duration,
+    pub(crate) state: CampaignState,
     /// A note for the user.
     pub(crate) note: Option<String>,
 }
@@ -192,8 +208,7 @@ pub(crate) struct Opened {
 impl Opened {
     /// Returns the state of a new campaign without a directory.
     pub(crate) fn nothing(campaign: &Campaign) -> Self {
-        let sums = Sums::none(campaign.scenarios.len());
-        Opened { state_file: None, sums, before: Duration::ZERO, note: None }
+        Opened { state_file: None, state: campaign.start(), note: None }
     }
 }
 
@@ -238,7 +253,8 @@ impl StateFile {
                 format!("continuing after {seeds} that were run before in {name}\n")
             });
             let before = found.wall();
-            return Ok(Opened { state_file: Some(state_file), before, sums: found.sums, note });
+            let state = CampaignState::new(found.sums, found.refusals, before);
+            return Ok(Opened { state_file: Some(state_file), state, note });
         }
         let note = (!found.is_complete).then(|| {
             let kept = directory.join(INTERRUPTED);
@@ -269,13 +285,15 @@ impl StateFile {
         self.due.is_none_or(|due| Instant::now() >= due)
     }
 
-    /// Saves the sums.
-    pub(crate) fn keep(&mut self, checkpoint: &CampaignCheckpoint<'_>) {
+    /// Saves the state.
+    pub(crate) fn keep(&mut self, state: &CampaignState) {
         let began = Instant::now();
-        self.kept.sums.clone_from(checkpoint.sums);
-        self.kept.wall_nanos = nanos(checkpoint.wall);
-        self.kept.is_complete = checkpoint.is_end && checkpoint.stuck.is_none();
-        self.kept.stuck = checkpoint.stuck.map(|Stuck { scenario, seed, after }| SavedStuck {
+        self.kept.format = if state.refusals.is_empty() { FORMAT } else { FORMAT_WITH_REFUSALS }.to_owned();
+        self.kept.sums.clone_from(&state.sums);
+        self.kept.refusals.clone_from(&state.refusals);
+        self.kept.wall_nanos = nanos(state.wall);
+        self.kept.is_complete = state.is_complete;
+        self.kept.stuck = state.stuck.map(|Stuck { scenario, seed, after }| SavedStuck {
             scenario: scenario.name(),
             seed,
             after_nanos: nanos(after),

@@ -28,9 +28,11 @@ use crate::files;
 use crate::panics;
 use crate::report::{self, ReplayHint, Saved};
 use crate::seeds::{self, SeedRange, Seeds, Shard};
-use crate::text::{Console, Paint, count};
+use crate::text::{Console, Paint, count, shell_path};
 use crate::user_error::UserError;
+use seedfast_scenarios::inert;
 use seedfast_sim::Scenario;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -135,7 +137,8 @@ impl Check {
     ///
     /// # Panics
     /// If an invariant broke or two runs of a seed differed, with a report (the invariant, the last events before it
-    /// broke, the command that replays it); or if the environment or the scenario is invalid, with one sentence.
+    /// broke, the command that replays it); if the scenario refused the plan of a seed, after the other seeds have run;
+    /// or if the environment is invalid, with one sentence.
     #[track_caller]
     pub fn run(self) {
         let result =
@@ -147,9 +150,9 @@ impl Check {
                 EnvironmentSelection::Seeds(Seeds::Range(first, end)) => self.campaign(first, end - first),
             });
         match result {
-            Ok(TestReport { broken: false, text }) => print!("{text}"),
-            Ok(TestReport { broken: true, text }) => panic!("\n\n{text}"),
-            Err(problem) => panic!("{problem}"),
+            Ok(TestReport { broken: false, text }) => print!("{}", inert::text(&text)),
+            Ok(TestReport { broken: true, text }) => panic!("\n\n{}", inert::text(&text)),
+            Err(problem) => panic!("{}", inert::text(&problem.to_string())),
         }
     }
 
@@ -167,19 +170,23 @@ impl Check {
             keep_going: false,
             watchdog: self.watchdog,
         };
-        let findings = campaign.run(&mut |_| {}).map_err(|stopped| match stopped {
-            CampaignError::UserError(problem) => problem,
-            CampaignError::Panicked { at, message } => UserError::new(report::harness_panic(at, &message)),
-        })?;
         let name = self.name();
-        let (saved, unsaved) = save(&findings, &directory(&name));
-        let mut text =
-            report::failures_as(&findings, &saved, Paint(false), ReplayHint::Test(&command(&name)));
+        let again = ReplayHint::Test(&command(&name));
+        let state = campaign.proceed(campaign.start(), &mut |_| {}, &mut |_| ControlFlow::Continue(()));
+        let conclusion = campaign.conclude(state.map_err(|stopped| match stopped {
+            CampaignError::UserError(problem) => problem,
+            CampaignError::Panicked { at, message } => {
+                UserError::new(report::harness_panic(at, &message, again))
+            }
+        })?);
+        let findings = &conclusion.findings;
+        let (saved, unsaved) = save(findings, &directory(&name));
+        let mut text = report::failures_as(&conclusion, &saved, Paint(false), again);
         if let Some(problem) = unsaved {
             text.push_str(&format!("  no bundle    {problem}\n\n"));
         }
-        text.push_str(&report::verdict(&findings, Paint(false)));
-        let broken = findings.exit_code() != 0;
+        text.push_str(&conclusion.verdict(Paint(false)));
+        let broken = conclusion.exit_code() != 0;
         if !broken {
             let (total, wall) = (&findings.total, human(findings.wall.as_nanos()));
             let twice = count(total.rerun_checked, "seed");
@@ -194,7 +201,12 @@ impl Check {
         let (name, number) = (self.scenario.name(), seed.to_string());
         let beside = |ending: &str| directory(&self.name()).join(format!("{name}-{seed}.{ending}"));
         let (events, picture) = (beside("txt"), beside("html"));
-        let (_, lines) = self.command_line(&["replay", name, &number, "--verbose"])?;
+        let lines = match self.command_line(&["replay", name, &number, "--verbose"]) {
+            Ok((_, lines)) => lines,
+            // A refused seed has no events, and the report has the reason.
+            Err(_) if report.broken => return Ok(report),
+            Err(problem) => return Err(problem),
+        };
         std::fs::create_dir_all(directory(&self.name())).map_err(|error| {
             UserError::new(format!("cannot create {}: {error}", directory(&self.name()).display()))
         })?;
@@ -209,7 +221,14 @@ impl Check {
     }
 
     fn replay(&self, bundle: &Path) -> Result<TestReport, UserError> {
-        let (code, text) = self.command_line(&["replay", &bundle.to_string_lossy()])?;
+        let file = bundle.to_string_lossy();
+        let (code, text) = self.command_line(&["replay", &file])?;
+        // The executable of a test has no command `replay`.
+        let (hint, test) = (
+            ReplayHint::File(&file),
+            format!("SEEDFAST_SEED={} {}", shell_path(bundle), command(&self.name())),
+        );
+        let text = text.replace(&hint.check("", 0), &test).replace(&hint.command("", 0), &test);
         Ok(TestReport { broken: code != 0, text })
     }
 

@@ -2,7 +2,9 @@
 
 use crate::files;
 use crate::user_error::UserError;
+use seedfast_scenarios::inert;
 use std::io::{self, Write};
+use std::path::Path;
 
 /// The streams for results and progress, and the capabilities of the terminal.
 pub struct Console<'a> {
@@ -17,11 +19,30 @@ pub struct Console<'a> {
 }
 
 impl Console<'_> {
-    /// Prints results. A closed pipe is not an error, because the exit code still contains the verdict.
+    /// Prints results. What a CI system or a terminal would take for a command is escaped. A closed pipe is not an
+    /// error, because the exit code still contains the verdict.
     ///
     /// # Errors
     /// If writing fails for any other reason, such as a full disk behind a redirection.
     pub fn print(&mut self, text: &str) -> Result<(), UserError> {
+        let mut text = inert::text(text);
+        if self.colour {
+            // The text of a program can gain only these few styles, and only on a terminal.
+            for style in Paint::STYLES {
+                let sequence = format!("\x1b[{style}m");
+                text = text.replace(&inert::text(&sequence), &sequence);
+            }
+        }
+        self.print_verbatim(&text)
+    }
+
+    /// Prints JSON as the results, escaped in a way that keeps its value.
+    pub(crate) fn print_json(&mut self, json: &str) -> Result<(), UserError> {
+        self.print_verbatim(&inert::json(json))
+    }
+
+    /// Prints results that the caller has escaped.
+    pub(crate) fn print_verbatim(&mut self, text: &str) -> Result<(), UserError> {
         match self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
                 Err(UserError::new(format!("the results cannot be printed: {}", files::plain(&error))))
@@ -30,8 +51,14 @@ impl Console<'_> {
         }
     }
 
-    /// Prints text beside the results. An error is ignored, because there is no other stream to report it on.
+    /// Prints text beside the results, escaped as they are. An error is ignored, because there is no other stream to
+    /// report it on.
     pub fn note(&mut self, text: &str) {
+        self.note_verbatim(&inert::text(text));
+    }
+
+    /// Prints text beside the results that the caller has escaped.
+    pub(crate) fn note_verbatim(&mut self, text: &str) {
         let _ = self.err.write_all(text.as_bytes()).and_then(|()| self.err.flush());
     }
 
@@ -46,6 +73,9 @@ impl Console<'_> {
 pub struct Paint(pub bool);
 
 impl Paint {
+    /// The parameters of all escape sequences below.
+    const STYLES: [&str; 5] = ["0", "1", "2", "1;31", "1;32"];
+
     fn wrap(self, code: &str, text: &str) -> String {
         if self.0 { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
     }
@@ -87,6 +117,21 @@ pub fn grouped(number: impl Into<u128>) -> String {
 /// Formats a number with its noun: `1 seed`, `2,000 seeds`.
 pub fn count(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
+}
+
+/// Formats one word of a command so that a POSIX shell passes it on unchanged.
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "_-+./:,@%".contains(letter);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Formats a path as an argument of a command, which must not be taken for an option.
+pub(crate) fn shell_path(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    shell_word(&format!("{}{path}", if path.starts_with('-') { "./" } else { "" }))
 }
 
 /// Formats `part` of `whole` as a percentage with one decimal, never rounded up to 100.

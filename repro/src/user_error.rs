@@ -5,18 +5,33 @@ use std::fmt;
 /// An error as one sentence that names the subject, the cause and the next step. The process exits with code 2 after
 /// printing it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UserError(String);
+pub struct UserError {
+    cause: String,
+    /// A next step that applies to the command line only, and not under `cargo test`.
+    advice: Option<String>,
+}
 
 impl UserError {
     /// Creates an error with this text.
     pub fn new(sentence: impl Into<String>) -> Self {
-        UserError(sentence.into())
+        UserError { cause: sentence.into(), advice: None }
+    }
+
+    /// Appends a next step for users of the command line.
+    pub(crate) fn advising(self, advice: String) -> Self {
+        UserError { advice: Some(advice), ..self }
+    }
+
+    /// Returns the sentence without that step.
+    pub(crate) fn without_advice(self) -> String {
+        self.cause
     }
 }
 
 impl fmt::Display for UserError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.cause)?;
+        self.advice.iter().try_for_each(|advice| write!(f, "; {advice}"))
     }
 }
 

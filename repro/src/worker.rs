@@ -58,7 +58,7 @@ const LAST_EVENTS: usize = 20;
 pub(crate) enum WorkerReport {
     Ran(Box<FirstRun>),
     Rechecked { index: u64, mismatch: Option<Mismatch> },
-    Refused(UserError),
+    Refused { item: SeedItem, problem: UserError, is_recheck: bool },
     Panicked { item: Option<SeedItem>, message: String },
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn work(worker: usize, board: &Board, percent: u8, reports: &Sender<V
                     board.watch(worker, None);
                     let (report, again) = match result {
                         Ok((ran, again)) => (WorkerReport::Ran(Box::new(ran)), again),
-                        Err(problem) => (WorkerReport::Refused(problem), None),
+                        Err(problem) => (WorkerReport::Refused { item, problem, is_recheck: false }, None),
                     };
                     post.add(report);
                     board.done(worker, again);
@@ -99,7 +99,9 @@ pub(crate) fn work(worker: usize, board: &Board, percent: u8, reports: &Sender<V
                     board.release(&recheck);
                     post.add(match result {
                         Ok(mismatch) => WorkerReport::Rechecked { index: recheck.item.index, mismatch },
-                        Err(problem) => WorkerReport::Refused(problem),
+                        Err(problem) => {
+                            WorkerReport::Refused { item: recheck.item, problem, is_recheck: true }
+                        }
                     });
                     board.done(worker, None);
                 }
@@ -128,7 +130,8 @@ impl ReportBatcher<'_> {
         let is_urgent = match &report {
             WorkerReport::Ran(ran) => ran.failure.is_some() || ran.mismatch.is_some(),
             WorkerReport::Rechecked { mismatch, .. } => mismatch.is_some(),
-            WorkerReport::Refused(_) | WorkerReport::Panicked { .. } => true,
+            WorkerReport::Refused { .. } => false,
+            WorkerReport::Panicked { .. } => true,
         };
         self.waiting.push(report);
         if is_urgent || self.waiting.len() >= Self::MOST || self.sent.elapsed() >= Self::OLDEST {

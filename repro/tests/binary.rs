@@ -106,6 +106,83 @@ fn a_repeatedly_killed_campaign_has_the_results_of_an_uninterrupted_one() {
     run(&["merge", &pieces]).exits(1);
 }
 
+/// Sends a signal as soon as the process `id` has started a worker, and returns the output of `program`.
+#[cfg(target_os = "linux")]
+fn interrupted(program: std::process::Child, id: impl Fn() -> String, signal: &str) -> Ran {
+    let threads = || std::fs::read_dir(format!("/proc/{}/task", id())).map_or(0, Iterator::count);
+    let began = std::time::Instant::now();
+    while threads() < 3 {
+        assert!(began.elapsed().as_secs() < 60, "it starts no worker");
+        std::thread::sleep(std::time::Duration::from_millis(5));
+    }
+    // A second signal must not prevent the save.
+    shell("sh", &["-c", &format!("kill -s {signal} {0}; kill -s {signal} {0}", id())], &[]);
+    ended(program.wait_with_output())
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_advised_command_completes_an_interrupted_campaign() {
+    let scratch = Scratch::new("binary-it's interrupted");
+    let (whole, junit) = (scratch.file("whole"), scratch.file("junit.xml"));
+    let flags = [
+        "run",
+        "toy",
+        "toy-double-vote",
+        "--seeds",
+        "0..12000",
+        "--keep-going",
+        "--no-shrink",
+        "--rerun",
+        "5",
+    ];
+    run(&[&flags[..], &["--shard", "2/2", "--out", &whole]].concat()).exits(1);
+
+    let mut command =
+        seedfast(&[&flags[..], &["--shard", "auto/2", "--jobs", "1", "--json", "--junit", &junit]].concat());
+    command.env("JOB_COMPLETION_INDEX", "1").current_dir(scratch.path());
+    let campaign =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program was built");
+    let id = campaign.id();
+    let ran = interrupted(campaign, || id.to_string(), "TERM").exits(143);
+    let (found, last) = (ran.json(), ran.err.lines().last().expect("it has a verdict"));
+    let resume = found["interrupted"]["resume"].as_str().expect("the state was saved");
+    assert!(last.starts_with("INTERRUPTED  by SIGTERM after ") && last.ends_with(resume), "{last}");
+    assert_eq!(found["exit_code"], 143);
+    assert!(read_text(&junit).contains("type=\"interrupted\""));
+
+    shell("sh", &["-c", &format!("cd \"$HERE\" && {resume}")], &[("HERE", scratch.path())]).exits(1);
+    assert_eq!(kept(&scratch.file("seedfast-failures")), kept(&whole));
+    assert!(!read_text(&junit).contains("interrupted\""));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn signals_end_process_1() {
+    let namespace = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];
+    if !Command::new("unshare").args(namespace).arg("true").output().is_ok_and(|ran| ran.status.success()) {
+        use std::io::Write;
+        // The test harness would hide the output of `eprintln!`.
+        let _ = writeln!(std::io::stderr(), "left out: signals_end_process_1, because `unshare` is refused");
+        return;
+    }
+    let scratch = Scratch::new("binary-process-1");
+    for (arguments, signal, code) in [
+        ("run toy --for 90s", "TERM", 143),
+        ("run toy --for 90s", "INT", 130),
+        ("explore journal --for 90s", "TERM", 143),
+    ] {
+        let mut command = Command::new("unshare");
+        command.args(namespace).arg(env!("CARGO_BIN_EXE_seedfast")).args(arguments.split(' '));
+        command.current_dir(scratch.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let outer = command.spawn().expect("it ran before");
+        let children = format!("/proc/{0}/task/{0}/children", outer.id());
+        let inner = || read_text(&children).trim().to_owned();
+        let ran = interrupted(outer, inner, signal).exits(code);
+        assert!(!ran.out.contains("HELD"), "{ran:?}");
+    }
+}
+
 #[test]
 fn a_directory_named_like_a_scenario_does_not_affect_a_replay() {
     let here = Scratch::new("binary-directory-toy");
@@ -164,6 +241,30 @@ fn the_job_for_slurm_runs_a_whole_campaign() {
         shell("bash", &[&script], &variables).exits(0);
     }
     run(&["merge", &out]).exits(0).prints("HELD  300 seeds");
+}
+
+#[test]
+#[cfg(unix)]
+fn the_examples_for_github_and_gitlab_run_a_whole_campaign() {
+    let manual = read_text(format!("{}/../docs/ci.md", env!("CARGO_MANIFEST_DIR")));
+    let examples: Vec<_> =
+        manual.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    assert_eq!(examples.len(), 2);
+    for example in examples {
+        let scratch = Scratch::new("binary-examples");
+        let commands: Vec<_> = example.lines().filter_map(|line| Some(line.split_once(" ./")?.1)).collect();
+        let [part, merge] = commands[..] else { panic!("{commands:?}") };
+        let job = |command: &str, index: &str| {
+            let command =
+                command.replace("--seeds 20000", "toy --seeds 40").replace("${{ matrix.shard }}", index);
+            let variables = [("HERE", scratch.path()), ("CI_NODE_INDEX", index), ("CI_NODE_TOTAL", "4")];
+            shell("sh", &["-c", &format!("cd \"$HERE\" && {command}")], &variables).exits(0)
+        };
+        for index in ["1", "2", "3", "4"] {
+            job(part, index);
+        }
+        job(merge, "").prints("HELD  40 seeds");
+    }
 }
 
 #[test]

@@ -1,6 +1,10 @@
-//! Tests the output for CI systems: JUnit files and annotations.
+//! Tests the output for CI systems: JUnit files, annotations, and logs.
 
+#[path = "ci/commands.rs"]
+mod commands;
 mod fakes;
+#[path = "ci/refusals.rs"]
+mod refusals;
 
 use fakes::{Scratch, read_text, seedfast};
 use roxmltree::{Document, Node};
@@ -97,8 +101,8 @@ fn a_campaign_is_one_suite_for_each_scenario() {
     assert_eq!(code, 2);
     assert_eq!(
         cases(&text),
-        expected(&[("campaign", "complete", "error")]),
-        "an unfinished campaign must not count as passed"
+        expected(&[("scene-panics", "holds", "error"), ("scene-panics", "repeats", "skipped")]),
+        "a seed without a run must not count as passed"
     );
     assert_eq!(seedfast(&["run", "pings", "--seeds", "1", "--junit", &scratch.file("no/such/file")]).code, 2);
 }

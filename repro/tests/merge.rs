@@ -105,7 +105,7 @@ fn a_failed_campaign_replaces_the_results_of_the_previous_one() {
     assert_eq!(seedfast(&["run", "pings", "--seeds", "0..40", "--out", scratch.path()]).code, 0);
     assert_eq!(seedfast(&["merge", scratch.path()]).code, 0);
     assert_eq!(seedfast(&["run", "refuses", "--seeds", "0..40", "--out", scratch.path()]).code, 2);
-    seedfast(&["merge", scratch.path()]).exits(2).prints("was interrupted after 0 seeds");
+    seedfast(&["merge", scratch.path()]).exits(2).prints("REFUSED  40 of 40 seeds");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn missing_and_interrupted_parts_are_named_and_fail_the_merge() {
         assert_eq!(seedfast(&flags).code, 0);
     }
     let ran = seedfast(&["merge", scratch.path()]).exits(2);
-    ran.prints("MISSING  shard 2/4\n");
+    ran.prints("MISSING  shard 2/4\nINCOMPLETE  30 seeds");
     ran.notes("parts of the campaign are missing");
     let found = seedfast(&["merge", "--json", scratch.path()]).json();
     assert_eq!((&found["exit_code"], &found["missing"][0]), (&2.into(), &"shard 2/4".into()));

@@ -11,6 +11,8 @@ pub mod explore;
 pub mod full_stack;
 pub mod groups;
 pub mod history;
+#[doc(hidden)]
+pub mod inert;
 pub mod judges;
 pub mod library;
 pub mod linearizable;

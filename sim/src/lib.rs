@@ -37,6 +37,8 @@ mod world;
 pub use clock::WALL_EPOCH;
 pub use effects::Effect;
 pub use outcome::{Broken, Outcome};
+#[doc(hidden)]
+pub use panics::is_catching_panics;
 pub use run::{PlanExecutor, RunOutput, RunRequest};
 pub use scene::{
     ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, DamageKind, Devices, Formatted, Plan, Probe,

@@ -52,6 +52,11 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     })
 }
 
+/// Whether a panic on this thread would be the verdict of a run. A later panic hook has to pass such a panic on.
+pub fn is_catching_panics() -> bool {
+    CATCHING.with_borrow(|catching| catching.depth > 0)
+}
+
 /// Runs a turn. If the process panics, the turn's only output is a halt.
 #[cold]
 pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, out: &mut Outbox) {

@@ -84,7 +84,9 @@ pub(super) fn watched<T: Send + 'static>(
     let shared = Arc::new(WatchdogState::default());
     let (sender, words) = mpsc::sync_channel(PIECES);
     let reporter = Reporter { shared: shared.clone(), sender };
-    let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || work(&reporter));
+    let spawned = std::thread::Builder::new()
+        .name("replay".to_owned())
+        .spawn(move || crate::panics::escaping(|| work(&reporter)));
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let (mut seen, mut turn, mut has_lines) = (Instant::now(), 0, false);
     let ended = loop {

@@ -4,6 +4,8 @@ use super::case::Trial;
 use super::{ShrinkError, ShrinkResources, Shrunk, shrink_case};
 use crate::campaign::{Campaign, Findings};
 use crate::files;
+use crate::interrupt;
+use crate::replay;
 use crate::text::{Console, Paint};
 use seedfast_sim::Scenario;
 use serde_json::{Value, json as object};
@@ -44,7 +46,11 @@ pub(crate) fn campaign(
         let Some(scenario) = campaign.scenarios.iter().find(of) else { continue };
         let means = ShrinkResources { jobs: campaign.jobs, limit, watchdog: campaign.watchdog.min(limit) };
         let case = Trial { seed: failure.seed, plan: failure.bundle.plan.clone() };
-        match shrink_case(*scenario, case, means, &mut |_| ()) {
+        let scenario = *scenario;
+        // On a thread of its own, so that a signal does not have to wait for a long run.
+        let shrunk = replay::guarded(Duration::MAX, move || shrink_case(scenario, case, means, &mut |_| ()));
+        let Some(shrunk) = shrunk.transpose().filter(|_| interrupt::received().is_none()) else { break };
+        match shrunk.unwrap_or_else(|problem| Err(problem.into())) {
             Ok(shrunk) => {
                 let path = write(&shrunk, &directory.join(shrunk.file_name()), console);
                 found.push(ShrunkFailure { shrunk, path });

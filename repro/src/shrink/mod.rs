@@ -25,6 +25,7 @@ use crate::duration::human;
 use crate::files;
 use crate::progress::Meter;
 use crate::replay;
+use crate::report::ReplayHint;
 use crate::rerun::Subject;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
@@ -206,7 +207,7 @@ pub(crate) fn shrink(
     };
     files::write(&path, shrunk.text(&path)?.as_bytes())?;
     if options.json {
-        console.print(&format!("{}\n", shrunk.json(&path)?))?;
+        console.print_json(&format!("{}\n", shrunk.json(&path)?))?;
     } else {
         let mut text = shrunk.summary(Some(&path), console.paint());
         if options.test {
@@ -299,7 +300,7 @@ impl Shrunk {
             let _ = writeln!(text, "  the draws    are those of seed {}", self.case.seed);
         }
         if let Some(path) = path {
-            let line = format!("{} replay {}", crate::identity::invocation(), path.display());
+            let line = ReplayHint::File(&path.to_string_lossy()).command(scenario, *seed);
             let _ = writeln!(text, "  replay it    {}", paint.bold(&line));
         }
         text

@@ -6,6 +6,7 @@ use crate::execute;
 use crate::identity::BuildIdentity;
 use crate::scenarios;
 use crate::user_error::UserError;
+use seedfast_scenarios::inert;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Broken, Outcome, Scenario, World};
 use std::fmt::Write as _;
@@ -24,11 +25,14 @@ use std::fmt::Write as _;
 /// If an invariant breaks, with a description of what was seen; or if the text is not a bundle of one of these
 /// scenarios.
 pub fn replay_bundle(scenarios: &[&'static dyn Scenario], text: &str) {
-    let outcome = judge_bundle(scenarios, text).unwrap_or_else(|problem| panic!("{problem}"));
-    if let Some(Broken { violation, at, event }) = outcome.broken {
-        let at = super::time(at);
-        panic!("{} broke at {at}, event {event}: {}", violation.invariant, violation.what);
-    }
+    let failure = match judge_bundle(scenarios, text).map(|outcome| outcome.broken) {
+        Ok(None) => return,
+        Ok(Some(Broken { violation, at, event })) => {
+            format!("{} broke at {}, event {event}: {}", violation.invariant, super::time(at), violation.what)
+        }
+        Err(problem) => problem.without_advice(),
+    };
+    panic!("{}", inert::text(&failure));
 }
 
 /// Replays the text of a bundle and returns the outcome, whatever build wrote the bundle.
@@ -50,7 +54,12 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
 /// If the bundle cannot be written.
 pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
     // The test needs only what is run, because it compares no events.
-    let text = Bundle { events: None, ..shrunk.bundle.clone() }.to_text()?;
+    let mut bundle = Bundle { events: None, ..shrunk.bundle.clone() };
+    if let Some(verdict) = &mut bundle.verdict {
+        // Escaping the printed test instead would leave a bundle that cannot be parsed.
+        verdict.what = verdict.what.as_deref().map(inert::text);
+    }
+    let text = bundle.to_text()?;
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let body: String = lines.flat_map(|line| [line, "\n"]).collect();
     let mut fence = "#".to_owned();

@@ -368,12 +368,9 @@ impl Story {
 
     fn check(&self) {
         if let Some(broken) = self.world.broken() {
-            panic!(
-                "{} was violated at {}: {}",
-                broken.violation.invariant,
-                self.world.now(),
-                broken.violation.what
-            );
+            let (violation, now) = (&broken.violation, self.world.now());
+            let text = format!("{} was violated at {now}: {}", violation.invariant, violation.what);
+            panic!("{}", crate::inert::text(&text));
         }
     }
 }
