@@ -12,8 +12,8 @@ spec:
   completions: 8
   parallelism: 8
   # A shard that found something exits 1 (3 if a run did not repeat): its result stands, so it is not run again.
-  # Everything else is: an eviction, a node that went away, and exit 2, which may be a full volume, or one where the pod
-  # before is still at work. If it is a wrong flag, `backoffLimitPerIndex` ends it.
+  # Everything else is. An eviction, a lost node and SIGTERM (exit 143, with the state saved) do not count as attempts.
+  # Exit 2 does: it may be a full volume or one that the previous pod still uses, but also a wrong flag or a refused seed.
   backoffLimitPerIndex: 6
   maxFailedIndexes: 8
   podFailurePolicy:
@@ -21,6 +21,11 @@ spec:
       - action: Ignore
         onPodConditions:
           - type: DisruptionTarget
+      - action: Ignore
+        onExitCodes:
+          containerName: seedfast
+          operator: In
+          values: [143]
       - action: FailIndex
         onExitCodes:
           containerName: seedfast
@@ -33,7 +38,7 @@ spec:
         - name: seedfast
           image: seedfast:latest
           command: ["/bin/sh", "-c"]
-          # Kubernetes gives a pod its index, not how many there are.
+          # Kubernetes gives a pod its index, not how many there are. With `exec`, SIGTERM reaches the program and not the shell.
           args:
             - >-
               exec seedfast run --seeds 0..1000000 --shard auto/8 --jobs 2

@@ -1,6 +1,7 @@
 #!/bin/bash
 # One campaign as an array job: each task runs its share of the seeds and keeps what it found in a directory of its own.
-# A task that is killed, preempted or out of time goes on where it was when it is queued again. docs/ci.md says more.
+# A task that is preempted, cancelled or out of time receives SIGTERM, saves its state and exits with 143. It continues
+# from there when it is queued again. docs/ci.md says more.
 #
 #   SEEDFAST=/shared/bin/seedfast OUT=/shared/campaign SEEDS=0..1000000 sbatch deploy/slurm/campaign.sbatch
 #
@@ -20,6 +21,7 @@ set -euo pipefail
 : "${SEEDS:?is which seeds, such as 0..1000000: a count would begin at the base of the build}"
 
 # SCENARIOS may name some; without any, all are run that have no planted bug.
+# With `exec`, the signals for the batch shell reach the program.
 # shellcheck disable=SC2086
 exec "$SEEDFAST" run ${SCENARIOS:-} --seeds "$SEEDS" --shard auto --jobs "${SLURM_CPUS_PER_TASK:-1}" \
     --keep-going --no-shrink --resume --out "$OUT/$SLURM_ARRAY_TASK_ID"
