@@ -175,7 +175,7 @@ pub(crate) struct FormatArgs {
     #[arg(long)]
     pub(crate) replacement: bool,
     /// Stay readable for builds of this older version until `upgrade` is run; the same on every replica
-    #[arg(long, value_name = "VERSION", conflicts_with = "groups")]
+    #[arg(long, value_name = "VERSION")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(NEWEST_VERSION)))]
     pub(crate) compatible: Option<u8>,
 }

@@ -9,7 +9,7 @@ use crate::peers;
 use crate::size;
 use seedfast_core::groups::share;
 use seedfast_core::journal::{self as core_journal, DeviceOrigin, FormatError};
-use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::runtime::{Device, Error, Runtime};
 use seedfast_core::{
     Buffer, Completion, Durability, Geometry, GroupId, Incarnation, Input, OperationId, Step,
@@ -34,6 +34,11 @@ pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<
     let cli::FormatArgs { who, data, name, size, groups, nvm, replacement, compatible } = options;
     who.replica()?;
     machine.only_for_store("--groups", *groups > 1)?;
+    if *groups > 1 && *compatible == Some(FIRST_VERSION) {
+        return Err(ExitError::usage(
+            "--compatible 1 cannot be used with --groups, which needs version 2: leave one out",
+        ));
+    }
     let cli::MemberArgs { id, cluster } = who;
     let identity = DirectoryIdentity {
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },

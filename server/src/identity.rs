@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! seedfast-kv data directory
-//! format: 2
+//! format: 3
 //! cluster: 2f6c0f0d5c1d9f0be0b7f4a1f1c5a9d3
 //! name: orders
 //! node: 1

@@ -296,18 +296,23 @@ impl Monitor {
     /// would take its snapshot for a damaged one.
     pub(crate) async fn record_upgrade(self: Rc<Self>, data: PathBuf) {
         let Monitor { runtime, replicas, identity, .. } = &*self;
-        if identity.version == NEWEST_VERSION {
-            return;
-        }
-        while replicas.iter().any(|replica| replica.get().version() < NEWEST_VERSION) {
-            runtime.sleep(runtime.now().monotonic + GLANCE.over(25)).await;
-        }
-        match (DirectoryIdentity { version: NEWEST_VERSION, ..identity.clone() }).write(&data) {
-            Ok(()) => info!(version = NEWEST_VERSION, "the cluster was upgraded"),
-            Err(why) => warn!(
-                "the upgrade cannot be recorded in {} ({why}): start no older build there",
-                data.display()
-            ),
+        let mut recorded = identity.version;
+        // A leader with an older build upgrades only to its own version, so there may be several steps.
+        while recorded < NEWEST_VERSION {
+            let version =
+                replicas.iter().map(|replica| replica.get().version()).fold(NEWEST_VERSION, u8::min);
+            if version <= recorded {
+                runtime.sleep(runtime.now().monotonic + GLANCE.over(25)).await;
+                continue;
+            }
+            recorded = version;
+            match (DirectoryIdentity { version, ..identity.clone() }).write(&data) {
+                Ok(()) => info!(version, "the cluster was upgraded"),
+                Err(why) => warn!(
+                    "the upgrade cannot be recorded in {} ({why}): start no older build there",
+                    data.display()
+                ),
+            }
         }
     }
 

@@ -114,5 +114,29 @@ fn new_features_wait_for_the_upgrade_which_waits_for_every_replica() {
     cluster.succeed(&["upgrade", "--force"]);
     assert_eq!(cluster.ask(&["EXPIRE", "color", "600"]), "1");
     cluster.serve(2);
-    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 2"));
+    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 3"));
+}
+
+#[test]
+fn keys_are_listed_in_version_2_and_flushed_after_the_upgrade() {
+    let mut cluster = start(1, &["--compatible", "2", "--groups", "3"]);
+    KEYS.iter().for_each(|key| assert_eq!(cluster.anywhere(&["SET", key, key]), "+OK"));
+    assert_eq!(cluster.ask(&["KEYS", "*"]).lines().collect::<Vec<_>>(), KEYS);
+    let (mut cursor, data) = ("0".to_owned(), cluster.nodes[0].data.clone());
+    for key in KEYS {
+        let page = until("a page", || cluster.ask(&["SCAN", &cursor]).strip_suffix(key).map(str::to_owned));
+        cursor = page.trim().to_owned();
+        cluster.kill(0);
+        cluster.serve(0);
+    }
+    assert_eq!(cursor, "0");
+    assert_eq!(KEYS.map(|key| cluster.anywhere(&["GET", key])), KEYS);
+    assert!(cluster.ask(&["FLUSHALL"]).contains("finish the upgrade"));
+    cluster.succeed(&["upgrade"]);
+    assert_eq!(cluster.ask(&["FLUSHALL"]), "OK");
+    let identity = format!("{data}/identity");
+    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 3"));
+    cluster.kill(0);
+    cluster.serve(0);
+    assert_eq!(KEYS.map(|key| cluster.anywhere(&["EXISTS", key])), [":0"; 3]);
 }

@@ -1,7 +1,7 @@
 //! The configuration of a replica, which is checked before the replica starts.
 
 use super::sessions::Sessions;
-use super::versions::{FIRST_VERSION, NEWEST_VERSION};
+use super::versions::{DEFAULT_VERSION, FIRST_VERSION, NEWEST_VERSION};
 use crate::id::{GroupId, NodeId, PeerSet};
 use crate::journal::frame::HEADER;
 use crate::time::Duration;
@@ -76,7 +76,8 @@ pub struct Config {
     /// such a bound, leaders hold leases and followers serve reads. At zero no guarantee depends on a clock.
     pub clock_drift: u32,
     /// The version with which the group was founded, or a later one that it has reached. A leader raises a lower one to
-    /// it without asking its peers, so it must stay the same when only the build changes.
+    /// it without asking its peers, so it must stay the same when only the build changes. The default is 2 in
+    /// every build.
     pub least_version: u8,
     /// The newest version of the log and of snapshots that this replica accepts. An
     /// [upgrade](super::control::Control::Upgrade) needs the same one on all voters; in a newer group the replica stops.
@@ -144,7 +145,7 @@ impl Config {
             session_window: 64,
             session_bytes: 1 << 20,
             clock_drift: 0,
-            least_version: NEWEST_VERSION,
+            least_version: DEFAULT_VERSION,
             newest_version: NEWEST_VERSION,
         }
     }

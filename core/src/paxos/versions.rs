@@ -8,6 +8,7 @@
 //! |---|---|
 //! | 1 | batches; snapshots with the header 1 |
 //! | 2 | settings in the log and in snapshots; stop-signs; commands that [need it](ChunkedMachine::version_of) |
+//! | 3 | commands that need it |
 //!
 //! ```text
 //! settings: cluster u128 | version u8 | sessions u32 | session_window u32 | session_bytes u32 | machine block
@@ -24,7 +25,10 @@ use alloc::vec::Vec;
 /// The version of a group whose log states none.
 pub const FIRST_VERSION: u8 = 1;
 /// The newest version that this library supports.
-pub const NEWEST_VERSION: u8 = 2;
+pub const NEWEST_VERSION: u8 = 3;
+/// The default of [`Config::least_version`]. It never changes: a program that is rebuilt with a newer library would
+/// otherwise upgrade its group as soon as it leads, and stop the replicas that still run the older build.
+pub(crate) const DEFAULT_VERSION: u8 = 2;
 /// The first version in which the members can change.
 pub(crate) const WITH_STOP_SIGNS: u8 = 2;
 /// Maximum length of the encoded settings in bytes.

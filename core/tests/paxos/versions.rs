@@ -43,7 +43,21 @@ fn the_version_is_raised_only_on_request_and_when_every_voter_supports_it() {
     cluster.settle();
     assert_eq!(cluster.nodes[leader].replica.version(), 1, "it is not decided");
     cluster.lost = None;
+    assert_eq!(versions(&mut cluster), [3; 3]);
+}
+
+/// I38.
+#[test]
+fn a_program_with_the_default_configuration_runs_beside_builds_of_version_2_until_the_upgrade() {
+    let (mut cluster, leader) = elected(3, |_| ());
+    let follower = (leader + 1) % 3;
+    cluster.restart_with(follower, |config| config.newest_version = 2);
     assert_eq!(versions(&mut cluster), [2; 3]);
+    assert!(ask(&mut cluster, leader, "upgrade").unwrap_err().contains("older build"));
+    cluster.restart_with(follower, |_| ());
+    assert_eq!(versions(&mut cluster), [2; 3]);
+    assert_eq!(ask(&mut cluster, leader, "upgrade"), Ok(()));
+    assert_eq!(versions(&mut cluster), [3; 3]);
 }
 
 #[test]
@@ -58,7 +72,7 @@ fn an_old_build_stops_at_an_upgrade_in_the_log_or_in_a_snapshot() {
         }
         cluster.restart_with(follower, old_build);
         cluster.run(SECOND);
-        assert!(cluster.nodes[follower].halted.as_ref().is_some_and(|why| why.contains("version 2")));
+        assert!(cluster.nodes[follower].halted.as_ref().is_some_and(|why| why.contains("version 3")));
     }
 }
 

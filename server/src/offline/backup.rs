@@ -31,6 +31,10 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
         .map(|index| examine(&subject, index, data, machine))
         .collect::<Result<_, _>>()?;
     let ranges: Vec<Range> = groups.iter().flat_map(|group| group.ranges.clone()).collect();
+    // The identity file records an upgrade only once all groups have it. An older build would restore the newer
+    // commands in their logs as malformed ones.
+    let version = groups.iter().map(|group| group.start.version).fold(identity.version, u8::max);
+    let identity = DirectoryIdentity { version, ..identity };
     let taken = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     archive::write(to, &*subject.source, &identity, &ranges, taken).map_err(|why| match why.kind() {
         io::ErrorKind::AlreadyExists => ExitError::usage(format!(

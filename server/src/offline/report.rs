@@ -199,6 +199,9 @@ pub(crate) struct StartReport {
     pub(crate) applied: u64,
     pub(crate) snapshot: u64,
     pub(crate) amnesiac: bool,
+    /// The version of the group.
+    #[serde(skip)]
+    pub(crate) version: u8,
     /// The number of keys in the store.
     pub(crate) keys: usize,
     /// The digest of the state as 16 hexadecimal digits.

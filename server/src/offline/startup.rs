@@ -30,6 +30,7 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
             applied: status.applied.0,
             snapshot: status.snapshot.0,
             amnesiac: status.amnesiac,
+            version: replica.replica.version(),
             keys: replica.store(Store::len),
             digest: format!("{:016x}", status.digest),
         })
