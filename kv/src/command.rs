@@ -24,6 +24,10 @@
 //! 17 transaction     watched blocks | commands blocks   MULTI, ..., EXEC
 //! 18 expire          flags u8 | key block | [time i64]  EXPIRE, PEXPIREAT, PERSIST, ...
 //! 19 time-to-live    in seconds u8 | key block          TTL, PTTL
+//! 20 scan            cursor u64 | groups u8 | count u32 SCAN
+//!                    | pattern block | typed u8 | [type block]
+//! 21 keys            pattern block                      KEYS
+//! 22 flush           nothing                            FLUSHALL, FLUSHDB
 //! ```
 //! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 if equal). The old value
 //! follows if and only if the condition is 3. Bit 2 requests the old value in the reply. Bits 3 and 4 are the
@@ -41,6 +45,7 @@
 //! transaction; the list may be empty.
 
 use crate::blocks::Blocks;
+use crate::cursor::Cursor;
 use crate::expiry::{ExpireIf, Expiry};
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
@@ -177,6 +182,24 @@ pub enum Command<'a> {
         /// The encoded commands.
         commands: Blocks<'a>,
     },
+    /// Returns a `List` of the next cursor in decimal form, followed by the matching keys before it.
+    Scan {
+        /// The position at which to continue.
+        cursor: Cursor,
+        /// The number of keys to examine.
+        count: u32,
+        /// The glob pattern that keys have to match.
+        pattern: &'a [u8],
+        /// The name of the type that their values must have.
+        kind: Option<&'a [u8]>,
+    },
+    /// Returns all matching keys as a `List`.
+    Keys {
+        /// The glob pattern that keys have to match.
+        pattern: &'a [u8],
+    },
+    /// Removes all keys: `Ok`.
+    Flush,
 }
 
 /// Appends a watched key of a transaction, which must not have changed since this revision of the store.
@@ -211,6 +234,9 @@ const REVISION: u8 = 16;
 const TRANSACTION: u8 = 17;
 const EXPIRE: u8 = 18;
 const TIME_TO_LIVE: u8 = 19;
+const SCAN: u8 = 20;
+const KEYS: u8 = 21;
+const FLUSH: u8 = 22;
 
 const RETURN_OLD: u8 = 1 << 2;
 /// The position of the expiry in a command's flags.
@@ -248,6 +274,8 @@ impl<'a> Command<'a> {
             | Command::Count
             | Command::TimeToLive { .. }
             | Command::Type { .. }
+            | Command::Scan { .. }
+            | Command::Keys { .. }
             | Command::Revision => true,
             Command::Set { .. }
             | Command::Take { .. }
@@ -256,6 +284,7 @@ impl<'a> Command<'a> {
             | Command::IncrementBy { .. }
             | Command::Append { .. }
             | Command::PushRight { .. }
+            | Command::Flush
             | Command::MultiSet { .. } => false,
         }
     }
@@ -325,6 +354,17 @@ impl<'a> Command<'a> {
                 several(out, TRANSACTION, watched);
                 commands.encode(out);
             }
+            Command::Scan { cursor, count, pattern, kind } => {
+                out.u8(SCAN);
+                out.u64(cursor.number());
+                out.u8(cursor.groups());
+                out.u32(count);
+                out.block(pattern);
+                out.u8(kind.is_some().into());
+                kind.into_iter().for_each(|kind| out.block(kind));
+            }
+            Command::Keys { pattern } => one_key(out, KEYS, pattern),
+            Command::Flush => out.u8(FLUSH),
         }
     }
 
@@ -389,6 +429,9 @@ impl<'a> Command<'a> {
             TYPE => Command::Type { key: fields.block()? },
             REVISION => Command::Revision,
             TRANSACTION => transaction(&mut fields)?,
+            SCAN => scan(&mut fields)?,
+            KEYS => Command::Keys { pattern: fields.block()? },
+            FLUSH => Command::Flush,
             _ => return Err(Malformed),
         };
         fields.end()?;
@@ -418,6 +461,25 @@ fn transaction<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
         Command::decode(command)?;
     }
     Ok(Command::Transaction { watched, commands })
+}
+
+fn scan<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
+    let cursor = Cursor::checked(fields.u64()?, fields.u8()?).ok_or(Malformed)?;
+    let (count, pattern) = (fields.u32()?, fields.block()?);
+    match fields.u8()? {
+        0 => Ok(Command::Scan { cursor, count, pattern, kind: None }),
+        1 => Ok(Command::Scan { cursor, count, pattern, kind: Some(fields.block()?) }),
+        _ => Err(Malformed),
+    }
+}
+
+/// Returns whether an encoded command lists keys, or is a transaction with such a command.
+#[inline]
+pub(crate) fn lists_keys(command: &[u8]) -> bool {
+    let is_listing = |command: &[u8]| matches!(command, [SCAN | KEYS, ..]);
+    is_listing(command)
+        || command.first() == Some(&TRANSACTION)
+            && matches!(Command::decode(command), Ok(Command::Transaction { commands, .. }) if commands.iter().any(is_listing))
 }
 
 #[inline]

@@ -22,7 +22,9 @@ extern crate alloc;
 pub mod blocks;
 pub mod command;
 mod compat;
+mod cursor;
 pub mod expiry;
+mod glob;
 pub mod integer;
 pub mod limits;
 pub mod native;
@@ -40,6 +42,7 @@ pub mod value;
 
 pub use blocks::Blocks;
 pub use command::{Command, Condition};
+pub use cursor::Cursor;
 pub use expiry::{ExpireIf, Expiry};
 pub use limits::Limits;
 pub use reply::{Error, Reply};

@@ -3,6 +3,15 @@
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
 
+/// The maximum number of keys that `KEYS` examines, or all `KEYS` and `SCAN` of a transaction together.
+pub const KEYS_EXAMINED: usize = 1 << 20;
+/// The maximum number of steps that they take to match keys. A step compares one byte of the pattern.
+pub const PATTERN_STEPS: usize = 1 << 26;
+/// The largest `COUNT` of a `SCAN`. A larger one has the same effect.
+pub const PAGE_KEYS: usize = 1 << 16;
+/// A `SCAN` examines no further position once its reply has this number of bytes.
+pub const PAGE_BYTES: usize = 1 << 20;
+
 /// Limits in bytes. They are the settings of the state machine: those of the first leader apply to all replicas. Keys,
 /// values, lists and replies never exceed [`Limits::CEILING`], whatever is configured, because their lengths are stored
 /// in four bytes.

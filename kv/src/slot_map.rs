@@ -83,7 +83,11 @@ impl GroupSlots {
                 keys.iter().all(is_own)
             }
             Command::MultiSet { pairs } => pairs.iter().step_by(2).all(is_own),
-            Command::Count | Command::Revision => true,
+            Command::Count
+            | Command::Revision
+            | Command::Scan { .. }
+            | Command::Keys { .. }
+            | Command::Flush => true,
             // A transaction that contains another one cannot be decoded, so this recurses only once.
             Command::Transaction { watched, commands } => {
                 watched.iter().flat_map(watched_key).all(|(_, key)| is_own(key))

@@ -66,6 +66,8 @@ pub(crate) struct FrozenStore {
     kept: BTreeMap<KeyPosition, Option<Revised>>,
     /// The encoded head of the snapshot, and later that of the current entry.
     head: Vec<u8>,
+    /// The entries that a flush has detached since the freeze. The walk continues over them, and they no longer change.
+    pub(crate) flushed: Option<Table>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +86,7 @@ impl FrozenStore {
             Some(current) => current <= place,
             None => self.passed.as_ref() < Some(place),
         };
-        if ahead && !self.kept.contains_key(place) {
+        if ahead && self.flushed.is_none() && !self.kept.contains_key(place) {
             self.kept.insert(place.clone(), content());
         }
     }
@@ -204,6 +206,7 @@ impl FrozenStore {
 
 /// Starts a snapshot of the current state, which the following chunks encode.
 pub(crate) fn freeze(table: &mut Table) {
+    table.thaw();
     let removals = table.removals();
     // The buffer is used for the head of each entry afterwards, and should not have to grow for a usual key.
     let mut head = Vec::with_capacity((HEAD + REMOVAL * removals.len()).max(256));
@@ -226,15 +229,20 @@ pub(crate) fn freeze(table: &mut Table) {
         current: None,
         kept: BTreeMap::new(),
         head,
+        flushed: None,
     }));
 }
 
 /// Appends the next bytes of the snapshot, at most `most`.
 pub(crate) fn chunk(table: &mut Table, most: usize, out: &mut Vec<u8>) -> Chunk {
     let mut frozen = table.frozen.take().expect("chunk() needs a frozen machine");
-    if frozen.chunk(table, most, out) {
+    let flushed = frozen.flushed.take();
+    let is_last = frozen.chunk(flushed.as_ref().unwrap_or(table), most, out);
+    frozen.flushed = flushed;
+    table.frozen = Some(frozen);
+    if is_last {
+        table.thaw();
         return Chunk::Last;
     }
-    table.frozen = Some(frozen);
     Chunk::More
 }

@@ -6,18 +6,20 @@
 
 mod expire;
 mod machine;
+mod scan;
 
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition, watched_key};
 use crate::expiry::{Expiry, NEVER};
 use crate::integer::{self, Decimal};
-use crate::limits::Limits;
+use crate::limits::{KEYS_EXAMINED, Limits, PAGE_KEYS};
 use crate::reply::{self, Error, Reply};
 use crate::restore::Restoring;
 use crate::table::{OVERHEAD, Table, deadline_size, hash_of};
 use crate::value::{self, List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use scan::ScanBudget;
 use seedfast_core::codec::Malformed;
 
 /// The complete state of the key-value service.
@@ -92,6 +94,10 @@ impl Store {
             Command::PushRight { key, elements } => self.push(key, elements, reply),
             Command::MultiSet { pairs } => self.set_all(pairs, reply),
             Command::Take { key } => self.take(key, reply),
+            Command::Flush => {
+                self.table.flush();
+                return Reply::Ok.encode(reply);
+            }
             Command::Transaction { watched, commands } => {
                 return self.transact(watched, commands, reply);
             }
@@ -122,12 +128,7 @@ impl Store {
             Command::MultiGet { keys } => self.get_all(keys, reply),
             Command::Count => integer(self.table.len(), reply),
             Command::Type { key } => {
-                let name: &[u8] = match self.table.get(key) {
-                    None => b"none",
-                    Some(StoredValue::String(_)) => b"string",
-                    Some(StoredValue::List(_)) => b"list",
-                };
-                Reply::Bytes(name).encode(reply);
+                Reply::Bytes(self.table.get(key).map_or(b"none", type_name)).encode(reply);
                 Ok(())
             }
             Command::TimeToLive { key, in_seconds } => {
@@ -135,6 +136,9 @@ impl Store {
                 Ok(())
             }
             Command::Revision => integer(self.table.revision() as usize, reply),
+            Command::Scan { .. } | Command::Keys { .. } => {
+                return self.list_keys(question, &mut { ScanBudget::FULL }, 0, reply);
+            }
             Command::Transaction { watched, commands } if question.is_read_only() => {
                 return self.answer_all(watched, commands, reply);
             }
@@ -150,9 +154,13 @@ impl Store {
         if self.has_changed(watched) {
             return Reply::Aborted.encode(reply);
         }
-        let start = reply.len();
+        let (start, mut budget) = (reply.len(), ScanBudget::FULL);
         reply::encode_several(reply, commands.len(), commands.iter(), |command, reply| {
-            match self.part(command, reply.len() - start) {
+            let replied = reply.len() - start;
+            match self.part(command, replied) {
+                Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => {
+                    self.list_keys(&command, &mut budget, replied, reply);
+                }
                 Ok(command) => self.execute(&command, reply),
                 Err(error) => Reply::Error(error).encode(reply),
             }
@@ -164,9 +172,13 @@ impl Store {
         if self.has_changed(watched) {
             return Reply::Aborted.encode(reply);
         }
-        let start = reply.len();
+        let (start, mut budget) = (reply.len(), ScanBudget::FULL);
         reply::encode_several(reply, commands.len(), commands.iter(), |command, reply| {
-            match self.part(command, reply.len() - start) {
+            let replied = reply.len() - start;
+            match self.part(command, replied) {
+                Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => {
+                    self.list_keys(&command, &mut budget, replied, reply);
+                }
                 Ok(command) => self.answer(&command, reply),
                 Err(error) => Reply::Error(error).encode(reply),
             }
@@ -184,6 +196,8 @@ impl Store {
     fn part<'a>(&self, command: &'a [u8], replied: usize) -> Result<Command<'a>, Error> {
         match Command::decode(command) {
             Ok(Command::Transaction { .. }) | Err(Malformed) => Err(Error::Malformed),
+            // These check their replies themselves, because only an estimate is known beforehand.
+            Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => Ok(command),
             Ok(command) => match self.size_of_reply(&command) {
                 0 => Ok(command),
                 size => fits(replied + size, self.limits.reply).map(|()| command),
@@ -207,6 +221,8 @@ impl Store {
                 let indexes = value::indexes(list.len(), start, stop);
                 ITEM * indexes.len() + list.range_size(indexes)
             }),
+            Command::Scan { count, .. } => self.size_of_keys(PAGE_KEYS.min(count as usize)),
+            Command::Keys { .. } => self.size_of_keys(KEYS_EXAMINED),
             Command::Transaction { commands, .. } => {
                 // A read also returns what earlier writes of the transaction store. Their length bounds what they add
                 // to each value that is read.
@@ -217,6 +233,8 @@ impl Store {
                         Command::Get { .. }
                         | Command::Take { .. }
                         | Command::Set { return_old: true, .. }
+                        | Command::Scan { .. }
+                        | Command::Keys { .. }
                         | Command::ListRange { .. } => 1,
                         Command::MultiGet { keys } => keys.len(),
                         _ => 0,
@@ -440,6 +458,13 @@ impl Store {
 
 /// The encoded size of an item in a list reply without its bytes.
 const ITEM: usize = 5;
+
+fn type_name(value: &StoredValue) -> &'static [u8] {
+    match value {
+        StoredValue::String(_) => b"string",
+        StoredValue::List(_) => b"list",
+    }
+}
 
 #[inline]
 fn fits(size: usize, limit: usize) -> Result<(), Error> {

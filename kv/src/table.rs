@@ -11,11 +11,12 @@
 //! Removed keys have no entry: the table stores the revision of the last removal for each of 1,024 groups of keys. An
 //! absent key can therefore appear changed because another key of its group was removed, but no change is missed.
 //!
-//! An ordered set contains all keys by their hash. Only inserting and removing a key changes it. A snapshot walks this
-//! set while commands are executed. An entry that the walk has not reached yet is saved before it changes
+//! An ordered set contains all keys by their hash. Only inserting and removing a key changes it. `SCAN` and a snapshot
+//! walk this set while commands are executed. An entry that a snapshot has not reached yet is saved before it changes
 //! ([`FrozenStore`]), so that the walk sees every entry as it was at the freeze.
 
 mod deadlines;
+mod flush;
 
 pub(crate) use deadlines::millis;
 
@@ -46,6 +47,8 @@ pub(crate) struct Table {
     clock: WallTime,
     /// The snapshot that is being written, if there is one.
     pub(crate) frozen: Option<Box<FrozenStore>>,
+    /// The entries of earlier flushes that are not freed yet.
+    detached: Vec<Table>,
 }
 
 /// The number of hash tables that hold the entries.
@@ -154,6 +157,8 @@ pub(crate) struct Totals {
     pub(crate) revision: u64,
     /// The largest value size since the table was created. It serves estimates and is not part of the state.
     pub(crate) largest: usize,
+    /// The length of the longest key since then, for the same purpose.
+    longest_key: usize,
 }
 
 impl Totals {
@@ -287,6 +292,7 @@ impl Table {
         self.totals.sum = self.totals.sum.wrapping_add(share);
         self.totals.bytes += OVERHEAD + key.len();
         self.totals.count(content.size());
+        self.totals.longest_key = self.totals.longest_key.max(key.len());
         let place = KeyPosition { hash, key: key.into() };
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&place, || None);
@@ -345,6 +351,11 @@ impl Table {
         self.totals.largest
     }
 
+    /// Returns the length of the longest key since the table was created.
+    pub(crate) fn longest_key(&self) -> usize {
+        self.totals.longest_key
+    }
+
     /// Returns the groups of keys that had a removal, in order, with the revision of the last one.
     pub(crate) fn removals(&self) -> &BTreeMap<u16, u64> {
         &self.removals
@@ -382,8 +393,8 @@ impl Table {
     /// Returns whether digest, size and order match the entries, and every string is compact. This hashes every byte
     /// again.
     pub(crate) fn audit(&self) -> bool {
-        let Totals { revision, largest, .. } = self.totals;
-        let mut totals = Totals { revision, largest, ..Totals::default() };
+        let Totals { revision, largest, longest_key, .. } = self.totals;
+        let mut totals = Totals { revision, largest, longest_key, ..Totals::default() };
         for entry in self.entries.iter() {
             let fresh = Revised { value: rebuilt(&entry.content.value), ..entry.content };
             totals.sum = totals.sum.wrapping_add(share(hash_of(&entry.place.key), &fresh));

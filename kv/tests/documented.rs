@@ -2,7 +2,7 @@
 
 use seedfast_core::runtime::clients;
 use seedfast_kv::resp::table::{Argument, COMMANDS, Spec};
-use seedfast_kv::{Limits, resp, server};
+use seedfast_kv::{Limits, limits, resp, server};
 
 const PAGE: &str = include_str!("../../docs/commands.md");
 
@@ -75,6 +75,18 @@ fn every_limit_is_listed_with_its_default() {
                 bytes(reply),
             ),
             line("all keys and values, with 17 bytes for each key; less with a small `--size`", bytes(total)),
+        ],
+    );
+    is_listed(
+        "listing keys |",
+        &[
+            line(
+                "keys of a group for `KEYS`; keys that a transaction examines",
+                limits::KEYS_EXAMINED.to_string(),
+            ),
+            line("bytes of patterns that a command or a transaction compares", bytes(limits::PATTERN_STEPS)),
+            line("`COUNT`; a larger one has the same effect", limits::PAGE_KEYS.to_string()),
+            line("the reply to `SCAN`; the page ends at this size", bytes(limits::PAGE_BYTES)),
         ],
     );
     let server::Limits { requests, waiting, output, transaction, read } = server::Limits::DEFAULT;

@@ -39,7 +39,7 @@ proptest! {
 
     #[test]
     fn random_bytes_are_a_command_only_in_canonical_encoding(
-        mut bytes in proptest::collection::vec(any::<u8>(), 0..40), verb in 0u8..18
+        mut bytes in proptest::collection::vec(any::<u8>(), 0..40), verb in 0u8..24
     ) {
         if let Some(first) = bytes.first_mut() {
             *first = verb;

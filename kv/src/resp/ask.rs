@@ -72,6 +72,13 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
         Command::MultiSet { pairs } => {
             several(&[b"MSET"], pairs.pairs().flat_map(|(key, value)| [key, value]), out);
         }
+        Command::Scan { cursor, count, pattern, kind } => {
+            let (cursor, count) = (number(cursor.number().cast_signed()), number(count.into()));
+            let options = [&b"SCAN"[..], cursor.as_bytes(), b"MATCH", pattern, b"COUNT", count.as_bytes()];
+            several(&options, kind.into_iter().flat_map(|kind| [b"TYPE", kind]), out);
+        }
+        Command::Keys { pattern } => words(&[b"KEYS", pattern], out),
+        Command::Flush => words(&[b"FLUSHALL"], out),
         Command::Count => words(&[b"DBSIZE"], out),
         Command::Take { key } => words(&[b"GETDEL", key], out),
         Command::Type { key } => words(&[b"TYPE", key], out),
@@ -126,6 +133,9 @@ mod tests {
             Command::Take { key },
             Command::Type { key },
             Command::Revision,
+            Command::Scan { cursor: crate::Cursor::new(1 << 52), count: 3, pattern: key, kind: Some(value) },
+            Command::Keys { pattern: key },
+            Command::Flush,
         ];
         for command in commands {
             let (mut bytes, mut encoded) = (Vec::new(), Vec::new());

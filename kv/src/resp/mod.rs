@@ -13,6 +13,7 @@ pub mod answer;
 pub mod ask;
 pub mod help;
 mod inline;
+pub(crate) mod keyspace;
 pub mod parse;
 pub mod reply;
 pub mod slot;

@@ -13,6 +13,11 @@ const SEVERAL: u8 = 7;
 /// The tag of a byte string, the most frequent reply.
 const BYTES: u8 = 3;
 
+const TOO_MANY_KEYS: &str =
+    "ERR KEYS exceeds its limit of keys, of matching work or of the reply's size: use SCAN";
+const PAGE_TOO_LARGE: &str = "ERR SCAN exceeds its limit of matching work or of the reply's size: use a shorter \
+                              pattern, outside a transaction";
+
 /// Writes the encoded reply of a replica.
 ///
 /// # Errors
@@ -27,17 +32,45 @@ pub fn write(encoded: &[u8], form: ReplyForm, out: &mut ReplyWriter<'_>) -> Resu
             out.bulk(bytes);
             return Ok(());
         }
-        [LIST, items @ ..] => return write_list(items, out),
+        [LIST, items @ ..] => return write_list(items, form, out),
         _ => {}
     }
     match (Reply::decode(encoded)?, form) {
         (Reply::Ok, ReplyForm::Flag) => out.integer(1),
         (Reply::NotSwapped, ReplyForm::Flag) => out.integer(0),
         (Reply::Integer(_), ReplyForm::Watch) => out.ok(),
+        (Reply::Error(Error::TooLarge), ReplyForm::Keys) => out.error(TOO_MANY_KEYS),
+        (Reply::Error(Error::TooLarge), ReplyForm::Page) => out.error(PAGE_TOO_LARGE),
         (Reply::Bytes(name), ReplyForm::Line) => {
             out.simple(core::str::from_utf8(name).map_err(|_| Malformed)?)
         }
         (reply, _) => write_plain(&reply, out)?,
+    }
+    Ok(())
+}
+
+/// Writes the replies of several groups to one command as one reply: the first error, the items of all lists, or OK.
+///
+/// # Errors
+/// [`Malformed`] if one of them is not a valid reply. Nothing was written then.
+pub(crate) fn write_merged<'a>(
+    replies: impl Iterator<Item = &'a [u8]>,
+    form: ReplyForm,
+    out: &mut ReplyWriter<'_>,
+) -> Result<(), Malformed> {
+    let mut keys = Vec::new();
+    for encoded in replies {
+        match Reply::decode(encoded)? {
+            Reply::List(items) => keys.extend(items.into_iter().flatten()),
+            Reply::Ok => {}
+            _ => return write(encoded, form, out),
+        }
+    }
+    if form == ReplyForm::Keys {
+        out.array(keys.len());
+        keys.into_iter().for_each(|key| out.bulk(key));
+    } else {
+        out.ok();
     }
     Ok(())
 }
@@ -89,14 +122,20 @@ fn write_plain(reply: &Reply<'_>, out: &mut ReplyWriter<'_>) -> Result<(), Malfo
     Ok(())
 }
 
-fn write_list(encoded: &[u8], out: &mut ReplyWriter<'_>) -> Result<(), Malformed> {
+fn write_list(encoded: &[u8], form: ReplyForm, out: &mut ReplyWriter<'_>) -> Result<(), Malformed> {
     let mut fields = Reader::new(encoded);
-    let count = fields.u32()?;
+    let mut count = fields.u32()?;
     let mut walk = fields;
     for _ in 0..count {
         item(&mut walk)?;
     }
     walk.end()?;
+    if form == ReplyForm::Page {
+        let cursor = item(&mut fields)?.ok_or(Malformed)?;
+        out.array(2);
+        out.bulk(cursor);
+        count -= 1;
+    }
     out.array(count as usize);
     for _ in 0..count {
         match item(&mut fields)? {

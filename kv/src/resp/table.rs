@@ -61,6 +61,10 @@ pub enum CommandName {
     Persist,
     Ttl,
     PTtl,
+    Scan,
+    Keys,
+    FlushAll,
+    FlushDb,
 }
 
 /// The description of a command.
@@ -142,6 +146,17 @@ const EXPIRE_IF: Argument = optional(Argument {
     inner: &[token("nx", "NX"), token("xx", "XX"), token("gt", "GT"), token("lt", "LT")],
     ..argument("condition", "oneof")
 });
+const PATTERN: Argument = argument("pattern", "pattern");
+const SCAN: [Argument; 4] = [
+    argument("cursor", "integer"),
+    optional(Argument { token: Some("MATCH"), ..PATTERN }),
+    optional(Argument { token: Some("COUNT"), ..argument("count", "integer") }),
+    optional(Argument { token: Some("TYPE"), ..argument("type", "string") }),
+];
+const FLUSH_MODE: Argument = optional(Argument {
+    inner: &[token("async", "ASYNC"), token("sync", "SYNC")],
+    ..argument("async", "oneof")
+});
 const SUBCOMMAND: [Argument; 2] =
     [argument("subcommand", "string"), optional(several(argument("argument", "string")))];
 const HELLO: [Argument; 1] = [optional(Argument {
@@ -189,6 +204,16 @@ impl Spec {
         Spec { flags: &["noscript", "loading", "stale", "fast"], keys, group: "transactions", ..self }
     }
 
+    /// A command that lists keys.
+    const fn list(self, arguments: &'static [Argument]) -> Self {
+        Spec { flags: &["readonly"], group: "generic", arguments, ..self }
+    }
+
+    /// A command that removes all keys.
+    const fn flush(self) -> Self {
+        Spec { flags: &["write"], group: "server", arguments: &[FLUSH_MODE], ..self }
+    }
+
     /// A command that changes when a key expires.
     const fn expire(self, arguments: &'static [Argument]) -> Self {
         Spec { flags: &["write", "fast"], keys: ONE, group: "generic", arguments, ..self }
@@ -200,7 +225,7 @@ const ONE: (i64, i64, i64) = (1, 1, 1);
 const ALL: (i64, i64, i64) = (1, -1, 1);
 
 /// Every command, the most frequent ones first.
-pub const COMMANDS: [Spec; 52] = [
+pub const COMMANDS: [Spec; 56] = [
     spec(Get, "get", 2, "Returns the string at a key.").read(ONE, &[KEY]),
     spec(Set, "set", -3, "Sets a key to a string, optionally under a condition.").write(
         ONE,
@@ -316,6 +341,10 @@ pub const COMMANDS: [Spec; 52] = [
         .taking(&[several(KEY)])
         .since("2.2.0"),
     spec(Unwatch, "unwatch", 1, "Discards the watched keys.").transaction(NONE).since("2.2.0"),
+    spec(Scan, "scan", -2, "Returns some keys, and the cursor for the next ones.").list(&SCAN).since("2.8.0"),
+    spec(Keys, "keys", 2, "Returns all keys that match a pattern.").list(&[PATTERN]),
+    spec(FlushAll, "flushall", -1, "Removes all keys.").flush(),
+    spec(FlushDb, "flushdb", -1, "Removes all keys of database 0, the only one.").flush(),
 ];
 
 /// Returns the command with this name, ignoring case.
@@ -336,7 +365,13 @@ impl Spec {
     /// Returns whether this node handles the command without a request to the replicas.
     #[inline]
     pub const fn is_local(&self) -> bool {
-        self.keys.0 == 0 && !matches!(self.verb, DbSize)
+        self.keys.0 == 0 && !matches!(self.verb, DbSize) && !self.is_of_keyspace()
+    }
+
+    /// Returns whether the command lists or removes all keys.
+    #[inline]
+    pub(crate) const fn is_of_keyspace(&self) -> bool {
+        matches!(self.verb, Scan | Keys | FlushAll | FlushDb)
     }
 
     /// Returns whether the command controls transactions: `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.

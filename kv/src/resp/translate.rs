@@ -1,5 +1,6 @@
 //! Translates a client's request into a command for the replicas.
 
+use super::keyspace;
 use super::parse::Args;
 use super::slot::slot_of;
 use super::table::CommandName;
@@ -7,6 +8,9 @@ use crate::blocks::Blocks;
 use crate::command::{Command, Condition};
 use crate::expiry::{ExpireIf, Expiry};
 use crate::integer;
+use alloc::borrow::Cow;
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use seedfast_core::codec::{Reader, Write};
 
@@ -37,12 +41,17 @@ pub enum ReplyForm {
     Line,
     /// OK instead of the store's revision, which the connection stores for the transaction: `WATCH`.
     Watch,
+    /// The first item, which is a cursor, and an array of the others: `SCAN`.
+    Page,
+    /// An array, or an error that advises `SCAN`: `KEYS`.
+    Keys,
 }
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 /// The longest time to live in milliseconds. Its sum with any timestamp fits into a deadline.
 const LONGEST_TTL: i64 = i64::MAX - i64::MAX / 1_000_000;
-const SYNTAX: &str = "ERR syntax error";
+pub(super) const SYNTAX: &str = "ERR syntax error";
+const UNSUPPORTED_OPTION: &str = "ERR Unsupported option: use NX, XX, GT or LT";
 
 /// The error for a time that is out of range.
 macro_rules! invalid_time {
@@ -74,7 +83,13 @@ pub fn translate(
     out: &mut Vec<u8>,
 ) -> Result<Translation, &'static str> {
     // A command without a key gets here only if one group serves all slots, so any slot will do.
-    let key = if verb == CommandName::DbSize { b"" } else { args.get(1) };
+    let key = match verb {
+        CommandName::DbSize => b"",
+        CommandName::Scan | CommandName::Keys | CommandName::FlushAll | CommandName::FlushDb => {
+            return Ok(encode_keyspace(&keyspace::command(verb, args)?, 0, out));
+        }
+        _ => args.get(1),
+    };
     let command = match verb {
         CommandName::Get => Command::Get { key },
         CommandName::SetNx => {
@@ -142,6 +157,17 @@ pub fn translate(
     Ok(Translation { slot: slot_of(key), write: !command.is_read_only(), reads, form })
 }
 
+/// Appends a command on all keys of the group that serves `slot`.
+pub(crate) fn encode_keyspace(command: &Command<'_>, slot: u16, out: &mut Vec<u8>) -> Translation {
+    command.encode(out);
+    let form = match command {
+        Command::Scan { .. } => ReplyForm::Page,
+        Command::Keys { .. } => ReplyForm::Keys,
+        _ => ReplyForm::Plain,
+    };
+    Translation { slot, write: !command.is_read_only(), reads: command.is_read_only(), form }
+}
+
 /// Returns the arguments as a list of blocks in `scratch`, without a new allocation.
 fn row<'a, 'b>(words: impl ExactSizeIterator<Item = &'b [u8]>, scratch: &'a mut Vec<u8>) -> Blocks<'a> {
     scratch.clear();
@@ -150,7 +176,7 @@ fn row<'a, 'b>(words: impl ExactSizeIterator<Item = &'b [u8]>, scratch: &'a mut 
     Blocks::decode(&mut Reader::new(scratch)).expect("it was encoded just now")
 }
 
-fn number(word: &[u8]) -> Result<i64, &'static str> {
+pub(super) fn number(word: &[u8]) -> Result<i64, &'static str> {
     integer::parse(word).ok_or(NOT_AN_INTEGER)
 }
 
@@ -176,6 +202,19 @@ fn set_expiring<'a>(
     Ok(Command::Set { key, value, condition: Condition::Always, return_old: false, expiry })
 }
 
+/// Returns the reply for an error of [`translate`], which for an unknown option names it as Redis does.
+pub(crate) fn message(error: &'static str, args: Args<'_>) -> Cow<'static, str> {
+    if error != UNSUPPORTED_OPTION {
+        return error.into();
+    }
+    let option = args.from(3).find(|option| expire_option(option).is_none()).unwrap_or_default();
+    format!("ERR Unsupported option {}", String::from_utf8_lossy(&option[..option.len().min(128)])).into()
+}
+
+fn expire_option(option: &[u8]) -> Option<usize> {
+    [b"NX", b"XX", b"GT", b"LT"].iter().position(|name| option.eq_ignore_ascii_case(*name))
+}
+
 /// `EXPIRE key seconds [NX | XX | GT | LT]`, and the same in other formats.
 fn expire<'a>(
     args: Args<'a>,
@@ -184,8 +223,7 @@ fn expire<'a>(
 ) -> Result<Command<'a>, &'static str> {
     let mut given = [false; 4];
     for option in args.from(3) {
-        let index = [b"NX", b"XX", b"GT", b"LT"].iter().position(|name| option.eq_ignore_ascii_case(*name));
-        given[index.ok_or("ERR Unsupported option: use NX, XX, GT or LT")?] = true;
+        given[expire_option(option).ok_or(UNSUPPORTED_OPTION)?] = true;
     }
     let condition = match given {
         [false, false, false, false] => ExpireIf::Always,

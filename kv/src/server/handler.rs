@@ -6,10 +6,11 @@ use super::reads::ReadSettings;
 use super::replies::Replies;
 use super::service::{ClientInfo, Counter, RespService};
 use super::transaction::{Executed, Transaction};
+use crate::command::Command;
 use crate::integer;
 use crate::resp::reply::TransactionReply;
 use crate::resp::table::{self, CommandName, Spec};
-use crate::resp::{Args, ProtocolError, ReplyWriter, slot_of, translate};
+use crate::resp::{Args, ProtocolError, ReplyWriter, keyspace, slot_of, translate};
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,6 +21,8 @@ use seedfast_core::Duration;
 const MAX_IDLE_CAPACITY: usize = 16 << 10;
 /// The reply to a command of the store if the replicas run another state machine.
 const NO_STORE: &str = "ERR this server has no key-value store: send commands with the native protocol";
+
+const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
 /// Request handler of one connection, without its stream.
 pub(super) struct RequestHandler {
@@ -86,8 +89,13 @@ impl RequestHandler {
                 self.replies.keys();
                 return After::KeepOpen;
             }
-            if !self.is_in_one_group(spec, args) {
-                return self.reject(spec, "CROSSSLOT Keys in request don't hash to the same slot");
+            if spec.is_of_keyspace() {
+                // Invalid arguments get the same error as with one group.
+                if let Ok(command) = keyspace::command(spec.verb, args) {
+                    return self.ask_groups(spec, command);
+                }
+            } else if !self.is_in_one_group(spec, args) {
+                return self.reject(spec, CROSS_SLOT);
             }
         }
         if spec.is_of_transactions() {
@@ -112,9 +120,47 @@ impl RequestHandler {
                 let sequence = self.replies.ask(self.client.version.get(), asked, None);
                 self.batch.push(start, sequence, asked, self.reads);
             }
-            Err(error) => self.reply(|out| out.error(error)),
+            Err(error) => self.reply(|out| out.error(translate::message(error, args))),
         }
         self.release_scratch();
+    }
+
+    /// Handles a command on all keys in a cluster of several groups. It covers the groups of which this node is the
+    /// master, because cluster clients send it to every master. A node without any redirects it: an empty reply would
+    /// hide keys from a client whose view of the cluster is outdated.
+    fn ask_groups(&mut self, spec: &Spec, mut command: Command<'_>) -> After {
+        let (map, me) = (self.service.settings().groups, self.service.settings().node);
+        let is_own = |group| self.service.last_leader(group).is_some_and(|leader| leader.node == me);
+        let own = map.iter().filter(|group| is_own(group.id)).map(|group| 1 << map.index(group.id));
+        let mut covered = own.reduce(|all: u64, group| all | group).unwrap_or((1 << map.groups) - 1);
+        if let Command::Scan { cursor, .. } = &mut command {
+            // The cursor keeps the groups, so that one whose leader changes is redirected and not skipped.
+            *cursor = cursor.among(map.groups as u8, covered);
+            covered = 1 << cursor.remaining().trailing_zeros();
+        }
+        let groups: Vec<_> = map.iter().filter(|group| covered >> map.index(group.id) & 1 == 1).collect();
+        if self.transaction.is_open() {
+            let earlier = self.transaction.slot();
+            let slot = match &groups[..] {
+                [only] if earlier.is_none_or(|slot| only.slots.contains(&slot)) => only.slots.start,
+                _ => return self.reject(spec, CROSS_SLOT),
+            };
+            let most = self.service.settings().limits.transaction;
+            let gathered =
+                self.transaction.gather(|out| Ok(translate::encode_keyspace(&command, slot, out)), most);
+            return self.gathered(gathered);
+        }
+        let version = self.client.version.get();
+        if groups.len() > 1 {
+            self.replies.merge(version, groups.len());
+        }
+        for group in groups {
+            let start = self.batch.payloads().len();
+            let asked = translate::encode_keyspace(&command, group.slots.start, self.batch.payloads());
+            let sequence = self.replies.ask(version, asked, None);
+            self.batch.push(start, sequence, asked, self.reads);
+        }
+        After::KeepOpen
     }
 
     /// Releases the scratch memory of a large command, which does not count as held for the client.
@@ -213,7 +259,13 @@ impl RequestHandler {
             Err("ERR Command not allowed inside a transaction")
         } else {
             let most = self.service.settings().limits.transaction;
-            let gathered = self.transaction.gather(spec.verb, args, &mut self.scratch, most);
+            let gathered = self.transaction.gather(
+                |out| {
+                    translate::translate(spec.verb, args, &mut self.scratch, out)
+                        .map_err(|error| translate::message(error, args))
+                },
+                most,
+            );
             self.release_scratch();
             gathered
         };

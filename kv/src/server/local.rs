@@ -3,9 +3,9 @@
 use super::cluster;
 use super::info::{self, REDIS_VERSION};
 use super::service::{ClientInfo, Operated, RespService};
-use crate::integer;
 use crate::resp::table::{COMMANDS, CommandName, find};
 use crate::resp::{Args, ReplyWriter, RespVersion, help};
+use crate::{glob, integer};
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -328,32 +328,9 @@ fn config(args: Args<'_>, service: &RespService, out: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Returns whether `name` matches `pattern`, in which `*` stands for any number of characters and `?` for one. The
-/// running time is bounded by the product of their lengths.
+/// Returns whether the name of a setting, which is in lowercase letters, matches `pattern` in any case.
 fn matches(pattern: &[u8], name: &[u8]) -> bool {
-    // The position of the last star, and the end of the part of the name that it matches.
-    let (mut p, mut n, mut star) = (0, 0, None);
-    while n < name.len() {
-        match pattern.get(p) {
-            Some(b'*') => {
-                star = Some((p, n));
-                p += 1;
-            }
-            Some(letter) if *letter == b'?' || letter.eq_ignore_ascii_case(&name[n]) => {
-                p += 1;
-                n += 1;
-            }
-            _ => match star {
-                Some((at, swallowed)) => {
-                    star = Some((at, swallowed + 1));
-                    p = at + 1;
-                    n = swallowed + 1;
-                }
-                None => return false,
-            },
-        }
-    }
-    pattern[p..].iter().all(|letter| *letter == b'*')
+    glob::matches(&pattern.to_ascii_lowercase(), name, &mut { usize::MAX }) == Some(true)
 }
 
 /// `WAIT replicas timeout`: an acknowledged write is stored by a majority, including this leader. More replicas may

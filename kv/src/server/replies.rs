@@ -50,6 +50,8 @@ enum QueuedReply {
     Staleness,
     /// The reply is the number of keys that this node serves after the commands before it.
     Keys,
+    /// The reply combines the responses of this number of groups, which are the next pending replies.
+    Merged(usize),
 }
 
 /// A response of the replicas whose checksum was verified.
@@ -135,6 +137,11 @@ impl Replies {
         self.push(RespVersion::Resp2, QueuedReply::Keys);
     }
 
+    /// Combines the next `groups` replies that are added into one.
+    pub(super) fn merge(&mut self, version: RespVersion, groups: usize) {
+        self.push(version, QueuedReply::Merged(groups));
+    }
+
     /// Adds a complete reply that waits for earlier ones.
     pub(super) fn written(&mut self, bytes: Buffer) {
         self.held += bytes.len();
@@ -187,6 +194,7 @@ impl Replies {
         let version = *version;
         match reply {
             QueuedReply::Asked { answer: None, .. } => return Ok(Released::Nothing),
+            &mut QueuedReply::Merged(groups) => return self.release_merged(groups, version, service, out),
             QueuedReply::Later(future) => {
                 let Poll::Ready(result) = future.as_mut().poll(cx) else { return Ok(Released::Nothing) };
                 let mut writer = ReplyWriter::new(out, version);
@@ -213,12 +221,8 @@ impl Replies {
             QueuedReply::Asked { asked, answer: Some(mut answer), parts, shows_staleness, .. } => {
                 self.staleness = 0;
                 if let (Some(is_shown), Status::Done) = (shows_staleness, answer.status) {
-                    self.staleness = Reader::new(&answer.frame[answer.start..]).u64()?.div_ceil(1_000) as i64;
-                    answer.start += size_of::<u64>();
-                    if is_shown && version == RespVersion::Resp3 {
-                        out.extend_from_slice(b"|1\r\n+staleness-us\r\n");
-                        ReplyWriter::new(out, version).integer(self.staleness);
-                    }
+                    self.staleness = answer.take_staleness()?;
+                    self.show_staleness(is_shown, version, out);
                 }
                 write(&answer, asked, parts.as_deref(), service, &mut ReplyWriter::new(out, version))?;
                 if asked.form == ReplyForm::Watch {
@@ -232,13 +236,80 @@ impl Replies {
                 self.held -= bytes.len();
                 service.recycle(bytes);
             }
-            QueuedReply::Asked { answer: None, .. } | QueuedReply::Later(_) => {}
+            QueuedReply::Asked { answer: None, .. } | QueuedReply::Later(_) | QueuedReply::Merged(_) => {}
         }
         Ok(released)
+    }
+
+    /// Appends the first pending reply, which combines the `groups` after it, if all of them have their response.
+    fn release_merged(
+        &mut self,
+        groups: usize,
+        version: RespVersion,
+        service: &RespService,
+        out: &mut Vec<u8>,
+    ) -> Result<Released, Malformed> {
+        if self
+            .owed
+            .range(1..=groups)
+            .any(|owed| matches!(owed.reply, QueuedReply::Asked { answer: None, .. }))
+        {
+            return Ok(Released::Nothing);
+        }
+        self.first += 1 + groups as u64;
+        self.staleness = 0;
+        let (mut answers, mut is_shown) = (Vec::new(), false);
+        for Owed { reply, .. } in self.owed.drain(..=groups) {
+            let QueuedReply::Asked { asked, answer: Some(mut answer), shows_staleness, .. } = reply else {
+                continue;
+            };
+            if let (Some(shows), Status::Done) = (shows_staleness, answer.status) {
+                (self.staleness, is_shown) = (self.staleness.max(answer.take_staleness()?), shows);
+            }
+            self.held -= answer.frame.len();
+            answers.push((asked, answer));
+        }
+        let refused = answers.iter().find(|(_, answer)| answer.status != Status::Done);
+        self.show_staleness(is_shown && refused.is_none(), version, out);
+        let out = &mut ReplyWriter::new(out, version);
+        let may_have_written = |(asked, answer): &(Translation, VerifiedResponse)| {
+            asked.write && matches!(answer.status, Status::Done | Status::InDoubt)
+        };
+        match refused {
+            // The other errors would promise that nothing was executed.
+            Some(_) if answers.iter().any(may_have_written) => {
+                service.add(Counter::Commands, 1);
+                service.add(Counter::Unknown, 1);
+                out.error("UNKNOWN outcome: some groups of this node may be flushed and others not; repeat the command on every master");
+            }
+            Some((asked, answer)) => write(answer, *asked, None, service, out)?,
+            None => {
+                service.add(Counter::Commands, 1);
+                let replies = answers.iter().map(|(_, answer)| &answer.frame[answer.start..]);
+                reply::write_merged(replies, answers[0].0.form, out)?;
+            }
+        }
+        answers.into_iter().for_each(|(_, answer)| service.recycle(answer.frame));
+        Ok(Released::Written)
+    }
+
+    /// Appends the attribute that states the staleness of the next reply, if the client asked for it.
+    fn show_staleness(&self, is_shown: bool, version: RespVersion, out: &mut Vec<u8>) {
+        if is_shown && version == RespVersion::Resp3 {
+            out.extend_from_slice(b"|1\r\n+staleness-us\r\n");
+            ReplyWriter::new(out, version).integer(self.staleness);
+        }
     }
 }
 
 impl VerifiedResponse {
+    /// Removes the staleness that precedes the store's reply, and returns it in microseconds.
+    fn take_staleness(&mut self) -> Result<i64, Malformed> {
+        let nanos = Reader::new(&self.frame[self.start..]).u64()?;
+        self.start += size_of::<u64>();
+        Ok(nanos.div_ceil(1_000) as i64)
+    }
+
     /// The revision in the response to a `WATCH`.
     fn revision(&self) -> Option<u64> {
         match (self.status, Reply::decode(&self.frame[self.start..])) {

@@ -10,9 +10,9 @@
 use crate::blocks::BlocksBuilder;
 use crate::command::{Command, watched};
 use crate::resp::reply::TransactionReply;
-use crate::resp::table::CommandName;
-use crate::resp::translate::{ReplyForm, Translation, translate};
-use crate::resp::{Args, slot_of};
+use crate::resp::translate::{ReplyForm, Translation};
+use crate::resp::{ReplyWriter, RespVersion, slot_of};
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -104,28 +104,32 @@ impl Transaction {
         }
     }
 
-    /// Queues a command for the replicas.
+    /// Queues a command for the replicas, which `translate` appends. As in Redis, invalid arguments do not discard the
+    /// transaction: their error is the command's part of the reply.
     pub(super) fn gather(
         &mut self,
-        verb: CommandName,
-        args: Args<'_>,
-        scratch: &mut Vec<u8>,
+        translate: impl FnOnce(&mut Vec<u8>) -> Result<Translation, Cow<'static, str>>,
         most: usize,
     ) -> Result<(), &'static str> {
         let Some(gathered) = self.gathered.as_mut().filter(|gathered| !gathered.refused) else {
             return Ok(());
         };
-        let asked = gathered.commands.push(|out| translate(verb, args, scratch, out));
-        let taken = asked.and_then(|asked| {
-            gathered.parts.push(TransactionReply::Replicas(asked.form));
-            gathered.write |= asked.write;
-            gathered.slot.get_or_insert(asked.slot);
-            if encoded(&self.watched, &gathered.commands) <= most { Ok(()) } else { Err(TOO_LARGE) }
-        });
-        if taken.is_err() {
-            self.refuse();
+        let asked = match gathered.commands.push(translate) {
+            Ok(asked) => asked,
+            Err(error) => {
+                let mut reply = Vec::new();
+                ReplyWriter::new(&mut reply, RespVersion::Resp2).error(error);
+                return self.write(reply, most);
+            }
+        };
+        gathered.parts.push(TransactionReply::Replicas(asked.form));
+        gathered.write |= asked.write;
+        gathered.slot.get_or_insert(asked.slot);
+        if encoded(&self.watched, &gathered.commands) <= most {
+            return Ok(());
         }
-        taken
+        self.refuse();
+        Err(TOO_LARGE)
     }
 
     /// Queues the reply of a command that needs no replica.

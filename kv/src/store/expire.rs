@@ -51,6 +51,7 @@ impl Store {
             Command::TimeToLive { key, .. } => now > self.table.now() && self.time_to_live(key, false) >= 0,
             // A key that had expired before a `WATCH` would otherwise seem to change after it.
             Command::Count | Command::Revision => self.table.first_deadline() <= now,
+            Command::Scan { .. } | Command::Keys { .. } => self.table.first_deadline() <= now,
             Command::Transaction { watched, commands } => {
                 watched.iter().flat_map(watched_key).any(|(_, key)| expires(key))
                     || commands.iter().flat_map(Command::decode).any(|part| self.changes_by(now, &part))
@@ -62,6 +63,7 @@ impl Store {
             | Command::PushRight { .. }
             | Command::MultiSet { .. }
             | Command::Take { .. }
+            | Command::Flush
             | Command::Expire { .. } => false,
         }
     }

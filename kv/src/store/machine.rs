@@ -1,7 +1,7 @@
 //! The store as the state machine of a replica.
 
 use super::Store;
-use crate::command::Command;
+use crate::command::{Command, lists_keys};
 use crate::expiry::Expiry;
 use crate::limits::Limits;
 use crate::reply::{Error, Reply};
@@ -18,6 +18,8 @@ use seedfast_core::paxos::FIRST_VERSION;
 const SMALL: usize = 256;
 /// The first version of a group in which keys can expire.
 const WITH_EXPIRY: u8 = 2;
+/// The first version in which replicas execute commands on all keys. Queries need no version: only one replica does.
+const WITH_KEYSPACE: u8 = 3;
 
 impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
@@ -43,6 +45,8 @@ impl ChunkedMachine for Store {
         // The leader's clock may be behind that of its predecessor, and expired entries are still to be removed then.
         let now = millis(now).max(self.table.now());
         match query {
+            // An idle replica would otherwise keep the memory of flushed entries.
+            None if self.table.has_detached() => true,
             _ if self.table.volatile() == 0 => false,
             Some(query) => Command::decode(query).is_ok_and(|query| self.changes_by(now, &query)),
             None => self.table.first_deadline() <= now,
@@ -51,7 +55,7 @@ impl ChunkedMachine for Store {
 
     fn reply_size(&self, command: &[u8]) -> usize {
         // Called for every request: if all values are small, no lookup is needed.
-        if self.table.largest() <= SMALL && command.len() <= SMALL {
+        if self.table.largest() <= SMALL && command.len() <= SMALL && !lists_keys(command) {
             return 0;
         }
         Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
@@ -69,6 +73,7 @@ impl ChunkedMachine for Store {
         match Command::decode(command) {
             Ok(Command::Set { expiry: Expiry::Never, .. }) => FIRST_VERSION,
             Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
+            Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => WITH_KEYSPACE,
             Ok(Command::Transaction { commands, .. }) => {
                 commands.iter().map(|part| self.version_of(part)).fold(FIRST_VERSION, u8::max)
             }
@@ -89,7 +94,7 @@ impl ChunkedMachine for Store {
     }
 
     fn thaw(&mut self) {
-        self.table.frozen = None;
+        self.table.thaw();
     }
 
     fn restore_begin(&mut self) {

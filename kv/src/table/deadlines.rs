@@ -29,11 +29,14 @@ impl Table {
         (!self.deadlines.is_empty()).then_some(self.clock)
     }
 
-    /// Sets the clock, and removes expired entries.
+    /// Sets the clock, removes expired entries, and frees those of a flush.
     #[inline]
     pub(crate) fn advance(&mut self, time: WallTime) {
         if core::mem::replace(&mut self.clock, time) != time {
             self.remove_expired(SWEEP);
+            if self.has_detached() {
+                self.free_detached();
+            }
         }
     }
 

@@ -178,6 +178,7 @@ impl Stream for Memory {
 pub(crate) struct Asked {
     connection: seedfast_core::ConnectionId,
     sequence: u64,
+    pub(crate) group: GroupId,
     pub(crate) verb: Verb,
     pub(crate) payload: Vec<u8>,
 }
@@ -205,6 +206,11 @@ pub(crate) const ME: NodeId = NodeId(1);
 pub(crate) const GROUP: GroupId = GroupId(0);
 
 pub(crate) fn service(limits: Limits) -> RespService {
+    service_of(limits, 1)
+}
+
+/// Returns the service of a node that leads the first of `groups` groups.
+pub(crate) fn service_of(limits: Limits, groups: usize) -> RespService {
     let member = |node: u8| Member {
         node: NodeId(node),
         host: format!("10.0.0.{node}"),
@@ -214,7 +220,7 @@ pub(crate) fn service(limits: Limits) -> RespService {
     let settings = Settings {
         cluster: ClusterId(0xc1),
         node: ME,
-        groups: SlotMap::single(GROUP),
+        groups: SlotMap { first: GROUP, groups },
         members: [1, 2, 3].map(member).to_vec(),
         version: "0.1.0",
         limits,
@@ -276,11 +282,11 @@ impl Bench {
         );
         for input in inputs {
             self.gone |= matches!(input, Input::Closed { .. });
-            if let Input::Request { connection, sequence, bytes, .. } = input {
+            if let Input::Request { connection, sequence, group, bytes, .. } = input {
                 let request = Request::decode(&bytes).expect("the server frames its requests");
                 let (verb, payload) = (request.verb, request.payload.to_vec());
                 self.seen.set(self.seen.get() + 1);
-                self.asked.push_back(Asked { connection, sequence, verb, payload });
+                self.asked.push_back(Asked { connection, sequence, group, verb, payload });
             }
         }
     }

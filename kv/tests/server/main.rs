@@ -4,6 +4,7 @@
 mod fuzz;
 mod harness;
 mod http;
+mod keyspace;
 mod limits;
 mod order;
 mod transactions;

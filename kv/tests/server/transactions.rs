@@ -41,7 +41,7 @@ fn a_read_only_transaction_does_not_use_the_log() {
 #[test]
 fn a_refused_command_aborts_the_transaction() {
     let abort = r"-EXECABORT Transaction discarded because of previous errors.\r\n";
-    for wrong in ["NONSENSE", "INCR", "INCRBY a b", "SET a b EX", "CONFIG GET *", "SELECT 0"] {
+    for wrong in ["NONSENSE", "INCR", "KEYS", "CONFIG GET *", "SELECT 0"] {
         let mut bench = bench();
         let received = bench.pipeline(&["MULTI", "INCR n", wrong, "INCR n", "EXEC", "GET n"]);
         assert!(received.ends_with(&[r"+QUEUED\r\n", abort, r"$-1\r\n"].concat()), "{wrong}: {received}");
