@@ -1,6 +1,6 @@
 //! The settings of the workload: the numbers in a plan that describe clients and replicas.
 
-use seedfast_core::paxos::Config;
+use seedfast_core::paxos::{Config, NEWEST_VERSION};
 use seedfast_core::{GroupId, PeerSet};
 use seedfast_kv::Limits;
 use std::collections::BTreeMap;
@@ -91,6 +91,7 @@ settings! {
     pipeline = 1, "pipeline", 1..=8, before 1, "The maximum number of operations that a client has in flight.";
     keys = 0, "keys", 0..=65_536, before 0, "The number of keys on which clients use any command of the store.";
     any_percent = 0, "any-percent", 0..=100, before 0, "The percentage of operations that use any command of the store, if `keys` is not 0.";
+    scan_percent = 0, "scan-percent", 0..=100, before 0, "The percentage of these commands that list keys, in version 3; with RESP clients, of the commands of scripts.";
     large_percent = 0, "large-percent", 0..=100, before 0, "The percentage of these commands that have the maximum length.";
     openings = 0, "openings", 0..=4_096, before 0, "The number of sessions that the first client opens and does not use.";
     think_micros = 0, "think-micros", 0..=10_000_000, "The longest pause between two operations of a client.";
@@ -123,7 +124,9 @@ settings! {
     staleness_millis = 0, "staleness-millis", 0..=60_000, before 0, "The staleness that such reads of lists allow.";
 
     groups = 1, "groups", 1..=4, before 1, "The number of groups in the scenario `groups`.";
-    old_builds_millis = 0, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with a build of version 1; 0: the group is founded with the newest version.";
+    version = NEWEST_VERSION as u64, "version", 2..=3, before 2, "The newest version that the current build supports.";
+    old_version = 1, "old-version", 1..=2, before 1, "The version of old builds, and of a group that is founded with them.";
+    old_builds_millis = 0, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with an old build; 0: the group is founded with the newest version.";
     other_defaults = 0, "other-defaults", 0..=1, before 0, "Whether replicas that start after the first decision have other limits than the group.";
     clock_drift = SHIPPED.clock_drift as u64, "clock-drift", 0..=250_000, before 0, "The bound of the clocks' drift that leases rely on, in parts per million; 0: no leases.";
     unleased_percent = 0, "unleased-percent", 0..=100, before 0, "The percentage of restarts after which a replica runs without leases.";
@@ -165,6 +168,11 @@ impl Workload {
     /// cannot determine the correct replies to commands that depend on all keys.
     pub fn has_unnamed(&self) -> bool {
         self.resp + self.scripts + self.patient + self.smallest > 0
+    }
+
+    /// Returns the percentage of commands that list keys, which is zero before version 3.
+    pub(crate) fn scans_of_hundred(&self) -> u64 {
+        if self.version < 3 { 0 } else { self.scan_percent }
     }
 
     /// Returns the percentage of operations on registers, which is zero if there are no registers.
@@ -211,6 +219,8 @@ mod tests {
             tail_slots: calm.tail_slots,
             piece_bytes: calm.piece_bytes,
             batch_bytes: calm.batch_bytes,
+            // As `format` founds a group.
+            least_version: NEWEST_VERSION,
             ..shipped
         };
         assert_eq!(calm, same);

@@ -5,7 +5,7 @@
 
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};
-use seedfast_kv::{Command, ExpireIf, Expiry, integer::Decimal};
+use seedfast_kv::{Command, Cursor, ExpireIf, Expiry, integer::Decimal};
 use seedfast_sim::WALL_EPOCH;
 
 /// The bytes that the encoding of an unconditional set has before the key, and between key and value.
@@ -67,6 +67,37 @@ impl CommandScope<'_> {
         let blocks = [block.as_slice()];
         let watched = if self.wild && random.below(2) == 0 { &blocks[..] } else { &[] };
         let command = Command::Transaction { watched: watched.into(), commands: parts.as_slice().into() };
+        let mut payload = Vec::new();
+        command.encode(&mut payload);
+        let too_long = payload.len() > self.longest;
+        DrawnCommand { payload, is_read: command.is_read_only(), too_long }
+    }
+
+    /// Draws a command that lists keys or, if `may_flush`, removes them all. Some are inside a transaction.
+    pub(crate) fn on_all_keys(&self, random: &mut Random, fresh: u64, may_flush: bool) -> DrawnCommand {
+        let pattern = match random.below(5) {
+            0 => format!("{}?", self.prefix),
+            1 => format!("*{}*", random.below(10)),
+            2 => format!("{}*{}", self.prefix, random.below(10)),
+            _ => "*".to_owned(),
+        };
+        let pattern = pattern.as_bytes();
+        let cursor = Cursor::new(random.below(2) * random.below(u64::MAX));
+        let kind = [None, None, Some(&b"string"[..]), Some(b"LIST")][random.below(4) as usize];
+        let command = match random.below(8) {
+            0 if may_flush => Command::Flush,
+            1..=2 => Command::Keys { pattern },
+            _ => Command::Scan { cursor, count: 1 + random.below(20) as u32, pattern, kind },
+        };
+        let mut payload = Vec::new();
+        command.encode(&mut payload);
+        if random.below(3) > 0 {
+            return DrawnCommand { payload, is_read: command.is_read_only(), too_long: false };
+        }
+        let parts = [self.small(random, fresh).payload, payload, self.small(random, fresh).payload];
+        let parts = parts.each_ref().map(Vec::as_slice);
+        let command =
+            Command::Transaction { watched: [].as_slice().into(), commands: parts.as_slice().into() };
         let mut payload = Vec::new();
         command.encode(&mut payload);
         let too_long = payload.len() > self.longest;
@@ -174,7 +205,10 @@ mod tests {
         let mut random = Random::new(&[4; 32]);
         let (mut verbs, mut long, mut too_long) = (BTreeSet::new(), 0, 0);
         for fresh in 0..4_000 {
-            let drawn = SCOPE.draw(&mut random, fresh);
+            let drawn = match fresh % 10 {
+                0 => SCOPE.on_all_keys(&mut random, fresh, true),
+                _ => SCOPE.draw(&mut random, fresh),
+            };
             let command = Command::decode(&drawn.payload).expect("the payload is a command");
             assert_eq!(command.is_read_only(), drawn.is_read);
             verbs.insert(drawn.payload[0]);
@@ -182,7 +216,7 @@ mod tests {
             long += usize::from(drawn.payload.len() == SCOPE.longest);
             too_long += usize::from(drawn.too_long);
         }
-        assert_eq!(verbs, (1..=19).collect(), "every command of the store must be drawn here");
+        assert_eq!(verbs, (1..=22).collect(), "every command of the store must be drawn here");
         assert!(long > 100 && too_long > 20, "{long} {too_long}");
     }
 }

@@ -28,6 +28,8 @@ pub struct Component {
     about: &'static str,
     /// Draws the numbers of a seed.
     numbers: fn(u64) -> Numbers,
+    /// The numbers that plans of earlier releases lack. They are 0 then.
+    optional: &'static [&'static str],
     /// Tests the component with these numbers.
     test: fn(&Numbers, u64) -> ComponentResult,
 }
@@ -37,6 +39,7 @@ pub const JOURNAL: Component = Component {
     name: "journal",
     about: "a journal alone: after crashes and damage it is recovered or refused",
     numbers: journal::numbers,
+    optional: &[],
     test: journal::test,
 };
 
@@ -45,6 +48,7 @@ pub const STORE: Component = Component {
     name: "store",
     about: "the key-value store alone: commands against a model, snapshots during changes",
     numbers: store::numbers,
+    optional: &["all-keys-percent"],
     test: store::test,
 };
 
@@ -65,14 +69,16 @@ impl Scenario for Component {
 
     fn scene(&self, plan: &Plan, seed: u64) -> std::result::Result<Box<dyn Scene>, String> {
         let expected = (self.numbers)(seed);
-        if let Some(name) = expected.keys().find(|name| !plan.workload.contains_key(*name)) {
+        let mut numbers: Numbers = self.optional.iter().map(|name| ((*name).to_owned(), 0)).collect();
+        numbers.extend(plan.workload.clone());
+        if let Some(name) = expected.keys().find(|name| !numbers.contains_key(*name)) {
             return Err(format!("the workload of `{}` lacks `{name}`", self.name));
         }
         if let Some(name) = plan.workload.keys().find(|name| !expected.contains_key(*name)) {
             return Err(format!("the workload of `{}` has no number called `{name}`", self.name));
         }
         let result = Rc::default();
-        Ok(Box::new(Alone { test: self.test, numbers: plan.workload.clone(), seed, result }))
+        Ok(Box::new(Alone { test: self.test, numbers, seed, result }))
     }
 }
 
@@ -154,6 +160,13 @@ mod tests {
                 assert_eq!(run(component, seed).trace_hash, outcome.trace_hash, "{} {seed}", component.name);
             }
         }
+    }
+
+    #[test]
+    fn a_plan_without_an_optional_number_is_accepted() {
+        let mut plan = STORE.plan(1);
+        assert!(plan.workload.remove("all-keys-percent").is_some());
+        assert!(STORE.scene(&plan, 1).is_ok());
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub(super) fn numbers(seed: u64) -> Numbers {
     // The revision of an old store passes 2^32 during the test.
     let revision = if bits >> 2 & 1 == 0 { 0 } else { (1 << 32) - 50 };
     [
+        ("all-keys-percent", [0, 3, 10, 25][(bits >> 3 & 3) as usize]),
         ("commands", 300 + (bits >> 8) % 700),
         ("keys", [3, 12, 60][(bits >> 24) as usize % 3]),
         ("longest", 200 + (bits >> 32) % 5_000),
@@ -70,8 +71,11 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     };
     test.store.set_revision(numbers["revision"]);
     test.model.revision = numbers["revision"];
+    let on_all_keys = numbers["all-keys-percent"];
     for fresh in 0..numbers["commands"] {
-        let command = if test.random.below(8) == 0 {
+        let command = if on_all_keys > 0 && test.random.below(100) < on_all_keys {
+            scope.on_all_keys(&mut test.random, fresh, true).payload
+        } else if test.random.below(8) == 0 {
             test.append(scope.keys)
         } else {
             scope.draw(&mut test.random, fresh).payload

@@ -106,6 +106,8 @@ fn with_faults(seed: u64) -> Plan {
     plan.workload.insert("store-total".into(), Limits::DEFAULT.total as u64);
     plan.workload.insert("resp".into(), mix(seed ^ u64::from_le_bytes(*b"dialects")) % (most + 1));
     plan.workload.insert("scripts".into(), 1);
+    plan.workload
+        .insert("scan-percent".into(), Draws::new("full-stack", seed).of("scans").one_of(&[0, 0, 10]));
     plan
 }
 

@@ -70,6 +70,7 @@ impl FullStack {
         let with_scripts = inner.borrow().workload().scripts;
         let with_patient = inner.borrow().workload().patient;
         let late = scripts::late(inner.borrow().workload());
+        let scans = inner.borrow().workload().scans_of_hundred();
         let clients = (0..plan.schedule.clients).map(|number| {
             let scene = inner.clone();
             let client = ClientId(number);
@@ -105,7 +106,8 @@ impl FullStack {
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, filling));
                 }
                 if u64::from(number) < with_scripts {
-                    let script = scripts::run(runtime.clone(), number.into(), nodes, until, late);
+                    let script =
+                        scripts::run_with_scans(runtime.clone(), number.into(), nodes, until, late, scans);
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, script));
                     let pipeline = pipelines::run(runtime.clone(), number.into(), nodes, until, late);
                     runtime.spawn(judged(runtime.clone(), scene.clone(), client, pipeline));

@@ -117,6 +117,8 @@ struct Script<'a, R> {
     runtime: &'a R,
     prefix: String,
     sizes: Sizes,
+    /// The percentage of commands that list keys.
+    scan_percent: u64,
     text: Option<Vec<u8>>,
     list: Vec<Rc<[u8]>>,
     out: Vec<u8>,
@@ -145,6 +147,9 @@ impl<R: Runtime> Script<'_, R> {
     fn simple(&mut self) -> ExpectedReply {
         let (text, list) = (format!("{}text", self.prefix), format!("{}list", self.prefix));
         let (text, list) = (text.as_bytes(), list.as_bytes());
+        if self.scan_percent > 0 && (self.runtime.choose(100) as u64) < self.scan_percent {
+            return self.find_text(text);
+        }
         let value = self.value();
         let Sizes { long, elements } = self.sizes;
         let is_large = self.text.as_ref().is_some_and(|text| text.len() > 2 * long)
@@ -182,6 +187,18 @@ impl<R: Runtime> Script<'_, R> {
         };
         ask::words(&words, &mut self.out);
         reply
+    }
+
+    /// Appends a `KEYS` or a `SCAN` of the whole store whose pattern matches only the key `text`, and returns its reply.
+    fn find_text(&mut self, text: &[u8]) -> ExpectedReply {
+        let pattern = format!("{}t*", self.prefix).into_bytes();
+        let keys = RespValue::Row(self.text.iter().map(|_| RespValue::Bytes(text.to_vec())).collect());
+        if self.runtime.choose(2) == 0 {
+            ask::words(&[b"KEYS", &pattern], &mut self.out);
+            return ExpectedReply::Reply(keys);
+        }
+        ask::words(&[b"SCAN", b"0", b"MATCH", &pattern, b"COUNT", b"65536"], &mut self.out);
+        ExpectedReply::Reply(RespValue::Row(vec![RespValue::Bytes(b"0".to_vec()), keys]))
     }
 
     /// Appends a command to the open transaction, and returns its part of the reply to `EXEC`.
@@ -254,6 +271,18 @@ pub async fn run<R: Runtime>(
     until: Instant,
     late: Option<Duration>,
 ) -> Result<(), String> {
+    run_with_scans(runtime, number, nodes, until, late, 0).await
+}
+
+/// Does the same as [`run`], with this percentage of commands that list keys.
+pub(super) async fn run_with_scans<R: Runtime>(
+    runtime: R,
+    number: u64,
+    nodes: u8,
+    until: Instant,
+    late: Option<Duration>,
+    scan_percent: u64,
+) -> Result<(), String> {
     let mut node = NodeId(0);
     let sizes = Sizes::of(late.is_some());
     // The keys of the last connection, which the next one removes.
@@ -268,6 +297,7 @@ pub async fn run<R: Runtime>(
             runtime: &runtime,
             prefix: prefix.clone(),
             sizes,
+            scan_percent,
             text: None,
             list: Vec::new(),
             out: Vec::new(),
@@ -385,11 +415,22 @@ async fn pause(runtime: &impl Runtime) {
     runtime.sleep(runtime.now().monotonic + pause).await;
 }
 
+/// Whether these are the digits of a cursor other than 0. The values of a script are letters.
+fn is_cursor(bytes: &[u8]) -> bool {
+    seedfast_kv::integer::parse(bytes).is_some_and(|cursor| cursor > 0)
+}
+
 /// Whether a command, or one in a transaction, was refused because of its size or because the store is full.
 fn is_limit(reply: &RespValue) -> bool {
     match reply {
-        RespValue::Error(text) => text.contains("larger than") || text.starts_with("OOM"),
-        RespValue::Row(replies) => replies.iter().any(is_limit),
+        RespValue::Error(text) => {
+            text.contains("larger than") || text.contains("exceeds its limit") || text.starts_with("OOM")
+        }
+        RespValue::Row(replies) => match &replies[..] {
+            // A page of `SCAN` ends early at the limit of the reply.
+            [RespValue::Bytes(cursor), RespValue::Row(keys)] if keys.is_empty() && is_cursor(cursor) => true,
+            replies => replies.iter().any(is_limit),
+        },
         _ => false,
     }
 }

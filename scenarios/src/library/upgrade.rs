@@ -1,7 +1,7 @@
 //! Replicas restart with other builds while clients are busy.
 //!
-//! Most runs begin with builds of version 1, which are exchanged for the current one and back. Later an operator asks
-//! for the upgrade, whether or not old builds still run (I38). The other runs begin in version 2, and continue with
+//! Most runs begin with builds of version 1 or 2, which are exchanged for the current one and back. Later an operator asks
+//! for the upgrade, whether or not old builds still run (I38). The other runs begin in the newest one, and continue with
 //! builds whose own limits are useless, so that they have to apply those of the group (I15).
 
 use super::Mix;
@@ -31,6 +31,9 @@ fn plan(seed: u64) -> Plan {
         true => workload.other_defaults = 1,
         false => workload.old_builds_millis = LAST_DOWNGRADE / MILLI,
     }
+    let mut versions = draws.of("versions");
+    (workload.old_version, workload.scan_percent) =
+        (versions.one_of(&[1, 1, 2]), versions.one_of(&[0, 10, 30]));
     for step in 1..=8 {
         restart(&mut sketch, step * 300 * MILLI, (step % u64::from(voters)) as u8);
     }
@@ -38,7 +41,7 @@ fn plan(seed: u64) -> Plan {
         (0..voters)
             .for_each(|node| restart(&mut sketch, LAST_DOWNGRADE + u64::from(node) * 100 * MILLI, node));
         operator::command(&mut sketch, 5_500 * MILLI, Target::Focus, Control::Upgrade { force: false });
-        // This change has to complete (C2), which it can only after the upgrade.
+        // This change has to complete (C2), which in version 1 it can only after the upgrade.
         operator::change(&mut sketch, 6_500 * MILLI, &operator::add(voters, None));
         sketch.workload.configurations = 2;
     } else {
@@ -80,7 +83,10 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw, voters: u8) {
         [faults::stray_crash, faults::blackout, faults::partition, faults::bad_link, operator::steer];
     for _ in 0..draw.between(1, 3) {
         draw.one_of(&families)(sketch, draw, &when);
-        operator::change_members(sketch, draw, &when);
+        // In version 2 a voter with an old build could be removed. The upgrade would not wait for it, and stop it.
+        if sketch.workload.old_version == 1 {
+            operator::change_members(sketch, draw, &when);
+        }
     }
     operator::reset(sketch);
 }

@@ -4,6 +4,8 @@
 //! of a command. This model shares only the decoder of commands. It has no limits: a command that a store refuses
 //! because of its size changes nothing here either. Every change of a key counts as one revision.
 
+mod scan;
+
 use seedfast_core::WallTime;
 use seedfast_kv::command::{Command, Condition};
 use seedfast_kv::{ExpireIf, Expiry};
@@ -93,6 +95,9 @@ impl StoreModel {
                 let replies = parts(reply).filter(|replies| replies.len() == commands.len());
                 let Some(replies) = replies else { return Err(vec![SEVERAL]) };
                 return commands.iter().zip(replies).try_for_each(|(part, reply)| self.execute(part, reply));
+            }
+            Command::Scan { cursor, count, pattern, kind } => {
+                self.page(cursor.number(), count, pattern, kind, reply)
             }
             command => self.answer(&command).unwrap_or_else(|error| error),
         };
@@ -319,9 +324,18 @@ impl StoreModel {
                 Some(ModelValue::Text(_)) => b"string",
                 Some(ModelValue::List(_)) => b"list",
             }),
-            // Transactions are judged in `execute`.
             Command::Revision => integer(self.revision as i64),
-            Command::Transaction { .. } => Vec::new(),
+            Command::Keys { pattern } => self.keys(pattern),
+            Command::Flush => {
+                // All keys are removed in one change.
+                self.revision += u64::from(!self.values.is_empty());
+                self.changed
+                    .extend(std::mem::take(&mut self.values).into_keys().map(|key| (key, self.revision)));
+                self.deadlines.clear();
+                OK.into()
+            }
+            // These are judged in `execute`.
+            Command::Transaction { .. } | Command::Scan { .. } => Vec::new(),
         })
     }
 }

@@ -6,8 +6,8 @@ use crate::numbering::Numbering;
 use crate::workload::Workload;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::journal::{Layout, Options};
+use seedfast_core::paxos::Config;
 use seedfast_core::paxos::wire::least_frame_limit;
-use seedfast_core::paxos::{Config, FIRST_VERSION};
 use seedfast_core::{Duration, Geometry, Media, NodeId};
 use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
@@ -99,8 +99,11 @@ pub(super) fn region_of(workload: &Workload, node: NodeId) -> Formatted {
 pub fn config(nodes: u8, workload: &Workload) -> Config {
     let founders = usize::from(nodes).saturating_sub(workload.spares as usize);
     let members = Numbering::new(workload, nodes).members().iter().take(founders).collect();
+    let newest_version = workload.version as u8;
+    let least_version =
+        if workload.old_builds_millis > 0 { workload.old_version as u8 } else { newest_version };
     if workload.smallest == 1 {
-        return shipped::config(SMALLEST, GROUP, members);
+        return Config { least_version, newest_version, ..shipped::config(SMALLEST, GROUP, members) };
     }
     let server = Config::new(GROUP, members);
     let segment = format_of(workload).segment;
@@ -129,7 +132,8 @@ pub fn config(nodes: u8, workload: &Workload) -> Config {
         session_window: workload.session_window as u32,
         session_bytes: workload.session_bytes as u32,
         clock_drift: workload.clock_drift as u32,
-        least_version: if workload.old_builds_millis > 0 { FIRST_VERSION } else { server.least_version },
+        least_version,
+        newest_version,
         ..server
     }
 }
