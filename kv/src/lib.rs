@@ -27,6 +27,7 @@ pub mod expiry;
 mod glob;
 pub mod integer;
 pub mod limits;
+mod lineage;
 pub mod native;
 pub mod recorded;
 pub mod reply;

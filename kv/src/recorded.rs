@@ -21,6 +21,15 @@ pub const BUILD: &str = concat!(
 
 /// The name of this state machine in recordings.
 const MACHINE: &str = "kv";
+/// The name of a [legacy](Store::legacy) store in recordings.
+pub const LEGACY_MACHINE: &str = "legacy kv";
+
+/// The releases whose builds cannot be told apart by their version, and may not know their commit: the hash of their
+/// sources, and their name.
+const RELEASES: [(&str, &str); 2] = [
+    ("9e6197d0b2f39819", "commit edcd701 (release 0.1.0)"),
+    ("e61e6e8827c57a5c", "commit 29cd609 (release 0.1.1)"),
+];
 
 /// Returns the header of a recording that begins now, for a replica created from `config` and `limits` and started with
 /// `start`.
@@ -42,7 +51,7 @@ pub fn header(config: &Config, limits: Limits, start: &Start, began: WallTime) -
 /// # Errors
 /// The reason why this build cannot create it, in one sentence.
 pub fn store(header: &RecordingHeader) -> Result<Store, String> {
-    if header.machine != MACHINE {
+    if ![MACHINE, LEGACY_MACHINE].contains(&header.machine.as_str()) {
         let machine = &header.machine;
         return Err(format!(
             "it feeds a state machine called `{machine}`, and this build has `{MACHINE}` alone"
@@ -51,7 +60,7 @@ pub fn store(header: &RecordingHeader) -> Result<Store, String> {
     let limits = Limits::decode(&header.limits).map_err(|_| {
         format!("the limits of its state machine are not those of a `{MACHINE}` of this build")
     })?;
-    Ok(Store::with_limits(limits))
+    Ok(if header.machine == LEGACY_MACHINE { Store::legacy(limits) } else { Store::with_limits(limits) })
 }
 
 /// Creates the replica of a recording with the state machine `machine`, before its start.
@@ -74,6 +83,17 @@ pub fn replica(header: &RecordingHeader) -> Result<Replica<Store>, String> {
 /// Returns whether both builds have the same sources of the protocol and the state machine.
 pub fn same_sources(build: &str) -> bool {
     build.rsplit(' ').next() == BUILD.rsplit(' ').next()
+}
+
+/// Names the commit that reproduces the recordings of `build`, or else the build itself.
+pub fn commit_of(build: &str) -> String {
+    let field = |name: &str| build.split(", ").find_map(|part| part.strip_prefix(name));
+    let release = RELEASES.iter().find(|(sources, _)| field("sources ") == Some(sources));
+    match (release, field("commit ")) {
+        (Some((_, name)), _) => (*name).into(),
+        (None, Some(commit)) if commit != "unknown" => format!("commit {commit}"),
+        (None, _) => format!("the build `{build}`"),
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 
 use crate::expiry::NEVER;
 use crate::limits::Limits;
-use crate::snapshot::{HEAD, LIST, REMOVAL, STRING, VERSION, VERSION_WITH_CLOCK, VOLATILE};
+use crate::lineage::Lineage;
+use crate::snapshot::{HEAD, LEGACY_HEAD, LIST, REMOVAL, STRING, VOLATILE};
 use crate::table::{GROUPS, Revised, Table, hash_of};
 use crate::value::{List, StoredValue, Text};
 use alloc::boxed::Box;
@@ -84,7 +85,16 @@ impl Restoring {
 
     /// Parses the item at the front of `rest` and returns its length, or `None` if it is incomplete.
     fn head(&mut self, rest: &[u8]) -> Result<Option<usize>, Malformed> {
-        require(rest.first().is_none_or(|version| [VERSION, VERSION_WITH_CLOCK].contains(version)))?;
+        let Some(version) = rest.first() else { return Ok(None) };
+        let (lineage, has_clock) = Lineage::of_version(*version).ok_or(Malformed)?;
+        self.table.set_lineage(lineage);
+        self.has_clock = has_clock;
+        if lineage == Lineage::Legacy {
+            let Ok(entries) = Reader::new(&rest[1..]).u64() else { return Ok(None) };
+            self.left = entries;
+            self.go_on();
+            return Ok(Some(LEGACY_HEAD));
+        }
         let Some(head) = rest.get(..HEAD) else { return Ok(None) };
         let mut fields = Reader::new(&head[1..]);
         (self.left, self.revision) = (fields.u64()?, fields.u64()?);
@@ -92,7 +102,6 @@ impl Restoring {
         require(removals <= usize::from(GROUPS))?;
         let end = HEAD + REMOVAL * removals;
         let Some(removals) = rest.get(HEAD..end) else { return Ok(None) };
-        self.has_clock = head[0] == VERSION_WITH_CLOCK;
         let mut after = Reader::new(&rest[end..]);
         if self.has_clock {
             let Ok(clock) = after.u64() else { return Ok(None) };
@@ -115,12 +124,19 @@ impl Restoring {
 
     fn entry(&mut self, rest: &[u8], limits: &Limits) -> Result<Option<usize>, Malformed> {
         let mut fields = Reader::new(rest);
-        let (Ok(kind), Ok(revision), Ok(length)) = (fields.u8(), fields.u64(), fields.u32()) else {
-            return Ok(None);
+        let lineage = self.table.lineage();
+        let Ok(kind) = fields.u8() else { return Ok(None) };
+        let revision = match lineage {
+            Lineage::Current => fields.u64().ok(),
+            Lineage::Legacy => Some(0),
+            Lineage::Migrated => leb128(&mut fields)?,
         };
+        let Some(revision) = revision else { return Ok(None) };
+        let Some(length) = length_in(&mut fields, lineage)? else { return Ok(None) };
         // A length is checked before its bytes have arrived, so that no large invalid item is buffered.
         require(kind <= LIST | VOLATILE && revision <= self.revision && length as usize <= limits.key)?;
-        let (Ok(key), Ok(length)) = (fields.bytes(length as usize), fields.u32()) else { return Ok(None) };
+        let Ok(key) = fields.bytes(length as usize) else { return Ok(None) };
+        let Some(length) = length_in(&mut fields, lineage)? else { return Ok(None) };
         let (is_volatile, kind) = (kind & VOLATILE != 0, kind & !VOLATILE);
         let deadline = if is_volatile { fields.u64().map(u64::cast_signed) } else { Ok(NEVER) };
         let Ok(deadline) = deadline else { return Ok(None) };
@@ -179,6 +195,29 @@ impl Restoring {
         self.expected = NextItem::Nothing;
         Ok(Some(8))
     }
+}
+
+/// Reads the length of a key or of a value, or returns `None` if it is incomplete.
+fn length_in(fields: &mut Reader<'_>, lineage: Lineage) -> Result<Option<u32>, Malformed> {
+    if lineage != Lineage::Migrated {
+        return Ok(fields.u32().ok());
+    }
+    leb128(fields)?.map(u32::try_from).transpose().map_err(|_| Malformed)
+}
+
+/// Reads a number in its shortest LEB128 encoding, or returns `None` if it is incomplete.
+fn leb128(fields: &mut Reader<'_>) -> Result<Option<u64>, Malformed> {
+    let mut number = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let Ok(byte) = fields.u8() else { return Ok(None) };
+        let bits = u64::from(byte & 0x7f);
+        require(bits.leading_zeros() >= shift && (byte > 0 || shift == 0))?;
+        number |= bits << shift;
+        if byte < 0x80 {
+            return Ok(Some(number));
+        }
+    }
+    Err(Malformed)
 }
 
 fn require(condition: bool) -> Result<(), Malformed> {

@@ -10,7 +10,12 @@
 //! A state with keys that expire has version 4 and its `clock i64` after the removals. The first byte of such a key's
 //! entry is higher by 2, and a `deadline i64` follows the length of its string or the number of its elements.
 //!
-//! [`Store::bytes`](crate::Store::bytes) is the length of all entries, and [`BESIDE`] the maximum length of the rest.
+//! A [legacy](crate::Store::legacy) store has version 2 until its migration: there are no revisions and no removals.
+//! After it, versions 5 and 6 are 3 and 4 with the revision and the two lengths of each entry in LEB128. The limit of
+//! such a store does not count these fields, so they must not outgrow those of version 2 in the snapshot area.
+//!
+//! In versions 3 and 4, [`Store::bytes`](crate::Store::bytes) is the length of all entries.
+//! [`BESIDE`] is the maximum length of the rest.
 //! Integers are little-endian; a block is a length in four bytes, followed by that number of bytes. Entries are in
 //! strictly ascending order of the XXH3-64 of their key, then of the key itself; removals are in ascending order of
 //! their group. The state alone determines this order, and maintaining it costs a command next to nothing. Restoring a
@@ -23,6 +28,7 @@
 //! it.
 
 use crate::expiry::NEVER;
+use crate::lineage::Lineage;
 use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table};
 use crate::value::StoredValue;
 use alloc::borrow::Cow;
@@ -37,12 +43,19 @@ use seedfast_core::machine::Chunk;
 pub const VERSION: u8 = 3;
 /// The version of a state with keys that expire. Earlier builds can read all other states.
 pub const VERSION_WITH_CLOCK: u8 = 4;
+/// The version of a legacy store before its migration.
+pub(crate) const LEGACY: u8 = 2;
+/// The versions of a migrated store, without and with keys that expire.
+pub(crate) const COMPACT: u8 = 5;
+pub(crate) const COMPACT_WITH_CLOCK: u8 = 6;
 /// The maximum length of a snapshot without its entries, in bytes.
 pub const BESIDE: usize = HEAD + REMOVAL * GROUPS as usize + 16;
 
 /// The length of the fields before the first removal, and of a removal.
 pub(crate) const HEAD: usize = 21;
 pub(crate) const REMOVAL: usize = 10;
+/// The length of the fields before the first entry in version 2.
+pub(crate) const LEGACY_HEAD: usize = 9;
 
 pub(crate) const STRING: u8 = 0;
 pub(crate) const LIST: u8 = 1;
@@ -54,6 +67,8 @@ const PASSED_OVER: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct FrozenStore {
     digest: u64,
+    /// The lineage at the freeze, which selects the encoding.
+    lineage: Lineage,
     part: StoreSection,
     /// The number of bytes of the current part, or of the current entry, that were written.
     offset: usize,
@@ -153,9 +168,18 @@ impl FrozenStore {
             StoredValue::List(list) => (LIST, list.len()),
         };
         head.u8(if *deadline == NEVER { kind } else { kind | VOLATILE });
-        head.u64(*revision);
-        head.block(&place.key);
-        head.u32(u32::try_from(count).expect("values are below 4 GiB"));
+        if self.lineage == Lineage::Migrated {
+            leb128(&mut head, *revision);
+            leb128(&mut head, place.key.len() as u64);
+            head.bytes(&place.key);
+            leb128(&mut head, count as u64);
+        } else {
+            if self.lineage == Lineage::Current {
+                head.u64(*revision);
+            }
+            head.block(&place.key);
+            head.u32(u32::try_from(count).expect("values are below 4 GiB"));
+        }
         if *deadline != NEVER {
             head.u64(deadline.cast_unsigned());
         }
@@ -204,13 +228,22 @@ impl FrozenStore {
     }
 }
 
+/// Appends a number with seven bits in each byte, the lowest first. All bytes but the last have their highest bit set.
+fn leb128(bytes: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        bytes.u8(number as u8 | 0x80);
+        number >>= 7;
+    }
+    bytes.u8(number as u8);
+}
+
 /// Starts a snapshot of the current state, which the following chunks encode.
 pub(crate) fn freeze(table: &mut Table) {
     table.thaw();
     let removals = table.removals();
     // The buffer is used for the head of each entry afterwards, and should not have to grow for a usual key.
     let mut head = Vec::with_capacity((HEAD + REMOVAL * removals.len()).max(256));
-    head.u8(if table.saved_clock().is_some() { VERSION_WITH_CLOCK } else { VERSION });
+    head.u8(table.lineage().version(table.saved_clock().is_some()));
     head.u64(table.len() as u64);
     head.u64(table.revision());
     head.u32(removals.len() as u32);
@@ -221,8 +254,12 @@ pub(crate) fn freeze(table: &mut Table) {
     if let Some(clock) = table.saved_clock() {
         head.u64(clock.0.cast_unsigned());
     }
+    if table.lineage() == Lineage::Legacy {
+        head.truncate(LEGACY_HEAD);
+    }
     table.frozen = Some(Box::new(FrozenStore {
         digest: table.digest(),
+        lineage: table.lineage(),
         part: StoreSection::Head,
         offset: 0,
         passed: None,

@@ -15,7 +15,7 @@ use crate::integer::{self, Decimal};
 use crate::limits::{KEYS_EXAMINED, Limits, PAGE_KEYS};
 use crate::reply::{self, Error, Reply};
 use crate::restore::Restoring;
-use crate::table::{OVERHEAD, Table, deadline_size, hash_of};
+use crate::table::{Table, deadline_size, hash_of};
 use crate::value::{self, List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -62,7 +62,7 @@ impl Store {
         self.len() == 0
     }
 
-    /// Returns the length of all entries in a snapshot, as [`Limits::total`] measures them.
+    /// Returns the size of all entries, as [`Limits::total`] measures it.
     pub fn bytes(&self) -> usize {
         self.table.bytes()
     }
@@ -282,7 +282,7 @@ impl Store {
         expiry: Expiry,
         reply: &mut Vec<u8>,
     ) -> Result<(), Error> {
-        let limits = self.limits;
+        let (limits, overhead) = (self.limits, self.table.overhead());
         fits(key.len(), limits.key)?;
         fits(bytes.len(), limits.value)?;
         let (hash, used, now) = (hash_of(key), self.table.bytes(), self.table.now());
@@ -305,7 +305,7 @@ impl Store {
             Condition::IfEqual(expected) => old == Some(expected),
         };
         if holds {
-            let added = if found.is_some() { bytes.len() } else { OVERHEAD + key.len() + bytes.len() };
+            let added = if found.is_some() { bytes.len() } else { overhead + key.len() + bytes.len() };
             let gone = found.as_ref().map_or(0, |found| found.value().size());
             let (gone, added) = (gone + deadline_size(before), added + deadline_size(deadline));
             room(used - gone + added, limits.total)?;
@@ -334,7 +334,7 @@ impl Store {
         let sum = match self.table.find(hash, key) {
             None => {
                 let decimal = Decimal::new(by);
-                room(used + OVERHEAD + key.len() + decimal.as_bytes().len(), self.limits.total)?;
+                room(used + self.table.overhead() + key.len() + decimal.as_bytes().len(), self.limits.total)?;
                 self.table.insert(hash, key, StoredValue::String(Text::new(decimal.as_bytes())));
                 by
             }
@@ -359,7 +359,7 @@ impl Store {
         let length = match self.table.find(hash, key) {
             None => {
                 fits(suffix.len(), self.limits.value)?;
-                room(used + OVERHEAD + key.len() + suffix.len(), self.limits.total)?;
+                room(used + self.table.overhead() + key.len() + suffix.len(), self.limits.total)?;
                 self.table.insert(hash, key, StoredValue::String(Text::new(suffix)));
                 suffix.len()
             }
@@ -394,7 +394,7 @@ impl Store {
             None if elements.is_empty() => 0,
             None => {
                 fits(grown, limits.list)?;
-                room(used + OVERHEAD + key.len() + grown, limits.total)?;
+                room(used + self.table.overhead() + key.len() + grown, limits.total)?;
                 let mut list = List::new();
                 elements.iter().for_each(|element| list.push(element));
                 self.table.insert(hash, key, StoredValue::List(Box::new(list)));
@@ -422,7 +422,7 @@ impl Store {
         for (key, value) in pairs.pairs() {
             fits(key.len(), self.limits.key)?;
             fits(value.len(), self.limits.value)?;
-            grown += OVERHEAD + key.len() + value.len();
+            grown += self.table.overhead() + key.len() + value.len();
         }
         room(self.table.bytes() + grown, self.limits.total)?;
         for (key, value) in pairs.pairs() {

@@ -21,6 +21,7 @@ mod flush;
 pub(crate) use deadlines::millis;
 
 use crate::expiry::NEVER;
+use crate::lineage::Lineage;
 use crate::snapshot::FrozenStore;
 use crate::value::{StoredValue, Text};
 use alloc::boxed::Box;
@@ -151,7 +152,7 @@ pub(crate) struct TableEntry {
 pub(crate) struct Totals {
     /// The wrapping sum of all shares: adding or removing an entry costs one addition, in any order.
     sum: u64,
-    /// The length of the entries' encoding in a snapshot.
+    /// The size of all entries, as the limit measures it.
     pub(crate) bytes: usize,
     /// The number of changes so far.
     pub(crate) revision: u64,
@@ -159,6 +160,7 @@ pub(crate) struct Totals {
     pub(crate) largest: usize,
     /// The length of the longest key since then, for the same purpose.
     longest_key: usize,
+    lineage: Lineage,
 }
 
 impl Totals {
@@ -174,6 +176,8 @@ impl Totals {
 pub(crate) const OVERHEAD: usize = 17;
 /// Separates the revision from the number of entries in the digest.
 const REVISION: u64 = 0x5345_4544_5245_5649;
+/// Separates a migrated store from a new one with the same entries in the digest.
+const MIGRATED: u64 = 0x5345_4544_4d49_4752;
 /// The number of groups of keys for which the last removal is recorded.
 pub(crate) const GROUPS: u16 = 1024;
 
@@ -233,7 +237,7 @@ impl OccupiedEntry<'_> {
         self.totals.sum = self.totals.sum.wrapping_sub(entry.share);
         self.totals.bytes -= entry.content.size();
         let result = change(&mut entry.content);
-        self.totals.revision += 1;
+        self.totals.revision += self.totals.lineage.step();
         entry.content.revision = self.totals.revision;
         entry.share = share(entry.place.hash, &entry.content);
         self.totals.sum = self.totals.sum.wrapping_add(entry.share);
@@ -252,6 +256,23 @@ impl OccupiedEntry<'_> {
 }
 
 impl Table {
+    #[inline]
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.totals.lineage
+    }
+
+    /// Sets the lineage of an empty table, or migrates a legacy one.
+    pub(crate) fn set_lineage(&mut self, lineage: Lineage) {
+        debug_assert!(self.len() == 0 || self.lineage() == Lineage::Legacy, "the size would be wrong");
+        self.totals.lineage = lineage;
+    }
+
+    /// The bytes that an entry counts for in addition to its key, value and deadline.
+    #[inline]
+    pub(crate) fn overhead(&self) -> usize {
+        if self.lineage() == Lineage::Current { OVERHEAD } else { 0 }
+    }
+
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.entries.count
@@ -281,7 +302,7 @@ impl Table {
     /// Inserts an entry whose key does not exist yet.
     #[inline]
     pub(crate) fn insert(&mut self, hash: u64, key: &[u8], value: StoredValue) {
-        self.totals.revision += 1;
+        self.totals.revision += self.totals.lineage.step();
         self.insert_revised(hash, key, Revised { value, revision: self.totals.revision, deadline: NEVER });
     }
 
@@ -290,7 +311,7 @@ impl Table {
         debug_assert!(self.entries.find(hash, key).is_none(), "an entry is inserted once");
         let share = share(hash, &content);
         self.totals.sum = self.totals.sum.wrapping_add(share);
-        self.totals.bytes += OVERHEAD + key.len();
+        self.totals.bytes += self.overhead() + key.len();
         self.totals.count(content.size());
         self.totals.longest_key = self.totals.longest_key.max(key.len());
         let place = KeyPosition { hash, key: key.into() };
@@ -324,14 +345,16 @@ impl Table {
         let hash = hash_of(key);
         let Some(entry) = self.entries.remove(hash, key) else { return false };
         self.totals.sum = self.totals.sum.wrapping_sub(entry.share);
-        self.totals.bytes -= OVERHEAD + entry.place.key.len() + entry.content.size();
+        self.totals.bytes -= self.overhead() + entry.place.key.len() + entry.content.size();
         self.order.remove(&entry.place);
         let deadline = entry.content.deadline;
         if deadline != NEVER {
             self.deadlines.remove(&(deadline, entry.place.clone()));
         }
-        self.totals.revision += 1;
-        self.note_removal(group_of(hash), self.totals.revision);
+        self.totals.revision += self.totals.lineage.step();
+        if self.lineage() != Lineage::Legacy {
+            self.note_removal(group_of(hash), self.totals.revision);
+        }
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&entry.place, || Some(entry.content));
         }
@@ -372,8 +395,11 @@ impl Table {
     }
 
     /// Returns whether the key was set, changed or removed after revision `since`. False positives are possible for
-    /// absent keys.
+    /// absent keys, and in a table without revisions.
     pub(crate) fn has_changed(&self, key: &[u8], since: u64) -> bool {
+        if self.lineage() == Lineage::Legacy {
+            return true;
+        }
         let hash = hash_of(key);
         let found = self.entries.find(hash, key);
         if found.is_some_and(|entry| entry.content.deadline <= self.now()) {
@@ -385,7 +411,12 @@ impl Table {
 
     #[inline]
     pub(crate) fn digest(&self) -> u64 {
-        let Totals { sum, revision, .. } = self.totals;
+        let Totals { sum, revision, lineage, .. } = self.totals;
+        let sum = match lineage {
+            Lineage::Current => sum,
+            Lineage::Legacy => return mix(sum.wrapping_add(mix(self.len() as u64 + 1))),
+            Lineage::Migrated => sum.wrapping_add(MIGRATED),
+        };
         let sum = sum.wrapping_add(self.saved_clock().map_or(0, |clock| mix(clock.0.cast_unsigned())));
         mix(sum.wrapping_add(mix(self.len() as u64 + 1)).wrapping_add(mix(revision ^ REVISION)))
     }
@@ -393,12 +424,12 @@ impl Table {
     /// Returns whether digest, size and order match the entries, and every string is compact. This hashes every byte
     /// again.
     pub(crate) fn audit(&self) -> bool {
-        let Totals { revision, largest, longest_key, .. } = self.totals;
-        let mut totals = Totals { revision, largest, longest_key, ..Totals::default() };
+        let Totals { revision, largest, longest_key, lineage, .. } = self.totals;
+        let mut totals = Totals { revision, largest, longest_key, lineage, ..Totals::default() };
         for entry in self.entries.iter() {
             let fresh = Revised { value: rebuilt(&entry.content.value), ..entry.content };
             totals.sum = totals.sum.wrapping_add(share(hash_of(&entry.place.key), &fresh));
-            totals.bytes += OVERHEAD + entry.place.key.len() + fresh.size();
+            totals.bytes += self.overhead() + entry.place.key.len() + fresh.size();
         }
         for (group, revision) in &self.removals {
             totals.sum = totals.sum.wrapping_add(removal_share(*group, *revision));

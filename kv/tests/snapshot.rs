@@ -208,3 +208,37 @@ fn a_list_that_is_pushed_to_between_its_chunks_keeps_its_frozen_form() {
     }
     assert_eq!(bytes, frozen);
 }
+
+/// The limit of a legacy store does not count the fields of an entry, so they have to stay as small as they were.
+#[test]
+fn a_migrated_store_has_no_larger_snapshot_and_is_restored_from_single_bytes() {
+    let (mut store, set) =
+        (Store::legacy(Limits::DEFAULT), |key: u32| Op::set(key.to_le_bytes().to_vec(), vec![7; 200]));
+    (0..300).for_each(|key| drop(apply(&mut store, &set(key).encoded())));
+    let (bytes, legacy) = (store.bytes(), snapshot(&store));
+    assert_eq!((bytes, legacy[0], legacy.len()), (300 * 204, 2, 17 + 300 * 213));
+    store.migrate();
+    store.set_revision(1 << 34);
+    (0..300).for_each(|key| drop(apply(&mut store, &set(key).encoded())));
+    let migrated = snapshot(&store);
+    assert_eq!((store.bytes(), migrated[0], migrated.len()), (bytes, 5, 29 + 300 * 213));
+    for encoded in [legacy, migrated] {
+        let mut restored = Store::new();
+        restored.restore_begin();
+        encoded.chunks(1).for_each(|byte| restored.restore_chunk(byte).expect("it is valid"));
+        restored.restore_end().expect("it is complete");
+        assert!(restored.audit() && restored.bytes() == bytes && snapshot(&restored) == encoded);
+    }
+}
+
+#[test]
+fn a_command_that_the_first_release_lacked_migrates_its_store() {
+    let (mut store, mut command) = (Store::legacy(Limits::DEFAULT), Vec::new());
+    let (condition, expiry) = (seedfast_kv::Condition::Always, seedfast_kv::Expiry::After(1_000));
+    seedfast_kv::Command::Set { key: b"k", value: b"v", condition, return_old: false, expiry }
+        .encode(&mut command);
+    apply(&mut store, &command);
+    let (bytes, mut restored) = (snapshot(&store), Store::new());
+    restored.restore(&bytes).expect("it is valid");
+    assert_eq!((bytes[0], restored.volatile(), restored.digest()), (6, 1, store.digest()));
+}

@@ -61,6 +61,14 @@ impl ChunkedMachine for BoxedMachine {
         self.0.version_of(command)
     }
 
+    fn is_legacy(&self) -> bool {
+        self.0.is_legacy()
+    }
+
+    fn migrate(&mut self) {
+        self.0.migrate();
+    }
+
     fn digest(&self) -> u64 {
         self.0.digest()
     }

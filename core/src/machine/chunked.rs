@@ -71,6 +71,16 @@ pub trait ChunkedMachine {
         crate::paxos::FIRST_VERSION
     }
 
+    /// Returns whether the group was created by release 0.1.0, which stored its sessions in another layout and did not
+    /// limit their replies. The initial state is asked, and all replicas must give the same answer.
+    fn is_legacy(&self) -> bool {
+        false
+    }
+
+    /// Is called after each slot that raises the version of the group. No replica of release 0.1.0 has applied such a
+    /// slot, so a [legacy](Self::is_legacy) machine may change its rules at the first one.
+    fn migrate(&mut self) {}
+
     /// Returns a digest of the whole state: equal states have equal digests on every machine. A freeze or a restore in
     /// progress is not part of the state.
     fn digest(&self) -> u64;

@@ -9,7 +9,8 @@
 //! the journal store and pass on these bytes as they are, and compare values only by their ids.
 
 use super::ValueId;
-use super::versions::GroupSettings;
+use super::members::Members;
+use super::versions::{GroupSettings, NEWEST_VERSION};
 use crate::checksum::xxh3_64;
 use crate::client::Verb;
 use crate::codec::{Malformed, Reader, Write};
@@ -113,6 +114,24 @@ pub(crate) fn stop_sign(value: &[u8]) -> Option<&[u8]> {
 /// [`Malformed`] if there is no batch, as in a vote that only names its value.
 pub(crate) fn time_of(batch: &[u8]) -> Result<WallTime, Malformed> {
     Ok(WallTime(Reader::new(batch).u64()? as i64))
+}
+
+/// Decodes all of a value of the log, and returns the commands and queries in it that the state machine receives.
+///
+/// # Errors
+/// [`Malformed`] if a part of the value has a format that this build does not know.
+pub fn commands_of(value: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
+    if let Some(members) = stop_sign(value) {
+        return Members::decode(members).map(|_| Vec::new());
+    }
+    let (mut commands, mut payloads) = (BatchCommands::of(value)?, Vec::new());
+    for command in commands.by_ref() {
+        let BatchCommand { verb, payload, .. } = command?;
+        payloads.extend((verb != Verb::OpenSession).then_some(payload));
+    }
+    let is_known = commands.fields.remaining() == 0
+        || commands.settings().is_some_and(|settings| settings.version <= NEWEST_VERSION);
+    if is_known { Ok(payloads) } else { Err(Malformed) }
 }
 
 /// Iterator over the commands of an encoded batch. What follows a malformed command has no meaning, so callers stop

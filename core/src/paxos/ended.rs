@@ -25,6 +25,8 @@ pub(crate) enum HaltReason {
     Full,
     /// The group has this version, which is newer than the replica supports.
     Version(u8),
+    /// The replica's own snapshot matches its checksums and cannot be decoded. One from a peer would overwrite it.
+    SnapshotFormat,
 }
 
 impl HaltReason {
@@ -60,7 +62,7 @@ impl HaltReason {
             },
             // No data is lost: the device or the transport was set up for smaller batches.
             HaltReason::Segments(_) | HaltReason::Frames(_) => HaltCause::Foreign,
-            HaltReason::Settings | HaltReason::Version(_) => HaltCause::Foreign,
+            HaltReason::Settings | HaltReason::Version(_) | HaltReason::SnapshotFormat => HaltCause::Foreign,
             HaltReason::Storage | HaltReason::Region => HaltCause::Device,
             HaltReason::Full => HaltCause::Full,
         }
@@ -81,6 +83,11 @@ impl HaltReason {
             HaltReason::Version(version) => alloc::format!(
                 "the group was upgraded to version {version}, which this build does not support: start a newer one"
             ),
+            HaltReason::SnapshotFormat => {
+                "the snapshot is intact and has a format that this build does not know: start the build that wrote it, \
+                 or a newer one"
+                    .to_string()
+            }
             HaltReason::Settings => {
                 "the state machine's settings are longer than a batch or than 4,000 bytes: shorten them"
                     .to_string()

@@ -48,6 +48,7 @@ pub mod wire;
 
 pub use crate::compat::names::paxos::*;
 pub use crate::journal::format;
+pub use batch::commands_of;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
 pub use replica::{Replica, ReplicaStatus, SteeringStatus};

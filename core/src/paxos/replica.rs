@@ -91,7 +91,10 @@ impl<M: ChunkedMachine> Replica<M> {
     /// The first invalid setting in `config`.
     pub fn new(config: Config, machine: M) -> Result<Self, ConfigError> {
         config.validate()?;
-        let sessions = Sessions::new(config.sessions, config.session_window, config.session_bytes);
+        let mut sessions = Sessions::new(config.sessions, config.session_window, config.session_bytes);
+        if machine.is_legacy() {
+            sessions.make_legacy();
+        }
         Ok(Replica { config, service: Service::new(machine, sessions), state: ReplicaState::Created })
     }
 

@@ -55,6 +55,9 @@ impl Running {
         if !self.paxos.supports_version() {
             return Err(HaltReason::Version(self.paxos.versions.current));
         }
+        if self.snapshots.has_unknown_format {
+            return Err(HaltReason::SnapshotFormat);
+        }
         // This comes last, because reads were served in this turn as well, and their responses count towards the burst
         // that ends now.
         if ends_burst {

@@ -262,6 +262,11 @@ impl<M: ChunkedMachine> Service<M> {
             let mut waiters = waiters.iter();
             self.execute_all(batch, move || waiters.next(), me, out)
         };
+        // The settings of another cluster count too: one that was restored from backups repeats that cluster's history.
+        if settings.is_some() {
+            self.sessions.migrate();
+            self.machine.migrate();
+        }
         if out.observing() {
             let (time, digest) = (self.time, self.digest());
             // The vector is moved into the observation and back, so that nothing is allocated.

@@ -19,9 +19,12 @@
 //! sequence number is kept: the command still takes effect only once, and a client that retransmits it receives
 //! [`Status::Stale`](crate::client::Status::Stale).
 
+mod legacy;
 mod snapshot;
 
 pub(crate) use snapshot::SessionsDecoder;
+
+use legacy::TableOrigin;
 
 use super::Slot;
 use super::batch::BatchCommand;
@@ -169,6 +172,7 @@ pub(crate) struct Sessions {
     max_bytes: u64,
     bytes: u64,
     digest: u64,
+    origin: TableOrigin,
     frozen: Option<Box<FrozenSessions>>,
 }
 
@@ -177,6 +181,8 @@ struct FrozenSessions {
     /// Number of places when the table was frozen.
     count: usize,
     digest: u64,
+    /// Whether the table is written in the layout of release 0.1.0.
+    is_legacy: bool,
     /// The next place to write; `None` before the table's header was written.
     next: Option<usize>,
     /// Copies of the sessions that changed after the freeze and before they were written.
@@ -189,7 +195,8 @@ impl Sessions {
     /// determine which commands are executed (I15).
     pub(crate) fn new(most: u32, window: u32, max_bytes: u32) -> Self {
         let (window, max_bytes) = (window.into(), max_bytes.into());
-        Sessions { places: Vec::new(), most, window, max_bytes, bytes: 0, digest: 0, frozen: None }
+        let origin = TableOrigin::Current;
+        Sessions { places: Vec::new(), most, window, max_bytes, bytes: 0, digest: 0, origin, frozen: None }
     }
 
     /// Replaces the three limits of [`new`](Self::new).

@@ -126,6 +126,8 @@ impl SnapshotWriter {
         let encoding = match head {
             SnapshotHeader { settings: Some(_), .. } => WITH_SETTINGS,
             SnapshotHeader { members: Some(_), .. } => WITH_MEMBERS,
+            // A cluster that was restored from a migrated one has no settings of its own at first.
+            _ if sessions.is_migrated() => WITH_MEMBERS,
             _ => VERSION,
         };
         piece.u8(encoding);
@@ -237,11 +239,12 @@ impl SnapshotReader {
             }
             let head = self.head.insert(SnapshotHeader::decode(&self.front, self.cluster)?);
             // The state is checked against the limits while it is read.
-            if let Some(GroupSettings { sessions: [most, window, bytes], machine: settings, .. }) =
-                &head.settings
-            {
-                self.decoder = Some(Sessions::new(*most, *window, *bytes).decoder());
-                machine.configure(settings);
+            if let Some(decoder) = &mut self.decoder {
+                let limits = head.settings.as_ref().map(|settings| settings.sessions);
+                decoder.configure(self.front[0] == VERSION, limits);
+            }
+            if let Some(settings) = &head.settings {
+                machine.configure(&settings.machine);
             }
         }
         if let Some(decoder) = &mut self.decoder {

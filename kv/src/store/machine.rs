@@ -4,6 +4,7 @@ use super::Store;
 use crate::command::{Command, lists_keys};
 use crate::expiry::Expiry;
 use crate::limits::Limits;
+use crate::lineage::Lineage;
 use crate::reply::{Error, Reply};
 use crate::snapshot;
 use crate::table::millis;
@@ -21,8 +22,24 @@ const WITH_EXPIRY: u8 = 2;
 /// The first version in which replicas execute commands on all keys. Queries need no version: only one replica does.
 const WITH_KEYSPACE: u8 = 3;
 
+impl Store {
+    /// Returns the empty store of a cluster that release 0.1.0 created. It applies that release's log with the same
+    /// results: only keys and values count against [`Limits::total`], and revisions begin with the
+    /// [migration](ChunkedMachine::migrate).
+    pub fn legacy(limits: Limits) -> Self {
+        let mut store = Store::with_limits(limits);
+        store.table.set_lineage(Lineage::Legacy);
+        store
+    }
+}
+
 impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        // The slot with the settings may be lost with its leader, while a later command of that leader is decided. A
+        // legacy snapshot has no place for the effects of such a command.
+        if self.table.lineage() == Lineage::Legacy && self.version_of(command) > FIRST_VERSION {
+            self.migrate();
+        }
         self.advance(time);
         match Command::decode(command) {
             Ok(command) => self.execute(&command, reply),
@@ -78,6 +95,16 @@ impl ChunkedMachine for Store {
                 commands.iter().map(|part| self.version_of(part)).fold(FIRST_VERSION, u8::max)
             }
             _ => FIRST_VERSION,
+        }
+    }
+
+    fn is_legacy(&self) -> bool {
+        self.table.lineage() != Lineage::Current
+    }
+
+    fn migrate(&mut self) {
+        if self.table.lineage() == Lineage::Legacy {
+            self.table.set_lineage(Lineage::Migrated);
         }
     }
 

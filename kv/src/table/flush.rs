@@ -19,6 +19,7 @@ impl Table {
         let old = core::mem::take(self);
         let Table { entries, order, deadlines, removals, totals, clock, frozen, detached } = old;
         (self.clock, self.frozen, self.detached) = (clock, frozen, detached);
+        self.set_lineage(totals.lineage);
         self.set_revision(totals.revision + 1);
         removals.into_iter().for_each(|(group, revision)| self.note_removal(group, revision));
         // As in Redis, a flush does not concern the watch of an absent key, as far as the groups tell keys apart.

@@ -1,6 +1,6 @@
 //! The session table in snapshots: it is written session by session while commands are executed, and read in pieces.
 
-use super::{FrozenSessions, Session, Sessions, StoredReply};
+use super::{FrozenSessions, Session, Sessions, StoredReply, TableOrigin};
 use crate::codec::{Malformed, Reader, Write};
 use crate::machine::Chunk;
 use crate::paxos::Slot;
@@ -31,8 +31,9 @@ impl Sessions {
     /// Freezes the table: from now on [`chunk`](Self::chunk) writes its current contents. The cost does not depend on
     /// the size of the table, because a session is copied only if it changes.
     pub(crate) fn freeze(&mut self) {
-        let (count, digest) = (self.places.len(), self.digest);
-        self.frozen = Some(Box::new(FrozenSessions { count, digest, next: None, kept: BTreeMap::new() }));
+        let (count, digest, is_legacy) = (self.places.len(), self.digest, self.is_legacy());
+        self.frozen =
+            Some(Box::new(FrozenSessions { count, digest, is_legacy, next: None, kept: BTreeMap::new() }));
     }
 
     /// Appends whole sessions until `most` bytes were appended or more.
@@ -47,8 +48,8 @@ impl Sessions {
         while index < frozen.count && out.len() < end {
             match frozen.kept.remove(&index) {
                 // The session has changed since the freeze, and the snapshot needs its earlier state.
-                Some(kept) => kept.encode(out),
-                None => self.places[index].encode(out),
+                Some(kept) => kept.encode(frozen.is_legacy, out),
+                None => self.places[index].encode(frozen.is_legacy, out),
             }
             index += 1;
         }
@@ -73,13 +74,16 @@ impl Sessions {
 
     /// Creates an empty table with the limits of this one, to be filled from a snapshot.
     pub(crate) fn decoder(&self) -> SessionsDecoder {
-        let table = Sessions::new(self.most, self.window as u32, self.max_bytes as u32);
+        let mut table = Sessions::new(self.most, self.window as u32, self.configured_bytes() as u32);
+        if self.origin != TableOrigin::Current {
+            table.origin = TableOrigin::Migrated;
+        }
         SessionsDecoder { table, left: None, bytes: Vec::new() }
     }
 }
 
 impl Session {
-    fn encode(&self, out: &mut Vec<u8>) {
+    fn encode(&self, is_legacy: bool, out: &mut Vec<u8>) {
         let at = out.len();
         out.u32(0);
         out.u32(self.generation);
@@ -91,7 +95,9 @@ impl Session {
         out.u32(replies.clone().count() as u32);
         for reply in replies {
             out.u64(reply.sequence);
-            out.u8(u8::from(reply.kept));
+            if !is_legacy {
+                out.u8(u8::from(reply.kept));
+            }
             out.block(&reply.bytes);
         }
         let length = (out.len() - at - 4) as u32;
@@ -100,7 +106,7 @@ impl Session {
 
     /// Decodes a session. The checks are necessary although the snapshot's checksum was correct: a fetched snapshot has
     /// the checksum that its sender specified, and a faulty peer must not create a table beyond the limits (I18).
-    fn decode(bytes: &[u8], window: u64) -> Result<Self, Malformed> {
+    fn decode(bytes: &[u8], window: u64, is_legacy: bool) -> Result<Self, Malformed> {
         let mut fields = Reader::new(bytes);
         let mut session = Session {
             generation: fields.u32()?,
@@ -117,7 +123,7 @@ impl Session {
             require(least.is_some_and(|least| sequence >= least))?;
             require(sequence - session.acknowledged_below < window)?;
             least = sequence.checked_add(1);
-            let (kept, bytes) = (fields.u8()? == 1, fields.block()?);
+            let (kept, bytes) = (is_legacy || fields.u8()? == 1, fields.block()?);
             require(kept || bytes.is_empty())?;
             *session.entry(sequence) = StoredReply { sequence, kept, bytes: bytes.into() };
         }
@@ -137,7 +143,7 @@ const REPLY: u64 = 13;
 
 /// A table that is being read from a snapshot, in pieces that may end anywhere.
 pub(crate) struct SessionsDecoder {
-    table: Sessions,
+    pub(super) table: Sessions,
     /// Number of sessions still to be read; `None` before the table's header was read.
     left: Option<u32>,
     /// Received bytes that are not a complete session yet.
@@ -165,7 +171,7 @@ impl SessionsDecoder {
                 Some(0) => return Ok(Some(fields.remaining())),
                 Some(left) => {
                     let Ok(session) = fields.block() else { break at };
-                    let session = Session::decode(session, self.table.window)?;
+                    let session = Session::decode(session, self.table.window, self.table.is_legacy())?;
                     self.table.bytes +=
                         session.replies.iter().map(|reply| reply.bytes.len() as u64).sum::<u64>();
                     require(self.table.bytes <= self.table.max_bytes)?;

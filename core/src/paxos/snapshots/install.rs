@@ -123,6 +123,7 @@ impl Snapshots {
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
         if let Some(arrived) = back.arrived.take() {
             back.waiting = false;
+            let is_intact = arrived.is_some();
             let taken = arrived.is_some_and(|bytes| {
                 back.ends.push(back.ends.last().copied().unwrap_or(0) + bytes.len() as u64);
                 back.reading.take(&mut service.machine, &bytes).is_ok()
@@ -130,6 +131,7 @@ impl Snapshots {
             // A snapshot of a newer version must stop this replica, and not count as damaged.
             paxos.versions.current = paxos.versions.current.max(back.reading.version().unwrap_or_default());
             if !taken {
+                self.has_unknown_format = is_intact && back.fetched.is_none();
                 return (self.cannot_read(turn, &back), None);
             }
         }
@@ -175,6 +177,7 @@ impl Snapshots {
             (None, None) => None,
         };
         let Some(((name, head), (slot, digest, named))) = checked.zip(expected) else {
+            self.has_unknown_format = back.fetched.is_none();
             return (self.cannot_read(turn, &back), None);
         };
         // The digest that a peer offered will be stored in the metadata, and each restart compares it with the header.

@@ -103,6 +103,8 @@ pub(crate) struct Snapshots {
     /// Whether the last step left nothing that time or another turn could continue, and no slot that was applied since
     /// has called for a snapshot.
     is_settled: bool,
+    /// Whether the current snapshot matches its checksums and cannot be decoded, so that the replica has to stop.
+    pub(crate) has_unknown_format: bool,
 }
 
 impl Snapshots {

@@ -22,6 +22,8 @@ const REPLY: u64 = 0;
 const CHUNK: u64 = 1;
 const LAST_CHUNK: u64 = 2;
 const FLAG: u64 = 3;
+/// The bit beside the number of digests that marks a legacy machine.
+const LEGACY: u64 = 1 << 63;
 
 /// The results of a machine's calls, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +31,8 @@ pub(super) struct CallResults {
     /// Numbers with seven bits in each byte, the lowest bits first.
     bytes: Vec<u8>,
     calls: u64,
+    /// Whether the machine is a legacy one.
+    is_legacy: bool,
     /// Number of calls, and the digest of the machine's state after them, for each time that the replica read it.
     digests: Vec<(u64, u64)>,
 }
@@ -47,7 +51,7 @@ impl CallResults {
     /// Encodes the results as the settings of the machine that replays them; digests are changed by `mask`.
     pub(super) fn encode(&self, mask: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        bytes.u64(self.digests.len() as u64);
+        bytes.u64(self.digests.len() as u64 | if self.is_legacy { LEGACY } else { 0 });
         for (calls, digest) in &self.digests {
             bytes.u64(*calls);
             bytes.u64(digest ^ mask);
@@ -59,8 +63,8 @@ impl CallResults {
     fn decode(settings: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(settings);
         let count = fields.u64()?;
-        let mut answers = CallResults::default();
-        for _ in 0..count {
+        let mut answers = CallResults { is_legacy: count & LEGACY != 0, ..CallResults::default() };
+        for _ in 0..count & !LEGACY {
             answers.digests.push((fields.u64()?, fields.u64()?));
         }
         answers.bytes = fields.bytes(fields.remaining())?.to_vec();
@@ -149,6 +153,16 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         let version = self.machine.version_of(command);
         self.note(FLAG, version.into());
         version
+    }
+
+    fn is_legacy(&self) -> bool {
+        let is_legacy = self.machine.is_legacy();
+        self.answers.borrow_mut().is_legacy = is_legacy;
+        is_legacy
+    }
+
+    fn migrate(&mut self) {
+        self.machine.migrate();
     }
 
     fn digest(&self) -> u64 {
@@ -259,6 +273,10 @@ impl ChunkedMachine for ReplayedMachine {
 
     fn version_of(&self, _: &[u8]) -> u8 {
         self.next(&[FLAG]).1 as u8
+    }
+
+    fn is_legacy(&self) -> bool {
+        self.answers.is_legacy
     }
 
     /// Returns 0 if the replica did not read the digest here when it was recorded.

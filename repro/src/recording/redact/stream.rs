@@ -18,6 +18,9 @@ use twox_hash::XxHash3_64;
 const HEAD: usize = 25;
 /// Offset of the digest of the whole state.
 const DIGEST: usize = 17;
+/// Length in bytes of the fields before the block of a reply. Those of release 0.1.0 lack `kept`.
+const REPLY: usize = 9;
+const LEGACY_REPLY: usize = 8;
 
 /// One snapshot, as far as it has been received from its beginning.
 #[derive(Default)]
@@ -97,18 +100,20 @@ fn front(bytes: &[u8], mask: u64, redacted: &mut Vec<u8>) -> Result<(), Malforme
         let block = fields.block()?;
         redacted.extend_from_slice(&(block.len() as u32).to_le_bytes());
         // A replica refuses a snapshot with a malformed session block whatever bytes that holds.
-        redacted.extend(session(block).unwrap_or_else(|Malformed| vec![BLANK; block.len()]));
+        let session = session(block, REPLY).or_else(|Malformed| session(block, LEGACY_REPLY));
+        redacted.extend(session.unwrap_or_else(|Malformed| vec![BLANK; block.len()]));
     }
     Ok(())
 }
 
-fn session(block: &[u8]) -> Result<Vec<u8>, Malformed> {
+/// Redacts a session in which `before` bytes precede the block of each reply.
+fn session(block: &[u8], before: usize) -> Result<Vec<u8>, Malformed> {
     let mut fields = Reader::new(block);
     let mut redacted = fields.bytes(20)?.to_vec();
     let count = fields.u32()?;
     redacted.extend_from_slice(&count.to_le_bytes());
     for _ in 0..count {
-        redacted.extend_from_slice(fields.bytes(9)?);
+        redacted.extend_from_slice(fields.bytes(before)?);
         let reply = fields.block()?;
         redacted.extend_from_slice(&(reply.len() as u32).to_le_bytes());
         redacted.resize(redacted.len() + reply.len(), BLANK);
