@@ -1,7 +1,7 @@
 //! Recordings: replays those of replicas on real machines, with the same store as in the scenarios, and records
 //! simulated replicas.
 
-pub use seedfast_kv::recorded::{BUILD, header, replica, replica_of, same_sources, store};
+pub use seedfast_kv::recorded::{BUILD, commit_of, header, replica, replica_of, same_sources, store};
 pub use seedfast_kv::{Limits, Store};
 
 use seedfast_core::paxos::Config;

@@ -43,7 +43,14 @@ impl RecordingHeader {
         bytes.bytes(&[config.least_version, config.newest_version]);
     }
 
+    /// Decodes a header of either layout of format 1: that of release 0.1.0 lacks `session_bytes` and the last fields.
+    /// Neither passes for the other. With the field, the first letters of the machine's name would be read as its
+    /// length, which the block cannot hold.
     pub(super) fn decode(content: &[u8]) -> Result<RecordingHeader, Malformed> {
+        Self::decode_layout(content, true).or_else(|Malformed| Self::decode_layout(content, false))
+    }
+
+    fn decode_layout(content: &[u8], has_session_bytes: bool) -> Result<RecordingHeader, Malformed> {
         let mut reader = Reader::new(content);
         let mut header = RecordingHeader {
             build: text(&mut reader)?,
@@ -51,7 +58,7 @@ impl RecordingHeader {
             cluster: ClusterId(reader.u128()?),
             node: NodeId(reader.u8()?),
             incarnation: Incarnation(reader.u32()?),
-            config: take_config(&mut reader)?,
+            config: take_config(&mut reader, has_session_bytes)?,
             machine: text(&mut reader)?,
             limits: reader.block()?.to_vec(),
         };
@@ -113,7 +120,7 @@ fn put_config(bytes: &mut Vec<u8>, config: &Config) {
     }
 }
 
-fn take_config(reader: &mut Reader<'_>) -> Result<Config, Malformed> {
+fn take_config(reader: &mut Reader<'_>, has_session_bytes: bool) -> Result<Config, Malformed> {
     let mut config = Config::new(GroupId(reader.u32()?), PeerSet(reader.u64()?));
     let c = &mut config;
     for duration in [
@@ -135,9 +142,11 @@ fn take_config(reader: &mut Reader<'_>) -> Result<Config, Malformed> {
         &mut c.waiting,
         &mut c.sessions,
         &mut c.session_window,
-        &mut c.session_bytes,
     ] {
         *number = reader.u32()?;
+    }
+    if has_session_bytes {
+        c.session_bytes = reader.u32()?;
     }
     for number in [&mut c.log_bytes, &mut c.snapshot_slots, &mut c.snapshot_bytes, &mut c.tail_slots] {
         *number = reader.u64()?;

@@ -38,7 +38,8 @@ pub enum Unreadable<E> {
     Source(E),
     /// The bytes do not begin like a recording.
     NotOne,
-    /// The recording has a version of the format that this build does not support.
+    /// The recording has a version of the format that this build does not support. If that is the version of this
+    /// build, a block matches its checksum and has contents that this build does not know.
     Version(u8),
     /// A block that was written completely is damaged.
     Damaged {
@@ -57,8 +58,12 @@ impl<E: fmt::Display> fmt::Display for Unreadable<E> {
         match self {
             Unreadable::Source(why) => write!(f, "it cannot be read: {why}"),
             Unreadable::NotOne => f.write_str("it is not a recording: it does not begin like one"),
+            Unreadable::Version(version) if *version == MAGIC[7] => f.write_str(
+                "it is intact and has a format that this build does not know: replay it with the build that recorded it",
+            ),
             Unreadable::Version(version) => {
-                write!(f, "it is a recording of format {version}, and this build reads format {}", MAGIC[7])
+                write!(f, "it is a recording of format {version}, and this build reads format {}: replay it with the build that \
+                 recorded it", MAGIC[7])
             }
             Unreadable::Damaged { at } => {
                 write!(f, "it is damaged at byte {at}: what follows cannot be replayed")
@@ -76,8 +81,6 @@ pub struct RecordingReader<S> {
     source: S,
     /// The offset of the next block.
     at: u64,
-    /// The offset of the current block.
-    block: u64,
     number: u32,
     header: RecordingHeader,
     records: RecordingEntries,
@@ -100,10 +103,10 @@ impl<S: RecordingSource> RecordingReader<S> {
         }
         let at = magic.len() as u64;
         let content = content(&mut source, at, 0)?.ok_or(Unreadable::Torn { at })?;
-        let header = RecordingHeader::decode(&content).map_err(|_| Unreadable::Damaged { at })?;
+        let header = RecordingHeader::decode(&content).map_err(|_| Unreadable::Version(MAGIC[7]))?;
         let next = at + (HEAD + content.len()) as u64;
         let records = RecordingEntries::new(Buffer::new());
-        Ok(RecordingReader { source, at: next, block: at, number: 0, header, records })
+        Ok(RecordingReader { source, at: next, number: 0, header, records })
     }
 
     /// The parameters from which the process was created.
@@ -120,11 +123,10 @@ impl<S: RecordingSource> RecordingReader<S> {
             match self.records.next() {
                 Ok(None) => {}
                 Ok(record) => return Ok(record),
-                Err(_) => return Err(Unreadable::Damaged { at: self.block }),
+                Err(_) => return Err(Unreadable::Version(MAGIC[7])),
             }
             self.number += 1;
             let Some(content) = content(&mut self.source, self.at, self.number)? else { return Ok(None) };
-            self.block = self.at;
             self.at += (HEAD + content.len()) as u64;
             self.records = RecordingEntries::new(Buffer::from(content));
         }

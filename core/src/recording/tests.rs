@@ -318,7 +318,7 @@ fn a_recording_that_reaches_its_limit_ends_with_the_reason() {
         recorder.finish(RecordingEnd::Stopped);
         let bytes = bytes.take();
         if most == 0 {
-            assert!(matches!(read(&bytes), (_, Some(Unreadable::Damaged { .. }))), "it has no header");
+            assert!(matches!(read(&bytes), (_, Some(Unreadable::Version(1)))), "it has no header");
             continue;
         }
         let (records, why) = read(&bytes);

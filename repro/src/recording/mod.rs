@@ -2,6 +2,7 @@
 
 mod files;
 mod lines;
+mod other_build;
 mod redact;
 mod watch;
 
@@ -175,9 +176,10 @@ fn one(
     if !recorded::same_sources(&header.build) {
         reporter.note(format!(
             "warning: {name}: another build recorded this, so its turns may differ here:\n  recorded by {}\n  \
-             this is {}\n",
+             this is {}\n  {} reproduces it\n",
             header.build,
-            recorded::BUILD
+            recorded::BUILD,
+            recorded::commit_of(&header.build)
         ))?;
     }
     let replayed = if header.machine == REDACTED {
@@ -209,7 +211,11 @@ fn replay_with<M: ChunkedMachine>(
             Ending::Panicked { why, also_there }
         }
     };
-    let text = session.summary(&path.display().to_string(), &header, &ending, paint);
+    let mut text = session.summary(&path.display().to_string(), &header, &ending, paint);
+    let differs = matches!(ending, Ending::Differs(_) | Ending::Panicked { also_there: false, .. });
+    if differs && !recorded::same_sources(&header.build) {
+        text = format!("{}\n{}", text.trim_end(), session.read_rest(path)?);
+    }
     let code = match ending {
         Ending::Marked(_) | Ending::Open | Ending::Stopped => 0,
         Ending::Unreadable(Unreadable::Torn { .. }) => 0,
@@ -297,7 +303,7 @@ impl<M: ChunkedMachine> RecordingReplay<'_, M> {
             }
             if let RecordingEntry::Turn { now, .. } = &record {
                 // A turn that was not compared had outputs here and none in the recording; the next step reports that.
-                if self.has_reached(now.monotonic) && self.replay.compared() {
+                if self.has_reached(self.replay.so_far().0, now.monotonic) && self.replay.compared() {
                     return Ok(Ending::Stopped);
                 }
                 if self.formatter.is_none() {
@@ -320,9 +326,8 @@ impl<M: ChunkedMachine> RecordingReplay<'_, M> {
         }
     }
 
-    /// Whether a turn at `now` is past the limit of `--until`.
-    fn has_reached(&self, now: Instant) -> bool {
-        let (turns, _) = self.replay.so_far();
+    /// Whether a turn at `now`, which follows `turns` others, is past the limit of `--until`.
+    fn has_reached(&self, turns: u64, now: Instant) -> bool {
         match (self.selection.until, &self.formatter) {
             (Some(Until::Turn(turn)), _) => turns >= turn,
             (Some(Until::Time(until)), Some(formatter)) => {
@@ -351,6 +356,7 @@ impl<M: ChunkedMachine> RecordingReplay<'_, M> {
         let verdict = match ending {
             Ending::Differs(_) => paint.bad("DIFFERS"),
             Ending::Unreadable(Unreadable::Torn { .. }) => paint.good("SAME"),
+            Ending::Unreadable(Unreadable::Version(_)) => paint.bad("UNKNOWN"),
             Ending::Unreadable(_) => paint.bad("DAMAGED"),
             Ending::Panicked { .. } => paint.bad("PANICKED"),
             _ => paint.good("SAME"),

@@ -122,7 +122,7 @@ fn walk<P: Process>(
         return Err(problem("it is redacted already".into()));
     }
     let mut replay = Replay::new(make(reading.header()).map_err(problem)?);
-    let mut turns = 0;
+    let (mut turns, commit) = (0, recorded::commit_of(&reading.header().build));
     loop {
         let record = match reading.record() {
             Ok(Some(record)) => record,
@@ -144,7 +144,7 @@ fn walk<P: Process>(
             Ok(Ok(())) => {}
             Ok(Err(difference)) => {
                 return Err(problem(format!(
-                    "it does not replay here ({difference}); redact it with the build that recorded it"
+                    "it does not replay here ({difference}); redact it with {commit}"
                 )));
             }
             Err(why) => {

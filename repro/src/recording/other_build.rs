@@ -1,0 +1,46 @@
+//! The rest of a recording that another build made, and that this one does not reproduce. Its inputs are read and
+//! checked all the same. Of its outputs there are only hashes.
+
+use super::{RecordingReplay, files};
+use crate::text::count;
+use crate::user_error::UserError;
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::recording::{RecordingEntry, ReplayedTurn, Unreadable};
+use seedfast_scenarios::recorded;
+use std::path::Path;
+
+impl<M: ChunkedMachine> RecordingReplay<'_, M> {
+    /// Reads the recording to its end, and with `--verbose` prints the inputs that were not replayed. Returns the lines
+    /// that describe it and name the commit that reproduces it.
+    pub(super) fn read_rest(&self, path: &Path) -> Result<String, UserError> {
+        let (replayed, mut turns) = (self.replay.so_far().0, 0);
+        // A replay that panicked has read ahead.
+        let mut reading =
+            files::open(path).map_err(|why| UserError::new(format!("{}: {why}", path.display())))?;
+        let state = loop {
+            let (now, input) = match reading.record() {
+                Ok(Some(RecordingEntry::Turn { now, input })) => (now, input),
+                Ok(Some(_)) => continue,
+                Ok(None) | Err(Unreadable::Torn { .. }) => break ", all intact".to_owned(),
+                Err(why) => break format!("; then {why}"),
+            };
+            let is_listed =
+                self.selection.is_verbose && turns >= replayed && !self.has_reached(turns, now.monotonic);
+            turns += 1;
+            self.reporter.turn(turns);
+            if let Some(formatter) = self.formatter.as_ref().filter(|_| is_listed) {
+                let turn = ReplayedTurn { number: turns, now, input, outputs: Vec::new() };
+                self.reporter.add(&formatter.format_turn(
+                    &turn,
+                    self.replay.process(),
+                    &self.selection.words,
+                ))?;
+            }
+        };
+        Ok(format!(
+            "  the file     has {}{state}\n  replay it    with {}: this build processes them differently\n\n",
+            count(turns, "turn"),
+            recorded::commit_of(&reading.header().build)
+        ))
+    }
+}
