@@ -174,6 +174,9 @@ pub(crate) struct FormatArgs {
     /// This directory replaces a lost one: the replica learns and never votes, because its earlier promises are unknown
     #[arg(long)]
     pub(crate) replacement: bool,
+    /// The cluster of the replacement was created by release 0.1.0, or restored from backups of such a cluster
+    #[arg(long, requires = "replacement", conflicts_with = "groups")]
+    pub(crate) legacy: bool,
     /// Stay readable for builds of this older version until `upgrade` is run; the same on every replica
     #[arg(long, value_name = "VERSION")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(NEWEST_VERSION)))]

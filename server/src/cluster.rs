@@ -110,6 +110,22 @@ impl Cluster {
     /// the size of their devices (which limits the store and must be the same for all), on the number of groups,
     /// on the name of a user's state machine, and on the cluster's name or, without a name, on the peer addresses.
     pub(crate) fn id(&self, name: Option<&str>, size: u64, groups: u8, machine: Option<&str>) -> ClusterId {
+        self.hashed(2, name, size, groups, machine)
+    }
+
+    /// Returns the ID that release 0.1.0 gave the cluster.
+    pub(crate) fn legacy_id(&self, name: Option<&str>, size: u64) -> ClusterId {
+        self.hashed(1, name, size, 1, None)
+    }
+
+    fn hashed(
+        &self,
+        rule: u8,
+        name: Option<&str>,
+        size: u64,
+        groups: u8,
+        machine: Option<&str>,
+    ) -> ClusterId {
         let numbers: Vec<String> = self.replicas.iter().map(|replica| replica.node.0.to_string()).collect();
         let what = match name {
             Some(name) => format!("name {name}\nnodes {}\nsize {size}\n", numbers.join(",")),
@@ -117,7 +133,9 @@ impl Cluster {
         };
         let groups = if groups > 1 { format!("groups {groups}\n") } else { String::new() };
         let machine = machine.map(|machine| format!("machine {machine}\n")).unwrap_or_default();
-        ClusterId(XxHash3_128::oneshot(format!("seedfast-kv cluster 2\n{what}{groups}{machine}").as_bytes()))
+        ClusterId(XxHash3_128::oneshot(
+            format!("seedfast-kv cluster {rule}\n{what}{groups}{machine}").as_bytes(),
+        ))
     }
 }
 

@@ -31,7 +31,7 @@ const GRAIN: u64 = 4096;
 /// # Errors
 /// The arguments are invalid, or a step fails. Then no data directory is created.
 pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<(), ExitError> {
-    let cli::FormatArgs { who, data, name, size, groups, nvm, replacement, compatible } = options;
+    let cli::FormatArgs { who, data, name, size, groups, nvm, replacement, compatible, .. } = options;
     who.replica()?;
     machine.only_for_store("--groups", *groups > 1)?;
     if *groups > 1 && *compatible == Some(FIRST_VERSION) {
@@ -39,12 +39,14 @@ pub(crate) fn run(options: &cli::FormatArgs, machine: &ServedMachine) -> Result<
             "--compatible 1 cannot be used with --groups, which needs version 2: leave one out",
         ));
     }
+    machine.only_for_store("--legacy", options.legacy)?;
     let cli::MemberArgs { id, cluster } = who;
     let identity = DirectoryIdentity {
         media: if *nvm { StorageKind::Nvm } else { StorageKind::Disk },
         version: compatible.unwrap_or(NEWEST_VERSION),
         origin: if *replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
         ..DirectoryIdentity::founder(*id, cluster, name.as_deref(), *size, *groups, machine.name)
+            .with_legacy(options.legacy)
     };
     make(&identity, data)?;
     print_line!("{}: replica {} of cluster {:032x}", data.display(), id.0, identity.cluster.0);

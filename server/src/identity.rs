@@ -15,7 +15,8 @@
 //! checksum: 8d1c3a3f8f0e1b52
 //! ```
 //! `name` is missing if the cluster has none. A replica that was added later has `joined: yes`, and one of
-//! several groups has `groups: N`. One of a user's state machine has `machine: NAME`.
+//! several groups has `groups: N`. One of a user's state machine has `machine: NAME`. One of a cluster that
+//! release 0.1.0 created has `legacy: yes`, unless that release wrote the file: then the cluster's ID shows it.
 //! The checksum is the XXH3-64 of everything before its line.
 
 use crate::cluster::Cluster;
@@ -24,10 +25,10 @@ use crate::machine::STORE_PROGRAM;
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
-use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{ClusterId, GroupId, NodeId, Range};
 use seedfast_kv::slot_map::SlotMap;
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -45,6 +46,10 @@ pub(crate) const JOURNAL: &str = "journal";
 const FIRST_GROUP: GroupId = GroupId(1);
 /// The first line of the file.
 pub(crate) const TITLE: &str = "seedfast-kv data directory";
+
+/// The advice for a directory that holds nothing. A replica whose directory was lost must not be formatted again.
+const CREATE: &str = "create it with `seedfast-kv format` if the cluster is new, and with `seedfast-kv member replace` if \
+     the replica has lost its data";
 
 /// The kind of storage that holds the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +80,41 @@ pub(crate) struct DirectoryIdentity {
     pub(crate) joined: bool,
     /// The name of the state machine, unless it is the store.
     pub(crate) machine: Option<String>,
+    /// Whether release 0.1.0 created the cluster, or the one that it was restored from (`docs/formats.md`).
+    pub(crate) legacy: bool,
+}
+
+/// The reason why a text cannot be used as an identity. It is displayed after the name of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UnusableIdentity {
+    /// The text begins with something else.
+    Other,
+    Damaged,
+    Newer(u32),
+    /// The text matches its checksum, and has fields or values that this program does not know.
+    Unknown,
+}
+
+impl fmt::Display for UnusableIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            UnusableIdentity::Other => {
+                f.write_str("is not an identity file of seedfast-kv: check the directory")
+            }
+            UnusableIdentity::Damaged => {
+                f.write_str("is damaged: put back the whole file, or replace this replica")
+            }
+            UnusableIdentity::Newer(format) => {
+                write!(
+                    f,
+                    "has format {format} and this program reads up to {NEWEST_VERSION}: start a newer program"
+                )
+            }
+            UnusableIdentity::Unknown => f.write_str(
+                "is intact and has a format that this program does not know: start a newer program",
+            ),
+        }
+    }
 }
 
 /// Returns the path of the journal in a data directory.
@@ -112,12 +152,32 @@ impl DirectoryIdentity {
             origin: DeviceOrigin::Founding,
             joined: false,
             machine: machine.map(str::to_owned),
+            legacy: false,
+        }
+    }
+
+    /// Returns the identity of the same founder in a cluster that is a legacy one or not.
+    pub(crate) fn with_legacy(self, legacy: bool) -> Self {
+        let identity = DirectoryIdentity { legacy, ..self };
+        DirectoryIdentity { cluster: identity.id_of(&identity.members), ..identity }
+    }
+
+    /// Returns the version to which a leader raises its group by itself. A legacy cluster has no use for version 1,
+    /// because release 0.1.0 cannot connect to this one, and the slot that raises the version migrates the store.
+    pub(crate) fn least_version(&self) -> u8 {
+        if self.legacy && self.version == FIRST_VERSION { NEWEST_VERSION } else { self.version }
+    }
+
+    fn id_of(&self, members: &Cluster) -> ClusterId {
+        match self.legacy {
+            true => members.legacy_id(self.name.as_deref(), self.size),
+            false => members.id(self.name.as_deref(), self.size, self.groups, self.machine.as_deref()),
         }
     }
 
     /// Whether the ID of this directory's cluster follows from these first members.
     pub(crate) fn is_founded_by(&self, members: &Cluster) -> bool {
-        self.cluster == members.id(self.name.as_deref(), self.size, self.groups, self.machine.as_deref())
+        self.cluster == self.id_of(members)
     }
 
     /// Returns the name of the program that serves this directory.
@@ -177,6 +237,9 @@ impl DirectoryIdentity {
         if self.joined {
             text.push_str("joined: yes\n");
         }
+        if self.legacy {
+            text.push_str("legacy: yes\n");
+        }
         let _ = writeln!(text, "checksum: {:016x}", xxh3_64(text.as_bytes()));
         text
     }
@@ -207,27 +270,33 @@ impl DirectoryIdentity {
             io::ErrorKind::NotFound => absent(directory),
             _ => ExitError::usage(format!("{at} cannot be read: {why}")),
         })?;
-        let damaged =
-            || ExitError::usage(format!("{at} is damaged: put back the whole file, or replace this replica"));
-        let text = String::from_utf8(text).map_err(|_| damaged())?;
-        let Some(rest) = text.strip_prefix(TITLE).and_then(|rest| rest.strip_prefix("\nformat: ")) else {
-            return Err(ExitError::usage(format!(
-                "{at} is not an identity file of seedfast-kv: check the directory"
-            )));
-        };
-        let format = rest.lines().next().and_then(|format| format.parse().ok()).unwrap_or(0_u32);
-        if format > NEWEST_VERSION.into() {
-            return Err(ExitError::usage(format!(
-                "{} has format {format} and this program reads up to {NEWEST_VERSION}: start a newer program",
-                directory.display()
-            )));
-        }
-        let (body, checksum) = text.rsplit_once("checksum: ").ok_or_else(damaged)?;
-        if checksum.strip_suffix('\n') != Some(&format!("{:016x}", xxh3_64(body.as_bytes()))) {
-            return Err(damaged());
-        }
-        decode(body).ok_or_else(damaged)
+        parse(&text).map_err(|why| ExitError::usage(format!("{at} {why}")))
     }
+}
+
+/// Parses and checks the bytes of an identity file.
+///
+/// # Errors
+/// Why they cannot be used.
+pub(crate) fn parse(bytes: &[u8]) -> Result<DirectoryIdentity, UnusableIdentity> {
+    let text = String::from_utf8_lossy(bytes);
+    let rest = text.strip_prefix(TITLE).and_then(|rest| rest.strip_prefix("\nformat: "));
+    let format = rest.ok_or(UnusableIdentity::Other)?.lines().next().and_then(|format| format.parse().ok());
+    // The version is compared first, because a later format may have another checksum.
+    if let Some(format) = format.filter(|format| *format > u32::from(NEWEST_VERSION)) {
+        return Err(UnusableIdentity::Newer(format));
+    }
+    let (body, checksum) = text.rsplit_once("checksum: ").ok_or(UnusableIdentity::Damaged)?;
+    if checksum.strip_suffix('\n') != Some(&format!("{:016x}", xxh3_64(body.as_bytes()))) {
+        return Err(UnusableIdentity::Damaged);
+    }
+    decode(body).filter(|identity| identity.version >= FIRST_VERSION).ok_or(UnusableIdentity::Unknown)
+}
+
+/// Whether the identity file in `directory` has a format that this program does not know.
+pub(crate) fn has_unknown_format(directory: &Path) -> bool {
+    let parsed = fs::read(directory.join(FILE)).map(|bytes| parse(&bytes));
+    matches!(parsed, Ok(Err(UnusableIdentity::Newer(_) | UnusableIdentity::Unknown)))
 }
 
 /// Returns the error for a directory without an identity.
@@ -235,11 +304,11 @@ fn absent(directory: &Path) -> ExitError {
     let at = directory.display();
     ExitError::usage(match fs::read_dir(directory) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => {
-            format!("{at} does not exist: create it with `seedfast-kv format`")
+            format!("{at} does not exist: {CREATE}")
         }
         Err(why) => format!("{at} cannot be read: {why}"),
         Ok(mut entries) => match entries.next() {
-            None => format!("{at} is empty: format it with `seedfast-kv format`"),
+            None => format!("{at} is empty: {CREATE}"),
             Some(_) if directory.join(UNFINISHED).exists() => {
                 format!(
                     "{at} is incomplete, because `format` or `restore` was interrupted: run that command again"
@@ -247,7 +316,7 @@ fn absent(directory: &Path) -> ExitError {
             }
             Some(_) if journal(directory).exists() => format!(
                 "{at} has a journal and no file `{FILE}`: put the file back; if it is lost, replace this replica with \
-                 `format --replacement` in a new directory"
+                 `member replace` in a new directory"
             ),
             Some(_) => format!("{at} is not a data directory: it has no file `{FILE}`"),
         },
@@ -257,7 +326,7 @@ fn absent(directory: &Path) -> ExitError {
 /// Parses the fields of an identity whose checksum was verified.
 pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
     let field = |name: &str| body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    Some(DirectoryIdentity {
+    let identity = DirectoryIdentity {
         cluster: ClusterId(u128::from_str_radix(field("cluster")?, 16).ok()?),
         name: field("name").map(str::to_owned),
         node: NodeId(field("node")?.parse().ok()?),
@@ -274,6 +343,7 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
             .filter(|groups| (1..=MAX_GROUPS as u8).contains(groups))?,
         version: field("format")?.parse().ok()?,
         joined: field("joined").is_some(),
+        legacy: field("legacy").is_some(),
         machine: field("machine").map(str::to_owned),
         size: field("size")?.parse().ok()?,
         origin: match field("standing")? {
@@ -281,7 +351,10 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
             "replacement" => DeviceOrigin::Replacement,
             _ => return None,
         },
-    })
+    };
+    let has_legacy_id =
+        identity.cluster == identity.members.legacy_id(identity.name.as_deref(), identity.size);
+    Some(DirectoryIdentity { legacy: identity.legacy || has_legacy_id, ..identity })
 }
 
 #[cfg(test)]
@@ -306,6 +379,7 @@ mod tests {
                 groups: 1 + media as u8,
                 version: 1 + media as u8,
                 origin,
+                legacy: media == StorageKind::Disk,
                 joined: media == StorageKind::Disk,
                 machine: (media == StorageKind::Nvm).then(|| "bank".into()),
             };

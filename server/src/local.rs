@@ -131,8 +131,8 @@ fn exists(
     let at = directory.display();
     let known = DirectoryIdentity::read(&data(directory, *first))?;
     machine.check(&known, directory)?;
-    let expected = identity(cluster, options, machine, *first);
-    if known.cluster != expected.cluster {
+    let expected = identity(cluster, options, machine, *first).with_legacy(known.legacy);
+    if known.cluster != expected.cluster || known.groups != expected.groups {
         return Err(ExitError::usage(format!(
             "{at} holds another cluster: continue it with --nodes {} --size {} --groups {}, or choose another one",
             known.members.replicas.len(),

@@ -34,6 +34,19 @@ impl ServedMachine {
         ServedMachine { name: Some(name), initial: Arc::new(move |_| initial()) }
     }
 
+    /// Returns the machine that applies the log of a data directory or backup: it has the rules of that cluster, and the
+    /// limits of its size on a journal of any size.
+    pub(crate) fn for_cluster(&self, identity: &DirectoryIdentity) -> Self {
+        self.with_rules(identity.legacy, identity.size)
+    }
+
+    /// Like [`for_cluster`](Self::for_cluster), for a journal without an identity file.
+    pub(crate) fn with_rules(&self, is_legacy: bool, size: u64) -> Self {
+        let create = if is_legacy { Store::legacy } else { Store::with_limits };
+        let initial = Arc::new(move |_| BoxedMachine::new(create(limits(size))));
+        if self.name.is_some() { self.clone() } else { ServedMachine { name: None, initial } }
+    }
+
     pub(crate) fn program(&self) -> &'static str {
         self.name.unwrap_or(STORE_PROGRAM)
     }

@@ -155,5 +155,6 @@ fn identity(join: &Join, status: &StatusDocument) -> Result<DirectoryIdentity, E
         origin: DeviceOrigin::Founding,
         joined: true,
         machine: status.machine.clone(),
+        legacy: status.legacy,
     })
 }

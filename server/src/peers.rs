@@ -100,9 +100,10 @@ pub(crate) fn replacement(
     } else {
         String::new()
     };
+    let legacy = if identity.legacy { " --legacy" } else { "" };
     let media = if identity.media == StorageKind::Nvm { " --nvm" } else { "" };
     format!(
-        "{program} format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{media} --data {data}",
+        "{program} format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{legacy}{media} --data {data}",
         node.0,
         size::print(identity.size)
     )
@@ -137,6 +138,17 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
              original directory, or, if that is lost, run `{}` there",
             node.0,
             replacement(identity, &identity.members, node, "DIR")
+        ),
+        Refused::Version { theirs: (_, 1), .. } => {
+            "the peer runs release 0.1.0, which cannot run in one cluster with this build: stop all replicas, then start \
+             all with this build"
+                .into()
+        }
+        Refused::Cluster(cluster) if cluster == identity.clone().with_legacy(!identity.legacy).cluster => format!(
+            "the peer belongs to cluster {:032x}, and only {} belongs to one that release 0.1.0 created: a replacement in \
+             such a cluster has to be formatted with --legacy",
+            cluster.0,
+            if identity.legacy { "this replica" } else { "the peer" }
         ),
         // The ID of a cluster follows from these values.
         Refused::Cluster(cluster) => format!(

@@ -44,6 +44,9 @@ pub(crate) struct StatusDocument {
     pub(crate) name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) machine: Option<String>,
+    /// Whether release 0.1.0 created the cluster, which a new member needs to apply its log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) legacy: bool,
     pub(crate) journal_bytes: u64,
     pub(crate) node: u8,
     pub(crate) groups: Vec<GroupDocument>,

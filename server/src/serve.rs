@@ -216,9 +216,12 @@ async fn node(
     let (mut replicas, mut processes) = (Vec::new(), Vec::new());
     for GroupSlots { id: group, .. } in identity.slot_map().iter() {
         let (clock_drift, limits) = (options.clock_drift.unwrap_or(0), limits(identity.size));
-        let config =
-            Config { clock_drift, least_version: identity.version, ..config(identity.size, group, founders) };
-        let replica = Replica::new(config.clone(), machine.initial(identity.size));
+        let config = Config {
+            clock_drift,
+            least_version: identity.least_version(),
+            ..config(identity.size, group, founders)
+        };
+        let replica = Replica::new(config.clone(), machine.for_cluster(&identity).initial(identity.size));
         let replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
         let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
         let record = options.record.of_group(group, identity.groups);

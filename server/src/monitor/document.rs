@@ -23,6 +23,7 @@ impl Monitor {
             cluster: format!("{:032x}", identity.cluster.0),
             name: identity.name.clone(),
             machine: identity.machine.clone(),
+            legacy: identity.legacy,
             journal_bytes: identity.size,
             node: identity.node.0,
             groups: groups.collect::<Option<_>>().ok_or(STARTING)?,

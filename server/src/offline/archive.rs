@@ -3,7 +3,7 @@
 //! A backup can be read like the original device. Ranges that it does not contain read as zeros.
 
 use super::medium::JournalSource;
-use crate::identity::{self, DirectoryIdentity};
+use crate::identity::{self, DirectoryIdentity, UnusableIdentity};
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
 use std::fmt;
@@ -34,6 +34,8 @@ pub(crate) enum Unusable {
     /// The backup was interrupted while it was written.
     Unfinished(PathBuf),
     Newer(PathBuf, u32),
+    /// The data directory that was saved has an unknown format.
+    Directory(PathBuf, UnusableIdentity),
     /// The header, the identity, or the part at this offset of the file is damaged.
     Damaged(PathBuf, u64),
     Short {
@@ -58,6 +60,7 @@ impl fmt::Display for Unusable {
                 "{} has format version {version} and this program reads up to {VERSION}: use a newer program",
                 path.display()
             ),
+            Unusable::Directory(path, why) => write!(f, "the data directory in {} {why}", path.display()),
             Unusable::Damaged(path, at) => write!(
                 f,
                 "{} is damaged at byte {at}: take another copy of it, or the backup of another replica",
@@ -77,7 +80,7 @@ impl Unusable {
     /// known to be damaged.
     pub(crate) fn is_usage(&self) -> bool {
         match self {
-            Unusable::Io(..) | Unusable::NoBackup(_) | Unusable::Newer(..) => true,
+            Unusable::Io(..) | Unusable::NoBackup(_) | Unusable::Newer(..) | Unusable::Directory(..) => true,
             Unusable::Unfinished(_) | Unusable::Damaged(..) | Unusable::Short { .. } => false,
         }
     }
@@ -152,10 +155,14 @@ impl Archive {
         reader.seek(SeekFrom::Start(HEADER as u64)).map_err(failed)?;
         let mut text = vec![0; text_length.min(TEXT) as usize];
         reader.read_exact(&mut text).map_err(failed)?;
-        let sound = long(&header, 64) == xxh3_64_with_seed(&text, SEED);
-        let identity =
-            String::from_utf8(text).ok().filter(|_| sound).and_then(|text| identity::decode(&text));
-        let identity = identity.ok_or_else(|| damaged(HEADER as u64))?;
+        if long(&header, 64) != xxh3_64_with_seed(&text, SEED) {
+            return Err(damaged(HEADER as u64));
+        }
+        // The text is as it was written, so it is not damaged.
+        let identity = identity::parse(&text).map_err(|why| match why {
+            UnusableIdentity::Newer(_) => Unusable::Directory(path.to_owned(), why),
+            _ => Unusable::Directory(path.to_owned(), UnusableIdentity::Unknown),
+        })?;
         let mut at = HEADER as u64 + text_length;
         let (mut parts, mut digest) = (Vec::new(), XxHash3_64::new());
         for index in 0..u64::from(count) {

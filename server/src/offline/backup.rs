@@ -24,6 +24,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     let at = data.display();
     let identity = DirectoryIdentity::read(data)?;
     machine.check(&identity, data)?;
+    let machine = &machine.for_cluster(&identity);
     let journal = identity::journal(data);
     let source = LockedFile::open(&journal)?;
     let subject = InspectedJournal::new(&journal, Box::new(source), Some(identity.clone()));
@@ -84,10 +85,11 @@ fn examine(
     let start = report.start.filter(|start| start.ready && start.halted.is_none());
     let (Some(metadata), Some(found), Some(start)) = (examination.metadata, report.journal, start) else {
         let why = report.problems.first().map_or("its state must come from a peer first", String::as_str);
-        return Err(ExitError::wrong(format!(
-            "{} has no complete state to back up: {why}; back up another replica",
-            data.display()
-        )));
+        let at = data.display();
+        return Err(ExitError::wrong(match report.has_unknown_format {
+            true => format!("{at} cannot be backed up by this program: {why}"),
+            false => format!("{at} has no complete state to back up: {why}; back up another replica"),
+        }));
     };
     report.problems.iter().for_each(|problem| eprintln!("{}: {problem}", machine.program()));
     let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);

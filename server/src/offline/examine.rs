@@ -224,12 +224,12 @@ fn copies(counts: &Metadata, front: &[u8], report: &mut Report) -> Vec<report::C
 /// Adds the problems and notes to the report.
 fn judge(rows: &Rows, outcome: &DryRunOutcome, metadata: Option<&Metadata>, report: &mut Report) {
     let smallest = 2 * COPY_MIN;
+    report.has_unknown_format =
+        matches!(outcome, DryRunOutcome::Refused(Refusal::NewerFormat { .. } | Refusal::NewerRecord { .. }));
     report.recognised = match outcome {
         DryRunOutcome::Refused(Refusal::TooShort { takes, .. }) => *takes > smallest,
-        DryRunOutcome::Refused(Refusal::Unformatted | Refusal::NotAJournal | Refusal::NewerFormat { .. }) => {
-            false
-        }
-        _ => true,
+        DryRunOutcome::Refused(Refusal::Unformatted | Refusal::NotAJournal) => false,
+        _ => !report.has_unknown_format,
     };
     match outcome {
         DryRunOutcome::Refused(refusal) => {

@@ -2,7 +2,7 @@
 //!
 //! The limits of the store follow from the journal's size (`docs/server.md`), and a command that exceeded them was
 //! refused. Under other limits a replay could accept a refused command, or refuse an acknowledged one, and so reach
-//! another state. Therefore the history is replayed on a journal of the former size, and the new cluster starts with
+//! another state. Therefore the history is replayed under the former limits, and the new cluster starts with
 //! the resulting state.
 
 use super::dry::{self, DryRunOutcome, SyncDriver};
@@ -25,6 +25,9 @@ use std::path::Path;
 /// Name of the journal of the former size. The file is unlinked as soon as it is open.
 pub(crate) const TEMPORARY: &str = "journal.former";
 
+/// The advice if the history does not fit the temporary journal, whose size does not depend on `--size`.
+const ALONE: &str = "restore from one backup, which may lack the last writes";
+
 /// Replaces `history`, which is of the cluster of `source`, by one snapshot of its final state, for journals of `size`
 /// bytes. `directory` holds a temporary file meanwhile.
 ///
@@ -42,7 +45,11 @@ pub(crate) fn condense(
         return Ok(());
     }
     // The first backup may be of a replacement, which never votes. The replica started here has the whole history.
-    let source = &DirectoryIdentity { origin: DeviceOrigin::Founding, ..source.clone() };
+    // Its journal is larger than its limits call for, so that a history or a state that has outgrown the former size can
+    // be restored into a larger one.
+    let machine = &machine.for_cluster(source);
+    let source =
+        &DirectoryIdentity { origin: DeviceOrigin::Founding, size: 4 * source.size, ..source.clone() };
     let path = directory.join(TEMPORARY);
     let made = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
@@ -55,7 +62,7 @@ pub(crate) fn condense(
         .into_iter()
         .try_for_each(|(at, bytes)| driver.medium.write(at, &Buffer::from(bytes)))
         .map_err(|why| ExitError::usage(format!("{} cannot be written: {why:?}", path.display())))?;
-    let metadata = restore::fill(&mut driver, former, source, group, history)?;
+    let metadata = restore::fill(&mut driver, former, source, group, history, ALONE)?;
     let replayed = quietly(|| {
         let (mut replica, current) = OfflineReplica::begin(driver.medium, &metadata, machine)?;
         if current.applied.0 != history.end {

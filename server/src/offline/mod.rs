@@ -7,11 +7,13 @@
 //! - [`dry`]: recovery without a runtime; [`startup`]: a replica without a runtime
 //! - [`archive`]: the file format of a backup; [`backup()`]: writes one; [`history`]: combines several
 //! - [`restore()`]: makes a data directory from backups; [`former`]: condenses them for a journal of another size
+//! - [`decode`]: finds values of the log that this program cannot decode
 //! - [`examine`]: reads a device and finds what is wrong with it; [`figures`], [`report`], [`text`]: the report on it
 
 mod archive;
 mod backup;
 pub(crate) mod cli;
+mod decode;
 mod dry;
 mod examine;
 mod figures;
@@ -74,6 +76,7 @@ fn open(path: &Path) -> Result<InspectedJournal, ExitError> {
     let (identity, refusal) = match identity {
         Ok(identity) => (Some(identity), None),
         Err(why) if !journal.exists() || path.join(identity::UNFINISHED).exists() => return Err(why),
+        Err(why) if identity::has_unknown_format(path) => return Err(why),
         Err(why) => (None, Some(why)),
     };
     let source = LockedFile::open(&journal)?;
@@ -140,11 +143,29 @@ impl InspectedJournal {
         let Some(metadata) = examination.metadata.as_ref().filter(|_| report.recovery.recovers) else {
             return;
         };
-        let start = startup::start(&self.journal(index).1, metadata, machine);
+        let journal = self.journal(index).1;
+        let mut start = startup::start(&journal, metadata, machine);
+        if self.identity.is_none() && machine.name.is_none() {
+            report.notes.push(
+                "only the file `identity` shows whether release 0.1.0 created the cluster, whose store has other limits: \
+                 name the data directory to be sure of the state"
+                    .to_owned(),
+            );
+            if start.has_unknown_format() {
+                start = startup::start(&journal, metadata, &machine.with_rules(true, metadata.capacity));
+            }
+        }
+        let unknown = decode::unknown_values(&journal, metadata, machine);
+        report.has_unknown_format = start.has_unknown_format() || unknown.is_some();
+        // A value has no version of its own, so only the snapshot or the settings prove a later format.
+        report.recognised &= !start.has_unknown_format();
+        report.problems.extend(unknown);
         match &start.halted {
             Some(why) => report.problems.push(format!("a replica that starts from it ends at once: {why}")),
             None if !start.ready => {
-                report.notes.push("its state must come from a peer before its replica serves".to_owned());
+                // Damage to the snapshot was reported already.
+                let list = if report.sound { &mut report.problems } else { &mut report.notes };
+                list.push("its state must come from a peer before its replica serves".to_owned());
             }
             None => {}
         }
@@ -171,6 +192,8 @@ pub(crate) fn verify(options: &cli::Verify, machine: &ServedMachine) -> Result<E
         return Err(why);
     }
     subject.identity.iter().try_for_each(|identity| machine.check(identity, &options.path))?;
+    let machine =
+        &subject.identity.as_ref().map_or(machine.clone(), |identity| machine.for_cluster(identity));
     each_group(&subject, |index| {
         let mut examination = subject.examine(index, None, &mut |_| ());
         subject.try_to_start(index, &mut examination, machine);

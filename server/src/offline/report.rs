@@ -15,6 +15,9 @@ pub(crate) struct Report {
     pub(crate) sound: bool,
     /// Whether this is a journal, damaged or not, that this program can check.
     pub(crate) recognised: bool,
+    /// Whether a part of it is intact and has a format that this program does not know.
+    #[serde(skip)]
+    pub(crate) has_unknown_format: bool,
     /// What recovery would do.
     pub(crate) recovery: RecoveryReport,
     /// The problems, one sentence each.

@@ -9,7 +9,7 @@ use super::archive::{Archive, Unusable};
 use super::dry::{self, DryRunOutcome, SyncDriver};
 use super::history::{self, MergedBackups};
 use super::medium::{Fresh, GroupJournal, LockedFile, WritableSource};
-use super::{cli, former, startup};
+use super::{cli, decode, former, startup};
 use crate::cli::MemberArgs;
 use crate::exit_error::ExitError;
 use crate::format;
@@ -20,7 +20,7 @@ use seedfast_core::checksum::xxh3_64;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
 };
-use seedfast_core::paxos::{Ballot, NEWEST_VERSION};
+use seedfast_core::paxos::{Ballot, commands_of};
 use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range};
 use std::fs::OpenOptions;
@@ -39,7 +39,7 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
     let mut archives = Vec::new();
     for path in &options.backups {
         archives.push(Archive::open(path).map_err(|why| match why {
-            Unusable::Io(..) => ExitError::usage(why.to_string()),
+            Unusable::Io(..) | Unusable::Directory(..) => ExitError::usage(why.to_string()),
             why => ExitError::wrong(why.to_string()),
         })?);
     }
@@ -52,11 +52,6 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             source.cluster.0, other.identity.cluster.0
         )));
     }
-    if archives.iter().any(|archive| archive.identity.version > NEWEST_VERSION) {
-        return Err(ExitError::usage(
-            "the backups are of a newer version than this program supports: use a newer one",
-        ));
-    }
     let identity = identity(options, &source, &archives)?;
     let mut summaries = Vec::new();
     format::make_with(&identity, &options.data, |directory| {
@@ -64,6 +59,10 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
         let at = journal.display();
         for (index, (ExpectedOwner { group, .. }, range)) in identity.journals().enumerate() {
             let history = history::read(&archives, index).map_err(ExitError::wrong)?;
+            let is_unknown = |value: &Vec<u8>| commands_of(&value[decode::ID..]).is_err();
+            if let Some(index) = history.values.iter().position(is_unknown) {
+                return Err(ExitError::wrong(decode::unknown_value(history.first() + index as u64)));
+            }
             let founding = identity.origin == DeviceOrigin::Founding;
             let mut history = if founding { history } else { history.decided_only() };
             if identity.size != source.size {
@@ -71,8 +70,17 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             }
             let file = OpenOptions::new().read(true).write(true).open(&journal);
             let file = file.map_err(|why| ExitError::usage(format!("{at} cannot be written: {why}")))?;
-            fill(&mut SyncDriver::new(Fresh(file, range)), &at.to_string(), &identity, group, &history)?;
-            let keys = check(&journal, range, &identity, &history, machine)?;
+            let advice =
+                if founding { "give a larger --size" } else { "use `member replace`, which needs no backup" };
+            fill(
+                &mut SyncDriver::new(Fresh(file, range)),
+                &at.to_string(),
+                &identity,
+                group,
+                &history,
+                advice,
+            )?;
+            let keys = check(&journal, range, &identity, &history, &machine.for_cluster(&identity))?;
             let label = if identity.groups > 1 { format!("group {}: ", group.0) } else { String::new() };
             summaries.push(format!(
                 "{label}everything below slot {}, {keys} keys; backups made at {}",
@@ -105,23 +113,28 @@ fn identity(
         let (name, size, machine) =
             (founded(name, archives), size.unwrap_or(source.size), source.machine.as_deref());
         let founder = DirectoryIdentity::founder(*id, cluster, Some(&name), size, source.groups, machine);
-        return Ok(DirectoryIdentity { media, ..founder });
+        return Ok(DirectoryIdentity { media, ..founder.with_legacy(source.legacy) });
     }
     if size.is_some_and(|size| size != source.size) {
         return Err(ExitError::usage(format!(
-            "--size: the journals of that cluster have {}, and all must have the same",
+            "--size: the journals of that cluster have {}, and all must have the same: leave it out",
             size::print(source.size)
         )));
     }
-    if !source.is_founded_by(cluster) {
+    // The cluster's ID follows from its first members, which a replica that joined later does not list.
+    let joined = !source.is_founded_by(cluster);
+    if joined && !(source.joined && cluster.voters() == source.members.voters()) {
+        let advice = match source.members.replica(*id) {
+            Ok(_) => "correct it, or found a new one with --found".into(),
+            Err(_) => format!("restore replica {} from a backup of its own, or use `member replace`", id.0),
+        };
         return Err(ExitError::usage(format!(
-            "--cluster names another cluster than the one of the backup, which is {}: correct it, or found a \
-             new one with --found",
+            "--cluster names another cluster than the one of the backup, which is {}: {advice}",
             source.members
         )));
     }
     let (members, origin) = (cluster.clone(), DeviceOrigin::Replacement);
-    Ok(DirectoryIdentity { node: *id, members, media, origin, joined: false, ..source.clone() })
+    Ok(DirectoryIdentity { node: *id, members, media, origin, joined, ..source.clone() })
 }
 
 /// Returns the name of the new cluster. It contains a digest of the backups, so that replicas restored from other files
@@ -142,7 +155,8 @@ fn ballot(identity: &DirectoryIdentity) -> Option<Ballot> {
     identity.members.voters().iter().next().filter(|_| founding).map(|lowest| Ballot::new(1, lowest))
 }
 
-/// Writes the history to a newly formatted journal and returns its metadata. `at` names the journal in error messages.
+/// Writes the history to a newly formatted journal and returns its metadata. `at` names the journal in error messages,
+/// and `advice` ends the one for a history that does not fit.
 ///
 /// # Errors
 /// The history does not fit, or the device fails.
@@ -152,6 +166,7 @@ pub(crate) fn fill(
     identity: &DirectoryIdentity,
     group: GroupId,
     history: &MergedBackups,
+    advice: &str,
 ) -> Result<Metadata, ExitError> {
     let expected = ExpectedOwner { cluster: identity.cluster, group, node: identity.node };
     let (_, outcome) = dry::recover(driver, expected, &mut |_| ());
@@ -160,10 +175,9 @@ pub(crate) fn fill(
     };
     write(driver, &mut journal, history, ballot(identity)).map_err(|why| {
         ExitError::usage(match why {
-            Unwritten::Room => format!(
-                "the state does not fit a journal of {}: give a larger --size",
-                size::print(identity.size)
-            ),
+            Unwritten::Room => {
+                format!("the state does not fit a journal of {}: {advice}", size::print(identity.size))
+            }
             Unwritten::Device(failure) => format!("{at} cannot be written: {failure:?}"),
         })
     })?;
@@ -267,13 +281,10 @@ fn check(
     debug_assert_eq!(metadata.identity.origin, identity.origin, "formatted as asked");
     let start = startup::start(&source, &metadata, machine);
     match start.halted {
-        Some(why) => Err(ExitError::wrong(format!(
-            "what was restored cannot be started from ({why}); if the journal is smaller than the one of the backup, \
-             give a larger --size"
-        ))),
+        Some(why) => Err(ExitError::wrong(format!("no replica can start from the backups: {why}"))),
         None if !start.ready || start.applied != history.end => Err(ExitError::wrong(format!(
-            "what was restored has slots below {} and should have them below {}: if the journal is smaller than the one \
-             of the backup, give a larger --size",
+            "what was restored has slots below {} and should have them below {}: check the backups with `verify`, and \
+             leave out those that are not sound",
             start.applied, history.end
         ))),
         None => Ok(start.keys),
@@ -290,7 +301,7 @@ fn print_summary(options: &cli::Restore, identity: &DirectoryIdentity, groups: &
     }
     print_line!(
         "it belongs to a new cluster, {}: restore every other replica from the same files with the same --found and \
-         --cluster, once; one that is lost later is made with `format --replacement` or `restore --replace`",
+         --cluster, once; one that is lost later is replaced with `member replace`",
         identity.name.as_deref().unwrap_or_default()
     );
 }

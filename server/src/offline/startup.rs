@@ -39,6 +39,13 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
     began.unwrap_or_else(|why| StartReport { halted: Some(why), promised, ..StartReport::default() })
 }
 
+impl StartReport {
+    /// Whether the replica halted at a version or a snapshot that it does not support. A halt has only a text.
+    pub(crate) fn has_unknown_format(&self) -> bool {
+        self.halted.as_ref().is_some_and(|why| why.contains("this build does not"))
+    }
+}
+
 /// Runs `act`, which runs a replica. A panic of the state machine or of a contract is returned as an error.
 pub(crate) fn quietly<T>(act: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     // The panic message goes into the report and nowhere else.

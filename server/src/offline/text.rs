@@ -29,8 +29,16 @@ pub(crate) fn render(report: &Report) -> String {
     for problem in &report.problems {
         line(&mut text, "wrong", problem);
     }
+    let halts = report.start.as_ref().is_some_and(|start| start.halted.is_some());
     let verdict = match (report.sound, report.recovery.recovers) {
+        (true, _) if report.start.is_none() => {
+            "sound: a replica starts from it, if its state can be decoded: `verify` checks that"
+        }
         (true, _) => "sound: a replica starts from it",
+        _ if report.has_unknown_format => {
+            "not checked: this program does not know the format of all its parts"
+        }
+        _ if halts => "a replica that starts from it ends at once",
         (false, true) => "damaged, and a replica starts from it",
         (false, false) => "a replica refuses to start from it, and changes nothing",
     };

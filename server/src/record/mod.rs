@@ -17,6 +17,7 @@ use clap::Args;
 use recordings::RecordingDirectory;
 pub(crate) use renew::again;
 use renew::{Renewal, is_again, is_worth};
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
 use seedfast_core::process::Room;
 use seedfast_core::recording::{Recorder, RecordingEnd};
@@ -125,7 +126,13 @@ impl RecordedReplica {
             }
             tape => tape.transpose()?,
         };
-        let header = || recorded::header(config, limits, start, now.wall);
+        let header = || {
+            let mut header = recorded::header(config, limits, start, now.wall);
+            if shared.store(ChunkedMachine::is_legacy) {
+                header.machine = recorded::LEGACY_MACHINE.into();
+            }
+            header
+        };
         let recorder = tape.map(|tape| Recorder::new(&header(), tape));
         Ok(RecordedReplica { options, recorder, shared, full: Rc::default(), over: false })
     }
