@@ -1,6 +1,8 @@
 //! Tests `replay` of recordings: complete, partial, torn, damaged and differing ones.
 
 mod fakes;
+#[path = "recording/releases.rs"]
+mod releases;
 
 use fakes::{Scratch, seedfast};
 use seedfast_core::recording::{Recorder, RecordingEnd, RecordingReader};

@@ -6,6 +6,7 @@
 
 pub mod cluster;
 pub mod device;
+pub mod fixtures;
 pub mod journal;
 pub mod skip;
 pub mod sum;

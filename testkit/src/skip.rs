@@ -4,7 +4,10 @@
 //! left out: serve: a_replica_reports_its_status: io_uring is not available: Operation not permitted (os error 1)
 //! ```
 //! `cargo xtask ci` repeats these lines at its end.
-#![expect(clippy::disallowed_methods, reason = "this is about the threads of the test harness, and no seed sees it")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "this is about the threads of the test harness, and no seed sees it"
+)]
 
 use std::io::{self, Write};
 use std::process::{self, Command};

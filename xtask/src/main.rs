@@ -8,6 +8,7 @@ mod ci;
 mod copies;
 mod determinism;
 mod edges;
+mod fixtures;
 mod golden;
 mod guest;
 mod javascript;
@@ -34,6 +35,8 @@ cargo xtask TASK
   javascript                 lints JavaScript files and checks their types (needs npm)
   determinism [--seeds N]    checks that a seed always gives the same trace, whatever the jobs, environment and profile
   golden [--bless]           compares the trace hashes of 100 seeds with xtask/golden/; --bless writes them
+  fixtures [--binaries DIR] [--release X.Y.Z]
+                             adds what this build, or the programs in DIR, store to fixtures/ (docs/formats.md)
   spec [--quick]             checks the TLA+ specifications and that their broken variants are rejected
   bugs [NAME..] [--json] [--seeds N] [--ranges R] [--scenario NAME] [--contracts on|off] [--shrink]
                              plants each bug of scenarios/bugs/ in a copy and counts the seeds that find it;
@@ -90,6 +93,7 @@ fn run(task: &str, arguments: &[&str]) -> TaskResult {
         "javascript" => options(&[]).and_then(|_| javascript::run()),
         "determinism" => determinism::run(&options(&["seeds="])?),
         "golden" => golden::run(&options(&["bless"])?),
+        "fixtures" => fixtures::run(&options(&["binaries=", "release="])?),
         "spec" => spec::run(&options(&["quick"])?),
         "bugs" => {
             bugs::run(&options(&[NAMES, "json", "seeds=", "ranges=", "scenario=", "contracts=", "shrink"])?)

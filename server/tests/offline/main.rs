@@ -5,3 +5,5 @@ mod backup;
 mod common;
 mod damage;
 mod image;
+mod releases;
+mod unknown;

@@ -1,0 +1,94 @@
+//! The recordings, bundles and campaigns that each release has written (`fixtures/`).
+
+use crate::fakes::{Ran, Scratch, read_text, seedfast_over};
+use seedfast::bundle::Bundle;
+use seedfast_core::recording::{MAGIC, RecordingReader, seal};
+use seedfast_testkit::fixtures::releases;
+
+const RECORDING: &str = "n2-000001.rec";
+
+fn seedfast(arguments: &[&str]) -> Ran {
+    seedfast_over(&seedfast_scenarios::all(), arguments)
+}
+
+#[test]
+fn a_recording_is_reproduced_or_read_and_its_commit_named() {
+    let scratch = Scratch::new("release-recordings");
+    for release in releases() {
+        let bytes = release.part("recordings").read(RECORDING);
+        let mut reading = RecordingReader::open(&bytes[..]).expect("a recording");
+        let header = reading.header().clone();
+        assert_eq!(
+            (&*header.machine, header.node.0, header.config.log_bytes),
+            ("kv", 2, 4 << 20),
+            "{release:?}"
+        );
+        let entries = std::iter::from_fn(|| reading.record().ok().flatten()).count();
+        assert!(entries > 100, "{release:?}: {entries}");
+        let ran = seedfast(&["replay", &scratch.put(RECORDING, &bytes), "--verbose", "--kind", "receive"]);
+        ran.prints("receive       from n");
+        assert!(!format!("{}{}", ran.out, ran.err).to_lowercase().contains("damaged"), "{}", ran.out);
+        if ran.code != 0 {
+            let commit = match &*release.name() {
+                "0.1.0" => "edcd701",
+                "0.1.1" => "29cd609",
+                _ => "",
+            };
+            ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
+        }
+    }
+}
+
+#[test]
+fn an_intact_recording_of_an_unknown_layout_is_not_called_damaged() {
+    let scratch = Scratch::new("release-layout");
+    let mut block = [&[0; 24][..], b"another header"].concat();
+    seal(&mut block, 0);
+    let path = scratch.put(RECORDING, [&MAGIC[..], &block].concat());
+    seedfast(&["replay", &path]).exits(2).notes("is intact and has a format that this build does not know");
+}
+
+#[test]
+fn the_bundle_of_every_scenario_replays_unedited() {
+    let scratch = Scratch::new("release-bundles");
+    for release in releases() {
+        let all = String::from_utf8(release.read("bundles")).expect("text");
+        assert!(all.matches('\0').count() >= 18);
+        for text in all.split_terminator('\0') {
+            let bundle = Bundle::from_text(text, "it").expect("a bundle");
+            assert!(!bundle.is_edited(), "{release:?}: {}", bundle.scenario);
+            let ran = seedfast(&["replay", &scratch.put("one.repro", text), "--until", "2s"]);
+            let is_broken = bundle.verdict.is_some_and(|verdict| verdict.invariant.is_some());
+            assert!(ran.code <= u8::from(is_broken), "{release:?}: {}{}", ran.out, ran.err);
+        }
+    }
+}
+
+#[test]
+fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
+    for release in releases() {
+        let scratch = Scratch::new(&format!("release-campaign-{}", release.name()));
+        release.part("campaign").unpack(&scratch.0);
+        let files = std::fs::read_dir(&scratch.0).expect("it was unpacked").flatten();
+        let name = files
+            .map(|file| file.file_name().to_string_lossy().into_owned())
+            .find(|name| name.ends_with(".repro"));
+        let bundle = scratch.file(&name.expect("a bundle"));
+        let verdict = Bundle::read(bundle.as_ref()).expect("a bundle").verdict.expect("a verdict");
+        seedfast(&["replay", &bundle, "--check"]).exits(1).prints(&verdict.trace_hash);
+        seedfast(&["show", &bundle, "--out", &scratch.file("picture.html")]);
+        assert!(read_text(&scratch.file("picture.html")).contains("toy-double-vote"));
+        seedfast(&["shrink", &bundle, "--out", &scratch.file("small.repro")]);
+        seedfast(&["replay", &scratch.file("small.repro")]).exits(1);
+
+        // The seeds of two builds are not summed, so only the same build continues a campaign.
+        let before = read_text(&scratch.file("campaign.json"));
+        seedfast(&["merge", scratch.path()]).exits(1).prints("toy-double-vote");
+        let ran =
+            seedfast(&["run", "toy-double-vote", "--seeds", "0..3000", "--out", scratch.path(), "--resume"]);
+        if ran.code != 1 {
+            ran.exits(2).notes("commit ");
+            assert_eq!(read_text(&scratch.file("campaign.json")), before);
+        }
+    }
+}
