@@ -77,18 +77,18 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
         let verdict = Bundle::read(bundle.as_ref()).expect("a bundle").verdict.expect("a verdict");
         seedfast(&["replay", &bundle, "--check"]).exits(1).prints(&verdict.trace_hash);
         seedfast(&["show", &bundle, "--out", &scratch.file("picture.html")]);
-        assert!(read_text(&scratch.file("picture.html")).contains("toy-double-vote"));
+        assert!(read_text(scratch.file("picture.html")).contains("toy-double-vote"));
         seedfast(&["shrink", &bundle, "--out", &scratch.file("small.repro")]);
         seedfast(&["replay", &scratch.file("small.repro")]).exits(1);
 
         // The seeds of two builds are not summed, so only the same build continues a campaign.
-        let before = read_text(&scratch.file("campaign.json"));
+        let before = read_text(scratch.file("campaign.json"));
         seedfast(&["merge", scratch.path()]).exits(1).prints("toy-double-vote");
         let ran =
             seedfast(&["run", "toy-double-vote", "--seeds", "0..3000", "--out", scratch.path(), "--resume"]);
         if ran.code != 1 {
             ran.exits(2).notes("commit ");
-            assert_eq!(read_text(&scratch.file("campaign.json")), before);
+            assert_eq!(read_text(scratch.file("campaign.json")), before);
         }
     }
 }
