@@ -222,13 +222,9 @@ impl<S: Clone> Ring<S> {
                     opcode::Write::new(fd, start, length).offset(*at).rw_flags(flags).build()
                 }
             }
-            RingRequest::Read { at, block, length, .. } => {
-                let (start, pooled) = self.blocks.start(block);
-                if pooled && self.abilities.registered_blocks {
-                    opcode::ReadFixed::new(fd, start, *length as u32, 0).offset(*at).build()
-                } else {
-                    opcode::Read::new(fd, start, *length as u32).offset(*at).build()
-                }
+            RingRequest::Read { at, into, length, .. } => {
+                let room = &mut into.spare_capacity_mut()[..*length];
+                opcode::Read::new(fd, room.as_mut_ptr().cast(), room.len() as u32).offset(*at).build()
             }
             RingRequest::Sync { .. } => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
             RingRequest::Readable { .. } => opcode::PollAdd::new(fd, libc::POLLIN as u32).build(),
@@ -433,7 +429,10 @@ impl<S> Drop for Ring<S> {
 
 /// Sets the length of the request's vector to include the bytes that the kernel wrote.
 fn filled(mut request: RingRequest, result: i32) -> RingRequest {
-    if let RingRequest::Receive { into, .. } | RingRequest::Listen { into, .. } = &mut request {
+    if let RingRequest::Receive { into, .. }
+    | RingRequest::Listen { into, .. }
+    | RingRequest::Read { into, .. } = &mut request
+    {
         let count = usize::try_from(result).unwrap_or(0);
         assert!(count <= into.capacity() - into.len(), "the kernel wrote more than there was room for");
         // SAFETY: the kernel has written `count` bytes to the spare capacity, which is at least that long.

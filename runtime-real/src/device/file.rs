@@ -1,8 +1,9 @@
 //! A device on a file or a block device, through the ring.
 //!
 //! [`block::Lowering`](seedfast_core::block) decides which operations are done in which order; this file submits them
-//! to the kernel. Bytes are copied once, into a block that begins on a page, because direct writes require that
-//! alignment and the pool of blocks is registered with the kernel.
+//! to the kernel. Bytes to write are copied once, into a block that begins on a page, because direct writes require
+//! that alignment and the pool of blocks is registered with the kernel. Bytes that are read are not copied: the kernel
+//! stores them in the buffer of the completion, from the beginning of a page on.
 
 use super::forced::Forced;
 use super::quicker::{Method, SyncStrategy};
@@ -10,7 +11,7 @@ use super::{WriteStrategy, empty_cache, failure, forced, open_alone};
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
 use crate::options::Durably;
-use crate::sys_memory::{BLOCK, Block, PAGE};
+use crate::sys_memory::{Block, PAGE};
 use crate::sys_os;
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
 use seedfast_core::block::{Action, Lowering, Wrote};
@@ -78,7 +79,10 @@ enum Job {
     Read {
         op: OperationId,
         range: Range,
+        /// The bytes so far, unless a request has them.
         bytes: Vec<u8>,
+        /// Number of unused bytes in front of them, up to the beginning of a page.
+        padding: usize,
         tries: u32,
     },
 }
@@ -153,9 +157,11 @@ impl FileDevice {
     }
 
     pub(super) fn read(&mut self, op: OperationId, range: Range) {
-        let bytes = Vec::with_capacity(range.length as usize);
+        let mut bytes: Vec<u8> = Vec::with_capacity(range.length as usize + PAGE);
+        let padding = bytes.as_ptr().addr().wrapping_neg() % PAGE;
+        bytes.resize(padding, 0);
         let mut state = self.shared.state.borrow_mut();
-        let job = state.add(Job::Read { op, range, bytes, tries: 0 });
+        let job = state.add(Job::Read { op, range, bytes, padding, tries: 0 });
         self.shared.read_on(&self.machine, &mut state, job);
     }
 
@@ -366,43 +372,35 @@ impl SharedFile {
 
     /// Reads the next piece, or finishes the job.
     fn read_on(self: &Rc<Self>, machine: &Machine, state: &mut FileJobs, job: u32) {
-        let Some(Job::Read { range, bytes, .. }) = &mut state.jobs[job as usize] else { return };
-        let left = range.length - bytes.len() as u64;
-        if left == 0 {
-            let bytes = Buffer::from(std::mem::take(bytes));
-            return state.finish(job, Completion::Data(bytes));
+        let Some(Job::Read { range, bytes, padding, .. }) = &mut state.jobs[job as usize] else { return };
+        let (mut into, padding) = (std::mem::take(bytes), *padding);
+        let (read, end) = ((into.len() - padding) as u64, into.len());
+        if read == range.length {
+            return state.finish(job, Completion::Data(Buffer::from(into).slice(padding, end)));
         }
         // The last piece may have ended within a unit, but direct reads must begin at a whole one.
         let alignment = u64::from(self.geometry.alignment);
-        let whole = bytes.len() as u64 / alignment * alignment;
-        bytes.truncate(whole as usize);
-        let at = range.at + whole;
-        let left = range.length - whole;
-        let length = if left <= BLOCK as u64 { left } else { left.min(PIECE) } as usize;
-        let block = machine.ring.borrow_mut().blocks.take(length);
-        let request = RingRequest::Read { file: self.file.clone(), at, block, length };
+        let whole = read / alignment * alignment;
+        into.truncate(padding + whole as usize);
+        let (at, length) = (range.at + whole, PIECE.min(range.length - whole) as usize);
+        let request = RingRequest::Read { file: self.file.clone(), at, into, length };
         machine.submit(request, self.clone(), tag(job, 0));
     }
 
     fn have_read(self: &Rc<Self>, machine: &Machine, job: u32, event: RingCompletion) {
-        let Some(RingRequest::Read { mut block, .. }) = event.request else { return };
+        let Some(RingRequest::Read { into, .. }) = event.request else { return };
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
         let Some(Job::Read { bytes, tries, .. }) = &mut state.jobs[job as usize] else { return };
-        let mut ring = machine.ring.borrow_mut();
+        *bytes = into;
         let failed = match event.result {
-            count if count > 0 => {
-                bytes.extend_from_slice(&ring.blocks.bytes(&mut block)[..count as usize]);
-                None
-            }
+            1.. => None,
             // The file has become shorter than it was.
             0 => Some(Failure::Device),
             why => failure(-why),
         };
         *tries += 1;
         let failed = failed.or((*tries > PATIENCE && event.result <= 0).then_some(Failure::Device));
-        ring.blocks.release(block);
-        drop(ring);
         match failed {
             Some(why) => state.finish(job, Completion::Failed(why)),
             None if machine.is_over() => {}

@@ -24,8 +24,8 @@ pub(crate) enum RingRequest {
     Send { socket: Rc<OpenFile<TcpStream>>, bytes: Vec<u8>, from: usize, at_once: bool },
     /// Writes the bytes `from..to` of a block to a file; `sync` selects how they are made durable.
     Write { file: Rc<OpenFile<File>>, at: u64, block: Block, from: usize, to: usize, sync: Synced },
-    /// Reads `length` bytes of a file into a block.
-    Read { file: Rc<OpenFile<File>>, at: u64, block: Block, length: usize },
+    /// Reads `length` bytes of a file into the spare capacity of a vector, which must be at least that long.
+    Read { file: Rc<OpenFile<File>>, at: u64, into: Vec<u8>, length: usize },
     /// Makes durable what was written to a file.
     Sync { file: Rc<OpenFile<File>> },
     /// Reads a few bytes from a pipe.
