@@ -5,7 +5,7 @@ use crate::expiry::NEVER;
 use crate::limits::Limits;
 use crate::lineage::Lineage;
 use crate::snapshot::{HEAD, LEGACY_HEAD, LIST, REMOVAL, STRING, VOLATILE};
-use crate::table::{GROUPS, Revised, Table, hash_of};
+use crate::table::{BulkLoad, GROUPS, Revised, Table, hash_of};
 use crate::value::{List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -25,7 +25,8 @@ pub(crate) struct Restoring {
     bytes: Vec<u8>,
     /// Whether the snapshot has a clock, so that it must have a key that expires.
     has_clock: bool,
-    last: Option<(u64, Box<[u8]>)>,
+    /// The entries so far. They are moved into the table after the last one.
+    entries: BulkLoad,
 }
 
 /// The next expected item.
@@ -49,8 +50,30 @@ enum NextItem {
 impl Restoring {
     /// Processes the next bytes.
     pub(crate) fn take(&mut self, bytes: &[u8], limits: &Limits) -> Result<(), Malformed> {
-        self.bytes.extend_from_slice(bytes);
-        let bytes = core::mem::take(&mut self.bytes);
+        // Only the item that spans two chunks is copied. Its length is unknown, so its bytes are doubled until it is
+        // complete.
+        let mut rest = bytes;
+        while !self.bytes.is_empty() && !rest.is_empty() {
+            let mut pending = core::mem::take(&mut self.bytes);
+            let (before, more) = (pending.len(), pending.len().min(rest.len()));
+            pending.extend_from_slice(&rest[..more]);
+            let taken = self.items(&pending, limits)?;
+            if taken >= before {
+                rest = &rest[taken - before..];
+                pending.clear();
+            } else {
+                rest = &rest[more..];
+                pending.drain(..taken);
+            }
+            self.bytes = pending;
+        }
+        let taken = self.items(rest, limits)?;
+        self.bytes.extend_from_slice(&rest[taken..]);
+        Ok(())
+    }
+
+    /// Parses the complete items at the front of `bytes` and returns their length.
+    fn items(&mut self, bytes: &[u8], limits: &Limits) -> Result<usize, Malformed> {
         let mut at = 0;
         loop {
             let rest = &bytes[at..];
@@ -64,12 +87,9 @@ impl Restoring {
                     None
                 }
             };
-            let Some(taken) = taken else { break };
+            let Some(taken) = taken else { return Ok(at) };
             at += taken;
         }
-        self.bytes = bytes;
-        self.bytes.drain(..at);
-        Ok(())
     }
 
     /// Checks that the snapshot is complete.
@@ -178,10 +198,8 @@ impl Restoring {
 
     fn insert(&mut self, key: &[u8], content: Revised, limits: &Limits) -> Result<(), Malformed> {
         let hash = hash_of(key);
-        require(self.last.as_ref().is_none_or(|(before, last)| (*before, &**last) < (hash, key)))?;
-        self.table.insert_revised(hash, key, content);
+        require(self.entries.push(&mut self.table, hash, key, content))?;
         require(self.table.bytes() <= limits.total)?;
-        self.last = Some((hash, key.into()));
         self.left -= 1;
         self.go_on();
         Ok(())
@@ -189,6 +207,7 @@ impl Restoring {
 
     fn digest(&mut self, rest: &[u8]) -> Result<Option<usize>, Malformed> {
         let Some(digest) = rest.get(..8) else { return Ok(None) };
+        core::mem::take(&mut self.entries).finish(&mut self.table);
         self.table.set_revision(self.revision);
         require(Reader::new(digest).u64()? == self.table.digest())?;
         require(self.has_clock == self.table.saved_clock().is_some())?;

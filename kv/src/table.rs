@@ -15,9 +15,11 @@
 //! walk this set while commands are executed. An entry that a snapshot has not reached yet is saved before it changes
 //! ([`FrozenStore`]), so that the walk sees every entry as it was at the freeze.
 
+mod bulk;
 mod deadlines;
 mod flush;
 
+pub(crate) use bulk::BulkLoad;
 pub(crate) use deadlines::millis;
 
 use crate::expiry::NEVER;
@@ -306,9 +308,17 @@ impl Table {
         self.insert_revised(hash, key, Revised { value, revision: self.totals.revision, deadline: NEVER });
     }
 
-    /// Inserts an entry that already has its revision, as when a snapshot is restored.
+    /// Inserts an entry that already has its revision.
     pub(crate) fn insert_revised(&mut self, hash: u64, key: &[u8], content: Revised) {
         debug_assert!(self.entries.find(hash, key).is_none(), "an entry is inserted once");
+        let entry = self.account_for(hash, key, content);
+        self.order.insert(entry.place.clone());
+        self.entries.insert(entry);
+    }
+
+    /// Returns a new entry, after adding it to everything but the hash tables and the ordered set.
+    #[inline]
+    fn account_for(&mut self, hash: u64, key: &[u8], content: Revised) -> TableEntry {
         let share = share(hash, &content);
         self.totals.sum = self.totals.sum.wrapping_add(share);
         self.totals.bytes += self.overhead() + key.len();
@@ -321,8 +331,7 @@ impl Table {
         if content.deadline != NEVER {
             self.deadlines.insert((content.deadline, place.clone()));
         }
-        self.order.insert(place.clone());
-        self.entries.insert(TableEntry { place, content, share });
+        TableEntry { place, content, share }
     }
 
     /// Sets a key to a string that does not expire, whether it exists or not.
