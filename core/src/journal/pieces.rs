@@ -102,41 +102,25 @@ pub(super) fn chain(
     bytes: &[u8],
     bad: &[Range],
 ) -> (Draft, bool) {
-    let mut draft = Draft { area, slot: 0, epoch: 0, pieces: Vec::new(), end: 0, complete: false };
-    let at = layout.snapshot(area.into());
-    let mut more = false;
-    while !draft.complete && draft.end + HEADER as u64 <= layout.area {
+    let mut draft = Draft::empty(area);
+    loop {
         let rest = bytes.get(draft.end as usize..).unwrap_or_default();
-        let reach = if rest.len() >= 20 { word(rest, 16) } else { 0 };
-        let room = layout.area - draft.end;
-        if rest.len() < HEADER
-            || (frame::begins(rest) && rest.len() < reach as usize && u64::from(reach) <= room)
-        {
-            more = (bytes.len() as u64) < layout.area;
-            break;
+        match draft.extend(identity, layout, rest, bad) {
+            NextPiece::Whole(_) => {}
+            NextPiece::Needs(_) => return (draft, (bytes.len() as u64) < layout.area),
+            NextPiece::Missing => return (draft, false),
         }
-        let Ok(found) = frame::decode(identity.serial, rest) else { break };
-        let header = found.header;
-        let previous = draft.pieces.last().map_or(0, |piece| piece.checksum);
-        let range = Range { at: at + draft.end, length: header.length.into() };
-        let follows = header.version == VERSION
-            && header.kind == RecordKind::Piece as u8
-            && (header.cluster, header.group) == (identity.cluster, identity.group)
-            && header.number == draft.pieces.len() as u64 + 1
-            && header.position == position(area, draft.end)
-            && header.previous == previous
-            && (draft.pieces.is_empty() || header.slot == draft.slot)
-            && !super::decide::overlaps(bad, range);
-        if !follows {
-            break;
-        }
-        (draft.slot, draft.epoch) = (header.slot, header.epoch);
-        draft.complete = header.flags & LAST != 0;
-        let (offset, length, checksum) = (draft.end, header.length, found.checksum);
-        draft.pieces.push(Piece { offset, length, checksum });
-        draft.end = layout.padded(draft.end + u64::from(header.length));
     }
-    (draft, more)
+}
+
+/// What follows the pieces of an area that were verified.
+pub(super) enum NextPiece<'a> {
+    /// The next piece, with this payload.
+    Whole(&'a [u8]),
+    /// This many bytes are needed to decide.
+    Needs(usize),
+    /// The chain of pieces has ended.
+    Missing,
 }
 
 /// Returns the pieces of the snapshot that the metadata refers to, if all of them are present.
@@ -151,6 +135,51 @@ pub(super) fn whole(snapshot: &Snapshot, draft: Draft) -> Option<Vec<Piece>> {
 }
 
 impl Draft {
+    /// Returns the chain of pieces of an area before any was verified.
+    pub(super) fn empty(area: u8) -> Self {
+        Draft { area, slot: 0, epoch: 0, pieces: Vec::new(), end: 0, complete: false }
+    }
+
+    /// Adds the piece with which `rest`, the bytes of the area from `self.end` on, begin, if it continues the chain.
+    pub(super) fn extend<'a>(
+        &mut self,
+        identity: &Identity,
+        layout: &Layout,
+        rest: &'a [u8],
+        bad: &[Range],
+    ) -> NextPiece<'a> {
+        if self.complete || self.end + HEADER as u64 > layout.area {
+            return NextPiece::Missing;
+        }
+        if rest.len() < HEADER {
+            return NextPiece::Needs(HEADER);
+        }
+        let reach = word(rest, 16);
+        if frame::begins(rest) && rest.len() < reach as usize && u64::from(reach) <= layout.area - self.end {
+            return NextPiece::Needs(reach as usize);
+        }
+        let Ok(found) = frame::decode(identity.serial, rest) else { return NextPiece::Missing };
+        let header = found.header;
+        let previous = self.pieces.last().map_or(0, |piece| piece.checksum);
+        let range = Range { at: layout.snapshot(self.area.into()) + self.end, length: header.length.into() };
+        let follows = header.version == VERSION
+            && header.kind == RecordKind::Piece as u8
+            && (header.cluster, header.group) == (identity.cluster, identity.group)
+            && header.number == self.pieces.len() as u64 + 1
+            && header.position == position(self.area, self.end)
+            && header.previous == previous
+            && (self.pieces.is_empty() || header.slot == self.slot)
+            && !super::decide::overlaps(bad, range);
+        if !follows {
+            return NextPiece::Missing;
+        }
+        (self.slot, self.epoch) = (header.slot, header.epoch);
+        self.complete = header.flags & LAST != 0;
+        self.pieces.push(Piece { offset: self.end, length: header.length, checksum: found.checksum });
+        self.end = layout.padded(self.end + u64::from(header.length));
+        NextPiece::Whole(found.payload)
+    }
+
     pub(super) fn slot(&self) -> u64 {
         self.slot
     }

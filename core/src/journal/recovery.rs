@@ -1,41 +1,41 @@
 //! Recovery, step by step: drain and persist, read, decide, repair, and only then return the journal.
 //!
 //! All decisions are made by the pure functions of `decide`; this module reads the bytes for them and writes the
-//! repairs. A small journal is read at once. After a medium error, the range is read again in halves, down to single
-//! units.
+//! repairs. A small journal is read at once. Of a larger one, the log is read first and held in memory. The snapshot
+//! follows, and is verified piece by piece.
 
 mod found;
 mod image;
+mod reads;
 mod repair;
+mod snapshot;
 
 pub use found::{Record, Restored, SnapshotFound};
 
 use super::decide::{self, ExpectedOwner, LogEnd, LogView, ValidMetadata};
 use super::frame::{HEADER, RecordKind};
-use super::layout::{COPY_MAX, unit_of};
+use super::layout::unit_of;
 use super::mark::{MARK, Mark, MarkCopy};
 use super::metadata::{Metadata, Snapshot};
 use super::pieces::{self, Draft, Pieces};
 use super::refusal::Refusal;
 use super::row::{Row, Rows};
 use super::writer::{Journal, RecoveredState, ended};
-use crate::buffer::Buffer;
 use crate::codec::long;
 use crate::ensures;
 use crate::id::{DeviceId, Incarnation, OperationId};
 use crate::outbox::Outbox;
 use crate::storage::{Completion, Durability, Failure, Geometry, Range, Step as ChainStep};
-use alloc::vec;
 use alloc::vec::Vec;
 use image::DeviceImage;
+use reads::{CHUNK, ReadQueue, ReadResult};
 use repair::{erase, rewrite_marks};
+use snapshot::SnapshotScan;
 
 pub use crate::compat::names::journal_recovery::*;
 
-/// Maximum number of bytes in one read, which is all of a small journal. Both metadata copies lie within the first
-/// read.
-const CHUNK: u64 = 512 << 10;
-const _: () = assert!(CHUNK >= 2 * COPY_MAX);
+/// Maximum number of reads in flight with [`Recovery::with_read_ahead`].
+const READ_AHEAD: u32 = 16;
 /// An interrupted transfer is read up to this many bytes, or up to the size of the log if that is larger.
 const MIN_PARTIAL_LIMIT: u64 = 16 << 20;
 /// The number of the first operation of a run. It starts just below 2^32, so that every run exercises the
@@ -76,24 +76,41 @@ pub enum RecoveryStatus {
 enum Stage {
     Settle,
     Front,
-    Rest,
+    Log,
+    Snapshot,
     Repair,
+    Done,
+}
+
+/// The callbacks that receive what recovery has read.
+struct Receivers<'a> {
+    record: &'a mut dyn FnMut(Record<'_>),
+    piece: &'a mut dyn FnMut(&[u8]),
+}
+
+/// The decision about the log, which takes effect once the snapshot was verified too.
+struct LogDecision {
+    copies: [MarkCopy; 2],
+    end: LogEnd,
+    /// The pieces of an interrupted transfer.
+    draft: Option<Draft>,
 }
 
 /// A recovery in progress.
 pub struct Recovery {
     setting: RecoveryOptions,
     stage: Stage,
+    /// The latest operation.
     waiting: OperationId,
-    reading: Range,
-    /// The ranges that are still to be read. The last one is read next.
-    pending: Vec<Range>,
+    reads: ReadQueue,
     image: DeviceImage,
     bad: Vec<Range>,
     rows: Rows,
     device: Option<ValidMetadata>,
     /// Number of bytes of the inactive snapshot area that were read.
     inactive: u64,
+    log: Option<LogDecision>,
+    snapshot: Option<SnapshotScan>,
     done: Option<(Journal, Restored)>,
 }
 
@@ -111,15 +128,24 @@ impl Recovery {
             setting,
             stage: Stage::Settle,
             waiting,
-            reading: Range::default(),
-            pending: Vec::new(),
+            reads: ReadQueue::new(),
             image: DeviceImage::default(),
             bad: Vec::new(),
             rows: Rows::default(),
             device: None,
             inactive: 0,
+            log: None,
+            snapshot: None,
             done: None,
         }
+    }
+
+    /// Lets several reads be in flight, up to the queue depth, so that the device works while earlier bytes are
+    /// processed. They may complete in any order. Without this, recovery has one operation in flight at a time.
+    #[must_use]
+    pub fn with_read_ahead(mut self) -> Self {
+        self.reads.window = self.setting.queue_depth.clamp(1, READ_AHEAD) as usize;
+        self
     }
 
     /// The rows of the decision table that applied so far.
@@ -143,43 +169,46 @@ impl Recovery {
         each: &mut dyn FnMut(Record<'_>),
         out: &mut Outbox,
     ) -> RecoveryStatus {
-        if op != self.waiting || self.done.is_some() && self.stage != Stage::Repair {
-            return RecoveryStatus::Ignored;
-        }
+        self.step_with_pieces(op, result, each, &mut |_| {}, out)
+    }
+
+    /// Like [`step`](Self::step), and `piece` receives the payloads of the current snapshot in order, each as soon as
+    /// it is verified, so that the snapshot need not be read again. They are the whole snapshot only if recovery ends
+    /// with [`SnapshotFound::Whole`].
+    pub fn step_with_pieces(
+        &mut self,
+        op: OperationId,
+        result: &Completion,
+        record: &mut dyn FnMut(Record<'_>),
+        piece: &mut dyn FnMut(&[u8]),
+        out: &mut Outbox,
+    ) -> RecoveryStatus {
         match self.stage {
-            Stage::Settle => match ended(result) {
-                Ok(()) => {
-                    self.stage = Stage::Front;
-                    let alignment = u64::from(self.setting.geometry.alignment.max(1));
-                    let length = self.setting.geometry.capacity.min(CHUNK) / alignment * alignment;
-                    if length == 0 {
-                        return self.process_metadata(each, out);
-                    }
-                    self.image.add(Range { at: 0, length });
-                    self.read(Range { at: 0, length }, out);
-                    RecoveryStatus::More
+            Stage::Settle | Stage::Repair if op == self.waiting => {
+                if let Err(failure) = ended(result) {
+                    return RecoveryStatus::Failed(failure);
                 }
-                Err(failure) => RecoveryStatus::Failed(failure),
-            },
-            Stage::Front | Stage::Rest => match result {
-                Completion::Data(bytes) => {
-                    self.take(bytes);
-                    self.advance(each, out)
+                if self.stage == Stage::Repair {
+                    self.stage = Stage::Done;
+                    return RecoveryStatus::Recovered;
                 }
-                Completion::Failed(Failure::Media) => {
-                    self.narrow();
-                    self.advance(each, out)
+                self.stage = Stage::Front;
+                let alignment = u64::from(self.setting.geometry.alignment.max(1));
+                let length = self.setting.geometry.capacity.min(CHUNK) / alignment * alignment;
+                self.image.add(Range { at: 0, length });
+                self.reads.push(Range { at: 0, length }, 0);
+            }
+            Stage::Settle | Stage::Repair | Stage::Done => return RecoveryStatus::Ignored,
+            Stage::Front | Stage::Log | Stage::Snapshot => {
+                let Some(index) = self.reads.find(op) else { return RecoveryStatus::Ignored };
+                match result {
+                    Completion::Data(bytes) => self.reads.complete(index, bytes),
+                    Completion::Failed(Failure::Media) => self.reads.narrow(index, self.unit()),
+                    _ => return RecoveryStatus::Refused(Refusal::Device),
                 }
-                _ => RecoveryStatus::Refused(Refusal::Device),
-            },
-            Stage::Repair => match ended(result) {
-                Ok(()) => {
-                    self.stage = Stage::Rest;
-                    RecoveryStatus::Recovered
-                }
-                Err(failure) => RecoveryStatus::Failed(failure),
-            },
+            }
         }
+        self.advance(&mut Receivers { record, piece }, out).unwrap_or_else(RecoveryStatus::Refused)
     }
 
     /// Returns the journal, and what was found in addition to the records.
@@ -190,105 +219,65 @@ impl Recovery {
         self.done.expect("recovery is finished after Step::Recovered")
     }
 
-    fn read(&mut self, range: Range, out: &mut Outbox) {
-        self.waiting.number = self.waiting.number.wrapping_add(1);
-        self.reading = range;
-        out.read(self.waiting, self.setting.device, range);
+    /// The smallest range that can be unreadable, in bytes.
+    fn unit(&self) -> u64 {
+        self.device.as_ref().map_or(unit_of(&self.setting.geometry), |device| device.metadata.layout.unit)
     }
 
-    /// Stores the bytes of the last read.
-    fn take(&mut self, bytes: &Buffer) {
-        let Range { at, length } = self.reading;
-        let count = bytes.len().min(length as usize);
-        self.image.store(at, &bytes.slice(0, count));
-        if count < length as usize {
-            self.mark_unreadable(Range { at: at + count as u64, length: length - count as u64 });
+    /// Processes the reads that have ended, and begins the next stage whenever one has all of its bytes.
+    fn advance(&mut self, to: &mut Receivers<'_>, out: &mut Outbox) -> Result<RecoveryStatus, Refusal> {
+        while let Some(ReadResult { range, bytes, is_readable }) = self.reads.pop() {
+            if !is_readable {
+                self.bad.push(range);
+            }
+            match (&mut self.snapshot, &self.device) {
+                (Some(scan), Some(device)) => scan.take(&device.metadata, &bytes, &self.bad, to.piece),
+                _ => self.image.store(range.at, &bytes),
+            }
         }
-    }
-
-    /// Records that a range is unreadable. Zeros take its place.
-    fn mark_unreadable(&mut self, range: Range) {
-        self.image.store(range.at, &Buffer::from(vec![0; range.length as usize]));
-        self.bad.push(range);
-    }
-
-    /// Handles a medium error in the last read: its halves are read separately, and a single unit is given up as
-    /// unreadable.
-    fn narrow(&mut self) {
-        let Range { at, length } = self.reading;
-        let unit = self
-            .device
-            .as_ref()
-            .map_or(unit_of(&self.setting.geometry), |device| device.metadata.layout.unit);
-        if length <= unit {
-            return self.mark_unreadable(self.reading);
+        while self.reads.is_empty() {
+            match self.stage {
+                Stage::Front => self.process_metadata()?,
+                Stage::Log => self.process_log(to.piece)?,
+                _ => return self.decide(to.record, out),
+            }
         }
-        let half = (length / 2).next_multiple_of(unit);
-        self.pending.push(Range { at: at + half, length: length - half });
-        self.pending.push(Range { at, length: half });
+        self.reads.submit(&mut self.waiting, self.setting.device, out);
+        Ok(RecoveryStatus::More)
     }
 
-    fn advance(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
-        if let Some(range) = self.pending.pop() {
-            self.read(range, out);
-            return RecoveryStatus::More;
-        }
-        if self.stage == Stage::Front {
-            self.process_metadata(each, out)
-        } else {
-            self.process_log(each, out)
-        }
-    }
-
-    /// Selects the valid metadata after the first bytes were read, then reads the parts of the journal that it
-    /// describes.
-    fn process_metadata(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
+    /// Selects the valid metadata after the first bytes were read, then requests the marks, the beginning of the
+    /// inactive snapshot area, and the log. The whole ring is read, and not only the part after the head: a record
+    /// anywhere in it may carry the mark that tells damage from a torn tail.
+    fn process_metadata(&mut self) -> Result<(), Refusal> {
         let (geometry, expected) = (&self.setting.geometry, Some(&self.setting.expected));
         let read = self.image.take();
-        let found = match decide::device(&read, &self.bad, geometry, expected, &mut self.rows) {
-            Ok(found) => found,
-            Err(refusal) => return RecoveryStatus::Refused(refusal),
-        };
+        let found = decide::device(&read, &self.bad, geometry, expected, &mut self.rows)?;
         let layout = found.metadata.layout;
-        let snapshot = found.metadata.snapshot;
+        let inactive = layout.snapshot(inactive_area(found.metadata.snapshot));
         self.device = Some(found);
-        self.stage = Stage::Rest;
+        self.stage = Stage::Log;
         let front = read.len() as u64;
         if front >= layout.end() {
-            (self.inactive, self.image.whole) = (layout.area, Some(read));
-            return self.process_log(each, out);
+            self.inactive = layout.area;
+        } else {
+            self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
+            let marks = Range { at: layout.mark(0), length: 2 * layout.unit };
+            for range in [marks, Range { at: inactive, length: self.inactive }] {
+                self.image.add(range);
+                self.reads.push(range, front);
+            }
+            self.image.add_log(&layout);
+            self.reads.push(layout.log_range(), front);
+            self.image.store(0, &read);
         }
-        let inactive = layout.snapshot(inactive_area(snapshot));
-        self.inactive = layout.area.min(CHUNK.max(front.saturating_sub(inactive)));
-        // The last range comes first, because the stack is emptied from its end.
-        self.image.add_log(&layout);
-        self.want(front, layout.log_range());
-        let active = snapshot
-            .map(|snapshot| Range { at: layout.snapshot(snapshot.area.into()), length: snapshot.bytes });
-        let marks = Range { at: layout.mark(0), length: 2 * layout.unit };
-        for range in active.into_iter().chain([Range { at: inactive, length: self.inactive }, marks]) {
-            self.image.add(range);
-            self.want(front, range);
-        }
-        self.image.store(0, &read);
-        self.advance(each, out)
+        self.image.front = read;
+        Ok(())
     }
 
-    /// Schedules reads for the part of `range` that lies after the first `front` bytes, in chunks.
-    fn want(&mut self, front: u64, range: Range) {
-        let from = range.at.max(front);
-        let mut end = range.at + range.length;
-        while end > from {
-            let start = from.max(end.saturating_sub(CHUNK));
-            self.pending.push(Range { at: start, length: end - start });
-            end = start;
-        }
-    }
-
-    /// Decides about the log and the snapshots after everything was read, repairs them, and returns the records.
-    fn process_log(&mut self, each: &mut dyn FnMut(Record<'_>), out: &mut Outbox) -> RecoveryStatus {
-        let Some(device) = &self.device else { return RecoveryStatus::Refused(Refusal::Device) };
-        let metadata = &device.metadata;
+    /// Decides about the log and the inactive snapshot area after they were read, then requests the snapshot.
+    fn process_log(&mut self, piece: &mut dyn FnMut(&[u8])) -> Result<(), Refusal> {
+        let metadata = &self.device.as_ref().ok_or(Refusal::Device)?.metadata;
         let layout = metadata.layout;
         // A transfer may have left more pieces than were read.
         let area = inactive_area(metadata.snapshot);
@@ -296,59 +285,50 @@ impl Recovery {
         let (draft, more) = pieces::chain(&metadata.identity, &layout, area as u8, read, &self.bad);
         let later = metadata.snapshot.is_none_or(|snapshot| draft.slot() > snapshot.slot);
         // A transfer can continue after any piece. Its first ones are sufficient, because all that is read stays in
-        // memory until recovery ends.
+        // memory until the log is decided.
         let is_wanted = later && self.inactive < layout.lap().max(MIN_PARTIAL_LIMIT);
         if more && (is_wanted || draft.is_empty()) {
             // Each time as much again, because all pieces are verified anew.
             let length = self.inactive.max(CHUNK).min(layout.area - self.inactive);
-            self.want(0, Range { at: layout.snapshot(area) + self.inactive, length });
+            self.reads.push(Range { at: layout.snapshot(area) + self.inactive, length }, 0);
             self.image.extend(layout.snapshot(area), length);
             self.inactive += length;
-            return self.advance(each, out);
+            return Ok(());
         }
         let draft = (later && !draft.is_empty()).then_some(draft);
-        self.decide(draft, each, out)
-    }
-
-    fn decide(
-        &mut self,
-        draft: Option<Draft>,
-        each: &mut dyn FnMut(Record<'_>),
-        out: &mut Outbox,
-    ) -> RecoveryStatus {
-        let Some(ValidMetadata { metadata, stale }) = self.device.take() else {
-            return RecoveryStatus::Refused(Refusal::Device);
-        };
-        let (layout, identity) = (metadata.layout, metadata.identity);
         let copies = [0, 1].map(|index| {
             let range = Range { at: layout.mark(index), length: MARK as u64 };
             if decide::overlaps(&self.bad, range) {
                 return MarkCopy::Unreadable;
             }
-            Mark::read(&identity, self.image.range(range.at, range.length))
+            Mark::read(&metadata.identity, self.image.range(range.at, range.length))
         });
-        let view = LogView {
-            bytes: self.image.log(&layout),
-            bad: &self.bad,
-            identity: &identity,
-            layout: &layout,
-            head: metadata.head,
-            mark: metadata.mark,
-            decided: metadata.decided,
-            copies,
-        };
-        let end = match decide::log(&view, &mut self.rows) {
-            Ok(end) => end,
-            Err(refusal) => return RecoveryStatus::Refused(refusal),
-        };
-        let (snapshot, whole) = verify_snapshot(&metadata, &self.image, &self.bad, &mut self.rows);
-        if let SnapshotFound::Damaged(damaged) = snapshot {
-            let range = Range { at: layout.snapshot(damaged.area.into()), length: damaged.bytes };
-            if let Some(bad) = self.bad.iter().find(|bad| decide::overlaps(&[**bad], range)) {
-                self.rows.meet(Row::Unreadable);
-                return RecoveryStatus::Refused(Refusal::Unreadable { offset: bad.at });
-            }
+        let end = decide::log(&log_view(metadata, &self.image, &self.bad, copies), &mut self.rows)?;
+        // The state that is decoded from the snapshot can use this memory.
+        self.image.keep_log(&layout, metadata.head.position, &end);
+        self.log = Some(LogDecision { copies, end, draft });
+        self.stage = Stage::Snapshot;
+        self.snapshot = SnapshotScan::new(metadata);
+        if let Some(scan) = &mut self.snapshot {
+            let (Range { at, length }, front) = (scan.range, &self.image.front);
+            let within_front = |offset: u64| offset.min(front.len() as u64) as usize;
+            scan.take(metadata, &front[within_front(at)..within_front(at + length)], &self.bad, piece);
+            self.reads.push(scan.range, front.len() as u64);
         }
+        Ok(())
+    }
+
+    /// Decides about the snapshot after everything was read, returns the records, and starts the repairs.
+    fn decide(
+        &mut self,
+        each: &mut dyn FnMut(Record<'_>),
+        out: &mut Outbox,
+    ) -> Result<RecoveryStatus, Refusal> {
+        let (ValidMetadata { metadata, stale }, LogDecision { copies, end, draft }) =
+            self.device.take().zip(self.log.take()).ok_or(Refusal::Device)?;
+        let (layout, identity) = (metadata.layout, metadata.identity);
+        let (snapshot, whole) = snapshot::verdict(self.snapshot.take(), &self.bad, &mut self.rows)?;
+        let view = log_view(&metadata, &self.image, &self.bad, copies);
         if draft.is_some() {
             self.rows.meet(Row::PartialSnapshot);
         }
@@ -393,16 +373,14 @@ impl Recovery {
         let mark_copy = u64::from(number(&copies[1]) < number(&copies[0]));
         let marked = if marks_rewritten { end.tail.last } else { end.mark };
         let repair = !chain.is_empty();
+        self.stage = if repair { Stage::Repair } else { Stage::Done };
         if repair {
             self.waiting.number = self.waiting.number.wrapping_add(1);
-            self.stage = Stage::Repair;
             out.submit(self.waiting, self.setting.device, chain, Durability::Durable);
         } else {
             out.recycle_chain(chain);
         }
-        if let Some(bytes) = core::mem::take(&mut self.image).whole {
-            out.pool().recycle(bytes);
-        }
+        out.pool().recycle(core::mem::take(&mut self.image).front);
         let journal = Journal::new(RecoveredState {
             device: self.setting.device,
             incarnation: self.setting.incarnation,
@@ -417,33 +395,27 @@ impl Recovery {
             pieces: Pieces::recovered(whole, draft),
         });
         self.done = Some((journal, restored));
-        if repair { RecoveryStatus::More } else { RecoveryStatus::Recovered }
+        Ok(if repair { RecoveryStatus::More } else { RecoveryStatus::Recovered })
     }
 }
 
-/// Verifies the snapshot that the metadata refers to.
-fn verify_snapshot(
-    metadata: &Metadata,
-    image: &DeviceImage,
-    bad: &[Range],
-    rows: &mut Rows,
-) -> (SnapshotFound, Vec<pieces::Piece>) {
-    let Some(snapshot) = metadata.snapshot else {
-        rows.meet(Row::NoSnapshot);
-        return (SnapshotFound::None, Vec::new());
-    };
-    let layout = &metadata.layout;
-    let bytes = image.range(layout.snapshot(snapshot.area.into()), snapshot.bytes);
-    let (draft, _) = pieces::chain(&metadata.identity, layout, snapshot.area, bytes, bad);
-    match pieces::whole(&snapshot, draft) {
-        Some(whole) => {
-            rows.meet(Row::WholeSnapshot);
-            (SnapshotFound::Whole(snapshot), whole)
-        }
-        None => {
-            rows.meet(Row::DamagedSnapshot);
-            (SnapshotFound::Damaged(snapshot), Vec::new())
-        }
+/// Returns the input for the decision about the log.
+fn log_view<'a>(
+    metadata: &'a Metadata,
+    image: &'a DeviceImage,
+    bad: &'a [Range],
+    copies: [MarkCopy; 2],
+) -> LogView<'a> {
+    let Metadata { identity, layout, head, mark, decided, .. } = metadata;
+    LogView {
+        bytes: image.log(layout),
+        bad,
+        identity,
+        layout,
+        head: *head,
+        mark: *mark,
+        decided: *decided,
+        copies,
     }
 }
 

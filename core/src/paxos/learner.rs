@@ -83,6 +83,11 @@ impl Repair {
         }
     }
 
+    /// The highest decided prefix that a peer has reported.
+    pub(crate) fn reported(&self) -> Slot {
+        self.reported
+    }
+
     /// Whether the response to a request may still arrive.
     pub(crate) fn is_awaiting(&self, now: Now) -> bool {
         self.awaited > 0 && now.monotonic < self.overdue

@@ -51,7 +51,7 @@ pub use crate::journal::format;
 pub use batch::commands_of;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
-pub use replica::{Replica, ReplicaStatus, SteeringStatus};
+pub use replica::{Replica, ReplicaProgress, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
 pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 

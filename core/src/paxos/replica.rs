@@ -21,7 +21,7 @@ use crate::input::Input;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
-use crate::time::{Duration, Now};
+use crate::time::{Duration, Instant, Now};
 use alloc::boxed::Box;
 use alloc::string::String;
 
@@ -80,6 +80,20 @@ pub struct SteeringStatus {
     pub is_drained: bool,
     /// Whether it leads and is handing over, or is about to lead.
     pub is_transferring: bool,
+}
+
+/// How far a replica is behind its group at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplicaProgress {
+    /// The first slot that is not applied, or `None` while the replica has no state because its snapshot is damaged.
+    pub applied: Option<Slot>,
+    /// When the leader last reported the decided prefix, and the highest prefix that was reported up to then. A leader
+    /// reports its own at any time. `None` without a leader, and on a leader that has yet to decide the slots of its
+    /// predecessors.
+    pub reported: Option<(Instant, Slot)>,
+    /// Whether a snapshot of a peer is being fetched or installed.
+    pub is_fetching: bool,
 }
 
 impl<M: ChunkedMachine> Replica<M> {
@@ -175,6 +189,24 @@ impl<M: ChunkedMachine> Replica<M> {
         })
     }
 
+    /// Returns how far the replica is behind at `now`, or `None` before it has read its journal and after it halted.
+    pub fn progress(&self, now: Instant) -> Option<ReplicaProgress> {
+        let ReplicaState::Running(running) = &self.state else { return None };
+        let Running { paxos, snapshots, .. } = &**running;
+        let acceptor = &paxos.acceptor;
+        let reported = match &paxos.role {
+            Role::Leader(leader) => leader.has_caught_up(acceptor).then_some((now, acceptor.log.decided())),
+            _ => paxos.leader.and(paxos.election.last_contact).map(|at| (at, paxos.repair.reported())),
+        };
+        let applied = acceptor.has_state.then(|| self.service.applied());
+        Some(ReplicaProgress { applied, reported, is_fetching: snapshots.is_fetching() })
+    }
+
+    /// Whether the journal has waited for its device for at least `time`, so that the replica's votes do not count.
+    pub fn is_stalled(&self, now: Now, time: Duration) -> bool {
+        matches!(&self.state, ReplicaState::Running(running) if running.storage.is_stalled(now, time))
+    }
+
     /// Processes an input of a replica that does not take part in the protocol, or not yet.
     #[cold]
     fn start_up(&mut self, now: Now, input: Input, out: &mut Outbox) -> Result<(), HaltReason> {
@@ -182,18 +214,18 @@ impl<M: ChunkedMachine> Replica<M> {
             // The driver stops the process only after the burst, whose remaining inputs still arrive here.
             (ReplicaState::Halted, _) => {}
             (_, Input::Start(start)) => {
-                self.state = ReplicaState::Restarting(Box::new(Restart::new(now, start, &self.config, out)));
+                let restart = Restart::new(now, start, &self.config, &self.service.machine, out);
+                self.state = ReplicaState::Restarting(Box::new(restart));
             }
             (ReplicaState::Restarting(restart), Input::Completed { op, result }) => {
                 // `finish` consumes the restart, so another state takes its place meanwhile. If `finish` fails, the
                 // replica halts.
-                if restart.completed(op, &result, out)?
+                if restart.completed(op, &result, &mut self.service, out)?
                     && let ReplicaState::Restarting(restart) =
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
-                    let mut running =
-                        Box::new(restart.finish(now, &self.config, &self.service.machine, out)?);
-                    // This starts to read the snapshot.
+                    let mut running = Box::new(restart.finish(now, &self.config, out)?);
+                    // This installs the snapshot, and applies the decided slots after it.
                     running.follow_up(&mut self.service, now, out);
                     self.state = ReplicaState::Running(running);
                 }

@@ -1,4 +1,5 @@
-//! The start of a replica: its journal is read, and the state of the protocol is restored from the records.
+//! The start of a replica: its journal is read, and the state of the protocol is restored from the records. The
+//! snapshot is decoded while recovery verifies it, so that it is read only once.
 //!
 //! Until then the replica processes no message of a peer: any reply could contradict a promise or a vote that it has
 //! yet to read (I4).
@@ -12,7 +13,8 @@ use super::observe::{Observation, VoteSeen, observe};
 use super::protocol::Paxos;
 use super::region::Region;
 use super::running::Running;
-use super::snapshots::Snapshots;
+use super::service::Service;
+use super::snapshots::{DecodedPieces, Snapshots};
 use super::storage::{ID, Storage};
 use super::turn::Effects;
 use super::versions::{GroupSettings, LONGEST_SETTINGS, Versions};
@@ -45,11 +47,21 @@ pub(crate) struct Restart {
     recovery: Recovery,
     /// Copies of the records, kept until the first slot of the log is known.
     found: Vec<RecoveredRecord>,
+    /// The settings with which this replica was started. Decoding a snapshot replaces those of the state machine.
+    settings: GroupSettings,
+    /// The pieces of the snapshot so far, from the first one on.
+    snapshot: Option<DecodedPieces>,
 }
 
 impl Restart {
     /// Starts to read the journal.
-    pub(crate) fn new(now: Now, start: Start, config: &Config, out: &mut Outbox) -> Self {
+    pub(crate) fn new(
+        now: Now,
+        start: Start,
+        config: &Config,
+        machine: &impl ChunkedMachine,
+        out: &mut Outbox,
+    ) -> Self {
         let setting = RecoveryOptions {
             expected: ExpectedOwner { cluster: start.cluster, group: config.group, node: start.node },
             incarnation: start.incarnation,
@@ -58,23 +70,29 @@ impl Restart {
             // The region has one read in flight at a time.
             queue_depth: start.queue_depth.saturating_sub(u32::from(start.devices.len() > 1)),
         };
-        let recovery = Recovery::begin(setting, out);
-        Restart { start, started: now.monotonic, recovery, found: Vec::new() }
+        let recovery = Recovery::begin(setting, out).with_read_ahead();
+        let settings = GroupSettings::own(start.cluster, config, machine);
+        Restart { start, started: now.monotonic, recovery, found: Vec::new(), settings, snapshot: None }
     }
 
     /// Processes a completion. Returns whether the journal was read, so that [`finish`](Self::finish) may be called.
     ///
     /// # Errors
     /// Why this replica cannot use the device.
-    pub(crate) fn completed(
+    pub(crate) fn completed<M: ChunkedMachine>(
         &mut self,
         op: OperationId,
         result: &Completion,
+        service: &mut Service<M>,
         out: &mut Outbox,
     ) -> Result<bool, HaltReason> {
-        let found = &mut self.found;
-        let step =
-            self.recovery.step(op, result, &mut |record| found.push(RecoveredRecord::from(&record)), out);
+        let mut record = |record: Record<'_>| self.found.push(RecoveredRecord::from(&record));
+        let mut piece = |payload: &[u8]| {
+            let decoded =
+                self.snapshot.get_or_insert_with(|| DecodedPieces::new(self.start.cluster, service));
+            decoded.take(&mut service.machine, payload);
+        };
+        let step = self.recovery.step_with_pieces(op, result, &mut record, &mut piece, out);
         if matches!(step, RecoveryStatus::Recovered | RecoveryStatus::Refused(_)) {
             self.recovery.rows().iter().for_each(|row| out.sometimes(true, row.probe()));
         }
@@ -91,14 +109,8 @@ impl Restart {
     ///
     /// # Errors
     /// The configuration does not fit the device or the transport.
-    pub(crate) fn finish(
-        self,
-        now: Now,
-        config: &Config,
-        machine: &impl ChunkedMachine,
-        out: &mut Outbox,
-    ) -> Result<Running, HaltReason> {
-        let Restart { start, started, recovery, found } = self;
+    pub(crate) fn finish(self, now: Now, config: &Config, out: &mut Outbox) -> Result<Running, HaltReason> {
+        let Restart { start, started, recovery, found, settings, snapshot } = self;
         let (journal, restored) = recovery.finish();
         let most = journal.largest();
         // Any leader may propose a value of the maximum size. A node that cannot write it as one record, or send it in
@@ -109,7 +121,6 @@ impl Restart {
         if start.frame_limit < least_frame_limit(config.batch_bytes) {
             return Err(HaltReason::Frames(start.frame_limit));
         }
-        let settings = GroupSettings::own(start.cluster, config, machine);
         if settings.encode().len() > LONGEST_SETTINGS.min(batch::largest_payload(config.batch_bytes)) {
             return Err(HaltReason::Settings);
         }
@@ -122,12 +133,12 @@ impl Restart {
         }
         let (promised, mut storage) = (acceptor.promised, Storage::new(journal));
         storage.begin_epoch(acceptor.members.epoch);
-        let snapshots = Snapshots::new(first, &restored.snapshot);
+        out.sometimes(matches!(restored.snapshot, SnapshotFound::Damaged(_)), "snapshot-lost");
+        let is_whole = matches!(restored.snapshot, SnapshotFound::Whole(_));
+        let snapshots = Snapshots::new(first, snapshot.filter(|_| is_whole));
         let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
         let serial = storage.journal.identity().serial;
         paxos.region = start.devices.get(1).and_then(|device| Region::new(device, serial)).map(Box::new);
-        // A replica that has yet to read its snapshot does not campaign, and sets this timer again after it has read
-        // it.
         paxos.election.arm_first(now, config, out);
         let seen = |(slot, cell): (Slot, &Cell)| VoteSeen { slot, ballot: cell.ballot, value: cell.vote.id };
         // The oracles compare this with every promise and vote that this node sent in earlier runs (I4).
@@ -172,8 +183,8 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     acceptor.log.trim(acceptor.members.first.min(acceptor.log.base()));
     // If this node leads later, its batches must have later timestamps than those that it has voted for.
     acceptor.last_time = last_time;
-    // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be read
-    // first.
+    // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be
+    // installed first.
     acceptor.has_state = snapshot.is_none();
     acceptor.amnesiac = restored.origin == DeviceOrigin::Replacement;
     acceptor

@@ -4,6 +4,7 @@ mod image;
 mod large_areas;
 mod log_rows;
 mod properties;
+mod read_ahead;
 mod reads;
 mod rows;
 mod survey;

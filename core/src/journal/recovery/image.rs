@@ -1,7 +1,7 @@
 //! The bytes of the device that recovery has read.
 
 use crate::buffer::Buffer;
-use crate::journal::decide::LogBytes;
+use crate::journal::decide::{LogBytes, LogEnd, overlaps};
 use crate::journal::layout::Layout;
 use crate::storage::Range;
 use alloc::vec;
@@ -13,8 +13,8 @@ use alloc::vec::Vec;
 pub(super) struct DeviceImage {
     /// The ranges in ascending order. They do not overlap.
     parts: Vec<ImagePart>,
-    /// The first read, if it held the whole journal. There are no other ranges then.
-    pub(super) whole: Option<Buffer>,
+    /// The first read. If it holds the whole journal, there are no other ranges.
+    pub(super) front: Buffer,
     /// As many zeros as a segment has bytes.
     zeros: Vec<u8>,
 }
@@ -122,13 +122,29 @@ impl DeviceImage {
         }
     }
 
+    /// Frees all ranges but the segments with the records from position `head` to `end`, and those that must be
+    /// repaired.
+    pub(super) fn keep_log(&mut self, layout: &Layout, head: u64, end: &LogEnd) {
+        let first = head - head % layout.segment;
+        for part in &mut self.parts {
+            let is_needed = part.is_segment && {
+                let range = Range { at: part.range.at - layout.log(), ..part.range };
+                let position = first + (range.at + layout.lap() - first % layout.lap()) % layout.lap();
+                position < end.tail.end || overlaps(&end.strays, range)
+            };
+            if !is_needed {
+                part.bytes = PartBytes::Blank;
+            }
+        }
+    }
+
     /// Returns bytes outside the log that were stored.
     pub(super) fn range(&self, at: u64, length: u64) -> &[u8] {
         if length == 0 {
             return &[];
         }
-        if let Some(whole) = &self.whole {
-            return &whole[at as usize..][..length as usize];
+        if self.parts.is_empty() {
+            return &self.front[at as usize..][..length as usize];
         }
         let part = &self.parts[self.index_of(at)];
         &part.bytes()[(at - part.range.at) as usize..][..length as usize]
@@ -136,7 +152,7 @@ impl DeviceImage {
 
     /// Returns the bytes of the log.
     pub(super) fn log(&self, layout: &Layout) -> LogBytes<'_> {
-        if self.whole.is_some() {
+        if self.parts.is_empty() {
             return LogBytes::Whole(self.range(layout.log(), layout.lap()));
         }
         let segments = self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect();

@@ -359,8 +359,8 @@ impl Snapshots {
             // The bytes were not compared with the snapshot's name so far. That is done with what the device returns,
             // which also detects its own errors.
             let pieces = turn.storage.journal.draft().map_or(0, |draft| draft.pieces);
-            let fetched = Some((name, fetching.digest));
-            return SnapshotTask::ReadingBack(ReadingBack::new(fetched, pieces, paxos, service));
+            let fetched = (name, fetching.digest);
+            return SnapshotTask::ReadingBack(ReadingBack::fetched(fetched, pieces, paxos, service));
         }
         if let Some(Range { start: offset, end: until }) = fetching.next_range() {
             // Nothing was outstanding, so the time since the last response does not show how slow the link is.

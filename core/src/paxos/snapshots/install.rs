@@ -2,6 +2,7 @@
 
 use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::buffer::Buffer;
+use crate::id::ClusterId;
 use crate::journal::metadata::FIXED;
 use crate::journal::{Checkpoint, NotNow, Snapshot};
 use crate::machine::ChunkedMachine;
@@ -15,15 +16,23 @@ use crate::paxos::{Members, Slot};
 use crate::requires;
 use alloc::vec::Vec;
 
-/// A snapshot that is read from this replica's own device. A fetched one is read back as well before it counts: a
-/// replica must not discard its log for a snapshot that the device did not store correctly.
+/// A snapshot that is being decoded from its pieces. The state machine keeps its current state until the snapshot is
+/// installed.
+pub(crate) struct DecodedPieces {
+    reading: SnapshotReader,
+    /// The end offset of each piece that was read, which is needed to send the snapshot to peers.
+    ends: Vec<u64>,
+    is_malformed: bool,
+}
+
+/// A snapshot that is read from this replica's own device. A fetched one is read back before it counts: a replica must
+/// not discard its log for a snapshot that the device did not store correctly. The current one was read by recovery,
+/// and only has to be checked.
 pub(super) struct ReadingBack {
     /// The name and digest of a fetched snapshot that the metadata does not refer to yet. `None` for the current
     /// snapshot, whose state this run starts with.
     fetched: Option<(SnapshotName, u64)>,
-    reading: SnapshotReader,
-    /// The end offset of each piece that was read, which is needed to send the snapshot to peers.
-    ends: Vec<u64>,
+    decoded: DecodedPieces,
     pieces: u32,
     waiting: bool,
     /// The result of the last read: the bytes of the piece, or `Some(None)` if it is unreadable.
@@ -55,17 +64,41 @@ enum PersistPhase {
     Done,
 }
 
+impl DecodedPieces {
+    /// Starts to decode a snapshot of `cluster`.
+    pub(crate) fn new<M: ChunkedMachine>(cluster: ClusterId, service: &mut Service<M>) -> Self {
+        let reading = SnapshotReader::begin(cluster, &mut service.machine, &service.sessions);
+        DecodedPieces { reading, ends: Vec::new(), is_malformed: false }
+    }
+
+    /// Decodes the payload of the next piece.
+    pub(crate) fn take(&mut self, machine: &mut impl ChunkedMachine, payload: &[u8]) {
+        self.ends.push(self.ends.last().copied().unwrap_or(0) + payload.len() as u64);
+        self.is_malformed = self.is_malformed || self.reading.take(machine, payload).is_err();
+    }
+}
+
 impl ReadingBack {
-    /// Starts to read `pieces` pieces. The state machine keeps its current state until the snapshot is installed.
-    pub(super) fn new<M: ChunkedMachine>(
-        fetched: Option<(SnapshotName, u64)>,
+    /// Starts to read the `pieces` pieces of a fetched snapshot with this name and digest.
+    pub(super) fn fetched<M: ChunkedMachine>(
+        fetched: (SnapshotName, u64),
         pieces: u32,
         paxos: &Paxos,
         service: &mut Service<M>,
     ) -> Self {
-        let reading =
-            SnapshotReader::begin(paxos.acceptor.members.cluster, &mut service.machine, &service.sessions);
-        ReadingBack { fetched, reading, ends: Vec::new(), pieces, waiting: false, arrived: None }
+        let decoded = DecodedPieces::new(paxos.acceptor.members.cluster, service);
+        ReadingBack { fetched: Some(fetched), decoded, pieces, waiting: false, arrived: None }
+    }
+
+    /// Takes over the current snapshot, all of whose pieces recovery has read.
+    pub(super) fn recovered(decoded: DecodedPieces) -> Self {
+        ReadingBack {
+            fetched: None,
+            pieces: decoded.ends.len() as u32,
+            decoded,
+            waiting: false,
+            arrived: None,
+        }
     }
 
     /// Whether a piece was requested and has not arrived.
@@ -123,31 +156,25 @@ impl Snapshots {
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
         if let Some(arrived) = back.arrived.take() {
             back.waiting = false;
-            let is_intact = arrived.is_some();
-            let taken = arrived.is_some_and(|bytes| {
-                back.ends.push(back.ends.last().copied().unwrap_or(0) + bytes.len() as u64);
-                back.reading.take(&mut service.machine, &bytes).is_ok()
-            });
-            // A snapshot of a newer version must stop this replica, and not count as damaged.
-            paxos.versions.current = paxos.versions.current.max(back.reading.version().unwrap_or_default());
-            if !taken {
-                self.has_unknown_format = is_intact && back.fetched.is_none();
-                return (self.cannot_read(turn, &back), None);
-            }
+            let Some(payload) = arrived else { return (self.cannot_read(turn, &back), None) };
+            back.decoded.take(&mut service.machine, &payload);
+        }
+        // A snapshot of a newer version must stop this replica, and not count as damaged.
+        paxos.versions.current =
+            paxos.versions.current.max(back.decoded.reading.version().unwrap_or_default());
+        if back.decoded.is_malformed {
+            self.has_unknown_format = back.fetched.is_none();
+            return (self.cannot_read(turn, &back), None);
         }
         // Only one read at a time, because its completion does not show whether a peer or this task requested it.
         if back.waiting || self.serving.is_reading() {
             return (SnapshotTask::ReadingBack(back), None);
         }
-        if back.ends.len() == back.pieces as usize {
+        if back.decoded.ends.len() == back.pieces as usize {
             return self.was_read(paxos, service, turn, back);
         }
-        let number = back.ends.len() as u32 + 1;
         // No metadata refers to a fetched snapshot yet, so the journal still treats it as a draft.
-        let asked = match back.fetched {
-            Some(_) => turn.storage.journal.read_draft(number, turn.out),
-            None => turn.storage.journal.read_piece(number, turn.out),
-        };
+        let asked = turn.storage.journal.read_draft(back.decoded.ends.len() as u32 + 1, turn.out);
         back.waiting = asked.is_ok();
         match asked {
             Ok(()) | Err(NotNow::Busy) => (SnapshotTask::ReadingBack(back), None),
@@ -168,7 +195,7 @@ impl Snapshots {
         turn: &mut StorageTurn<'_>,
         back: ReadingBack,
     ) -> (SnapshotTask, Option<SnapshotHeader>) {
-        let checked = back.reading.name().zip(back.reading.check(&service.machine).ok());
+        let checked = back.decoded.reading.name().zip(back.decoded.reading.check(&service.machine).ok());
         // The metadata does not contain the name of the current snapshot. Recovery has verified its pieces instead,
         // each with its own checksum and that of the piece before.
         let expected = match (&back.fetched, turn.storage.journal.snapshot()) {
@@ -185,9 +212,10 @@ impl Snapshots {
         if (head.slot, head.digest) != (slot, digest) || named.is_some_and(|named| named != name) {
             return (self.cannot_read(turn, &back), None);
         }
-        let held = StoredSnapshot { name, digest, ends: back.ends };
+        let DecodedPieces { reading, ends, .. } = back.decoded;
+        let held = StoredSnapshot { name, digest, ends };
         if back.fetched.is_some() {
-            return (SnapshotTask::Persisting(Persisting::new(held, head.members, Some(back.reading))), None);
+            return (SnapshotTask::Persisting(Persisting::new(held, head.members, Some(reading))), None);
         }
         requires!(
             "C1",
@@ -195,10 +223,7 @@ impl Snapshots {
             "this run began in an earlier configuration than that of its snapshot"
         );
         self.held = Some(held);
-        let installed = self.install(paxos, service, back.reading);
-        // Only a node with a state campaigns, so an earlier timer may have expired in vain.
-        paxos.election.arm_first(turn.now, &paxos.acceptor.config, turn.out);
-        (SnapshotTask::Idle, installed)
+        (SnapshotTask::Idle, self.install(paxos, service, reading))
     }
 
     /// Handles a snapshot on the device that is unreadable or does not match its name. A fetched one is discarded and

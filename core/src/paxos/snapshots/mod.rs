@@ -15,6 +15,8 @@ mod install;
 mod serve;
 mod take;
 
+pub(crate) use install::DecodedPieces;
+
 use super::Slot;
 use super::observe::{Observation, observe};
 use super::protocol::Paxos;
@@ -25,7 +27,7 @@ use super::timer::Timer;
 use super::turn::StorageTurn;
 use super::wire::SnapshotName;
 use crate::id::NodeId;
-use crate::journal::{Checkpoint, JournalEvent, SnapshotFound};
+use crate::journal::{Checkpoint, JournalEvent};
 use crate::machine::ChunkedMachine;
 use crate::time::{Duration, Instant};
 use crate::{invariant, requires};
@@ -91,8 +93,6 @@ pub(crate) struct Snapshots {
     not_before: Option<Instant>,
     /// Number of consecutive snapshots that did not fit.
     oversized_count: u32,
-    /// Number of pieces of the current snapshot, if this run still has to read its state from them.
-    state: Option<u32>,
     /// Whether the task needs another turn soon. A timer causes it, because there may be no other input.
     soon: bool,
     /// An empty buffer that is reused for the encoded bytes of the next snapshot.
@@ -109,13 +109,19 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     /// Creates the state of a replica that has just read its journal: `durable` is the slot of the snapshot that the
-    /// metadata refers to.
-    pub(crate) fn new(durable: Slot, found: &SnapshotFound) -> Self {
-        let state = match found {
-            SnapshotFound::Whole(snapshot) => Some(snapshot.pieces),
-            SnapshotFound::None | SnapshotFound::Damaged(_) => None,
-        };
-        Snapshots { durable, trimmed: durable, state, ..Snapshots::default() }
+    /// metadata refers to, and `decoded` its pieces if recovery found all of them. The first step installs their state.
+    pub(crate) fn new(durable: Slot, decoded: Option<DecodedPieces>) -> Self {
+        let work = decoded.map(ReadingBack::recovered).map_or(SnapshotTask::Idle, SnapshotTask::ReadingBack);
+        Snapshots { durable, trimmed: durable, work, ..Snapshots::default() }
+    }
+
+    /// Whether a snapshot of a peer is being fetched or installed.
+    pub(crate) fn is_fetching(&self) -> bool {
+        match &self.work {
+            SnapshotTask::Idle | SnapshotTask::Taking(_) => false,
+            SnapshotTask::Fetching(_) | SnapshotTask::ReadingBack(_) => true,
+            SnapshotTask::Persisting(persisting) => persisting.is_fetched(),
+        }
     }
 
     /// The slot of the durable snapshot, which covers all slots below; 0 without one.
@@ -181,10 +187,6 @@ impl Snapshots {
         turn: &mut StorageTurn<'_>,
     ) -> Option<SnapshotHeader> {
         self.soon = false;
-        if let Some(pieces) = self.state.take() {
-            // This run starts with the state of the current snapshot.
-            self.work = SnapshotTask::ReadingBack(ReadingBack::new(None, pieces, paxos, service));
-        }
         let mut installed = None;
         // Most turns have no such work, and moving it out and back would cost them more than this check.
         if self.work.can_continue() || self.offer.is_some() {
