@@ -101,6 +101,8 @@ pub(crate) struct RecordedReplica {
     full: Rc<Cell<bool>>,
     /// Whether the end of the recording was already noticed.
     over: bool,
+    /// Shared with the tape: whether the replica still reads its journal.
+    is_recovering: Rc<Cell<bool>>,
 }
 
 impl RecordedReplica {
@@ -133,8 +135,10 @@ impl RecordedReplica {
             }
             header
         };
+        let is_recovering = tape.as_ref().map_or_else(Rc::default, |tape| tape.is_recovering.clone());
+        is_recovering.set(true);
         let recorder = tape.map(|tape| Recorder::new(&header(), tape));
-        Ok(RecordedReplica { options, recorder, shared, full: Rc::default(), over: false })
+        Ok(RecordedReplica { options, recorder, shared, full: Rc::default(), over: false, is_recovering })
     }
 
     /// Returns a future that completes once the replica should restart because its recording is full. It never
@@ -173,6 +177,7 @@ impl Process for RecordedReplica {
         recorder.outputs(outputs);
         if is_last {
             recorder.burst();
+            self.is_recovering.set(!self.shared.began());
             if let Some(end) = recorder.ended().filter(|_| !self.over) {
                 self.over = true;
                 self.full.set(is_worth(end, self.shared.began()));

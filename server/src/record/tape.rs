@@ -4,9 +4,11 @@ use super::pages::{self, PAGE, Pages};
 use super::recordings::RecordingDirectory;
 use crate::exit_error::ExitError;
 use seedfast_core::recording::{MAGIC, RecordingEnd, Sink, seal};
+use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -32,7 +34,7 @@ struct WriterStatus {
     failed: AtomicBool,
 }
 
-/// The driver's side of a recording. It sends blocks to the thread and never waits.
+/// The driver's side of a recording. It sends blocks to the thread, and waits for it only during recovery.
 pub(super) struct Tape {
     path: PathBuf,
     limit: u64,
@@ -49,6 +51,9 @@ pub(super) struct Tape {
     spare: Receiver<Vec<u8>>,
     /// The maximum time for which a drop waits for the thread.
     patience: Duration,
+    /// Whether the replica still reads its journal. A disk may read much faster than it writes, and no client waits
+    /// for the replica yet, so recovery is slowed down to the pace of the thread.
+    pub(super) is_recovering: Rc<Cell<bool>>,
 }
 
 impl Tape {
@@ -82,7 +87,18 @@ impl Tape {
         })?;
         info!(file = %path.display(), "recording all inputs of this replica");
         let (length, front, blocks) = (MAGIC.len() as u64, 0, Some(blocks));
-        Ok(Tape { path, limit, length, paged, front, shared, blocks, spare, patience: PATIENCE })
+        Ok(Tape {
+            path,
+            limit,
+            length,
+            paged,
+            front,
+            shared,
+            blocks,
+            spare,
+            patience: PATIENCE,
+            is_recovering: Rc::default(),
+        })
     }
 
     fn hand_over(&mut self, bytes: Vec<u8>) {
@@ -114,7 +130,13 @@ impl Sink for Tape {
     }
 
     fn take(&mut self, block: &mut Vec<u8>) -> Result<(), RecordingEnd> {
-        if let Some(end) = self.refused((block.len() - self.front) as u64) {
+        let length = (block.len() - self.front) as u64;
+        // The thread returns each block that it has written.
+        while self.is_recovering.get()
+            && self.refused(length) == Some(RecordingEnd::TooSlow)
+            && self.spare.recv_timeout(self.patience).is_ok()
+        {}
+        if let Some(end) = self.refused(length) {
             let file = self.path.display();
             warn!(%file, "the recording ends here: {end}");
             return Err(end);
@@ -255,6 +277,22 @@ mod tests {
         });
         drop(tape);
         assert_eq!(reading.join().expect("no panic").expect("a pipe"), MAGIC.len() + taken * BLOCK);
+    }
+
+    #[test]
+    fn recovery_waits_for_a_slow_disk_but_not_for_one_that_hangs() {
+        let (mut reader, file) = pipe();
+        let mut tape = tape(file);
+        let (taken, _) = fill(&mut tape);
+        tape.is_recovering.set(true);
+        let patience = std::mem::replace(&mut tape.patience, Duration::from_millis(10));
+        assert_eq!(tape.take(&mut vec![0; BLOCK]), Err(RecordingEnd::TooSlow));
+        tape.patience = patience;
+        let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()));
+        (0..8).for_each(|_| assert_eq!(tape.take(&mut vec![0; BLOCK]), Ok(())));
+        drop(tape);
+        let written = reading.join().expect("no panic").expect("a pipe");
+        assert_eq!(written as usize, MAGIC.len() + (taken + 8) * BLOCK);
     }
 
     #[test]
