@@ -61,6 +61,8 @@ pub(crate) async fn shut_down(
             info!(clients = connected(), "restarting to begin a new recording");
         }
     }
+    // Clients are served during the handover, but no more should be sent here.
+    service.set_precondition(|| Err("this node is stopping".into()));
     if service.members().len() > 1 {
         admin.prepare_shutdown().await;
     }

@@ -39,6 +39,7 @@ mod monitor;
 mod offline;
 mod peers;
 mod program;
+mod readiness;
 mod record;
 mod region;
 mod remote;

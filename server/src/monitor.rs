@@ -7,6 +7,7 @@ mod metrics;
 
 use crate::identity::{DirectoryIdentity, origin_name};
 use crate::peers;
+use crate::readiness;
 use crate::roster::Roster;
 use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
@@ -64,7 +65,11 @@ impl Monitor {
         let monitor = self.clone();
         service.add_status(move |text| monitor.status(text));
         let monitor = self.clone();
-        service.set_ready(move || monitor.ready());
+        service.set_precondition(move || monitor.check_member());
+        let monitor = self.clone();
+        service.set_ready(move || {
+            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))
+        });
         let monitor = self.clone();
         service.add_operation(
             "JSON",
@@ -90,13 +95,12 @@ impl Monitor {
         }
     }
 
-    /// Checks the condition for readiness beyond a known leader: the journal was read, and this is a member.
-    fn ready(&self) -> Result<(), String> {
-        match self.has_begun() {
-            false => Err("the replica is reading its journal".into()),
-            true if self.is_removed() => Err("the replica was removed from the cluster".into()),
-            true => Ok(()),
+    /// Checks that this replica votes and has its state in every group.
+    fn check_member(&self) -> Result<(), String> {
+        if self.mesh.is_removed() {
+            return Err(readiness::REMOVED.into());
         }
+        self.replicas.iter().try_for_each(|replica| replica.check_member(self.runtime.now()))
     }
 
     /// Whether all groups have read their journals.

@@ -1,9 +1,10 @@
 //! The replica of one group, shared between its driver and code that reads its state between two turns.
 
 use crate::machine::of_store;
+use crate::readiness::{self, Lag};
 use crate::roster::{self, Roster};
 use seedfast_core::machine::BoxedMachine;
-use seedfast_core::paxos::{Members, Replica, ReplicaStatus};
+use seedfast_core::paxos::{Members, Replica, ReplicaProgress, ReplicaStatus};
 use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
@@ -24,6 +25,7 @@ struct ServedReplica {
     epoch: Cell<Option<u32>>,
     /// The leader at the end of the last burst.
     leader: Cell<Option<NodeId>>,
+    lag: RefCell<Lag>,
 }
 
 impl SharedReplica {
@@ -35,7 +37,15 @@ impl SharedReplica {
         roster: Roster,
     ) -> Self {
         let (replica, epoch, leader) = (RefCell::new(replica), Cell::new(None), Cell::new(None));
-        SharedReplica(Rc::new(ServedReplica { group, replica, service, roster, epoch, leader }))
+        SharedReplica(Rc::new(ServedReplica {
+            group,
+            replica,
+            service,
+            roster,
+            epoch,
+            leader,
+            lag: RefCell::default(),
+        }))
     }
 
     pub(crate) fn group(&self) -> GroupId {
@@ -79,7 +89,46 @@ impl SharedReplica {
 
     /// Runs one turn of the replica.
     pub(crate) fn turn(&self, now: Now, input: Input, out: &mut Outbox) {
+        let ends_burst = matches!(input, Input::EndOfBurst);
         self.0.replica.borrow_mut().turn(now, input, out);
+        if ends_burst {
+            self.update_lag(now);
+        }
+    }
+
+    /// Measures how far the replica is behind, once it has read its journal.
+    fn update_lag(&self, now: Now) -> Option<ReplicaProgress> {
+        let progress = self.get().progress(now.monotonic)?;
+        let applied = progress.applied.filter(|_| !progress.is_fetching);
+        self.0.lag.borrow_mut().update(now.monotonic, applied, progress.reported);
+        Some(progress)
+    }
+
+    /// Checks that the replica votes and has its state.
+    ///
+    /// # Errors
+    /// Why it does not.
+    pub(crate) fn check_member(&self, now: Now) -> Result<(), String> {
+        let (replica, node) = (self.get(), self.0.service.settings().node);
+        let checked = match (replica.members(), replica.status(), replica.progress(now.monotonic)) {
+            _ if replica.is_stalled(now, readiness::FAR) => {
+                Err("the replica cannot vote, because its disk is full or does not complete writes")
+            }
+            (Some(members), Some(status), Some(progress)) => {
+                readiness::check_member(node, members, status.amnesiac, &progress)
+            }
+            _ => Err(readiness::RECOVERING),
+        };
+        checked.map_err(|why| self.labelled(why))
+    }
+
+    /// Checks that the replica has applied what its leader had decided a moment ago.
+    ///
+    /// # Errors
+    /// How far it is behind.
+    pub(crate) fn check_lag(&self, now: Now) -> Result<(), String> {
+        let progress = self.update_lag(now).ok_or(readiness::RECOVERING)?;
+        self.0.lag.borrow().check(&progress).map_err(|why| self.labelled(&why))
     }
 
     /// Passes what has changed in a burst to the service.

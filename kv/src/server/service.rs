@@ -177,6 +177,7 @@ struct ServiceState {
     metrics: RefCell<Vec<TextSource>>,
     statuses: RefCell<Vec<TextSource>>,
     operations: RefCell<Vec<AdminCommand>>,
+    precondition: RefCell<Option<ReadinessCheck>>,
     ready: RefCell<Option<ReadinessCheck>>,
     password: RefCell<Option<PasswordCheck>>,
     has_store: Cell<bool>,
@@ -203,6 +204,7 @@ impl RespService {
             metrics: RefCell::default(),
             statuses: RefCell::default(),
             operations: RefCell::default(),
+            precondition: RefCell::default(),
             ready: RefCell::default(),
             password: RefCell::default(),
             has_store: Cell::new(true),
@@ -237,6 +239,11 @@ impl RespService {
         run: impl Fn(Vec<Vec<u8>>) -> Operated + 'static,
     ) {
         self.0.operations.borrow_mut().push(AdminCommand { name, summary, run: Rc::new(run) });
+    }
+
+    /// Sets a condition for readiness that is checked first, because its failure may be why no leader is known.
+    pub fn set_precondition(&self, check: impl Fn() -> Result<(), String> + 'static) {
+        *self.0.precondition.borrow_mut() = Some(Box::new(check));
     }
 
     /// Sets the condition for readiness that is checked in addition to a known leader.
@@ -303,6 +310,7 @@ impl RespService {
         if self.is_stopping() {
             return Err(String::from("this node is stopping"));
         }
+        self.0.precondition.borrow().as_ref().map_or(Ok(()), |check| check())?;
         if self.0.groups.iter().any(|group| group.leader.get().is_none()) {
             return Err(String::from("no leader is known to this node"));
         }
