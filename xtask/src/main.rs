@@ -54,8 +54,8 @@ cargo xtask TASK
                              runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/guest.md)
   power [--cuts N] [--seed S] [--release | --binary FILE] [--controls]
                              cuts the power of three replicas in QEMU; --controls checks that lost syncs are detected
-  bench [--only NAME] [--runs N] [--json]
-                             runs the benchmarks; a figure is the median of its runs
+  bench [--only NAME] [--runs N] [--other-binary FILE] [--json]
+                             runs the benchmarks; a figure is the median of its runs; `start` compares with FILE
 
 Exit codes: 0 all held; 1 a check failed; 2 usage or environment.
 ";
@@ -104,7 +104,7 @@ fn run(task: &str, arguments: &[&str]) -> TaskResult {
         "torture" => torture::run(&options(&torture::FLAGS)?),
         "guest" => guest::hardware(&options(&["binary=", "release"])?),
         "power" => guest::power(&options(&["binary=", "release", "cuts=", "seed=", "controls"])?),
-        "bench" => bench::run(&options(&["only=", "runs=", "json"])?),
+        "bench" => bench::run(&options(&["only=", "runs=", "other-binary=", "json"])?),
         "" | "help" | "--help" | "-h" => {
             print!("{USAGE}");
             Ok(())

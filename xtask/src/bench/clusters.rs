@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Processes that are killed when this value is dropped.
 #[derive(Default)]
-struct BenchProcesses(Vec<Child>);
+pub(super) struct BenchProcesses(pub(super) Vec<Child>);
 
 impl Drop for BenchProcesses {
     fn drop(&mut self) {
@@ -44,7 +44,7 @@ fn retry<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> TaskResult<T> {
     failed(format!("{what} has elected no leader in {TIMEOUT:?}"))
 }
 
-fn start(command: &mut Command, log: &Path) -> TaskResult<Child> {
+pub(super) fn start(command: &mut Command, log: &Path) -> TaskResult<Child> {
     let file = File::create(log).map_err(|why| crate::TaskError::Cannot(why.to_string()))?;
     match command.stdout(Stdio::null()).stderr(file).spawn() {
         Ok(child) => Ok(child),
@@ -171,7 +171,7 @@ impl Kv {
 }
 
 /// Returns the processor time of a process so far, including threads that have ended.
-fn cpu_us(process: u32) -> f64 {
+pub(super) fn cpu_us(process: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |index: usize| fields.get(index).and_then(|field| field.parse::<f64>().ok()).unwrap_or(0.0);

@@ -1,5 +1,5 @@
-//! Benchmarks: each is a program that prints figures with stable names as JSON objects, or the comparison of the server
-//! with etcd ([`service`]). A figure is the median of its runs.
+//! Benchmarks: each is a program that prints figures with stable names as JSON objects, the comparison of the server
+//! with etcd ([`service`]), or its restart ([`start`]). A figure is the median of its runs.
 
 mod clusters;
 mod figures;
@@ -7,6 +7,7 @@ mod reads;
 mod record;
 mod security;
 mod service;
+mod start;
 
 use crate::options::Options;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
@@ -51,9 +52,14 @@ pub(crate) fn run(options: &Options) -> TaskResult {
     let chosen: Vec<&Bench> = BENCHES.iter().filter(|bench| serves(bench.name, only)).collect();
     // If `--only` selects the figures of one program, the comparison with etcd is not run.
     let service = serves(SERVICE, only) && !chosen.iter().any(|bench| only.starts_with(bench.name));
-    if chosen.is_empty() && !service {
+    let restarts = serves(start::FIGURES, only);
+    if chosen.is_empty() && !service && !restarts {
         let names: Vec<&str> = BENCHES.iter().map(|bench| bench.name).collect();
-        return cannot(format!("no benchmark is called `{only}`; there are {}, {SERVICE}", names.join(", ")));
+        return cannot(format!(
+            "no benchmark is called `{only}`; there are {}, {SERVICE}, {}",
+            names.join(", "),
+            start::FIGURES
+        ));
     }
     let mut figures = Figures::default();
     for bench in chosen {
@@ -61,6 +67,9 @@ pub(crate) fn run(options: &Options) -> TaskResult {
     }
     if service {
         service::measure(runs, only, &mut figures)?;
+    }
+    if restarts {
+        start::measure(runs, options.value("other-binary"), &mut figures)?;
     }
     let whole = only == SERVICE || BENCHES.iter().any(|bench| bench.name == only);
     let figures = figures.medians(|name| whole || name.starts_with(only));
