@@ -92,6 +92,8 @@ pub(crate) fn check_member(
         Err("the replica has no state, because its snapshot is damaged: it waits for a peer that has one")
     } else if !members.voters.contains(node) {
         Err("the replica is a learner, and does not vote until it has caught up")
+    } else if progress.is_bound_by_restart {
+        Err("the replica has just started, and elects no leader until the leases of its last run have ended")
     } else {
         Ok(())
     }

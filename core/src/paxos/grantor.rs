@@ -79,6 +79,11 @@ impl Grantor {
         now.monotonic < self.bound_until()
     }
 
+    /// Whether a grant of the previous incarnation may still be valid. No leader can release it.
+    pub(crate) fn is_bound_by_restart(&self, now: Instant) -> bool {
+        now < self.inherited
+    }
+
     /// When the last grant of this node ends.
     pub(crate) fn bound_until(&self) -> Instant {
         self.until.max(self.inherited)

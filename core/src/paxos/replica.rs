@@ -94,6 +94,8 @@ pub struct ReplicaProgress {
     pub reported: Option<(Instant, Slot)>,
     /// Whether a snapshot of a peer is being fetched or installed.
     pub is_fetching: bool,
+    /// Whether the replica cannot help to elect a leader yet, because a lease from before its start may be valid.
+    pub is_bound_by_restart: bool,
 }
 
 impl<M: ChunkedMachine> Replica<M> {
@@ -199,7 +201,8 @@ impl<M: ChunkedMachine> Replica<M> {
             _ => paxos.leader.and(paxos.election.last_contact).map(|at| (at, paxos.repair.reported())),
         };
         let applied = acceptor.has_state.then(|| self.service.applied());
-        Some(ReplicaProgress { applied, reported, is_fetching: snapshots.is_fetching() })
+        let is_bound_by_restart = paxos.grantor.is_bound_by_restart(now);
+        Some(ReplicaProgress { applied, reported, is_fetching: snapshots.is_fetching(), is_bound_by_restart })
     }
 
     /// Whether the journal has waited for its device for at least `time`, so that the replica's votes do not count.
