@@ -25,6 +25,10 @@ pub struct RespConnection {
     received: Vec<u8>,
 }
 
+// Released programs may rely on these. The stream is never one with TLS, which lacks them.
+impl std::panic::UnwindSafe for RespConnection {}
+impl std::panic::RefUnwindSafe for RespConnection {}
+
 impl RespConnection {
     /// Connects to a port of the loopback interface.
     ///

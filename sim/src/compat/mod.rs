@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 impl World {
     #[doc(hidden)]
-    #[deprecated = "schedule a `Fault::Control`, or call `ClientOutbox::control`"]
+    #[deprecated = "schedule a `Fault::Control`, or output a `ClientOutput::Control`"]
     pub fn control(&mut self, node: NodeId, bytes: Buffer, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
         self.command(usize::from(node.0), bytes, scene);
         self.settle(scene, trace);
