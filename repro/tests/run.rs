@@ -1,6 +1,7 @@
 //! Campaigns: verdicts, exit codes, JSON, and results that do not depend on the number of jobs.
 
 mod fakes;
+mod former;
 
 use fakes::{Scratch, remove_fields, saved_campaign, seedfast};
 use seedfast::cli;
