@@ -3,8 +3,8 @@
 use crate::campaign::{Flavour, build, build_release};
 use crate::options::Options;
 use crate::{
-    TaskError, TaskResult, cannot, determinism, edges, failed, golden, guest, javascript, shell, spec,
-    torture,
+    TaskError, TaskResult, cannot, determinism, edges, failed, golden, guest, interface, javascript, shell,
+    spec, torture,
 };
 use std::io::{self, BufRead, BufReader};
 use std::sync::Mutex;
@@ -28,13 +28,14 @@ const UNPUBLISHED: [&str; 6] = [
 type CiStep = (&'static str, fn() -> TaskResult);
 
 /// The steps: cheap checks first, and the tests last, so that their counts are at the end of the output.
-const STEPS: [CiStep; 13] = [
+const STEPS: [CiStep; 14] = [
     ("format", format),
     ("JavaScript", javascript::run),
     ("clippy", clippy),
     ("clippy of the examples", examples),
     ("edges", edges::run),
     ("packages and their documentation", packages),
+    ("released interfaces", || interface::run(&Options::default())),
     ("release builds and specification", builds_and_specification),
     ("golden hashes", || golden::run(&Options::default())),
     ("determinism", || determinism::run(&Options::default())),

@@ -11,6 +11,7 @@ mod edges;
 mod fixtures;
 mod golden;
 mod guest;
+mod interface;
 mod javascript;
 mod lines;
 mod mutants;
@@ -33,6 +34,10 @@ cargo xtask TASK
   tidy                       checks the style rules that can be checked automatically (xtask/tests/tidy.rs)
   examples                   runs clippy over the examples that are workspaces of their own
   javascript                 lints JavaScript files and checks their types (needs npm)
+  interface [items|programs|names ..]
+                             checks that what was written against a release still works (xtask/interface/README.md)
+  interface --record VERSION [--tree DIR --binaries DIR]
+                             writes the listings of a release, from this tree or from a checkout and its binaries
   determinism [--seeds N]    checks that a seed always gives the same trace, whatever the jobs, environment and profile
   golden [--bless]           compares the trace hashes of 100 seeds with xtask/golden/; --bless writes them
   fixtures [--binaries DIR] [--release X.Y.Z]
@@ -91,13 +96,21 @@ fn run(task: &str, arguments: &[&str]) -> TaskResult {
         "tidy" => options(&[]).and_then(|_| ci::tidy()),
         "examples" => options(&[]).and_then(|_| ci::examples()),
         "javascript" => options(&[]).and_then(|_| javascript::run()),
+        "interface" => interface::run(&options(&[NAMES, "record=", "tree=", "binaries="])?),
         "determinism" => determinism::run(&options(&["seeds="])?),
         "golden" => golden::run(&options(&["bless"])?),
         "fixtures" => fixtures::run(&options(&["binaries=", "release="])?),
         "spec" => spec::run(&options(&["quick"])?),
-        "bugs" => {
-            bugs::run(&options(&[NAMES, "json", "seeds=", "ranges=", "scenario=", "contracts=", "shrink"])?)
-        }
+        "bugs" => bugs::run(&options(&[
+            NAMES,
+            "json",
+            "seeds=",
+            "ranges=",
+            "scenario=",
+            "contracts=",
+            "shrink",
+            "guide",
+        ])?),
         "mutants" => {
             mutants::run(&options(&[NAMES, "json", "seeds=", "jobs=", "check", "write-docs", "ranges="])?)
         }
