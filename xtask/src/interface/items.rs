@@ -105,8 +105,9 @@ pub(super) fn check() -> TaskResult {
             found.len()
         );
         for difference in found.iter().filter(|difference| !exceptions.permit(age, difference)) {
-            let change = if difference.is_growth { "gained" } else { "lost" };
-            problems.push(format!("{} {}: {change} `{}`", release.version, difference.item, difference.fact));
+            let change = if difference.is_growth { "growth" } else { "loss" };
+            problems
+                .push(format!("{} {}: {change}: `{}`", release.version, difference.item, difference.fact));
         }
     }
     none(
