@@ -161,10 +161,7 @@ fn the_advised_command_completes_an_interrupted_campaign() {
 fn signals_end_process_1() {
     let namespace = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];
     if !Command::new("unshare").args(namespace).arg("true").output().is_ok_and(|ran| ran.status.success()) {
-        use std::io::Write;
-        // The test harness would hide the output of `eprintln!`.
-        let _ = writeln!(std::io::stderr(), "left out: signals_end_process_1, because `unshare` is refused");
-        return;
+        return seedfast_testkit::skip::leave_out("`unshare` may not create a PID namespace");
     }
     let scratch = Scratch::new("binary-process-1");
     for (arguments, signal, code) in [
