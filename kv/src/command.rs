@@ -45,7 +45,7 @@
 //! transaction; the list may be empty.
 
 use crate::blocks::Blocks;
-use crate::cursor::Cursor;
+use crate::cursor::ScanCursor;
 use crate::expiry::{ExpireIf, Expiry};
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
@@ -185,7 +185,7 @@ pub enum Command<'a> {
     /// Returns a `List` of the next cursor in decimal form, followed by the matching keys before it.
     Scan {
         /// The position at which to continue.
-        cursor: Cursor,
+        cursor: ScanCursor,
         /// The number of keys to examine.
         count: u32,
         /// The glob pattern that keys have to match.
@@ -464,7 +464,7 @@ fn transaction<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
 }
 
 fn scan<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
-    let cursor = Cursor::checked(fields.u64()?, fields.u8()?).ok_or(Malformed)?;
+    let cursor = ScanCursor::checked(fields.u64()?, fields.u8()?).ok_or(Malformed)?;
     let (count, pattern) = (fields.u32()?, fields.block()?);
     match fields.u8()? {
         0 => Ok(Command::Scan { cursor, count, pattern, kind: None }),

@@ -14,17 +14,17 @@ const BITS: u32 = 53;
 /// The position of an iteration over the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Cursor {
+pub struct ScanCursor {
     /// The number that clients receive.
     number: u64,
     /// The number of bits for groups.
     groups: u8,
 }
 
-impl Cursor {
+impl ScanCursor {
     /// Returns the cursor with this number in a single group. An iteration begins and ends with 0.
     pub const fn new(number: u64) -> Self {
-        Cursor { number: number % (1 << BITS), groups: 0 }
+        ScanCursor { number: number % (1 << BITS), groups: 0 }
     }
 
     /// Returns the number that clients receive.
@@ -39,12 +39,12 @@ impl Cursor {
 
     /// Returns the cursor with this number and this number of bits for groups, if there is one.
     pub(crate) fn checked(number: u64, groups: u8) -> Option<Self> {
-        (number < 1 << BITS && usize::from(groups) <= MAX_GROUPS).then_some(Cursor { number, groups })
+        (number < 1 << BITS && usize::from(groups) <= MAX_GROUPS).then_some(ScanCursor { number, groups })
     }
 
     /// Interprets the number in a cluster of several groups. A new iteration covers `own`, a bit for each group.
     pub(crate) fn among(self, groups: u8, own: u64) -> Self {
-        let mut cursor = Cursor { groups, ..self };
+        let mut cursor = ScanCursor { groups, ..self };
         if cursor.remaining() == 0 {
             cursor.number |= own << cursor.position_bits();
         }
@@ -68,12 +68,12 @@ impl Cursor {
     /// Returns the cursor at the position of a hash in the same group.
     pub(crate) fn at(self, hash: u64) -> Self {
         let bits = self.position_bits();
-        Cursor { number: self.remaining() << bits | hash >> (64 - bits), ..self }
+        ScanCursor { number: self.remaining() << bits | hash >> (64 - bits), ..self }
     }
 
     /// Returns the cursor at the start of the next group, or 0 after the last one.
     pub(crate) fn next_group(self) -> Self {
         let remaining = self.remaining();
-        Cursor { number: (remaining & remaining.wrapping_sub(1)) << self.position_bits(), ..self }
+        ScanCursor { number: (remaining & remaining.wrapping_sub(1)) << self.position_bits(), ..self }
     }
 }

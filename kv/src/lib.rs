@@ -43,7 +43,7 @@ pub mod value;
 
 pub use blocks::Blocks;
 pub use command::{Command, Condition};
-pub use cursor::Cursor;
+pub use cursor::ScanCursor;
 pub use expiry::{ExpireIf, Expiry};
 pub use limits::Limits;
 pub use reply::{Error, Reply};

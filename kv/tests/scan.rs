@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use seedfast_core::WallTime;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_kv::limits::{KEYS_EXAMINED, PAGE_BYTES};
-use seedfast_kv::{Command, Cursor, Error, ExpireIf, Expiry, Limits, Reply, Store};
+use seedfast_kv::{Command, Error, ExpireIf, Expiry, Limits, Reply, ScanCursor, Store};
 use std::collections::BTreeSet;
 
 fn encoded(command: &Command<'_>) -> Bytes {
@@ -31,7 +31,7 @@ fn numbered(count: usize) -> Store {
 }
 
 fn scan(cursor: u64, count: u32, pattern: &[u8]) -> Command<'_> {
-    Command::Scan { cursor: Cursor::new(cursor), count, pattern, kind: None }
+    Command::Scan { cursor: ScanCursor::new(cursor), count, pattern, kind: None }
 }
 
 fn list(store: &Store, query: &Command<'_>) -> Result<Vec<String>, Error> {

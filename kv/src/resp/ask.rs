@@ -133,7 +133,12 @@ mod tests {
             Command::Take { key },
             Command::Type { key },
             Command::Revision,
-            Command::Scan { cursor: crate::Cursor::new(1 << 52), count: 3, pattern: key, kind: Some(value) },
+            Command::Scan {
+                cursor: crate::ScanCursor::new(1 << 52),
+                count: 3,
+                pattern: key,
+                kind: Some(value),
+            },
             Command::Keys { pattern: key },
             Command::Flush,
         ];

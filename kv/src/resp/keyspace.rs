@@ -4,7 +4,7 @@ use super::parse::Args;
 use super::table::CommandName;
 use super::translate::{SYNTAX, number};
 use crate::command::Command;
-use crate::cursor::Cursor;
+use crate::cursor::ScanCursor;
 
 /// The number of keys that a `SCAN` without `COUNT` examines.
 const DEFAULT_COUNT: u32 = 10;
@@ -24,7 +24,7 @@ pub(crate) fn command(verb: CommandName, args: Args<'_>) -> Result<Command<'_>, 
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`, the options in any order. The last of a kind counts.
 fn scan(args: Args<'_>) -> Result<Command<'_>, &'static str> {
-    let cursor = Cursor::new(cursor(args.get(1)).ok_or("ERR invalid cursor")?);
+    let cursor = ScanCursor::new(cursor(args.get(1)).ok_or("ERR invalid cursor")?);
     let (mut count, mut pattern, mut kind) = (DEFAULT_COUNT, &b"*"[..], None);
     let mut options = args.from(2);
     while let Some(option) = options.next() {

@@ -4,7 +4,7 @@
 
 use super::{ITEM, Store};
 use crate::command::Command;
-use crate::cursor::Cursor;
+use crate::cursor::ScanCursor;
 use crate::glob;
 use crate::integer::Decimal;
 use crate::limits::{KEYS_EXAMINED, PAGE_BYTES, PAGE_KEYS, PATTERN_STEPS};
@@ -96,12 +96,12 @@ impl Store {
     /// tell the keys at one position apart.
     fn page(
         &self,
-        cursor: Cursor,
+        cursor: ScanCursor,
         count: usize,
         filter: &KeyFilter<'_>,
         budget: &mut ScanBudget,
         room: usize,
-    ) -> Result<(Cursor, Vec<&[u8]>), Error> {
+    ) -> Result<(ScanCursor, Vec<&[u8]>), Error> {
         let start = KeyPosition { hash: cursor.hash(), key: Arc::default() };
         let (mut keys, mut size, steps) = (vec![], 0, budget.steps);
         // The current position, and the number of listed keys before it unless it is the first one.

@@ -5,7 +5,7 @@
 
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};
-use seedfast_kv::{Command, Cursor, ExpireIf, Expiry, integer::Decimal};
+use seedfast_kv::{Command, ExpireIf, Expiry, ScanCursor, integer::Decimal};
 use seedfast_sim::WALL_EPOCH;
 
 /// The bytes that the encoding of an unconditional set has before the key, and between key and value.
@@ -82,7 +82,7 @@ impl CommandScope<'_> {
             _ => "*".to_owned(),
         };
         let pattern = pattern.as_bytes();
-        let cursor = Cursor::new(random.below(2) * random.below(u64::MAX));
+        let cursor = ScanCursor::new(random.below(2) * random.below(u64::MAX));
         let kind = [None, None, Some(&b"string"[..]), Some(b"LIST")][random.below(4) as usize];
         let command = match random.below(8) {
             0 if may_flush => Command::Flush,
