@@ -140,10 +140,17 @@ fn fill(
         }
         handle.sync_all()
     };
-    let begun = fs::File::create(directory.join(UNFINISHED)).and_then(|_| clear()).map_err(refused);
+    // `member add` stores in this file which request may be in the log. That has to outlive a failed attempt.
+    let unfinished = directory.join(UNFINISHED);
+    let begun = fs::File::options()
+        .create(true)
+        .append(true)
+        .open(&unfinished)
+        .and_then(|_| clear())
+        .map_err(refused);
     let filled = begun.and_then(|()| write_all(identity, directory, more));
-    if filled.is_err() && clear().is_ok() {
-        let _ = fs::remove_file(directory.join(UNFINISHED));
+    if filled.is_err() && clear().is_ok() && fs::metadata(&unfinished).is_ok_and(|file| file.len() == 0) {
+        let _ = fs::remove_file(unfinished);
     }
     filled
 }

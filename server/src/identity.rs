@@ -311,7 +311,7 @@ fn absent(directory: &Path) -> ExitError {
             None => format!("{at} is empty: {CREATE}"),
             Some(_) if directory.join(UNFINISHED).exists() => {
                 format!(
-                    "{at} is incomplete, because `format` or `restore` was interrupted: run that command again"
+                    "{at} is incomplete, because `format`, `restore` or `member add` was interrupted: run that command again"
                 )
             }
             Some(_) if journal(directory).exists() => format!(

@@ -9,7 +9,9 @@
 //!   (`log`), serials of its peers (`peers`), operator's commands (`admin`), flight recorder (`record`) and
 //!   shutdown (`ending`)
 //! - `security`: TLS and passwords
-//! - `remote`, `member`: commands for a running cluster; `roster`: its members and its status document
+//! - `remote`, `member`: commands for a running cluster; `roster`: its members and its status document;
+//!   `unfinished`: changes that only some groups have made; `advice`: the commands that repair a lost directory;
+//!   `blank`: directories that hold nothing yet
 //! - `local`: a whole cluster on this machine, for trying out
 
 /// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
@@ -23,6 +25,8 @@ macro_rules! print_line {
 
 pub mod access;
 mod admin;
+mod advice;
+mod blank;
 mod cli;
 pub mod client;
 mod cluster;
@@ -48,5 +52,6 @@ mod security;
 mod serve;
 mod shared_replica;
 mod size;
+mod unfinished;
 
 pub use program::{main, run, run_chunked};

@@ -1,5 +1,6 @@
 //! `local`: a whole cluster on this machine. Each replica is a separate process, so that a single one can be killed.
 
+use crate::advice;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::exit_error::ExitError;
@@ -7,7 +8,6 @@ use crate::format;
 use crate::identity::{DirectoryIdentity, FILE};
 use crate::log::{LogLevel, word};
 use crate::machine::ServedMachine;
-use crate::peers;
 use crate::size;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_core::runtime::{Error, Runtime};
@@ -147,7 +147,8 @@ fn exists(
             Err(ExitError::usage(format!(
                 "{lost} is missing, but other replicas of this cluster exist: restore it, or, if it is lost, run \
              `{}`; if this cluster has never run, remove {at}",
-                peers::replacement(&expected, cluster, *node, lost)
+                advice::format_replacement(&expected, cluster, *node, lost)
+                    .expect("it is one of several founders")
             )))
         }
         _ => Err(ExitError::usage(format!(

@@ -4,19 +4,21 @@ mod capacity;
 mod changes;
 mod document;
 mod metrics;
+mod refusals;
 
 use crate::identity::{DirectoryIdentity, origin_name};
-use crate::peers;
 use crate::readiness;
 use crate::roster::Roster;
 use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use changes::LoggedState;
+use refusals::LoggedRefusals;
+use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::{Members, NEWEST_VERSION, ReplicaStatus};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
-use seedfast_core::transport::{MeshCounters, MeshView, Refused};
+use seedfast_core::transport::{MeshCounters, MeshView};
 use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
@@ -44,6 +46,10 @@ pub(crate) struct Monitor {
     pub(crate) means: WriteStrategy,
     pub(crate) identity: DirectoryIdentity,
     pub(crate) roster: Roster,
+    /// The flags of `serve` that every replica needs.
+    pub(crate) flags: Vec<String>,
+    /// The flags with which a tool is admitted, each after a space.
+    pub(crate) access: String,
 }
 
 impl Monitor {
@@ -82,17 +88,6 @@ impl Monitor {
         let is_retired = |members: Members| members.retired.contains(self.identity.node);
         self.mesh.is_removed()
             || self.replicas.iter().all(|replica| replica.members().is_some_and(is_retired))
-    }
-
-    /// Whether a refused connection is a normal part of a change of the members: peers still try to reach a replaced
-    /// replica at the address of its successor.
-    fn is_expected(&self, why: Refused) -> bool {
-        let all = || self.replicas.iter().filter_map(SharedReplica::members);
-        let is_gone = |node| all().any(|members| [members.leaving, members.replaced].contains(&Some(node)));
-        match why {
-            Refused::Node { expected, found } => is_gone(expected) || is_gone(found),
-            why => matches!(why, Refused::SelfRemoved(_)),
-        }
     }
 
     /// Checks that this replica votes and has its state in every group.
@@ -201,7 +196,7 @@ impl Monitor {
         line(text, "rdma_volatile_writes", rdma.volatile_writes);
         line(text, "rdma_region_wakeups", rdma.region_wakeups);
         if let Some(why) = counts.last_refused {
-            line(text, "peers_last_refused", peers::refused(why, &self.identity));
+            line(text, "peers_last_refused", self.explain(why));
         }
     }
 
@@ -235,7 +230,8 @@ impl Monitor {
     /// Logs changes of status while it is polled, and stops the replica if a peer has recorded another journal for it.
     pub(crate) async fn report(self: Rc<Self>, service: RespService, stop: Stop) {
         let Monitor { runtime, replicas, mesh, identity, .. } = &*self;
-        let (mut connected, mut refused, mut oversized) = (PeerSet::EMPTY, 0, 0);
+        let (mut connected, mut refused, mut oversized) = (PeerSet::EMPTY, LoggedRefusals::default(), 0);
+        let mut announced = Vec::new();
         let mut logged = vec![LoggedState::default(); replicas.len()];
         let (mut checks_left, mut was_removed) = (LEADERLESS, false);
         loop {
@@ -270,17 +266,15 @@ impl Monitor {
                 }
             }
             connected = peers;
-            let counts = mesh.counts();
-            if counts.refused > refused
-                && let Some(why) = counts.last_refused.filter(|why| !self.is_expected(*why))
-            {
-                refused = counts.refused;
-                warn!(
-                    times = refused,
-                    "a connection of a peer was refused: {}",
-                    peers::refused(why, identity)
-                );
+            let announcements: Vec<_> = PeerSet::first(MAX_NODES)
+                .iter()
+                .filter_map(|node| Some((node, mesh.announcement(node)?)))
+                .collect();
+            if std::mem::replace(&mut announced, announcements) != announced {
+                replicas.iter().for_each(SharedReplica::publish_addresses);
             }
+            self.log_refusal(&mut refused);
+            let counts = mesh.counts();
             if counts.oversized > oversized
                 && let Some((length, limit)) = counts.last_oversized
             {
@@ -290,7 +284,7 @@ impl Monitor {
                     "a frame of {length} bytes exceeds the limit of {limit} bytes and was not sent: report this as a bug"
                 );
             }
-            if mesh.reformatted().is_some() {
+            if self.is_disowned(false) {
                 return stop.ask();
             }
         }
@@ -384,8 +378,8 @@ fn leaderless(connected: PeerSet) {
     let connected: Vec<u8> = connected.iter().map(|peer| peer.0).collect();
     warn!(
         ?connected,
-        "no leader was elected within ten seconds: check that a majority of the replicas runs, that --cluster has \
-         their addresses, and that no firewall blocks the ports for replicas"
+        "no leader was elected within ten seconds: check that a majority of the replicas runs, that --cluster or \
+         --peer has their addresses, and that no firewall blocks the ports for replicas"
     );
 }
 

@@ -2,13 +2,10 @@
 //! is formatted, and `DIR/peers` records the serials of the other replicas. A founding journal with another serial is
 //! refused, because its replica would vote without its earlier promises and votes (`core/src/transport/journals.rs`).
 
-use crate::cluster::Cluster;
 use crate::exit_error::ExitError;
-use crate::identity::{self, DirectoryIdentity, StorageKind};
-use crate::size;
+use crate::identity::{self, DirectoryIdentity};
 use seedfast_core::journal::layout::COPY_MAX;
-use seedfast_core::journal::survey;
-use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_core::journal::{Refusal, survey};
 use seedfast_core::runtime::{Device, Error};
 use seedfast_core::storage::{Completion, Range};
 use seedfast_core::transport::{Identification, JournalId, REGISTRY, Refused};
@@ -40,11 +37,16 @@ pub(crate) fn record(data: &Path) -> Result<(), ExitError> {
 }
 
 /// Returns the identity of this replica's journal, which it sends to its peers, and the path where it records theirs.
+/// `lost` is the advice for a journal that is lost.
 ///
 /// # Errors
 /// The journal has no valid metadata, or the file of recorded serials cannot be created.
-pub(crate) async fn identification(data: &Path, own: &mut RealDevice) -> Result<Identification, ExitError> {
-    let journal = read(own).await;
+pub(crate) async fn identification(
+    data: &Path,
+    own: &mut RealDevice,
+    lost: &str,
+) -> Result<Identification, ExitError> {
+    let journal = read(own, lost).await;
     let journal =
         journal.map_err(|why| ExitError::usage(format!("{}: {why}", identity::journal(data).display())))?;
     record(data)?;
@@ -62,7 +64,7 @@ pub(crate) async fn read_range(device: &mut RealDevice, range: Range) -> Option<
 }
 
 /// Reads the serial and the origin from the metadata of a journal.
-async fn read(device: &mut RealDevice) -> Result<JournalId, String> {
+async fn read(device: &mut RealDevice, lost: &str) -> Result<JournalId, String> {
     let geometry = device.geometry();
     let (end, sector) = (geometry.capacity.min(2 * COPY_MAX), u64::from(geometry.alignment.max(512)));
     let (mut bytes, mut bad) =
@@ -74,71 +76,17 @@ async fn read(device: &mut RealDevice) -> Result<JournalId, String> {
         bad.extend(read.is_none().then_some(range));
         bytes.extend(read.unwrap_or_else(|| vec![0; range.length as usize]));
     }
-    let metadata = survey::metadata(&bytes, &bad, &geometry).map_err(|why| why.to_string())?;
+    let metadata = survey::metadata(&bytes, &bad, &geometry).map_err(|why| match why {
+        // The usual advice is to format the device, after which the replica would vote without its promises.
+        Refusal::Unformatted => format!("the device is empty: {lost}"),
+        why => why.to_string(),
+    })?;
     Ok(JournalId { serial: metadata.identity.serial, origin: metadata.identity.origin })
-}
-
-/// Returns the command that formats a replacement for `node`, whose directory `data` was lost.
-pub(crate) fn replacement(
-    identity: &DirectoryIdentity,
-    cluster: &Cluster,
-    node: NodeId,
-    data: &str,
-) -> String {
-    let program = identity.program();
-    // `format` derives the cluster's ID from its first members, so it works only for them and with their list.
-    if identity.joined || cluster.replicas.len() == 1 || cluster.replica(node).is_err() {
-        return format!(
-            "{program} member replace {} NEW-ID=HOST:PORT --server HOST:PORT --data {data}",
-            node.0
-        );
-    }
-    let name = identity.name.as_ref().map_or(String::new(), |name| format!(" --name {name}"));
-    let groups = if identity.groups > 1 { format!(" --groups {}", identity.groups) } else { String::new() };
-    let version = if identity.version < NEWEST_VERSION {
-        format!(" --compatible {}", identity.version)
-    } else {
-        String::new()
-    };
-    let legacy = if identity.legacy { " --legacy" } else { "" };
-    let media = if identity.media == StorageKind::Nvm { " --nvm" } else { "" };
-    format!(
-        "{program} format --replacement --id {}{name} --cluster {cluster} --size {}{groups}{version}{legacy}{media} --data {data}",
-        node.0,
-        size::print(identity.size)
-    )
-}
-
-/// Returns the error with which a replica exits when a peer has recorded another journal for it, with the next step.
-pub(crate) fn unrecognised(
-    why: Refused,
-    identity: &DirectoryIdentity,
-    cluster: &Cluster,
-    data: &Path,
-) -> ExitError {
-    let (data, peer) = (
-        data.display().to_string(),
-        match why {
-            Refused::SelfReformatted { by, .. } => format!("replica {}", by.0),
-            _ => "a peer".into(),
-        },
-    );
-    ExitError::usage(format!(
-        "{data} was formatted again, and {peer} has recorded another journal for this replica: its promises and votes are \
-         lost, so it must not vote; restore the original directory, or, if that is lost, remove this one and run `{}`",
-        replacement(identity, cluster, identity.node, &data)
-    ))
 }
 
 /// Returns the log message for a refused connection of a peer.
 pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
     match why {
-        Refused::PeerReformatted { node, .. } => format!(
-            "replica {} has lost its promises and votes, because its data directory was formatted again: restore the \
-             original directory, or, if that is lost, run `{}` there",
-            node.0,
-            replacement(identity, &identity.members, node, "DIR")
-        ),
         Refused::Version { theirs: (_, 1), .. } => {
             "the peer runs release 0.1.0, which cannot run in one cluster with this build: stop all replicas, then start \
              all with this build"
@@ -152,14 +100,15 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
         ),
         // The ID of a cluster follows from these values.
         Refused::Cluster(cluster) => format!(
-            "the peer belongs to cluster {:032x}: either its address is wrong, or it was formatted with another \
-             --cluster, --name, --size or --groups than this replica; compare the files `{}` of both",
+            "the peer belongs to cluster {:032x} and this replica to {:032x}: either its address is wrong, or it was \
+             formatted with another --cluster, --name, --size or --groups; compare the files `{}` of both",
             cluster.0,
+            identity.cluster.0,
             identity::FILE
         ),
         Refused::NotAMember(NodeId(id)) => format!(
             "replica {id} is not a member as far as this replica's log goes: if it was added and this message does not \
-             stop, restart this replica with --peer {id}=HOST:PORT"
+             stop, restart this replica with --peer {id}=HOST:PORT/CLIENT-PORT"
         ),
         why => why.to_string(),
     }
@@ -168,6 +117,7 @@ pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::Cluster;
 
     #[test]
     fn a_peer_of_another_cluster_may_have_another_size() {

@@ -1,10 +1,11 @@
 //! Requests of the operator's tools to a running cluster, and the commands `leader move`, `upgrade` and `status`.
 
 use crate::access::{Access, BlockingStream};
-use crate::admin::NOT_LEADER;
+use crate::admin::{IN_DOUBT, NOT_LEADER};
 use crate::cli::{AnyReplica, LeaderCommand};
 use crate::exit_error::ExitError;
-use crate::roster::{GroupDocument, StatusDocument};
+use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
+use crate::unfinished::{self, ChangeRequest};
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask;
@@ -14,6 +15,10 @@ use std::time::{Duration, Instant};
 
 /// Maximum time to connect to a replica, and to wait for its reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time to wait until every group has a leader. Each change of the members is followed by an election.
+const ELECTION: Duration = Duration::from_secs(3);
+/// What an error states if a request may have arrived.
+const NO_REPLY: &str = "did not reply";
 
 /// Lets the leader hand over, and prints the result.
 ///
@@ -22,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn move_leader(LeaderCommand::Move { at, to, group }: LeaderCommand) -> Result<(), ExitError> {
     let id = to.map(|to| to.0.to_string());
     let words: Vec<&str> = ["TRANSFER"].into_iter().chain(id.as_deref()).collect();
-    let groups = status(&at, &at.server.to_string())?.groups;
+    let groups = status(&at)?.groups;
     let index = groups.iter().position(|found| group.map_or(groups.len() == 1, |id| id == found.id));
     let unknown = || {
         ExitError::usage(format!("this cluster has the groups 1 to {}: name one with --group", groups.len()))
@@ -36,7 +41,9 @@ pub(crate) fn move_leader(LeaderCommand::Move { at, to, group }: LeaderCommand) 
 /// A leader cannot be reached, or a replica may still run an older build.
 pub(crate) fn upgrade(at: &AnyReplica, force: bool) -> Result<(), ExitError> {
     let words: &[&str] = if force { &["UPGRADE", "FORCE"] } else { &["UPGRADE"] };
-    (0..status(at, &at.server.to_string())?.groups.len()).try_for_each(|index| at_leader(at, index, words))
+    let status = status_at_leaders(at)?;
+    unfinished::check(&status.progress(), ChangeRequest::Upgrade).map_err(ExitError::wrong)?;
+    in_groups(at, &groups_where(&status, |_| true), words)
 }
 
 /// Prints the status document of a replica.
@@ -45,41 +52,123 @@ pub(crate) fn print_status(at: &AnyReplica) -> Result<(), ExitError> {
     Ok(())
 }
 
+/// Returns the status of the given replica.
+pub(crate) fn status(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
+    status_of(at, &at.server.to_string())
+}
+
 /// Returns the status of the replica at `address`, which has at least one group.
-fn status(at: &AnyReplica, address: &str) -> Result<StatusDocument, ExitError> {
+fn status_of(at: &AnyReplica, address: &str) -> Result<StatusDocument, ExitError> {
     let status: Option<StatusDocument> = serde_json::from_str(&operate(at, address, &["JSON"])?).ok();
     status
         .filter(|status| (1..=MAX_GROUPS).contains(&status.groups.len()))
         .ok_or_else(|| not_a_replica(address))
 }
 
-/// Returns the address of a group's leader, or the given one if no other replica is known to lead.
-fn leader(at: &AnyReplica, group: &GroupDocument) -> String {
-    let leader =
-        group.members.iter().find(|member| group.role != "leader" && Some(member.id) == group.leader);
-    leader.and_then(|leader| leader.clients.clone()).unwrap_or_else(|| at.server.to_string())
+/// Returns the address of a group's leader and its view of the group, or those of the given replica, whose status is
+/// `own`, if it follows no other one.
+///
+/// # Errors
+/// The leader does not reply at its address. A replica of another cluster that does gets no command.
+pub(crate) fn leader(
+    at: &AnyReplica,
+    own: &StatusDocument,
+    index: usize,
+) -> Result<(String, GroupDocument), ExitError> {
+    let group = own.groups.get(index).ok_or_else(|| not_a_replica(&at.server.to_string()))?;
+    let leader = group.leader.filter(|leader| *leader != own.node).and_then(|leader| group.member(leader));
+    let Some((leader, address)) = leader.and_then(|leader| Some((leader, leader.clients.as_ref()?))) else {
+        return Ok((at.server.to_string(), group.clone()));
+    };
+    let ask = |address: &String| {
+        let found = status_of(at, address)?;
+        let is_leader = (&found.cluster, found.node) == (&own.cluster, leader.id);
+        let other = format!("{address} is replica {} of cluster {}", found.node, found.cluster);
+        let group = found.groups.into_iter().nth(index).filter(|_| is_leader);
+        Ok((address.clone(), group.ok_or(ExitError::usage(other))?))
+    };
+    ask(address).or_else(|why: ExitError| {
+        leader.listens.as_ref().and_then(|listens| ask(listens).ok()).ok_or_else(|| {
+            ExitError::usage(format!(
+                "replica {} led last, but {why}; if it runs at another address, name that one with --server",
+                leader.id
+            ))
+        })
+    })
+}
+
+/// Returns the advice for a member that was found at `address`, and not at the one to which clients are redirected.
+pub(crate) fn misdirected(member: &MemberDocument, address: &str) -> String {
+    let (id, [peers, clients]) =
+        (member.id, [&member.peers, &member.clients].map(|text| text.as_deref().unwrap_or("?")));
+    format!(
+        "replica {id} replies at {address} and not at {clients}, to which clients are redirected: restart it with --peer \
+         {id}={peers}/{address}"
+    )
 }
 
 /// Returns the status of the cluster, with each group as its leader sees it.
+///
+/// # Errors
+/// A group has no leader, so that its members are not certain.
 pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
-    let mut all = status(at, &at.server.to_string())?;
-    for (index, group) in all.groups.iter_mut().enumerate() {
-        let address = leader(at, group);
-        *group =
-            status(at, &address)?.groups.into_iter().nth(index).ok_or_else(|| not_a_replica(&address))?;
+    let until = Instant::now() + ELECTION;
+    loop {
+        let mut all = status(at)?;
+        for index in 0..all.groups.len() {
+            all.groups[index] = leader(at, &all, index)?.1;
+        }
+        match all.groups.iter().find(|group| group.role != "leader") {
+            None => return Ok(all),
+            Some(_) if Instant::now() < until => sleep(TIMEOUT / 200),
+            Some(group) if group.role == "removed" => {
+                return Err(ExitError::wrong(format!(
+                    "{} was removed: name a member with --server",
+                    at.server
+                )));
+            }
+            Some(group) => {
+                return Err(ExitError::wrong(format!(
+                    "{}: no leader is known in group {}: check that a majority of the voters runs, and try again",
+                    at.server, group.id
+                )));
+            }
+        }
     }
-    Ok(all)
+}
+
+/// Returns the indexes of the groups for which `holds` is true.
+pub(crate) fn groups_where(status: &StatusDocument, holds: impl Fn(&GroupDocument) -> bool) -> Vec<usize> {
+    (0..status.groups.len()).filter(|index| holds(&status.groups[*index])).collect()
+}
+
+/// Makes a change in the groups with these indexes, one after another.
+///
+/// # Errors
+/// That of the first group that does not make it. The exit code is 1 if anything may have changed.
+pub(crate) fn in_groups(at: &AnyReplica, indexes: &[usize], words: &[&str]) -> Result<(), ExitError> {
+    indexes.iter().enumerate().try_for_each(|(done, index)| {
+        at_leader(at, *index, words).map_err(|why| match done > 0 || is_in_doubt(&why) {
+            true => ExitError::wrong(format!("{why}; the change is unfinished: repeat this command")),
+            false => why,
+        })
+    })
+}
+
+/// Whether a request that failed with this error may take effect all the same.
+pub(crate) fn is_in_doubt(why: &ExitError) -> bool {
+    [NO_REPLY, IN_DOUBT].iter().any(|words| why.to_string().contains(words))
 }
 
 /// Sends a subcommand of `SEEDFAST` to the leader of the group with this index, and prints its reply.
 pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result<(), ExitError> {
-    let (address, until) = (at.server.to_string(), Instant::now() + TIMEOUT);
+    let until = Instant::now() + TIMEOUT;
     loop {
-        let groups = status(at, &address)?.groups;
-        let group = groups.get(index).ok_or_else(|| not_a_replica(&address))?;
+        let own = status(at)?;
+        let (address, group) = leader(at, &own, index)?;
         let id = group.id.to_string();
-        let front: &[&str] = if groups.len() > 1 { &["GROUP", &id] } else { &[] };
-        match operate(at, &leader(at, group), &[front, words].concat()) {
+        let front: &[&str] = if own.groups.len() > 1 { &["GROUP", &id] } else { &[] };
+        match operate(at, &address, &[front, words].concat()) {
             // The leader has changed since the status, and nothing was done.
             Err(why) if why.to_string().contains(NOT_LEADER) && Instant::now() < until => {
                 sleep(TIMEOUT / 200)
@@ -125,7 +214,7 @@ fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue,
     });
     reply.map_err(|why| {
         ExitError::usage(format!(
-            "{address} did not reply ({why}): check that it is the client address of a running replica, and --tls-ca"
+            "{address} {NO_REPLY} ({why}): check that it is the client address of a running replica, and --tls-ca"
         ))
     })
 }

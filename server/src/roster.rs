@@ -1,27 +1,70 @@
 //! The members of a running cluster with their addresses, and the status document that operators' tools read.
 
-use crate::cluster::{self, ClusterMember};
-use seedfast_core::NodeId;
+use crate::cluster::{self, ClusterMember, HostPort};
+use crate::security::SecureRuntime;
+use crate::unfinished::{GroupProgress, UnfinishedChange};
+use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::Members;
+use seedfast_core::transport::MeshView;
+use seedfast_core::{NodeId, PeerSet};
 use seedfast_kv::server::Member;
 use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use std::rc::Rc;
 
-/// The addresses on the command line. They take precedence over those in the log, so that a replica can move.
+/// The addresses of the members. So that a replica can move, those that it announces take precedence over those on the
+/// command line, and these over those in the log.
 #[derive(Clone)]
-pub(crate) struct Roster(pub(crate) Vec<ClusterMember>);
+pub(crate) struct Roster {
+    given: Rc<[ClusterMember]>,
+    pub(crate) mesh: Rc<MeshView<SecureRuntime>>,
+}
 
 impl Roster {
+    pub(crate) fn new(given: &[ClusterMember], mesh: MeshView<SecureRuntime>) -> Self {
+        Roster { given: given.into(), mesh: Rc::new(mesh) }
+    }
+
+    /// The addresses on the command line.
+    pub(crate) fn given(&self) -> &[ClusterMember] {
+        &self.given
+    }
+
     /// Returns the addresses of `node`.
     pub(crate) fn find(&self, members: &Members, node: NodeId) -> Option<ClusterMember> {
-        let given = self.0.iter().find(|member| member.node == node).cloned();
-        given.or_else(|| {
-            cluster::replica(&format!("{}={}", node.0, members.addresses.get(&node)?.replace('#', "/"))).ok()
-        })
+        let parse = |text: &str| cluster::replica(&format!("{}={}", node.0, text.replace('#', "/"))).ok();
+        let announced = self.mesh.announcement(node).and_then(|text| parse(text.rsplit_once('#')?.0));
+        let given = || self.given.iter().find(|member| member.node == node).cloned();
+        announced.or_else(given).or_else(|| parse(members.addresses.get(&node)?))
     }
 
     /// Returns the voters and the learner.
     pub(crate) fn list(&self, members: &Members) -> Vec<ClusterMember> {
         members.all().iter().filter_map(|node| self.find(members, node)).collect()
+    }
+
+    /// Returns where a peer listens for clients, if it has announced that this is not its address for them.
+    pub(crate) fn listens(&self, node: NodeId) -> Option<HostPort> {
+        self.mesh.announcement(node)?.rsplit_once('#')?.1.parse().ok()
+    }
+
+    /// The peers with open streams in both directions.
+    pub(crate) fn connected(&self) -> PeerSet {
+        self.mesh.connected_peers().and(self.mesh.reached_peers())
+    }
+}
+
+/// Returns what a replica announces to its peers: `PEERS#CLIENTS#LISTEN`, or nothing. The first two are empty unless it
+/// has moved, because peers may reach it through addresses of their own, such as those of proxies.
+pub(crate) fn announcement(me: &ClusterMember, has_moved: bool, listen: Option<&HostPort>) -> String {
+    let listen = listen.map(|listen| match listen.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+        true => HostPort { host: me.peers.host.clone(), port: listen.port },
+        false => listen.clone(),
+    });
+    let listen = listen.filter(|listen| *listen != me.clients).map(|listen| listen.to_string());
+    match (has_moved, listen) {
+        (true, listen) => format!("{}#{}", stored(me), listen.unwrap_or_default()),
+        (false, listen) => listen.map(|listen| format!("##{listen}")).unwrap_or_default(),
     }
 }
 
@@ -50,10 +93,32 @@ pub(crate) struct StatusDocument {
     pub(crate) journal_bytes: u64,
     pub(crate) node: u8,
     pub(crate) groups: Vec<GroupDocument>,
+    /// The flags of `serve` that every replica needs; `None` if its release does not report them.
+    pub(crate) flags: Option<Vec<String>>,
+    #[serde(default)]
+    pub(crate) unfinished: Vec<UnfinishedChange>,
+}
+
+impl StatusDocument {
+    pub(crate) fn progress(&self) -> Vec<GroupProgress> {
+        let node = |id: u8| Some(NodeId(id)).filter(|_| usize::from(id) < MAX_NODES);
+        let progress = |group: &GroupDocument| {
+            let learner = group.members.iter().find(|member| member.is_learner());
+            GroupProgress {
+                id: group.id,
+                version: group.version,
+                members: group.members.iter().filter_map(|member| node(member.id)).collect(),
+                learner: learner.and_then(|learner| node(learner.id)),
+                replaced: learner.and_then(|learner| node(learner.replaces?)),
+                removed: group.removed.iter().copied().filter_map(node).collect(),
+            }
+        };
+        self.groups.iter().map(progress).collect()
+    }
 }
 
 /// One group in a [`StatusDocument`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct GroupDocument {
     pub(crate) id: u32,
     pub(crate) slots: (u16, u16),
@@ -66,8 +131,14 @@ pub(crate) struct GroupDocument {
     pub(crate) replica: serde_json::Value,
 }
 
+impl GroupDocument {
+    pub(crate) fn member(&self, id: u8) -> Option<&MemberDocument> {
+        self.members.iter().find(|member| member.id == id)
+    }
+}
+
 /// One member in a [`GroupDocument`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct MemberDocument {
     pub(crate) id: u8,
     pub(crate) peers: Option<String>,
@@ -76,4 +147,26 @@ pub(crate) struct MemberDocument {
     pub(crate) replaces: Option<u8>,
     pub(crate) connected: bool,
     pub(crate) supports: Option<u8>,
+    #[serde(default)]
+    pub(crate) learns_only: bool,
+    #[serde(default)]
+    pub(crate) inbound: bool,
+    pub(crate) responds: Option<bool>,
+    pub(crate) listens: Option<String>,
+}
+
+impl MemberDocument {
+    /// Whether the member is being added.
+    pub(crate) fn is_learner(&self) -> bool {
+        !self.votes && !self.learns_only
+    }
+
+    /// Returns the member as it is written in `--cluster`.
+    pub(crate) fn entry(&self) -> Option<String> {
+        Some(format!("{}={}/{}", self.id, self.peers.as_ref()?, self.clients.as_ref()?))
+    }
+
+    pub(crate) fn addresses(&self) -> Option<ClusterMember> {
+        cluster::replica(&self.entry()?).ok()
+    }
 }

@@ -4,6 +4,8 @@
 //! leader, one that logs changes, and one that waits for a request to terminate.
 
 use crate::admin::Admin;
+use crate::advice::RepairAdvice;
+use crate::blank;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::ending::{self, AfterRun};
@@ -17,14 +19,16 @@ use crate::peers;
 use crate::record::{self, RecordedReplica};
 use crate::region;
 use crate::roster::{self, Roster};
-use crate::security::{Audience, Credentials, SecureRuntime};
+use crate::security::{Audience, Credentials, RdmaUse, SecureRuntime};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::groups::Groups;
+use seedfast_core::journal::DeviceOrigin;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
 use seedfast_core::transport::{Limits, Mesh};
+use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
@@ -33,6 +37,10 @@ use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 use tracing::{error_span, info};
+
+/// For how long a founder that has never run waits for the members of an existing cluster to object. They connect to the
+/// addresses of their founders at half this interval.
+const PROBATION: Duration = Limits::DEFAULT.max_delay.times(2);
 
 /// Runs a replica until it is asked to terminate.
 ///
@@ -56,7 +64,7 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     let _span = error_span!("replica", node = identity.node.0).entered();
     let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
     let who = cli::MemberArgs { id: options.id.unwrap_or(identity.node), cluster };
-    check(&who, &options.data, &identity)?;
+    check(&who, &options.data, &identity, &lost_journal(&options, &who.cluster, &identity))?;
     region::check(&options, &identity)?;
     seedfast_runtime_real::keep_freed_memory();
     let runtime = Options::new().busy_poll(options.busy_poll);
@@ -69,8 +77,36 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     }
 }
 
+/// Returns the replicas on the command line, of which those of `--peer` take precedence.
+fn given(options: &cli::Serve, cluster: &Cluster) -> Vec<ClusterMember> {
+    let mut given: Vec<_> = options.peer.iter().chain(&cluster.replicas).cloned().collect();
+    given.sort_by_key(|member| member.node);
+    given.dedup_by_key(|member| member.node);
+    given
+}
+
+/// Returns the next step if this replica's journal is missing.
+fn lost_journal(options: &cli::Serve, cluster: &Cluster, identity: &DirectoryIdentity) -> String {
+    let (members, access) = (given(options, cluster), options.security.for_tools());
+    let advice = RepairAdvice { identity, members, used: PeerSet::EMPTY, running: None, access };
+    let repair = advice.for_lost(identity.node, &options.data.to_string_lossy());
+    format!("put the whole journal back; if it is lost, move the directory away and {repair}")
+}
+
+/// Returns the flags that all replicas of a cluster need if one has them.
+fn shared_flags(options: &cli::Serve) -> Vec<String> {
+    let drift = options.clock_drift.map(|drift| ["--clock-drift".into(), drift.to_string()]);
+    let rdma = (options.rdma != RdmaUse::Never).then(|| ["--rdma".into(), crate::log::word(options.rdma)]);
+    options.security.for_serve().into_iter().chain(drift.into_iter().chain(rdma).flatten()).collect()
+}
+
 /// Checks that the data directory belongs to the requested replica, and that its journal has its full length.
-fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Result<(), ExitError> {
+fn check(
+    who: &cli::MemberArgs,
+    data: &Path,
+    identity: &DirectoryIdentity,
+    lost: &str,
+) -> Result<(), ExitError> {
     let at = data.display();
     who.replica()?;
     let cli::MemberArgs { id, cluster } = who;
@@ -84,7 +120,7 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
         };
         return Err(ExitError::usage(format!(
             "{at} belongs to another cluster, {why}: it was formatted with --cluster {}, and --cluster is now \
-             {cluster}",
+             {cluster}; check --data, or leave --cluster out and name changed addresses with --peer",
             identity.members
         )));
     }
@@ -98,18 +134,14 @@ fn check(who: &cli::MemberArgs, data: &Path, identity: &DirectoryIdentity) -> Re
     let at = path.display();
     let length = fs::metadata(&path).map(|found| found.len());
     match length {
-        Err(why) => Err(ExitError::usage(format!(
-            "{at} cannot be opened ({why}): put the journal back; if it is lost, replace this replica with `format \
-             --replacement` in a new directory"
-        ))),
+        Err(why) => Err(ExitError::usage(format!("{at} cannot be opened ({why}): {lost}"))),
         // The ranges of several groups follow from the length.
         Ok(length)
             if length < identity.journal_bytes()
                 || (identity.groups > 1 && length > identity.journal_bytes()) =>
         {
             Err(ExitError::usage(format!(
-                "{at} has {length} bytes and was formatted with {}: put the whole journal back; if it is lost, replace \
-             this replica with `format --replacement` in a new directory",
+                "{at} has {length} bytes and was formatted with {}: {lost}",
                 identity.journal_bytes()
             )))
         }
@@ -147,10 +179,8 @@ async fn node(
     machine: ServedMachine,
 ) -> Result<AfterRun, ExitError> {
     let (id, data) = (&identity.node, &options.data);
-    let mut roster = Roster(options.peer.iter().chain(&cluster.replicas).cloned().collect());
-    roster.0.sort_by_key(|member| member.node);
-    roster.0.dedup_by_key(|member| member.node);
-    let me = roster.0.iter().find(|member| member.node == *id).expect("the list was checked");
+    let given = given(&options, &cluster);
+    let me = given.iter().find(|member| member.node == *id).expect("the list was checked");
     let observations = options.observations.as_ref().map(|path| {
         let file = fs::File::options().append(true).open(path);
         file.map(Rc::new)
@@ -161,7 +191,10 @@ async fn node(
         SecureRuntime { real: runtime.clone(), rdma: options.rdma.available()?, credentials, observations };
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = device(&runtime, &identity, data).await?;
-    let identification = peers::identification(data, &mut device).await?;
+    let lost = lost_journal(&options, &cluster, &identity);
+    let identification = peers::identification(data, &mut device, &lost).await?;
+    let is_new_founder =
+        !identity.joined && identity.origin == DeviceOrigin::Founding && blank::is_blank(&identity, data);
     let region = match &options.one_sided {
         Some(path) => Some(region::open(&runtime, path.as_deref(), data, &identity).await?),
         None => None,
@@ -182,7 +215,7 @@ async fn node(
     let place = |peer: &ClusterMember| {
         (peer.node, if peer.node == *id { own.clone() } else { peer.peers.to_string() })
     };
-    let members = roster.0.iter().map(place).collect();
+    let members = given.iter().map(place).collect();
     let membership = Membership { cluster: identity.cluster, me: *id, members };
     let endpoint = listeners::retry_while_in_use(&runtime, || {
         Mesh::open_identified(&secure, membership.clone(), Limits::DEFAULT, identification.clone())
@@ -198,7 +231,10 @@ async fn node(
     for listener in [&listener].into_iter().chain(&native) {
         options.security.check(Audience::Clients, &listener.address())?;
     }
-    endpoint.pin(roster.0.iter().map(|member| member.node).collect());
+    endpoint.pin(given.iter().map(|member| member.node).collect());
+    let has_moved = options.peer.iter().any(|peer| peer.node == *id);
+    endpoint.announce(&roster::announcement(me, has_moved, options.listen.as_ref()));
+    let roster = Roster::new(&given, endpoint.watch());
 
     let clients = Clients::with_limits(clients::Limits::SHIPPED);
     let clock = runtime.clone();
@@ -243,6 +279,8 @@ async fn node(
         means,
         identity: identity.clone(),
         roster: roster.clone(),
+        flags: shared_flags(&options),
+        access: options.security.for_tools(),
     });
     monitor.register(&service);
     admin.register(&service);
@@ -274,14 +312,20 @@ async fn node(
         listeners,
         stop.clone(),
     ));
-    let mesh = endpoint.watch();
     let mut ports = Ports { endpoint, devices, clients, stop };
     let mut groups = Groups::new(identity.slot_map().first, processes);
-    let ended = drive(&secure, &mut groups, start, &mut ports, &mut ()).await;
+    if is_new_founder {
+        runtime.sleep(runtime.now().monotonic + PROBATION).await;
+    }
+    let is_refused = is_new_founder && monitor.is_disowned(true);
+    let ended = match is_refused {
+        true => DriveEnd::Stopped,
+        false => drive(&secure, &mut groups, start, &mut ports, &mut ()).await,
+    };
     groups.into_inner().into_iter().for_each(|process| process.end(&ended));
     let path = journal(data);
-    if let Some(why) = mesh.reformatted() {
-        return Err(peers::unrecognised(why, &identity, &cluster, data));
+    if monitor.is_disowned(is_refused) {
+        return Err(monitor.disowned(data));
     }
     match ended {
         DriveEnd::Stopped => {
@@ -303,7 +347,7 @@ fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {
         cluster: identity.cluster,
         node: identity.node,
         groups: identity.slot_map(),
-        members: roster.0.iter().map(roster::for_clients).collect(),
+        members: roster.given().iter().map(roster::for_clients).collect(),
         version: env!("CARGO_PKG_VERSION"),
         limits: server::Limits::DEFAULT,
     }

@@ -3,14 +3,18 @@
 use crate::machine::of_store;
 use crate::readiness::{self, Lag};
 use crate::roster::{self, Roster};
+use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Members, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process};
+use seedfast_core::{Duration, GroupId, Input, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use tracing::info;
+
+/// Time without a reply after which a voter counts as not responding. It is longer than the pauses of a busy machine.
+const LONGEST_SILENCE: Duration = Duration::from_secs(2);
 
 /// A shared replica. Clones refer to the same one.
 #[derive(Clone)]
@@ -131,18 +135,38 @@ impl SharedReplica {
         self.0.lag.borrow().check(&progress).map_err(|why| self.labelled(&why))
     }
 
+    /// Returns the members and the version once the replica has read its journal.
+    pub(crate) fn group_progress(&self) -> Option<GroupProgress> {
+        let replica = self.get();
+        let members @ &Members { learner, replaced, retired: removed, .. } = replica.members()?;
+        let (id, version) = (self.0.group.0, replica.version());
+        Some(GroupProgress { id, version, members: members.all(), learner, replaced, removed })
+    }
+
+    /// Whether a voter replies to this replica, or `None` if this replica does not lead or `node` is no other voter.
+    pub(crate) fn responds(&self, node: NodeId, now: Now) -> Option<bool> {
+        self.get().silence_of(node, now).map(|silence| silence < LONGEST_SILENCE)
+    }
+
+    /// Passes the addresses of the voters to the service. Clients must not be sent to a learner, and `WAIT` must not
+    /// count it.
+    pub(crate) fn publish_addresses(&self) {
+        let (ServedReplica { group, service, roster, .. }, replica) = (&*self.0, self.get());
+        let Some(members) = replica.members() else { return };
+        let voters = members.voters.iter().filter_map(|node| roster.find(members, node));
+        service.set_members(*group, voters.map(|voter| roster::for_clients(&voter)).collect());
+    }
+
     /// Passes what has changed in a burst to the service.
     pub(crate) fn publish(&self) {
-        let (ServedReplica { group, service, roster, epoch, leader, .. }, replica) = (&*self.0, self.get());
+        let (ServedReplica { group, service, epoch, leader, .. }, replica) = (&*self.0, self.get());
         service.set_keys(*group, of_store(replica.machine(), Store::len));
         if leader.replace(replica.leader()) != leader.get() && leader.get().is_some() {
             service.set_leader(*group, leader.get());
         }
         let is_new = |members: &&Members| epoch.replace(Some(members.epoch)) != Some(members.epoch);
         let Some(members) = replica.members().filter(is_new) else { return };
-        // Clients must not be sent to a learner, and `WAIT` must not count it.
-        let voters = members.voters.iter().filter_map(|node| roster.find(members, node));
-        service.set_members(*group, voters.map(|voter| roster::for_clients(&voter)).collect());
+        self.publish_addresses();
         if members.epoch > 0 {
             let (configuration, learner) = (members.epoch, members.learner.map(|node| node.0));
             let voters: Vec<u8> = members.voters.iter().map(|node| node.0).collect();

@@ -1,12 +1,11 @@
 //! Runs an operator's command in one group, and waits for its result.
 
-use crate::cluster;
-use crate::roster::{self, Roster};
+use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::client::{Response, Status};
 use seedfast_core::groups::addressed;
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::{MemberChange, Members, NEWEST_VERSION, ReplicaStatus, Slot};
+use seedfast_core::paxos::{NEWEST_VERSION, ReplicaStatus, Slot};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Buffer, Duration, NodeId};
@@ -23,13 +22,15 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time to wait for another leader. The replica gives up a transfer sooner.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time to wait until a change of the members is decided and the new configuration has a leader.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends an operator's commands to the replica, and waits for their results.
 pub(super) struct GroupAdmin {
     pub(super) runtime: RealRuntime,
     pub(super) clients: Clients,
     pub(super) replica: SharedReplica,
+    /// The replicas of all groups.
+    pub(super) all: Vec<SharedReplica>,
     pub(super) me: NodeId,
     pub(super) roster: Roster,
     /// The priority that an operator has chosen.
@@ -37,68 +38,25 @@ pub(super) struct GroupAdmin {
 }
 
 impl GroupAdmin {
-    /// Returns the change that the arguments of `SEEDFAST MEMBER` request.
-    fn requested_change(&self, words: &[String], members: &Members) -> Result<MemberChange, String> {
-        let mut words = words.to_vec();
-        words.iter_mut().take(1).for_each(|verb| verb.make_ascii_lowercase());
-        let new =
-            words.pop_if(|last| last.contains('=')).map(|entry| cluster::replica(&entry)).transpose()?;
-        words.extend(new.iter().flat_map(|new| [new.node.0.to_string(), roster::stored(new)]));
-        match (MemberChange::parse(words.join(" ").as_bytes()), new) {
-            (Some(change @ MemberChange::Remove(_)), None) => Ok(change),
-            (Some(change @ MemberChange::Add { node, replaces, .. }), Some(new)) => {
-                let mut staying = self
-                    .roster
-                    .list(members)
-                    .into_iter()
-                    .filter(|old| old.node != node && Some(old.node) != replaces);
-                match staying.find(|old| old.shares_address(&new)) {
-                    Some(old) => Err(format!(
-                        "replica {} has this address: choose another one, or replace it",
-                        old.node.0
-                    )),
-                    None => Ok(change),
-                }
-            }
-            _ => Err(super::usage("MEMBER")),
-        }
-    }
-
-    /// Requests a change, and waits until the new configuration has a leader. A removed replica may be stopped then.
-    pub(super) async fn change_members(&self, words: &[String]) -> Result<String, String> {
-        let members = self.replica.members().ok_or(STARTING)?;
-        let change = self.requested_change(words, &members)?;
-        self.request(&change).await?;
-        info!(group = self.replica.label(), %change, "a change of the members was accepted");
-        let is_made = |members: Members| match change {
-            MemberChange::Add { node, .. } => members.all().contains(node),
-            MemberChange::Remove(node) => members.retired.contains(node),
-        };
-        let is_done =
-            |status: &ReplicaStatus| status.leader.is_some() && self.replica.members().is_some_and(is_made);
-        if !is_done(&self.wait(CHANGE_TIMEOUT, is_done).await?) {
-            return Err(
-                "the change is not complete, and may or may not take effect: check `member list`".into()
-            );
-        }
-        Ok(match change {
-            MemberChange::Add { node, .. } => {
-                format!("replica {} was added, and votes once it has caught up", node.0)
-            }
-            MemberChange::Remove(node) => match self.replica.label() {
-                Some(_) => format!(
-                    "replica {} was removed, and may be stopped when all groups have removed it",
-                    node.0
-                ),
-                None => format!("replica {} was removed, and may be stopped", node.0),
-            },
-        })
-    }
-
-    /// Requests a change that only the leader can make, again if it is busy with another one.
-    async fn request(&self, change: impl Display) -> Result<(), String> {
+    /// Requests a change that only the leader can make, again if it is busy with another one. `check` precedes each
+    /// attempt at the leader, and may fail for a moment: this node's replicas of other groups may be behind.
+    pub(super) async fn request(
+        &self,
+        change: impl Display,
+        check: impl Fn() -> Result<(), String>,
+    ) -> Result<(), String> {
         let until = self.runtime.now().monotonic + TRANSFER_TIMEOUT;
         loop {
+            if self.replica.get().leader() == Some(self.me)
+                && let Err(why) = check()
+            {
+                let now = self.runtime.now().monotonic;
+                if now >= until {
+                    return Err(why);
+                }
+                self.runtime.sleep(now + POLL_INTERVAL).await;
+                continue;
+            }
             let answer = self.exchange(&change).await;
             let (response, now) = (
                 Response::decode(&answer).expect("the replica encodes valid responses"),
@@ -130,7 +88,13 @@ impl GroupAdmin {
 
     pub(super) async fn run(&self, command: Control) -> Result<String, String> {
         let applied = match command {
-            Control::Upgrade { .. } => self.request(command).await.map(|()| Slot(0))?,
+            Control::Upgrade { .. } => self.request(command, || Ok(())).await.map(|()| Slot(0))?,
+            Control::Transfer(Some(to)) if self.roster.mesh.replacements().contains(to) => {
+                return Err(format!(
+                    "replica {} has a replacement directory, and neither votes nor leads: name another one",
+                    to.0
+                ));
+            }
             _ => self.send(command).await?,
         };
         info!(group = self.replica.label(), %command, "a command was accepted");
@@ -186,9 +150,7 @@ impl GroupAdmin {
             Control::Upgrade { .. } => {
                 let is_done = |_: &ReplicaStatus| self.replica.get().version() == NEWEST_VERSION;
                 if !is_done(&self.wait(CHANGE_TIMEOUT, is_done).await?) {
-                    return Err(
-                        "the upgrade may or may not take effect: repeat it, and start no older build".into(),
-                    );
+                    return Err(format!("the upgrade {IN_DOUBT}: repeat it, and start no older build"));
                 }
                 Ok(format!("the version is {NEWEST_VERSION}"))
             }
@@ -204,7 +166,7 @@ impl GroupAdmin {
             (Status::Done, _, Ok(applied)) => return Ok(Slot(u64::from_le_bytes(applied))),
             (Status::NotLeader, leader, _) => not_leader(leader),
             (Status::Overloaded, ..) => "another transfer is in progress: try again in a second".into(),
-            _ => "the cluster has no such replica to hand over to: CLUSTER NODES lists them".into(),
+            _ => "the cluster has no such replica to hand over to: `member list` shows the voters".into(),
         })
     }
 
@@ -215,7 +177,7 @@ impl GroupAdmin {
     }
 
     /// Returns the replica's status as soon as `is_done` holds for it, or after `timeout`.
-    async fn wait(
+    pub(super) async fn wait(
         &self,
         timeout: Duration,
         is_done: impl Fn(&ReplicaStatus) -> bool,
@@ -239,6 +201,7 @@ fn not_leader(leader: Option<NodeId>) -> String {
     }
 }
 
+pub(crate) const IN_DOUBT: &str = "may or may not take effect";
 pub(crate) const NOT_LEADER: &str = "this replica does not lead";
 pub(crate) const STARTING: &str = "the replica is still reading its journal: try again when it is ready";
 const NO_SUCCESSOR: &str = "no other one runs, reaches a majority, has caught up, votes and is not drained";

@@ -1,12 +1,13 @@
 //! Operator's commands for a running node: the subcommands of `SEEDFAST` that change something. This file decides which
-//! groups a command is for, and [`group`] runs it in one of them.
+//! groups a command is for, and [`group`] and [`members`] run it in one of them.
 
 mod group;
+mod members;
 
 use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use group::GroupAdmin;
-pub(crate) use group::{NOT_LEADER, STARTING};
+pub(crate) use group::{IN_DOUBT, NOT_LEADER, STARTING};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
@@ -75,6 +76,7 @@ impl Admin {
             runtime: runtime.clone(),
             clients: clients.clone(),
             replica: replica.clone(),
+            all: replicas.to_vec(),
             me,
             roster: roster.clone(),
             priority: Cell::new(priority),

@@ -4,6 +4,7 @@ use super::Monitor;
 use crate::admin::STARTING;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::shared_replica::SharedReplica;
+use crate::unfinished;
 use seedfast_core::NodeId;
 use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::runtime::Runtime;
@@ -18,7 +19,7 @@ impl Monitor {
             .iter()
             .zip(identity.slot_map().iter())
             .map(|(replica, slots)| self.group(replica, slots));
-        let document = StatusDocument {
+        let mut document = StatusDocument {
             build: env!("CARGO_PKG_VERSION").into(),
             cluster: format!("{:032x}", identity.cluster.0),
             name: identity.name.clone(),
@@ -27,7 +28,10 @@ impl Monitor {
             journal_bytes: identity.size,
             node: identity.node.0,
             groups: groups.collect::<Option<_>>().ok_or(STARTING)?,
+            flags: Some(self.flags.clone()),
+            unfinished: Vec::new(),
         };
+        document.unfinished = unfinished::find(&document.progress());
         Ok(serde_json::to_string_pretty(&document).expect("all keys are strings"))
     }
 
@@ -35,15 +39,21 @@ impl Monitor {
         let Monitor { runtime, mesh, identity, roster, .. } = self;
         let (replica, status, members) = (shared.get(), shared.status()?, shared.members()?);
         let member = |node: NodeId| {
-            let (found, votes) = (roster.find(&members, node), members.voters.contains(node));
+            let (found, is_voter) = (roster.find(&members, node), members.voters.contains(node));
+            let is_replacement =
+                if node == identity.node { status.amnesiac } else { mesh.replacements().contains(node) };
             MemberDocument {
                 id: node.0,
                 peers: found.as_ref().map(|found| found.peers.to_string()),
                 clients: found.as_ref().map(|found| found.clients.to_string()),
-                votes,
+                votes: is_voter && !is_replacement,
                 supports: if node == identity.node { Some(NEWEST_VERSION) } else { replica.version_of(node) },
-                replaces: members.replaced.filter(|_| !votes).map(|old| old.0),
-                connected: mesh.connected_peers().with(identity.node).contains(node),
+                replaces: members.replaced.filter(|_| !is_voter).map(|old| old.0),
+                connected: roster.connected().with(identity.node).contains(node),
+                learns_only: is_voter && is_replacement,
+                inbound: mesh.connected_peers().with(identity.node).contains(node),
+                responds: shared.responds(node, runtime.now()).filter(|_| !is_replacement),
+                listens: roster.listens(node).map(|address| address.to_string()),
             }
         };
         let role = match status.leads {
@@ -56,7 +66,8 @@ impl Monitor {
         Some(GroupDocument {
             id: id.0,
             slots: (slots.start, slots.end - 1),
-            version: replica.version(),
+            // A group that has applied nothing yet must not look like one that an upgrade has left out.
+            version: replica.version().max(identity.version),
             role: role.into(),
             leader: status.leader.map(|leader| leader.0),
             configuration: members.epoch,

@@ -3,6 +3,7 @@
 //! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.
 
+mod flags;
 mod peer_transport;
 mod runtime;
 mod secret;

@@ -1,8 +1,12 @@
-//! The runbook of `docs/server.md` on real processes, and reads at followers.
+//! The runbook of `docs/server.md` on real processes, the accidents of operators, and reads at followers.
 
+mod accidents;
+mod addresses;
+#[path = "../common/mod.rs"]
 mod common;
+mod unfinished;
 
-use common::{Cluster, Node, Resp, ask, command, free_ports, run, until};
+use common::{Cluster, Node, Outcome, Resp, ask, command, free_ports, run, until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
@@ -19,6 +23,29 @@ fn wait_for_voters(cluster: &Cluster, ids: &[u8]) {
             .collect();
         (json!(voters) == json!(ids)).then_some(())
     });
+}
+
+/// Waits until the leader's list contains `text`, and returns the list.
+#[track_caller]
+fn wait_for_list(cluster: &Cluster, text: &str) -> String {
+    until(text, || Some(cluster.tool(&["member", "list"]).out).filter(|list| list.contains(text)))
+}
+
+/// Repeats a command until it is refused with `sentence`, because a change of the leader may fail it in other ways.
+#[track_caller]
+fn refused(cluster: &Cluster, words: &[&str], sentence: &str) -> Outcome {
+    until(sentence, || {
+        let outcome = cluster.tool(words);
+        assert_ne!(outcome.code, 0, "{}", outcome.all());
+        Some(outcome).filter(|outcome| outcome.error.contains(sentence))
+    })
+}
+
+/// Returns the arguments of the first command that `text` advises in backticks.
+#[track_caller]
+fn advised(text: &str) -> Vec<&str> {
+    let command = text.split('`').find_map(|part| part.strip_prefix("seedfast-kv "));
+    command.unwrap_or_else(|| panic!("no command in: {text}")).split(' ').collect()
 }
 
 /// Adds a replica with new addresses, without starting it, and returns its entry.
@@ -127,7 +154,7 @@ fn a_follower_serves_reads_after_readonly_and_states_their_staleness() {
 }
 
 #[test]
-fn a_replica_moves_to_another_address() {
+fn all_replicas_are_restarted_with_the_new_address_of_one() {
     let (mut cluster, ports) = (Cluster::start(2), free_ports(2));
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
     cluster.more = vec!["--peer".into(), format!("2=127.0.0.1:{}/{}", ports[0], ports[1])];
@@ -137,21 +164,6 @@ fn a_replica_moves_to_another_address() {
     }
     assert_eq!(cluster.ask(&["GET", "color"]), "blue");
     assert!(cluster.ask(&["CLUSTER", "NODES"]).contains(&format!(":{}@{}", ports[1], ports[0])));
-}
-
-#[test]
-fn a_sole_founder_that_was_formatted_again_does_not_stay_beside_its_cluster() {
-    let mut cluster = Cluster::start(1);
-    let list = std::mem::take(&mut cluster.list);
-    add(&mut cluster, 2);
-    cluster.serve(1);
-    wait_for_voters(&cluster, &[1, 2]);
-    cluster.kill(0);
-    cluster.erase(0);
-    command("format --id 1 --cluster {} --size 16MiB --data {}", &[&list, &cluster.nodes[0].data]).ended(0);
-    cluster.serve(0);
-    assert_eq!(cluster.exit_code(0), Some(2));
-    assert!(cluster.log(0).contains("member replace 1"));
 }
 
 #[test]

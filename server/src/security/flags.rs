@@ -1,0 +1,36 @@
+//! The security flags of a replica, for the commands that it advises.
+
+use super::SecurityOptions;
+use crate::advice::quoted;
+use std::path::{Path, absolute};
+
+impl SecurityOptions {
+    /// Returns the words with which another replica is served in the same way.
+    pub(crate) fn for_serve(&self) -> Vec<String> {
+        let files = [
+            ("--peer-ca", &self.peer_ca),
+            ("--peer-cert", &self.peer_cert),
+            ("--peer-key", &self.peer_key),
+            ("--peer-secret-file", &self.peer_secret_file),
+            ("--tls-cert", &self.tls_cert),
+            ("--tls-key", &self.tls_key),
+            ("--password-file", &self.password_file),
+        ];
+        let given = files.into_iter().filter_map(|(flag, path)| Some([flag.into(), text(path.as_ref()?)]));
+        given.flatten().chain(self.insecure.then(|| "--insecure".into())).collect()
+    }
+
+    /// Returns the flags with which a tool is admitted, each after a space.
+    pub(crate) fn for_tools(&self) -> String {
+        let file = |path: &Path| quoted(&text(path));
+        // A replica needs no authority of its own certificate for clients, but that of its peers is usually the same.
+        let authority = self.tls_cert.as_ref().map(|_| self.peer_ca.as_deref().map_or("PEM".into(), file));
+        let flags = [("--tls-ca", authority), ("--password-file", self.password_file.as_deref().map(file))];
+        flags.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", value?))).collect()
+    }
+}
+
+/// The advised command may be run in another working directory.
+fn text(path: &Path) -> String {
+    absolute(path).as_deref().unwrap_or(path).display().to_string()
+}
