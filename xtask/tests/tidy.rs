@@ -280,7 +280,7 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 7] = [
-    ("Header", "mirrors a format on the device, field by field"),
+    ("Header SavedCampaign", "mirrors a stored format, field by field"),
     (
         "Config Disk Options RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
