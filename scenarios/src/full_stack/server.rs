@@ -44,7 +44,8 @@ fn settings(start: &Start, nodes: u8, limits: Limits) -> Settings {
         node: start.node,
         groups: SlotMap::single(GROUP),
         members: (0..nodes).map(NodeId).map(member).collect(),
-        version: env!("CARGO_PKG_VERSION"),
+        // Replies can contain it, and a trace must not change with the version of the package.
+        version: "0.1.0",
         limits,
     }
 }
