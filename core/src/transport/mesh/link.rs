@@ -37,7 +37,7 @@ pub(super) async fn keep<R: Runtime>(shared: Rc<SharedMesh<R>>, node: NodeId) {
             let mut state = shared.state.borrow_mut();
             if let Some(peer) = state.peer_mut(node) {
                 peer.link = LinkState::BackingOff;
-                peer.is_reached = false;
+                peer.contact.is_reached = false;
                 peer.outgoing.clear();
             }
             backoff.ended(uptime, &mut state.random)
@@ -155,7 +155,7 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
                 stream.write(&mut bytes);
             }
             let peer = state.peer_mut(node)?;
-            (peer.frame_limit, peer.is_reached) = (theirs.frame_limit, true);
+            (peer.frame_limit, peer.contact.is_reached) = (theirs.frame_limit, true);
             Some(stream)
         }
         Err(why) => {

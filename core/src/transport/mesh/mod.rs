@@ -139,17 +139,17 @@ impl<R: Runtime> MeshView<R> {
 
     /// The peers to which a stream of this node is open.
     pub fn reached_peers(&self) -> PeerSet {
-        self.0.state.borrow().peers_with(|peer| peer.is_reached)
+        self.0.state.borrow().peers_with(|peer| peer.contact.is_reached)
     }
 
     /// The peers that last connected with a replacement journal, with which they never vote.
     pub fn replacements(&self) -> PeerSet {
-        self.0.state.borrow().peers_with(|peer| peer.is_replacement)
+        self.0.state.borrow().peers_with(|peer| peer.contact.is_replacement)
     }
 
     /// What a peer has [announced](Mesh::announce) on its last stream to this node.
     pub fn announcement(&self, node: NodeId) -> Option<String> {
-        self.0.state.borrow().peer(node)?.announced.clone()
+        self.0.state.borrow().peer(node)?.contact.announced.clone()
     }
 
     /// The nodes that have reported another journal for this node.

@@ -141,7 +141,7 @@ pub(super) async fn admit<R: Runtime>(
         journal
     };
     if let Some(peer) = shared.state.borrow_mut().peer_mut(node) {
-        peer.is_replacement = is_replacement;
+        peer.contact.is_replacement = is_replacement;
     }
     let durable = poll_fn(|cx| shared.state.borrow_mut().records.poll_durable(cx, node, journal));
     before(shared, deadline, durable).await.ok_or(Refused::Unrecorded(node))

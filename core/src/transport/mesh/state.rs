@@ -48,12 +48,7 @@ pub(super) struct MeshState<R: Runtime> {
 
 pub(super) struct Peer<R: Runtime> {
     pub(super) address: String,
-    /// The text with which the peer began its last stream.
-    pub(super) announced: Option<String>,
-    /// Whether the stream to the peer is open.
-    pub(super) is_reached: bool,
-    /// Whether the peer last connected with a replacement journal.
-    pub(super) is_replacement: bool,
+    pub(super) contact: PeerContact,
     pub(super) outgoing: Outgoing,
     pub(super) link: LinkState,
     /// Maximum length in bytes of a frame that the peer accepts.
@@ -66,8 +61,19 @@ pub(super) struct Peer<R: Runtime> {
     pub(super) task: Option<R::Task>,
     pub(super) sender: Option<Waker>,
     reader: Option<Waker>,
-    /// The task that waits for a change of the address.
+}
+
+/// What the streams from and to a peer have shown about it.
+#[derive(Default)]
+pub(super) struct PeerContact {
+    /// The text with which the peer began its last stream.
+    pub(super) announced: Option<String>,
+    /// The task that waits for a change of the announced address.
     dialer: Option<Waker>,
+    /// Whether the stream to the peer is open.
+    pub(super) is_reached: bool,
+    /// Whether the peer last connected with a replacement journal.
+    pub(super) is_replacement: bool,
 }
 
 /// The state of the stream to a peer.
@@ -90,9 +96,7 @@ impl<R: Runtime> Peer<R> {
     pub(super) fn new(address: String, limits: Limits) -> Self {
         Peer {
             address,
-            announced: None,
-            is_reached: false,
-            is_replacement: false,
+            contact: PeerContact::default(),
             outgoing: Outgoing::new(limits.outgoing),
             link: LinkState::Wanted,
             frame_limit: limits.frame,
@@ -102,13 +106,12 @@ impl<R: Runtime> Peer<R> {
             task: None,
             sender: None,
             reader: None,
-            dialer: None,
         }
     }
 
     /// The address to connect to: the one that the peer has announced, or else the configured one.
     pub(super) fn current_address(&self) -> &str {
-        let announced = self.announced.as_deref().and_then(|text| text.split('#').next());
+        let announced = self.contact.announced.as_deref().and_then(|text| text.split('#').next());
         announced.filter(|address| !address.is_empty()).unwrap_or(&self.address)
     }
 }
@@ -175,7 +178,7 @@ impl<R: Runtime> MeshState<R> {
     /// Ready once the peer's address is another one than `address`.
     pub(super) fn poll_moved(&mut self, cx: &Context<'_>, node: NodeId, address: &str) -> Poll<()> {
         let Some(peer) = self.peer_mut(node) else { return Poll::Pending };
-        remember(&mut peer.dialer, cx);
+        remember(&mut peer.contact.dialer, cx);
         if peer.current_address() == address { Poll::Pending } else { Poll::Ready(()) }
     }
 
@@ -308,9 +311,9 @@ impl<R: Runtime> MeshState<R> {
         });
         if let Some(peer) = peers.get_mut(usize::from(from.0)).and_then(Option::as_mut) {
             peer.unread += unread;
-            if let Some(text) = announced.filter(|text| *text != peer.announced) {
-                peer.announced = text;
-                peer.dialer.take().into_iter().for_each(Waker::wake);
+            if let Some(text) = announced.filter(|text| *text != peer.contact.announced) {
+                peer.contact.announced = text;
+                peer.contact.dialer.take().into_iter().for_each(Waker::wake);
             }
         }
         if unread > 0 {
