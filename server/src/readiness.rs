@@ -19,7 +19,7 @@ const BACKLOG: Duration = Duration::from_millis(300);
 
 /// The lag of one replica behind its leader.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Lag {
+pub(crate) struct LagMeter {
     /// When the latest report arrived.
     last_report: Option<Instant>,
     /// Reports that arrive before this time are disregarded.
@@ -30,14 +30,14 @@ pub(crate) struct Lag {
     current_as_of: Option<Instant>,
 }
 
-impl Lag {
+impl LagMeter {
     /// Records the progress of the replica. It must be called after each burst, so that no silence is assumed.
     pub(crate) fn update(&mut self, now: Instant, applied: Option<Slot>, reported: Option<(Instant, Slot)>) {
         let latest = reported.map_or(self.last_report, |(at, _)| Some(at));
         if let Some((before, at)) = self.last_report.zip(latest)
             && at > before + SILENCE
         {
-            *self = Lag { trusted_from: at + BACKLOG, ..Lag::default() };
+            *self = LagMeter { trusted_from: at + BACKLOG, ..LagMeter::default() };
         }
         self.last_report = latest;
         let is_silent = latest.is_none_or(|at| now > at + SILENCE);
@@ -115,7 +115,7 @@ mod tests {
 
     /// Runs a burst every 10 ms of `time` with a leader that decides a slot each millisecond, on a replica that is
     /// `behind` by some slots. Returns whether the replica was ready after each.
-    fn run(lag: &mut Lag, time: Range<u64>, behind: impl Fn(u64) -> u64) -> Vec<bool> {
+    fn run(lag: &mut LagMeter, time: Range<u64>, behind: impl Fn(u64) -> u64) -> Vec<bool> {
         let mut burst = |now: u64| {
             let decided = 10_000 + now;
             lag.update(at(now), Some(Slot(decided - behind(now))), Some((at(now), Slot(decided))));
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_replica_is_ready_with_the_first_report_that_it_has_applied() {
-        let mut lag = Lag::default();
+        let mut lag = LagMeter::default();
         lag.update(at(5_000), Some(Slot(7)), None);
         assert_eq!(lag.current_as_of, None, "no leader has reported anything since the start");
         assert_eq!(run(&mut lag, 5_010..5_020, |_| 0), [true]);
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_never_has_everything_becomes_ready_and_does_not_flap() {
-        let mut lag = Lag::default();
+        let mut lag = LagMeter::default();
         assert_eq!(run(&mut lag, 0..200, |_| 100).last(), Some(&true));
         // It falls back by up to 900 ms, and catches up again.
         assert!(!run(&mut lag, 200..60_000, |now| 1 + now % 900).contains(&false));
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_lags_far_is_not_ready_until_it_is_close() {
-        let mut lag = Lag::default();
+        let mut lag = LagMeter::default();
         assert!(!run(&mut lag, 0..10_000, |_| 1_000).contains(&true), "it is not close yet");
         assert_eq!(run(&mut lag, 10_000..10_010, |_| 0), [true]);
         // It applies nothing more.
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn reports_that_waited_during_a_pause_do_not_make_a_replica_ready() {
-        let mut lag = Lag::default();
+        let mut lag = LagMeter::default();
         run(&mut lag, 0..100, |_| 0);
         lag.update(at(1_000), Some(Slot(10_090)), Some((at(90), Slot(10_090))));
         assert_eq!(lag.current_as_of, None, "the leader is silent");
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_loses_its_state_has_to_catch_up_anew() {
-        let mut lag = Lag::default();
+        let mut lag = LagMeter::default();
         run(&mut lag, 0..100, |_| 0);
         lag.update(at(100), None, Some((at(100), Slot(10_100))));
         assert!(!run(&mut lag, 110..5_000, |_| 1_000).contains(&true));

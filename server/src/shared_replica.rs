@@ -1,7 +1,7 @@
 //! The replica of one group, shared between its driver and code that reads its state between two turns.
 
 use crate::machine::of_store;
-use crate::readiness::{self, Lag};
+use crate::readiness::{self, LagMeter};
 use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
@@ -29,7 +29,7 @@ struct ServedReplica {
     epoch: Cell<Option<u32>>,
     /// The leader at the end of the last burst.
     leader: Cell<Option<NodeId>>,
-    lag: RefCell<Lag>,
+    lag: RefCell<LagMeter>,
 }
 
 impl SharedReplica {

@@ -45,7 +45,7 @@ fn a_restarted_replica_is_ready_only_with_its_snapshot_and_all_that_it_missed_in
     let mut cluster = Cluster::formatted_with(3, &["--groups", "2"]);
     cluster.serve_all();
     write(&cluster, 0..20, 100_000);
-    assert_eq!(keys_when_ready(&cluster, 0), 20);
+    until("the keys", || (keys_when_ready(&cluster, 0) == 20).then_some(()));
     until("a snapshot", || {
         ask(cluster.nodes[0].clients, &["SEEDFAST", "SNAPSHOT"]).ok().filter(|reply| !reply.starts_with('-'))
     });

@@ -248,7 +248,7 @@ impl Recovery {
 
     /// Selects the valid metadata after the first bytes were read, then requests the marks, the beginning of the
     /// inactive snapshot area, and the log. The whole ring is read, and not only the part after the head: a record
-    /// anywhere in it may carry the mark that tells damage from a torn tail.
+    /// anywhere in it may carry the mark that distinguishes damage from a torn tail.
     fn process_metadata(&mut self) -> Result<(), Refusal> {
         let (geometry, expected) = (&self.setting.geometry, Some(&self.setting.expected));
         let read = self.image.take();

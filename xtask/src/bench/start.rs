@@ -31,7 +31,7 @@ const BATCH: u32 = 200;
 const LOADERS: u32 = 10;
 /// Maximum time to wait for anything.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The figures of one start with their units, in the order in which [`Replicas::restart`] returns them.
+/// The figures of one start with their units, in the order in which [`RestartedCluster::restart`] returns them.
 const COSTS: [(&str, &str); 4] = [("ready", "ms"), ("state", "ms"), ("cpu", "ms"), ("read", "mib")];
 
 /// Measures `runs` restarts of each kind.
@@ -60,7 +60,7 @@ fn measure_in(
     figures: &mut Figures,
 ) -> TaskResult {
     // The other build is taken to be the older one, which might refuse a directory that this one has formatted.
-    let mut replicas = Replicas::format(other.unwrap_or(own), place)?;
+    let mut replicas = RestartedCluster::format(other.unwrap_or(own), place)?;
     NODES.into_iter().try_for_each(|node| replicas.serve(node, own))?;
     let mut keys = 0;
     for size in SIZES {
@@ -114,12 +114,12 @@ fn load(first: u32, end: u32) -> TaskResult {
 }
 
 /// Three replicas, each of which is killed when its entry is dropped.
-struct Replicas {
+struct RestartedCluster {
     place: PathBuf,
     running: [BenchProcesses; 3],
 }
 
-impl Replicas {
+impl RestartedCluster {
     fn format(program: &Path, place: &Path) -> TaskResult<Self> {
         let cluster = NODES.map(|node| format!("{node}=127.0.0.1:{}/{}", PORTS + 10 + node, PORTS + node));
         for node in NODES {
@@ -127,7 +127,7 @@ impl Replicas {
             format.args(["format", "--id", &node.to_string(), "--cluster", &cluster.join(",")]);
             shell::text(format.args(["--size", JOURNAL, "--data"]).arg(place.join(node.to_string())))?;
         }
-        Ok(Replicas { place: place.into(), running: Default::default() })
+        Ok(RestartedCluster { place: place.into(), running: Default::default() })
     }
 
     fn serve(&mut self, node: u16, program: &Path) -> TaskResult {
@@ -141,7 +141,7 @@ impl Replicas {
     fn terminate(&mut self, node: u16) -> TaskResult {
         let mut process = std::mem::take(&mut self.running[usize::from(node) - 1]);
         process.0.iter_mut().try_for_each(|child| {
-            shell::run(shell::command("kill").arg(child.id().to_string()))?;
+            shell::text(shell::command("kill").arg(child.id().to_string()))?;
             wait("the end of a replica", || child.try_wait().ok().flatten()).map(drop)
         })
     }
