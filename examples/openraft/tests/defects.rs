@@ -32,6 +32,7 @@ struct Disk {
 struct Log(watch::Sender<Disk>);
 
 impl Log {
+    #[expect(clippy::result_large_err, reason = "the storage traits of openraft require this error")]
     fn change(&self, change: impl FnOnce(&mut Disk)) -> Stored {
         self.0.send_modify(change);
         Ok(())
