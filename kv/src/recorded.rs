@@ -24,7 +24,7 @@ const MACHINE: &str = "kv";
 /// The name of a [legacy](Store::legacy) store in recordings.
 pub const LEGACY_MACHINE: &str = "legacy kv";
 
-/// The releases whose builds cannot be told apart by their version, and may not know their commit: the hash of their
+/// The releases whose builds have the same version, and may not know their commit: the hash of their
 /// sources, and their name.
 const RELEASES: [(&str, &str); 2] = [
     ("9e6197d0b2f39819", "commit edcd701 (release 0.1.0)"),
