@@ -158,7 +158,7 @@ fn a_damaged_or_differing_recording_is_rejected_and_leaves_no_file() {
     let place = damaged.len() - 9;
     damaged[place] ^= 1;
     for (bytes, why) in
-        [(&recordings.take()[0], "redact it with the build that recorded it"), (&damaged, "it is damaged")]
+        [(&recordings.take()[0], "were recorded); redact it with "), (&damaged, "it is damaged")]
     {
         let path = scratch.put("n1.rec", bytes);
         let to = scratch.file("redacted.rec");

@@ -15,7 +15,7 @@ events
     210ms n0 proposes x at 3 under 1.0
     211ms n2 accepts slot 3 under 1.0
     211ms n1 accepts slot 3 under 1.0
-    212ms n0 restarts, promised 1.0, 3 votes
+    211ms n0 restarts, promised 1.0, 3 votes
 until leader
   n1
 advance 100ms

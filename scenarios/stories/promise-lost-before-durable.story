@@ -21,10 +21,10 @@ restart 4
 # Some promises were preserved and some were not. All nodes get a new prepare, and only the new promises count.
 until leader 0
 events
-    220ms n1 restarts, promised 0.0, 0 votes
-    228ms n4 restarts, promised 0.0, 0 votes
-    230ms n2 restarts, promised 0.0, 0 votes
-    232ms n3 restarts, promised 0.0, 0 votes
+    200ms n1 restarts, promised 0.0, 0 votes
+    208ms n4 restarts, promised 0.0, 0 votes
+    210ms n2 restarts, promised 0.0, 0 votes
+    212ms n3 restarts, promised 0.0, 0 votes
     329ms n4 promises 1.0, no votes
     337ms n1 promises 1.0, no votes
     338ms n0 leads 1.0

@@ -18,10 +18,10 @@ advance 500ms
 events
     210ms n0 proposes x at 3 under 1.0
     210ms n0 accepts slot 3 under 1.0
-    317ms n1 restarts, promised 1.0, 3 votes
-    356ms n1 learns that slot 2 is decided
-    426ms n1 accepts slot 3 under 1.0
-    427ms n0 learns that slot 3 is decided
-    456ms n1 learns that slot 3 is decided
+    297ms n1 restarts, promised 1.0, 3 votes
+    306ms n1 learns that slot 2 is decided
+    392ms n1 accepts slot 3 under 1.0
+    393ms n0 learns that slot 3 is decided
+    406ms n1 learns that slot 3 is decided
 answers
   x from n0: done

@@ -18,7 +18,7 @@ advance 500ms
 events
     210ms n0 proposes x at 3 under 1.0
     210ms n0 accepts slot 3 under 1.0
-    343ms n1 restarts, promised 1.0, 4 votes
+    323ms n1 restarts, promised 1.0, 4 votes
     406ms n1 accepts slot 3 under 1.0
     407ms n0 learns that slot 3 is decided
     456ms n1 learns that slot 3 is decided
