@@ -4,7 +4,7 @@ mod common;
 
 use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
-use seedfast_scenarios::full_stack::FULL_STACK;
+use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
 use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, SNAPSHOTS, STANDARD};
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
@@ -89,7 +89,8 @@ fn the_standard_schedule_matches_its_description() {
 /// after the other; a replica that waited long for each unreachable peer before it asked the leader for values; one
 /// that stayed with a slow source for the second half of a snapshot; candidates that repeated their prepares too seldom;
 /// a replica with a damaged snapshot and one that lagged, which refused each other; writes that waited behind large reads
-/// in the log; a leader whose device was too slow for a snapshot.
+/// in the log; a leader whose device was too slow for a snapshot; a small write that prolonged the wait of a large
+/// one.
 ///
 /// The plans are saved, because samplers change; settings added since then are missing in them.
 #[test]
@@ -110,6 +111,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 125_974, include_str!("plans/everything-125974.json")),
         (&EVERYTHING, 29_745_227_020_587, include_str!("plans/everything-29745227020587.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("plans/full-stack-12767949576766.json")),
+        (&CONNECTIONS, 104_496_612_660_123, include_str!("plans/connections-104496612660123.json")),
         (&PARTIAL_FAILURE, 51, include_str!("plans/partial-failure-51.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),

@@ -26,6 +26,8 @@ pub(super) struct GroupGate {
     poll: GateCounts,
     /// When requests stop waiting for room.
     deadline: Option<Instant>,
+    /// The largest request for which the group had room when that wait began, in bytes.
+    room_at_wait: usize,
     /// Number of requests that have waited for too long and are passed on to be refused.
     refusing: usize,
 }
@@ -34,6 +36,8 @@ pub(super) struct GroupGate {
 #[derive(Default)]
 struct GateCounts {
     is_unlimited: bool,
+    /// Whether requests are waiting, and the group has had no more room than when they began to.
+    has_leftover: bool,
     passed: usize,
     /// Whether a request was passed on that needed room.
     had_room: bool,
@@ -69,7 +73,13 @@ impl Clients {
         for gate in &mut shared.gates {
             gate.room =
                 if gate.refusing > 0 || shared.turns.is_empty() { Room::ANY } else { room(gate.group) };
-            gate.poll = GateCounts { is_unlimited: gate.room.bytes == usize::MAX, ..GateCounts::default() };
+            let (is_unlimited, largest) =
+                (gate.room.bytes == usize::MAX, gate.room.bytes.max(gate.room.first));
+            let has_leftover = gate.deadline.is_some() && largest <= gate.room_at_wait;
+            if gate.deadline.is_none() {
+                gate.room_at_wait = largest;
+            }
+            gate.poll = GateCounts { is_unlimited, has_leftover, ..GateCounts::default() };
         }
         // The connections at the front whose next request finds no room. They keep their places.
         let (mut blocked, mut producing) = (0, shared.limits.producing);
@@ -119,8 +129,10 @@ impl Clients {
             // Every request that has waited that long is refused, in as many bursts as it takes, even if it is behind
             // one for another group.
             *refusing = if turns.is_empty() { 0 } else { refusing.saturating_sub(poll.passed) };
-            // Requests that need no room, such as queries, do not show that the others find room again.
-            let is_moving = poll.had_room || (poll.passed > 0 && !poll.lacked_room);
+            // Requests that need no room, such as queries, do not show that the others find room again. Neither does a
+            // small one that fits into what was left, once the larger one before it has gone with its connection.
+            let is_moving =
+                if poll.lacked_room { poll.had_room && !poll.has_leftover } else { poll.passed > 0 };
             *deadline = (poll.is_awaited && !is_moving).then(|| deadline.unwrap_or_else(|| now() + MAX_WAIT));
         }
         gates.iter().filter_map(|gate| gate.deadline).min()
@@ -132,7 +144,14 @@ impl ClientTable {
     pub(super) fn gate_of(&mut self, group: GroupId) -> usize {
         self.gates.iter().position(|gate| gate.group == group).unwrap_or_else(|| {
             let poll = GateCounts::default();
-            self.gates.push(GroupGate { group, room: Room::ANY, poll, deadline: None, refusing: 0 });
+            self.gates.push(GroupGate {
+                group,
+                room: Room::ANY,
+                poll,
+                deadline: None,
+                room_at_wait: 0,
+                refusing: 0,
+            });
             self.gates.len() - 1
         })
     }

@@ -383,3 +383,25 @@ fn a_group_without_room_holds_up_no_other_and_its_wait_ends_although_others_are_
         assert_eq!(poll(end), (2, None));
     }
 }
+
+#[test]
+fn a_request_that_fits_into_the_room_that_was_left_does_not_prolong_the_wait() {
+    let clients = Clients::new(8);
+    let [gone, small, large, next, last]: [Connection; 5] = core::array::from_fn(|_| clients.connect());
+    [(&gone, 900), (&small, 10), (&large, 900)]
+        .iter()
+        .for_each(|(connection, length)| ask(connection, 1, *length));
+    let poll = |bytes, seconds| {
+        let (mut inputs, room) = (Vec::new(), Room { bytes, first: 0, ..Room::ANY });
+        let _ = context(|cx| clients.poll_within(cx, &mut inputs, 99, |_| room, |_, _| 0));
+        let requests = inputs.iter().filter(|input| matches!(input, Input::Request { .. })).count();
+        (requests, clients.update_waits(|| Instant::ZERO + Duration::from_secs(seconds)))
+    };
+    let end = Some(Instant::ZERO + MAX_WAIT);
+    assert_eq!(poll(500, 0), (0, end));
+    drop(gone);
+    assert_eq!(poll(500, 1), (1, end));
+    ask(&next, 1, 900);
+    ask(&last, 1, 900);
+    assert_eq!(poll(1_000, 2), (1, None), "new room shows that the queue moves");
+}
