@@ -204,8 +204,10 @@ impl Paxos {
     }
 
     /// Defers the message of a new leader. This node learns from it meanwhile, because the votes in the region may
-    /// need the room that decisions free.
+    /// need the room that decisions free. It also redirects clients to it: with a device that hangs the region is never
+    /// closed, and they would be sent to the previous leader for good (I27).
     pub(crate) fn defer_leader(&mut self, turn: &mut Turn<'_>, from: NodeId, commit: Slot, message: Message) {
+        self.leader = Some(from);
         self.election.last_contact = Some(turn.now.monotonic);
         self.note_commit(turn, from, commit);
         self.defer(Deferred::Message(from, message));
