@@ -139,6 +139,14 @@ fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal
     assert_eq!((81_000..81_003).find_map(|seed| violated(384, seed)), None);
 }
 
+/// With 64 KiB and syncs of 0.8 s, the followers of this seed had no room to vote, and the leader stepped down (I29).
+#[test]
+fn a_plan_with_slow_syncs_gets_a_journal_for_what_clients_write_during_them() {
+    let seed = 231_150_277_424_664;
+    assert_eq!(EVERYTHING.plan(seed).workload["journal-kib"], 112);
+    assert_eq!(run(&mut World::new(), &EVERYTHING, seed).broken, None);
+}
+
 #[test]
 fn an_invalid_plan_is_refused_with_a_reason() {
     let refused = |change: fn(&mut Plan)| {

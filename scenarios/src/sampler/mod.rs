@@ -223,7 +223,12 @@ impl Sketch {
         let state = self.workload.commands * self.workload.padding;
         let piece = paxos_scene::config(self.nodes, &self.workload).piece_bytes;
         let snapshot = state / u64::from(piece) * self.disk.write_min.midpoint(self.disk.write_max);
-        let needed = ((state >> 10) * snapshot.min(end) / end).next_multiple_of(16);
+        let kib_during = |time: Nanos| (state >> 10) * time.min(end) / end;
+        // A snapshot also takes four syncs. It begins when half of the journal is in use, and the open slots need room too.
+        // Clients that wait for these syncs write no more in each than they may have in flight.
+        let in_flight = u64::from(self.workers) * self.workload.pipeline * self.workload.padding;
+        let during_syncs = kib_during(16 * self.disk.sync_max).min((4 * in_flight) >> 10);
+        let needed = kib_during(snapshot).max(during_syncs).next_multiple_of(16);
         self.workload.journal_kib = self.workload.journal_kib.max(needed);
     }
 
