@@ -4,6 +4,7 @@
 //! election may have one split vote.
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
+use seedfast_core::paxos::Ballot;
 use seedfast_core::{Duration, Instant};
 
 /// Counts campaigns (phase 1) after the time by which the cluster should be stable.
@@ -13,12 +14,14 @@ pub struct Elections {
     disturbed: Option<Instant>,
     impaired: u32,
     campaigns: u32,
+    /// The ballots whose current campaign was counted. One campaign has a prepare for each range of votes that it requests.
+    counted: Vec<Ballot>,
 }
 
 impl Elections {
     /// Creates the oracle. Elections may continue for up to `bound` after the last disturbance.
     pub fn new(bound: Duration) -> Self {
-        Elections { bound, disturbed: None, impaired: 0, campaigns: 0 }
+        Elections { bound, disturbed: None, impaired: 0, campaigns: 0, counted: Vec::new() }
     }
 
     /// Records that faults ended, or that an impairment began or ended. `impaired` is the new number of impaired nodes.
@@ -29,7 +32,14 @@ impl Elections {
 
 impl Oracle for Elections {
     fn see(&mut self, by: By, step: &ProtocolStep<'_>) -> Verdict {
+        if let ProtocolStep::StepDown { ballot } = step {
+            self.counted.retain(|counted| counted != ballot);
+        }
         let ProtocolStep::Prepare { ballot, .. } = step else { return Ok(()) };
+        if self.counted.contains(ballot) {
+            return Ok(());
+        }
+        self.counted.push(*ballot);
         let Some(disturbed) = self.disturbed.filter(|disturbed| by.at > *disturbed + self.bound) else {
             return Ok(());
         };
@@ -52,8 +62,18 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
+    /// Campaigns of n0, each after the end of the one before it, all under the same ballot.
     fn campaigns(from_second: u64, count: u64) -> Vec<Observed> {
-        (0..count).map(|n| at(0).after_millis(from_second * 1_000 + n).prepare(b(n + 1, 0), 0)).collect()
+        let node = |n| at(0).after_millis(from_second * 1_000 + n);
+        (0..count).flat_map(|n| [node(n).step_down(b(1, 0)), node(n).prepare(b(1, 0), 0)]).collect()
+    }
+
+    #[test]
+    fn the_prepares_of_one_campaign_count_once() {
+        let mut elections = Elections::new(Duration::from_secs(6));
+        elections.disturbed(Instant::ZERO, 0);
+        let parts: Vec<_> = (0..9).map(|from| at(0).after_millis(7_000).prepare(b(1, 0), from)).collect();
+        assert_holds(&mut elections, &parts);
     }
 
     #[test]
