@@ -143,7 +143,7 @@ fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal
 #[test]
 fn a_plan_with_slow_syncs_gets_a_journal_for_what_clients_write_during_them() {
     let seed = 231_150_277_424_664;
-    assert_eq!(EVERYTHING.plan(seed).workload["journal-kib"], 112);
+    assert_eq!(EVERYTHING.plan(seed).workload["journal-kib"], 208);
     assert_eq!(run(&mut World::new(), &EVERYTHING, seed).broken, None);
 }
 

@@ -77,7 +77,8 @@ impl Leader {
             self.progress = (decided, now.monotonic);
         }
         let own = turn.storage.usual().min(timeout.times(1 << MAX_DOUBLINGS));
-        let threshold = timeout.max(self.device.usual()).max(own).times(4);
+        // A voter without room needs four syncs for a snapshot, after the write in flight and before that of its vote.
+        let threshold = timeout.times(4).max(self.device.usual().max(own).times(8));
         self.responsive(now, timeout) < self.peers.len() && self.progress.1 + threshold <= now.monotonic
     }
 
