@@ -132,8 +132,10 @@ async fn a_cancelled_alarm_does_not_fire<R: Runtime>(runtime: R, _: Site) -> Cas
 async fn alarms_fire_in_the_order_of_their_instants<R: Runtime>(runtime: R, _: Site) -> CaseResult {
     for round in 0..10 {
         let (mut early, mut late) = (runtime.alarm(), runtime.alarm());
-        late.set(Some(after(&runtime, 3 + round % 3)));
-        early.set(Some(after(&runtime, 2)));
+        // One reading of the clock: a busy machine may take longer between two than the alarms are apart.
+        let first = after(&runtime, 2);
+        late.set(Some(first + seedfast_core::Duration::from_millis(1 + round % 3)));
+        early.set(Some(first));
         poll_fn(|cx| late.poll_due(cx)).await;
         claim!(is_due(&mut early), "the later of two alarms fired before the earlier one");
     }
