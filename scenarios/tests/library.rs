@@ -5,7 +5,7 @@ mod common;
 use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
 use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
-use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, SNAPSHOTS, STANDARD};
+use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, SNAPSHOTS, STANDARD};
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
@@ -113,6 +113,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 142_469_572_102_330, include_str!("plans/everything-142469572102330.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("plans/connections-104496612660123.json")),
+        (&RDMA, 76_102_004_054, include_str!("plans/rdma-76102004054.json")),
         (&PARTIAL_FAILURE, 51, include_str!("plans/partial-failure-51.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),

@@ -32,6 +32,8 @@ const MAX_MESSAGES: u8 = 8;
 pub(crate) struct Repair {
     /// The highest decided prefix that a peer has reported.
     reported: Slot,
+    /// The highest commit index that this replica received, and the ballot of the leader that sent it.
+    commit: (Slot, Ballot),
     /// The peer that last reported a decided prefix above this replica's own.
     source: Option<NodeId>,
     /// The peer that sent the last requested values. It is asked again, because the leader may not receive requests.
@@ -70,6 +72,7 @@ impl Repair {
     pub(crate) fn new(decided: Slot, config: &Config) -> Self {
         Repair {
             reported: decided,
+            commit: (Slot(0), Ballot::ZERO),
             source: None,
             responder: None,
             is_armed: false,
@@ -177,9 +180,17 @@ impl Paxos {
     /// The vote need not be durable on this node: those of a quorum are. If a restart loses the vote, it loses this
     /// decision too, because no record of the journal states a decided prefix before the values below it were written.
     pub(crate) fn advance_commit(&mut self, turn: &mut Turn<'_>, from: NodeId, ballot: Ballot, commit: Slot) {
-        let acceptor = &mut self.acceptor;
-        let promised = acceptor.promised;
+        let promised = self.acceptor.promised;
         requires!("I10", ballot == promised, "a commit under {ballot} while {promised} is promised");
+        self.repair.commit = self.repair.commit.max((commit, ballot));
+        self.decide_votes(turn, (commit, ballot));
+        self.note_region_commit(commit);
+        self.note_commit(turn, from, commit);
+    }
+
+    /// Extends the decided prefix over this node's votes under `ballot`, up to the commit index of that leader.
+    fn decide_votes(&mut self, turn: &mut Turn<'_>, (commit, ballot): (Slot, Ballot)) {
+        let acceptor = &mut self.acceptor;
         // A vote under a lower ballot may be for a value that was never decided, so it ends the prefix that this node
         // knows.
         while acceptor.log.decided() < commit {
@@ -188,8 +199,6 @@ impl Paxos {
             let value = cell.vote.clone();
             acceptor.decide(slot, value, turn.out);
         }
-        self.note_region_commit(commit);
-        self.note_commit(turn, from, commit);
     }
 
     /// Records that `from` reported every slot below `commit` as decided. If this node does not reach that slot soon,
@@ -211,6 +220,9 @@ impl Paxos {
     /// Requests the decided values that this node lacks. The timer is set again until it has them, because requests and
     /// replies may be lost (I19).
     pub(crate) fn on_repair_timer(&mut self, turn: &mut Turn<'_>) {
+        // A gap below this node's votes may have closed since the leader failed. If they stayed undecided, the next
+        // leader would have to propose them all again, and they can be more than any journal has room for.
+        self.decide_votes(turn, self.repair.commit);
         let (repair, acceptor) = (&mut self.repair, &self.acceptor);
         repair.is_armed = false;
         let (decided, config) = (acceptor.log.decided(), &acceptor.config);
