@@ -23,7 +23,7 @@
 (*    indexes and Learns, who restarts, and when a leader votes, to keep   *)
 (*    the state space small.                                               *)
 (*                                                                         *)
-(* The invariants carry the numbers of docs/paxos.md.  I7 is in SingleSlot,*)
+(* The invariants carry the numbers of docs/internals/paxos.md.  I7 is in SingleSlot,*)
 (* C1 in Reconfiguration, I12 and above are about clients (I16 is in       *)
 (* ReadIndex).                                                             *)
 (*                                                                         *)
@@ -274,7 +274,7 @@ Spec    == Init    /\ [][Next]_vars
 SpecLed == InitLed /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The invariants, numbered as in docs/paxos.md                            *)
+(* The invariants, numbered as in docs/internals/paxos.md                            *)
 
 \* No two nodes decide different values at a slot.
 I1_Agreement ==

@@ -163,7 +163,7 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The invariants, numbered as in docs/paxos.md                            *)
+(* The invariants, numbered as in docs/internals/paxos.md                            *)
 
 \* The acceptor votes only for what a leader proposed.
 I2_Validity == mem.vbal # Other

@@ -114,7 +114,7 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The invariant, numbered as in docs/paxos.md *)
+(* The invariant, numbered as in docs/internals/paxos.md *)
 
 \* A read returns at least what was acknowledged before it was invoked.
 I16_ReadSeesAcknowledged == answered => index >= owed

@@ -25,7 +25,7 @@
 (*    later.  `Learners' narrows who decides, to keep the state space small; *)
 (*    the others go on in the configuration they know.                     *)
 (*                                                                         *)
-(* The invariants carry the numbers of docs/paxos.md.                      *)
+(* The invariants carry the numbers of docs/internals/paxos.md.                      *)
 (*                                                                         *)
 (* Papers: L. Lamport, D. Malkhi, L. Zhou, "Reconfiguring a State Machine" *)
 (*         (2010), RSM below, for the stop-sign; by the same authors,      *)
@@ -178,7 +178,7 @@ SpecLed == InitLed /\ [][Next]_vars
 Symmetry == Permutations(Alike)
 
 -----------------------------------------------------------------------------
-(* The invariants, numbered as in docs/paxos.md                            *)
+(* The invariants, numbered as in docs/internals/paxos.md                            *)
 
 \* No two nodes decide different values, or the same one in different configurations, at a slot.
 I1_Agreement ==

@@ -22,7 +22,7 @@
 (*    memory of the observer, and deciding again overwrites it, so that    *)
 (*    I3 is about more than one run of a node.                             *)
 (*                                                                         *)
-(* The invariants carry the numbers of docs/paxos.md.  I9 to I11 and C1    *)
+(* The invariants carry the numbers of docs/internals/paxos.md.  I9 to I11 and C1    *)
 (* need several slots, runs or configurations: see the other modules.      *)
 (*                                                                         *)
 (* Papers: L. Lamport, "Paxos Made Simple" (2001), PMS below;              *)
@@ -212,7 +212,7 @@ Spec == Init /\ [][Next]_vars
 Symmetry == Permutations(Node)
 
 -----------------------------------------------------------------------------
-(* The invariants, numbered as in docs/paxos.md                            *)
+(* The invariants, numbered as in docs/internals/paxos.md                            *)
 
 \* No two nodes decide different values.
 I1_Agreement ==

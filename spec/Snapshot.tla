@@ -20,7 +20,7 @@
 (*  - A transfer is one step: pieces that are not whole are never referred *)
 (*    to, and a node that has them is as one that has none.                *)
 (*                                                                         *)
-(* The invariants carry the numbers of docs/paxos.md.                      *)
+(* The invariants carry the numbers of docs/internals/paxos.md.                      *)
 (*                                                                         *)
 (* Papers: T. Chandra, R. Griesemer, J. Redstone, "Paxos Made Live" (2007),*)
 (*         5.1 on a replica that lost its disk and 5.5 on snapshots.       *)
@@ -202,7 +202,7 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The invariants, numbered as in docs/paxos.md                            *)
+(* The invariants, numbered as in docs/internals/paxos.md                            *)
 
 \* One value is chosen at a slot.
 I1_Agreement ==

@@ -1,4 +1,4 @@
-//! Contracts: preconditions, postconditions and invariants, numbered as in `docs/paxos.md`.
+//! Contracts: preconditions, postconditions and invariants, numbered as in `docs/internals/paxos.md`.
 //!
 //! They are evaluated with the feature `contracts` of this crate (on by default), and compiled out without it. That
 //! holds for contracts in other crates too. A contract that does not hold panics, because it can only be a bug, and the

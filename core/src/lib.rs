@@ -4,9 +4,9 @@
 //! A [`Process`] takes one [`Input`] and the local clock's reading, and pushes [`Output`]s into an [`Outbox`]; a
 //! simulator or a real runtime does the rest.
 //!
-//! - [`process`], [`input`], [`output`], [`outbox`], [`storage`]: the boundary (`docs/boundary.md` walks through it)
+//! - [`process`], [`input`], [`output`], [`outbox`], [`storage`]: the boundary (`docs/internals/boundary.md` walks through it)
 //! - [`buffer`]: pooled, shared bytes; [`codec`]: bounds-checked little-endian fields
-//! - [`paxos`]: multi-Paxos with pipelining, batching, elections, read-index and catch-up (`docs/paxos.md`)
+//! - [`paxos`]: multi-Paxos with pipelining, batching, elections, read-index and catch-up (`docs/internals/paxos.md`)
 //! - [`wal`]: a small write-ahead log for other protocols
 //! - [`groups`]: several groups in one process
 //! - [`machine`]: the state machine that a user of the core writes

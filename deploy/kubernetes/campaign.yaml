@@ -1,5 +1,5 @@
 # One campaign as an Indexed Job: each pod runs its share of the seeds and keeps what it found in a directory of its own
-# on a shared volume. A pod that is evicted goes on where it was when its index is run again. docs/ci.md says more.
+# on a shared volume. A pod that is evicted goes on where it was when its index is run again. docs/simulating/ci.md says more.
 #
 # To fill in: the image (the program and a shell), the claim (ReadWriteMany), the seeds.
 apiVersion: batch/v1

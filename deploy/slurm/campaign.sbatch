@@ -1,7 +1,7 @@
 #!/bin/bash
 # One campaign as an array job: each task runs its share of the seeds and keeps what it found in a directory of its own.
 # A task that is preempted, cancelled or out of time receives SIGTERM, saves its state and exits with 143. It continues
-# from there when it is queued again. docs/ci.md says more.
+# from there when it is queued again. docs/simulating/ci.md says more.
 #
 #   SEEDFAST=/shared/bin/seedfast OUT=/shared/campaign SEEDS=0..1000000 sbatch deploy/slurm/campaign.sbatch
 #

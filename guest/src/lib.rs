@@ -1,4 +1,4 @@
-//! The shipped server under Debian's kernel, in QEMU without KVM (`docs/guest.md`).
+//! The shipped server under Debian's kernel, in QEMU without KVM (`docs/internals/guest.md`).
 //!
 //! - `packages`, `image`: the kernel and the initial file system; `machine`: a running guest and its shell
 //! - `disk`, `nbd`: disks that lose what was not flushed, by the simulator's crash model

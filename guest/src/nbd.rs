@@ -35,7 +35,7 @@ impl ServedDisk {
     pub(crate) fn new(directory: &Path, has_journal: bool) -> GuestResult<Self> {
         let path = directory.join("disk");
         fs::File::create(&path)?.set_len(CAPACITY)?;
-        // With checksums, Linux 6.1 refuses to mount a file system whose last commit block is torn (`docs/server.md`).
+        // With checksums, Linux 6.1 refuses to mount a file system whose last commit block is torn (`docs/operating/server.md`).
         let options =
             "-q -F -t ext4 -b 4096 -N 64 -O ^metadata_csum,^metadata_csum_seed -E lazy_itable_init=0";
         output(

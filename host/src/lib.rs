@@ -14,7 +14,7 @@
 //! }
 //! ```
 //!
-//! Each node runs a whole `main`, with its own threads, statics, heap, files, sockets and clocks. `docs/host.md` is the
+//! Each node runs a whole `main`, with its own threads, statics, heap, files, sockets and clocks. `docs/simulating/programs.md` is the
 //! manual, and lists every source of nondeterminism. This crate defines functions of libc, so it belongs in
 //! `[dev-dependencies]`. It needs Linux 5.11 or newer on x86-64, with glibc.
 //!

@@ -1,4 +1,4 @@
-//! The rules that a store inherits from the release that created it (`docs/formats.md`).
+//! The rules that a store inherits from the release that created it (`docs/operating/formats.md`).
 //!
 //! Release 0.1.0 counted only keys and values against the limit, and had no revisions. Its log has to be applied by
 //! the same rules, or a command that it acknowledged could be refused. Such a store keeps that measure for good, so that

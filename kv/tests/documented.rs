@@ -1,10 +1,10 @@
-//! `docs/commands.md` lists every command and every limit as the code has them.
+//! `docs/operating/commands.md` lists every command and every limit as the code has them.
 
 use seedfast_core::runtime::clients;
 use seedfast_kv::resp::table::{Argument, COMMANDS, Spec};
 use seedfast_kv::{Limits, limits, resp, server};
 
-const PAGE: &str = include_str!("../../docs/commands.md");
+const PAGE: &str = include_str!("../../docs/operating/commands.md");
 
 fn argument(argument: &Argument) -> String {
     let join = |between| argument.inner.iter().map(self::argument).collect::<Vec<_>>().join(between);
@@ -32,7 +32,7 @@ fn row(spec: &Spec) -> String {
 fn is_listed(head: &str, rows: &[String]) {
     let table =
         format!("| {head} |\n|---|---|{}\n", rows.iter().map(|row| format!("\n{row}")).collect::<String>());
-    assert!(PAGE.contains(&table), "docs/commands.md must contain this table:\n\n{table}");
+    assert!(PAGE.contains(&table), "docs/operating/commands.md must contain this table:\n\n{table}");
 }
 
 #[test]

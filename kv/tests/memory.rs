@@ -1,4 +1,4 @@
-//! The memory that a store needs for each key is within the bound that `Limits::total` and `docs/server.md` state.
+//! The memory that a store needs for each key is within the bound that `Limits::total` and `docs/operating/server.md` state.
 
 use allocation_counter::measure;
 use seedfast_core::WallTime;

@@ -1,5 +1,5 @@
 // Derives the state of the nodes from observations: the leader, and what is promised, decided and applied. The names are
-// those of the protocol trace in docs/trace.md; other observations are shown unchanged.
+// those of the protocol trace in docs/internals/trace.md; other observations are shown unchanged.
 
 /** The records that affect a node's state. */
 function stateRecordsOf(run) {

@@ -26,7 +26,7 @@ function clock(nanos, resolution = 1) {
   return `${(nanos / 1e9).toFixed(digits)} s`;
 }
 
-/** docs/trace.md: a ballot is its round times 256 plus its node. */
+/** docs/internals/trace.md: a ballot is its round times 256 plus its node. */
 function ballotName(ballot) {
   return `${Math.floor(ballot / 256)}.${ballot % 256}`;
 }

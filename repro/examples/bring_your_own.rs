@@ -1,6 +1,6 @@
 //! Bring your own protocol: a consensus, its judge and its faults in under 100 lines of code. It has a bug.
 //!
-//! `docs/tutorial.md` walks through it: `cargo run --release --example bring_your_own -- run vote`.
+//! `docs/simulating/protocols.md` walks through it: `cargo run --release --example bring_your_own -- run vote`.
 
 use seedfast_core::random::Random;
 use seedfast_core::{Duration, GroupId, Input, Kind, NodeId, ObservationKind};

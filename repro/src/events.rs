@@ -32,7 +32,7 @@ impl Descriptions {
 
 /// Explains the columns of a line and the marks in it; printed above the lines.
 pub(crate) const LEGEND: &str =
-    "     true time who /inc what, and indented below it, its outputs (docs/trace.md)
+    "     true time who /inc what, and indented below it, its outputs (docs/internals/trace.md)
                        #12 is a message, 2.7 operation 7 of incarnation 2; a time behind `to`: on its way
 ";
 

@@ -243,7 +243,7 @@ fn the_job_for_slurm_runs_a_whole_campaign() {
 #[test]
 #[cfg(unix)]
 fn the_examples_for_github_and_gitlab_run_a_whole_campaign() {
-    let manual = read_text(format!("{}/../docs/ci.md", env!("CARGO_MANIFEST_DIR")));
+    let manual = read_text(format!("{}/../docs/simulating/ci.md", env!("CARGO_MANIFEST_DIR")));
     let examples: Vec<_> =
         manual.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(examples.len(), 2);

@@ -1,5 +1,5 @@
 //! Builds the device of a replica that has served for a long time before the run begins: its counters are high, and a
-//! snapshot with an empty state replaces all earlier slots. The formats are those of `docs/journal.md`, section 2, and
+//! snapshot with an empty state replaces all earlier slots. The formats are those of `docs/internals/journal.md`, section 2, and
 //! of `core/src/paxos/{snapshot,sessions}.rs`.
 
 use crate::numbering::Numbering;

@@ -1,6 +1,6 @@
 //! Damage to the newest records of an idle journal has to be detected.
 //!
-//! A log that has been idle for `Config::rest` gets a mark that names its last record (`docs/journal.md`, section 5).
+//! A log that has been idle for `Config::rest` gets a mark that names its last record (`docs/internals/journal.md`, section 5).
 //! Faults seldom hit exactly these records, and seldom while the log is idle. So this judge takes the contents of a
 //! device at the end of an idle period, destroys the records on both sides of it, and recovers: the production code has
 //! to refuse that device, or nothing may be missing that was durable before the idle period.

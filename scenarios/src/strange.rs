@@ -1,5 +1,5 @@
 //! Devices that a node was given by mistake, or whose contents no crash can produce. Each leads to one row of the table
-//! in `docs/journal.md`. Whether a node refuses such a device or recovers from it, it must not serve wrong data.
+//! in `docs/internals/journal.md`. Whether a node refuses such a device or recovers from it, it must not serve wrong data.
 
 use crate::paxos_scene::GROUP;
 use seedfast_core::journal::frame::{self, Header, LAST, RecordKind};

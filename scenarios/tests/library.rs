@@ -126,7 +126,7 @@ fn plans_that_found_bugs_pass() {
     }
 }
 
-/// The known limit in `docs/paxos.md`, "Sustained overload". About half of the seeds fail with the smaller journal.
+/// The known limit in `docs/internals/paxos.md`, "Sustained overload". About half of the seeds fail with the smaller journal.
 #[test]
 fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal() {
     let (mut world, plan) = (World::new(), include_str!("plans/everything-81000.json"));

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 /// A linearizable key-value store with the Redis protocol, replicated by multi-Paxos.
 #[derive(Parser)]
 #[command(name = "seedfast-kv", version, disable_help_subcommand = true)]
-#[command(after_help = "To try it out: `seedfast-kv local`. docs/server.md is the operator's manual.\n\n\
+#[command(after_help = "To try it out: `seedfast-kv local`. docs/operating/server.md is the operator's manual.\n\n\
                         Exit codes: 0 done, or terminated on request; 1 the input of `inspect`, `verify`, `backup` \
                         or `restore` is damaged, or the cluster did not make the requested change; \
                         2 wrong usage, or this machine or this data directory does not allow it, and nothing was \
@@ -162,7 +162,7 @@ pub(crate) struct FormatArgs {
     /// Identifies the cluster by this name instead of by its peers' addresses, so that these may change later
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub(crate) name: Option<String>,
-    /// Size of the journal, the same on every replica; it limits how much can be stored (docs/server.md)
+    /// Size of the journal, the same on every replica; it limits how much can be stored (docs/operating/server.md)
     #[arg(long, value_name = "SIZE", default_value = "1GiB", value_parser = size::parse)]
     pub(crate) size: u64,
     /// Number of groups among which the keys are divided, each with its own leader and SIZE bytes of the journal

@@ -80,7 +80,7 @@ pub(crate) struct DirectoryIdentity {
     pub(crate) joined: bool,
     /// The name of the state machine, unless it is the store.
     pub(crate) machine: Option<String>,
-    /// Whether release 0.1.0 created the cluster, or the one that it was restored from (`docs/formats.md`).
+    /// Whether release 0.1.0 created the cluster, or the one that it was restored from (`docs/operating/formats.md`).
     pub(crate) legacy: bool,
 }
 

@@ -15,7 +15,7 @@ pub fn main() -> ExitCode {
 }
 
 /// Runs a server of a state machine with the arguments of this process. It has the commands of `seedfast-kv`, and its
-/// clients use the native protocol (`docs/state-machine.md`). `initial` returns the initial state.
+/// clients use the native protocol (`docs/simulating/state-machine.md`). `initial` returns the initial state.
 ///
 /// `name` is stored in data directories and is part of the cluster's ID, so that no other program serves them.
 ///

@@ -1,4 +1,4 @@
-//! The memory into which leaders write their accepts (`docs/rdma.md`).
+//! The memory into which leaders write their accepts (`docs/operating/rdma.md`).
 //!
 //! Persistent memory holds votes that are in no journal yet, so a replica must never start without it. The data
 //! directory records that it has such a device, and a label on the device records whose it is.

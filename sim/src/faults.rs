@@ -1,4 +1,4 @@
-//! How faults strike, last and end. `docs/faults.md` states the model of each fault for users.
+//! How faults strike, last and end. `docs/simulating/faults.md` states the model of each fault for users.
 //!
 //! A fault that lasts is kept in a list until it ends. The state of links, clocks, nodes and devices is a function of
 //! that list and is recomputed whenever the list changes, so that overlapping faults need no rules of their own: a

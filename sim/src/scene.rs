@@ -15,7 +15,7 @@ pub struct ClientId(pub u8);
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's number as in `docs/paxos.md` (`I1`), or `panic`, `livelock`, `storage`, `I19`, ...
+    /// The invariant's number as in `docs/internals/paxos.md` (`I1`), or `panic`, `livelock`, `storage`, `I19`, ...
     pub invariant: String,
     /// What was seen, in one sentence.
     pub what: String,

@@ -2,7 +2,7 @@
 //!
 //! What may happen and what can never happen is documented where it is decided: messages in `network.rs`, streams in
 //! `clients.rs`, turns in `turn.rs`, clocks in `clock.rs`, devices in `disk.rs` and `storage.rs`, faults in
-//! `faults.rs` (and, for users, in `docs/faults.md`). For the world as a whole:
+//! `faults.rs` (and, for users, in `docs/simulating/faults.md`). For the world as a whole:
 //!
 //! - Events happen in the order of (time, sequence number) and of nothing else.
 //! - A node is a machine that runs a process. Its clocks, devices and links survive the process.

@@ -1,4 +1,4 @@
-//! Reads what the programs of each release have stored (`fixtures/`, `docs/formats.md`).
+//! Reads what the programs of each release have stored (`fixtures/`, `docs/operating/formats.md`).
 
 use seedfast_core::codec::Reader;
 use std::fs;

@@ -1,5 +1,5 @@
 //! Real processes are killed, stopped, disconnected and deprived of disk space while clients record their requests and
-//! responses, and the history is checked for linearizability (`docs/torture.md`). [`machine()`] does this with a user's
+//! responses, and the history is checked for linearizability (`docs/internals/torture.md`). [`machine()`] does this with a user's
 //! server; `cargo xtask torture` calls the other functions.
 //!
 //! - `settings`: the options; `plan`: the rounds that follow from a seed

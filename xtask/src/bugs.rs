@@ -11,7 +11,7 @@
 //! ```
 //! `expect` names the invariants of which one must be found broken with contracts off. With contracts on, any failure
 //! counts, because a contract that fails hides the judge behind it. The scenario `explore-journal` stands for `seedfast
-//! explore journal`: its rules are J1 to J8 (`docs/explore.md`), and its seeds are explored on both media.
+//! explore journal`: its rules are J1 to J8 (`docs/internals/explore.md`), and its seeds are explored on both media.
 //!
 //! With `--shrink`, the first failure of each bug that a campaign finds is shrunk instead (`shrink.rs`).
 

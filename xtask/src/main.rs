@@ -41,22 +41,22 @@ cargo xtask TASK
   determinism [--seeds N]    checks that a seed always gives the same trace, whatever the jobs, environment and profile
   golden [--bless]           compares the trace hashes of 100 seeds with xtask/golden/; --bless writes them
   fixtures [--binaries DIR] [--release X.Y.Z]
-                             adds what this build, or the programs in DIR, store to fixtures/ (docs/formats.md)
+                             adds what this build, or the programs in DIR, store to fixtures/ (docs/operating/formats.md)
   spec [--quick]             checks the TLA+ specifications and that their broken variants are rejected
   bugs [NAME..] [--json] [--seeds N] [--ranges R] [--scenario NAME] [--contracts on|off] [--shrink]
                              plants each bug of scenarios/bugs/ in a copy and counts the seeds that find it;
                              --shrink shrinks the first failure of each and measures the result
   mutants [ID..] [--json] [--seeds N] [--jobs J] [--check] [--write-docs]
                              plants each mutant of scenarios/mutants/ and counts the seeds of the default mix that find
-                             it; --check only checks that each can be planted; --write-docs writes docs/mutants.md
+                             it; --check only checks that each can be planted; --write-docs writes docs/internals/mutants.md
   mutants [ID..] --ranges N  counts the seeds of their own scenarios instead: medians, with contracts on and off
   torture [--for 60s | --rounds N] [--nodes 3..5] [--clients N] [--seed S] [--out DIR] [--keep] [--release]
           [--binary FILE] [--replay] [--replayer FILE] [--self-test]
           [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
           [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases] [--groups N]
-                             kills, stops and disconnects real processes of the server under load (docs/torture.md)
+                             kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
   guest [--release | --binary FILE]
-                             runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/guest.md)
+                             runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/internals/guest.md)
   power [--cuts N] [--seed S] [--release | --binary FILE] [--controls]
                              cuts the power of three replicas in QEMU; --controls checks that lost syncs are detected
   bench [--only NAME] [--runs N] [--other-binary FILE] [--json]

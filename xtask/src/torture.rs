@@ -1,4 +1,4 @@
-//! `cargo xtask torture`: builds the server, and passes it and the options to `seedfast-torture` (`docs/torture.md`).
+//! `cargo xtask torture`: builds the server, and passes it and the options to `seedfast-torture` (`docs/internals/torture.md`).
 
 use crate::campaign::{self, Flavour};
 use crate::options::Options;

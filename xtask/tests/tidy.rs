@@ -133,7 +133,7 @@ fn processes_are_described_in_technical_terms() {
     ];
     let mut found = Vec::new();
     // Released names stay as they are. These files define or list them, and `released` occur in other files too.
-    let exempt = [file!(), "LICENSE", "docs/upgrading.md", "xtask/interface/", "/compat/"];
+    let exempt = [file!(), "LICENSE", "docs/simulating/upgrading.md", "xtask/interface/", "/compat/"];
     let released = ["peers_heard", "\"peers heard", "log.lives", "pub(crate) lives:"];
     for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
         let text = released.iter().fold(text.to_lowercase(), |text, name| text.replace(name, ""));
@@ -253,7 +253,7 @@ fn invariants(text: &str) -> BTreeSet<u32> {
 
 #[test]
 fn invariants_are_numbered_once_in_one_table() {
-    let table = std::fs::read_to_string(root().join("docs/paxos.md")).expect("docs/paxos.md holds the table");
+    let table = std::fs::read_to_string(root().join("docs/internals/paxos.md")).expect("docs/internals/paxos.md holds the table");
     let known = invariants(&table);
     let mut unknown = Vec::new();
     let spoken = files(|name| {
@@ -264,12 +264,12 @@ fn invariants_are_numbered_once_in_one_table() {
         let missing = invariants(&text).into_iter().filter(|number| !known.contains(number));
         unknown.extend(missing.map(|number| format!("{name}: I{number}")));
     }
-    none(unknown, "docs/paxos.md has no invariant with this number");
+    none(unknown, "docs/internals/paxos.md has no invariant with this number");
 }
 
 #[test]
 fn every_invariant_has_a_test_of_its_own() {
-    let table = std::fs::read_to_string(root().join("docs/paxos.md")).expect("docs/paxos.md holds the table");
+    let table = std::fs::read_to_string(root().join("docs/internals/paxos.md")).expect("docs/internals/paxos.md holds the table");
     let mut untested = invariants(&table);
     for (_, text) in rust() {
         let above = text.lines().zip(text.lines().skip(1)).filter(|(_, next)| *next == "#[test]");

@@ -1,6 +1,6 @@
 //! The decisions of recovery, as pure functions over bytes: which metadata copy is valid, and where the log ends.
 //!
-//! [`Row`] names the cases; it is the table in `docs/journal.md`.
+//! [`Row`] names the cases; it is the table in `docs/internals/journal.md`.
 
 mod metadata;
 

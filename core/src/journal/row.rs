@@ -1,10 +1,10 @@
-//! The cases of recovery: an executable form of the table in `docs/journal.md`, which a test compares with this one.
+//! The cases of recovery: an executable form of the table in `docs/internals/journal.md`, which a test compares with this one.
 
 use core::fmt;
 
 macro_rules! rows {
     ($($row:ident: $found:literal => $done:literal, $why:literal;)*) => {
-        /// A case that recovery found: a row of the table in `docs/journal.md`.
+        /// A case that recovery found: a row of the table in `docs/internals/journal.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Row {

@@ -236,7 +236,7 @@ impl Journal {
     }
 
     /// The range of the device with the newest durable group. Damage to this group may go undetected. Older records are
-    /// safe from that, because a later record or a copy of the mark states that they were durable (`docs/journal.md`,
+    /// safe from that, because a later record or a copy of the mark states that they were durable (`docs/internals/journal.md`,
     /// section 6).
     pub fn newest(&self) -> Range {
         self.newest

@@ -43,7 +43,7 @@ pub struct Config {
     /// since the last proposal, and it becomes rare if these clients send nothing.
     pub gather: Duration,
     /// Time for which the journal must be idle before its durable mark is written; at zero, the mark is written
-    /// immediately. Until then, damage to the last group cannot be distinguished from a torn write (`docs/journal.md`,
+    /// immediately. Until then, damage to the last group cannot be distinguished from a torn write (`docs/internals/journal.md`,
     /// section 5). A longer time saves device writes under a light load.
     pub rest: Duration,
     /// Maximum number of commands in a batch.

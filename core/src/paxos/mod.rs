@@ -1,4 +1,4 @@
-//! Multi-Paxos: pipelined and batched, with the invariants of `docs/paxos.md` stated as contracts.
+//! Multi-Paxos: pipelined and batched, with the invariants of `docs/internals/paxos.md` stated as contracts.
 //!
 //! `protocol.rs` passes each message and timer to the file of its role: `follower.rs`, `election.rs` and `candidate.rs`
 //! (phase 1), `leader/` (phase 2), or `learner.rs`. The rules of voting are in `acceptor.rs`, because they hold in

@@ -5,7 +5,7 @@
 //! ```
 //! The checksum is XXH3-64 of everything after it. No transport is required to protect the bytes of a frame. `epoch` is
 //! the configuration's number, and `newest` the newest version of a group that the sender supports (0 stands for 1).
-//! `docs/paxos.md` has the table of messages.
+//! `docs/internals/paxos.md` has the table of messages.
 
 mod describe;
 mod entries;

@@ -1,4 +1,4 @@
-//! Images written by hand according to `docs/journal.md`. Offsets are literal numbers, and the journal's own encoders
+//! Images written by hand according to `docs/internals/journal.md`. Offsets are literal numbers, and the journal's own encoders
 //! are not used.
 
 use seedfast_core::Geometry;

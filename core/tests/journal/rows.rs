@@ -1,4 +1,4 @@
-//! One test for each row of the recovery table in `docs/journal.md`, on an image written byte by byte. Those of
+//! One test for each row of the recovery table in `docs/internals/journal.md`, on an image written byte by byte. Those of
 //! the log are in `log_rows.rs`.
 
 use crate::image::{CAPACITY, HandWritten, LOG, Record, metadata, put};
@@ -309,7 +309,7 @@ fn every_row_has_a_test() {
 
 #[test]
 fn the_documented_table_matches_the_code() {
-    let page = include_str!("../../../docs/journal.md");
+    let page = include_str!("../../../docs/internals/journal.md");
     let table = page.split("| case | what is found |").nth(1).expect("section 3 has the table");
     let written: Vec<&str> = table.lines().skip(2).take_while(|line| line.starts_with('|')).collect();
     let rows: Vec<String> = Row::ALL

@@ -1,4 +1,4 @@
-//! The numbered rules of `docs/paxos.md`, each as a state, an event and the expected effects. The tests of other files
+//! The numbered rules of `docs/internals/paxos.md`, each as a state, an event and the expected effects. The tests of other files
 //! name the remaining rules, and `xtask/tests/tidy.rs` fails if one has no test.
 
 use crate::common::{elected, restart};

@@ -1,4 +1,4 @@
-//! OmniPaxos in the simulated world, written with the typed layer. `docs/found.md` describes what it finds.
+//! OmniPaxos in the simulated world, written with the typed layer. `docs/simulating/found.md` describes what it finds.
 //!
 //! - `node`: a server with one instance for each configuration, which also generates the workload
 //! - `instance`, `storage`: one `OmniPaxos`, and its `Storage` over the write-ahead log

@@ -1,4 +1,4 @@
-//! Proves each defect of `docs/found.md` with OmniPaxos alone: its `MemoryStorage`, and links that keep their order.
+//! Proves each defect of `docs/simulating/found.md` with OmniPaxos alone: its `MemoryStorage`, and links that keep their order.
 //!
 //! Every test asserts the wrong behaviour, so it fails when a release fixes the defect.
 

@@ -1,4 +1,4 @@
-//! The minimal schedules of `docs/found.md` still show their defects.
+//! The minimal schedules of `docs/simulating/found.md` still show their defects.
 
 use seedfast::prelude::Scenario;
 

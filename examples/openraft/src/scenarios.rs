@@ -55,7 +55,7 @@ fn cluster(name: &'static str, omitted: &str) -> Cluster {
         .clients("operator", 1, operator)
 }
 
-/// An application that avoids the defects in `docs/found.md`.
+/// An application that avoids the defects in `docs/simulating/found.md`.
 pub fn careful() -> Cluster {
     cluster("careful", "")
 }

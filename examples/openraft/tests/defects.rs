@@ -1,4 +1,4 @@
-//! Defect 15 of `docs/found.md`, with openraft alone. The test asserts the wrong behaviour.
+//! Defect 15 of `docs/simulating/found.md`, with openraft alone. The test asserts the wrong behaviour.
 
 use openraft::error::{InstallSnapshotError, RPCError, RaftError};
 use openraft::network::RPCOption;

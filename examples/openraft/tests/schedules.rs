@@ -1,4 +1,4 @@
-//! The minimal schedules of `docs/found.md` still show their defects, and the careful application holds.
+//! The minimal schedules of `docs/simulating/found.md` still show their defects, and the careful application holds.
 
 use example_openraft::scenarios::{careful, early_purge, stale_read};
 use seedfast_host::prelude::*;

@@ -1,4 +1,4 @@
-//! TiKV's raft-rs in the simulated world. `docs/found.md` describes the defects that these scenarios find.
+//! TiKV's raft-rs in the simulated world. `docs/simulating/found.md` describes the defects that these scenarios find.
 //!
 //! - `node`, `storage`: an application around `RawNode`, with the choices that raft-rs leaves to it in `options`
 //! - `scene`, `clients`: the judges and the workload

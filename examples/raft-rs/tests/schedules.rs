@@ -1,4 +1,4 @@
-//! The minimal schedules of `docs/found.md` still show their defects, and the careful application holds.
+//! The minimal schedules of `docs/simulating/found.md` still show their defects, and the careful application holds.
 
 use example_raft_rs::scenarios;
 use seedfast_sim::{NoTrace, World};

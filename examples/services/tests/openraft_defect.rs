@@ -1,4 +1,4 @@
-//! Defect 14 of `docs/found.md`, with openraft alone. The test asserts the wrong behaviour.
+//! Defect 14 of `docs/simulating/found.md`, with openraft alone. The test asserts the wrong behaviour.
 
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError};
 use openraft::network::RPCOption;

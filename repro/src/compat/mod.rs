@@ -1,5 +1,5 @@
 //! What release 0.1.0 offered under other names or in other forms. Everything here is deprecated and hidden.
-//! `docs/upgrading.md` lists what has no alias.
+//! `docs/simulating/upgrading.md` lists what has no alias.
 
 #![allow(deprecated)]
 

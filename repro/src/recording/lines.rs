@@ -1,5 +1,5 @@
 //! A recorded turn in readable form: the input with its reason to wake, and indented below it the turn's outputs. The
-//! lines have the format of the trace (`docs/trace.md`), as far as one node's recording contains the data.
+//! lines have the format of the trace (`docs/internals/trace.md`), as far as one node's recording contains the data.
 
 use seedfast_core::client::{Request, Response};
 use seedfast_core::recording::ReplayedTurn;

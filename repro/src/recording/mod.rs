@@ -1,4 +1,4 @@
-//! `replay` of recordings that the flight recorder of a replica wrote on a real machine (`docs/recording.md`).
+//! `replay` of recordings that the flight recorder of a replica wrote on a real machine (`docs/operating/recording.md`).
 
 mod files;
 mod lines;

@@ -1,4 +1,4 @@
-//! Byte streams over RDMA (`docs/rdma.md`): one reliable connection each, with two-sided sends and pre-posted receives.
+//! Byte streams over RDMA (`docs/operating/rdma.md`): one reliable connection each, with two-sided sends and pre-posted receives.
 //! One-sided writes have connections of their own (`grant.rs`, `writer.rs`), which the same listener accepts.
 //!
 //! The connection manager finds the device and the route from an IP address. Its ports are separate from those of TCP,

@@ -1,5 +1,5 @@
 //! What release 0.1.0 offered under other names or in other forms. Everything here is hidden, and nothing
-//! else in the crate uses it. `docs/upgrading.md` lists what has no alias.
+//! else in the crate uses it. `docs/simulating/upgrading.md` lists what has no alias.
 
 #![allow(deprecated, non_upper_case_globals)]
 

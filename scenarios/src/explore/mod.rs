@@ -1,7 +1,7 @@
 //! Exhaustive crash testing of the journal. Every image that a crash may leave, at every point where a crash can occur,
 //! is recovered by the production code and judged against an independent model.
 //!
-//! `docs/explore.md` states what is explored, which rules must hold (J1 to J8) and what it costs.
+//! `docs/internals/explore.md` states what is explored, which rules must hold (J1 to J8) and what it costs.
 //!
 //! - [`sequence`]: the operations on a journal, as data; [`generate`]: random sequences from a seed, and named ones
 //! - `machine`: a device that records its micro-operations, one at a time; `journal_run`: one incarnation of a journal

@@ -213,7 +213,7 @@ impl<R: Runtime> Script<'_, R> {
         let key = format!("{}text", self.prefix);
         let kind = self.runtime.choose(5);
         if kind >= 3 {
-            // An absent key can appear changed when another one is removed (docs/commands.md).
+            // An absent key can appear changed when another one is removed (docs/operating/commands.md).
             if self.text.is_none() {
                 self.text = Some(Vec::new());
                 self.command(&[b"SET", key.as_bytes(), b""], ok());

@@ -7,7 +7,7 @@ use seedfast_core::{Duration, Instant, NodeId, SessionId};
 use seedfast_sim::{ClientId, ClientInput, ClientOutput};
 
 /// The minimum number of responses from which the share of refusals is judged. A few refusals are normal: a leader may
-/// refuse for two seconds while a replica fetches its snapshot (`docs/paxos.md`, transfer).
+/// refuse for two seconds while a replica fetches its snapshot (`docs/internals/paxos.md`, transfer).
 const ENOUGH: u64 = 300;
 
 /// A request without a response. A response carries the request's sequence number; the one that opens a session

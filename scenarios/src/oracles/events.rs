@@ -1,5 +1,5 @@
 //! The protocol trace: one JSON object for each step, in the world's total order. A specification can be checked
-//! against it. `docs/trace.md` defines every field.
+//! against it. `docs/internals/trace.md` defines every field.
 
 use super::step::{Commands, Votes};
 use super::{By, ProtocolStep};

@@ -1,4 +1,4 @@
-//! The oracles. Each checks one or a few invariants of `docs/paxos.md` against the observations of the core, and
+//! The oracles. Each checks one or a few invariants of `docs/internals/paxos.md` against the observations of the core, and
 //! reports the invariant when it is violated. They run on every seed, so each costs only a few table look-ups per step.
 //!
 //! - [`Judge`] passes every step to the oracles that need it; [`step`] defines the steps

@@ -1,4 +1,4 @@
-//! A user's state machine under the faults and the oracles of `everything` (`docs/state-machine.md`).
+//! A user's state machine under the faults and the oracles of `everything` (`docs/simulating/state-machine.md`).
 //!
 //! The scene and the clients are those of the key-value store. The clients draw their requests from the user's
 //! generators, and the replies are compared with those of the copy in `checked`.

@@ -219,7 +219,7 @@ impl Sketch {
         self.workload.after_heal_millis = (end - self.heal) / MILLI;
         self.workload.commands = self.workload.commands * end / self.heal;
         // A group executes at most one log of commands for each snapshot. Clients that write more for good overload
-        // it, and no service can be required then (`docs/paxos.md`, "Sustained overload").
+        // it, and no service can be required then (`docs/internals/paxos.md`, "Sustained overload").
         let state = self.workload.commands * self.workload.padding;
         let piece = paxos_scene::config(self.nodes, &self.workload).piece_bytes;
         let snapshot = state / u64::from(piece) * self.disk.write_min.midpoint(self.disk.write_max);

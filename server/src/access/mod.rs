@@ -141,7 +141,7 @@ impl Read for BlockingStream {
 /// Returns the cryptographic library.
 #[expect(
     deprecated,
-    reason = "`ring` has no post-quantum key exchange; docs/dependencies.md explains the choice"
+    reason = "`ring` has no post-quantum key exchange; docs/internals/dependencies.md explains the choice"
 )]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())

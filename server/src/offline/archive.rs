@@ -1,4 +1,4 @@
-//! The file format of a backup: the parts in use of one device, each with its checksum (`docs/backup.md`).
+//! The file format of a backup: the parts in use of one device, each with its checksum (`docs/operating/backup.md`).
 //!
 //! A backup can be read like the original device. Ranges that it does not contain read as zeros.
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 const CODES: &str = "Exit codes: 0 sound; 1 damaged, as the output describes; 2 wrong usage, not a journal, or in use by a \
                      replica.\n\nNothing is ever changed. A data directory that a replica serves from is \
-                     refused. docs/journal.md describes the format and the rows.";
+                     refused. docs/internals/journal.md describes the format and the rows.";
 
 /// The arguments of `inspect`.
 #[derive(Args)]
@@ -46,7 +46,7 @@ pub(crate) struct Verify {
                         Exit codes: 0 done; 1 the journal has no complete state, as the output describes; 2 wrong \
                         usage, or a replica uses the directory. The data directory is not changed.\n\nA backup of one \
                         replica contains the state of this replica. Backups of a majority, restored together, contain \
-                        every write that was acknowledged before the first of them was made. See docs/backup.md."
+                        every write that was acknowledged before the first of them was made. See docs/operating/backup.md."
 )]
 pub(crate) struct Backup {
     /// The data directory of a stopped replica
@@ -68,7 +68,7 @@ pub(crate) struct Backup {
                         join it. The old cluster must not continue.\n\n--replace: a replacement for a lost replica of the \
                         old cluster. It receives what the backup lacks from the others, and never votes.\n\n\
                         Exit codes: 0 done; 1 a backup is damaged, or no replica can start from it; 2 wrong usage. \
-                        Unless it is 0, no data directory was created. See docs/backup.md."
+                        Unless it is 0, no data directory was created. See docs/operating/backup.md."
 )]
 pub(crate) struct Restore {
     /// Backups of one cluster, from as many of its replicas as possible

@@ -1,6 +1,6 @@
 //! Condenses a history into one snapshot, for a cluster whose journals have another size than the original ones.
 //!
-//! The limits of the store follow from the journal's size (`docs/server.md`), and a command that exceeded them was
+//! The limits of the store follow from the journal's size (`docs/operating/server.md`), and a command that exceeded them was
 //! refused. Under other limits a replay could accept a refused command, or refuse an acknowledged one, and so reach
 //! another state. Therefore the history is replayed under the former limits, and the new cluster starts with
 //! the resulting state.

@@ -47,7 +47,7 @@ pub(crate) struct RecoveryReport {
     pub(crate) unreadable: Vec<ByteRange>,
 }
 
-/// A row of the decision table in `docs/journal.md`.
+/// A row of the decision table in `docs/internals/journal.md`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     pub(crate) row: String,

@@ -1,7 +1,7 @@
 //! `restore`: makes a new data directory from backups.
 //!
 //! A replica that returned with an old state would have lost the promises that it made since, and a majority could
-//! choose another value for a slot that is already decided. So no replica is restored as it was (`docs/backup.md`):
+//! choose another value for a slot that is already decided. So no replica is restored as it was (`docs/operating/backup.md`):
 //! either the backups found a new cluster, whose ID follows from their contents, or the replica replaces a lost one,
 //! learns, and never votes.
 

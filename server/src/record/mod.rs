@@ -1,4 +1,4 @@
-//! The flight recorder of a replica (`docs/recording.md`): writes the replica's inputs to files without ever blocking
+//! The flight recorder of a replica (`docs/operating/recording.md`): writes the replica's inputs to files without ever blocking
 //! the replica.
 //!
 //! [`recordings`] is the directory and its size limit, [`tape`] the thread that writes one recording, [`pages`] how its

@@ -1,4 +1,4 @@
-//! Selects TCP or RDMA for the connections between replicas (`docs/rdma.md`).
+//! Selects TCP or RDMA for the connections between replicas (`docs/operating/rdma.md`).
 
 use crate::exit_error::ExitError;
 use seedfast_core::Duration;

@@ -1,6 +1,6 @@
 //! The trace: the canonical encoding of all events of a run, and a reader for it.
 //!
-//! `docs/trace.md` documents every record byte by byte. The hash of a run is XXH3-128 of exactly these bytes, so
+//! `docs/internals/trace.md` documents every record byte by byte. The hash of a run is XXH3-128 of exactly these bytes, so
 //! `xxh128sum` of a trace file prints what the run printed.
 
 mod decode;

@@ -114,6 +114,6 @@ pub(super) fn check() -> TaskResult {
         &problems,
         "programs of these releases would not compile; xtask/interface/README.md has the remedies",
     )?;
-    let notes = shell::read(&shell::root().join("docs/upgrading.md"))?;
-    none(&exceptions.problems(&notes), "correct xtask/interface/exceptions or docs/upgrading.md")
+    let notes = shell::read(&shell::root().join("docs/simulating/upgrading.md"))?;
+    none(&exceptions.problems(&notes), "correct xtask/interface/exceptions or docs/simulating/upgrading.md")
 }

@@ -56,7 +56,7 @@ pub(crate) fn run(options: &Options) -> TaskResult {
     }
     if options.has("write-docs") {
         if results.len() < all.len() {
-            return cannot("docs/mutants.md lists all mutants; --write-docs takes no names");
+            return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
         }
         report::write(&results, seeds)?;
     }

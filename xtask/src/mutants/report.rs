@@ -10,7 +10,7 @@ use std::fmt::Write;
 const SHARE: usize = 95;
 /// First letter of sources whose mutants must all be caught: they reproduce bugs that earlier campaigns missed.
 const BLIND: char = 'M';
-/// The comments that enclose the generated part of docs/mutants.md.
+/// The comments that enclose the generated part of docs/internals/mutants.md.
 const MARKS: [&str; 2] = ["<!-- written by `cargo xtask mutants --write-docs` -->\n", "<!-- end -->"];
 
 /// Formats a mutant's result as a row of the table.
@@ -68,9 +68,9 @@ pub(super) fn judge(results: &[(Mutant, MutantResult)], seeds: u64, has_json: bo
     }
 }
 
-/// Writes the figures and the survivors into docs/mutants.md.
+/// Writes the figures and the survivors into docs/internals/mutants.md.
 pub(super) fn write(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult {
-    let path = shell::root().join("docs/mutants.md");
+    let path = shell::root().join("docs/internals/mutants.md");
     let text = shell::read(&path)?;
     let parts = text.split_once(MARKS[0]).and_then(|(head, rest)| Some((head, rest.split_once(MARKS[1])?.1)));
     let Some((head, tail)) = parts else {

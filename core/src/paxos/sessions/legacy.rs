@@ -1,4 +1,4 @@
-//! The session table of a group that release 0.1.0 created (`docs/formats.md`).
+//! The session table of a group that release 0.1.0 created (`docs/operating/formats.md`).
 //!
 //! That release kept every reply, and its snapshots have no `kept` byte although their header has the same version.
 //! Replicas start from snapshots of different slots, so a limit that applied from the start would make them discard

@@ -1,4 +1,4 @@
-//! Proves each defect of `docs/found.md` with raft-rs alone: `MemStorage`, and the calls of its documentation.
+//! Proves each defect of `docs/simulating/found.md` with raft-rs alone: `MemStorage`, and the calls of its documentation.
 //!
 //! Every test asserts the wrong behaviour, so it fails when a release fixes the defect.
 

@@ -1,5 +1,5 @@
 //! The bytes that a replica read from its device: the journal of its earlier incarnations, and the pieces of its
-//! snapshots (`docs/journal.md`).
+//! snapshots (`docs/internals/journal.md`).
 //!
 //! Everything that is whole is encoded again with other payloads and new checksums. Records, marks and the metadata
 //! refer to each other by checksum, so everything that recovery reads is processed together, in the order of the

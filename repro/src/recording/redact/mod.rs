@@ -1,5 +1,5 @@
 //! Removes from a recording every byte that clients sent or received or that was stored for them; the result still
-//! replays (`docs/recording.md`).
+//! replays (`docs/operating/recording.md`).
 //!
 //! There are two passes. The first one replays the recording and collects what the inputs alone do not contain: the
 //! lengths of the state machine's replies, and which bytes belong to which snapshot. The second one replays the
