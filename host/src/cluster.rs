@@ -3,8 +3,8 @@
 use crate::kernel::ProgramRole;
 use crate::nodes_of::OuterScenario;
 use crate::sys_start::{ProgramMain, exit_status_of_main};
-use seedfast_scenarios::judges::{Judged, Judges};
-use seedfast_scenarios::sampler::generic::FaultFamily;
+use seedfast_harness::judges::{Judged, Judges};
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::{Scenario, Seen, Violation};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -1,9 +1,9 @@
 //! Collects the lines of [`record`](crate::record) into a history, and judges it.
 
 use crate::record::MARKER;
-use seedfast_core::{Instant, NodeId};
-use seedfast_scenarios::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
-use seedfast_scenarios::linearizable;
+use seedfast_boundary::{Instant, NodeId};
+use seedfast_harness::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
+use seedfast_harness::linearizable;
 use seedfast_sim::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 

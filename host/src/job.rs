@@ -7,8 +7,8 @@ use crate::cluster::Cluster;
 use crate::imports;
 use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
-use seedfast::execute::refusing_on_panic;
-use seedfast_core::Instant;
+use seedfast_boundary::Instant;
+use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
     Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Violation, World,
@@ -182,7 +182,7 @@ impl PlanExecutor for Cluster {
         let response = response?;
         // The run is over, so it does not matter whether the sink wants more.
         let _ = trace.write(&bytes);
-        let declared = response.declared.iter().map(|name| seedfast::names::kept(name));
+        let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
         self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
         let [trace_bytes, events, delivered, sim_nanos] = response.counts;
         let outcome = Outcome {
@@ -199,7 +199,7 @@ impl PlanExecutor for Cluster {
             effects: response
                 .effects
                 .iter()
-                .map(|(name, count)| (seedfast::names::kept(name), *count))
+                .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
                 .collect(),
             probes: response.probes,
         };

@@ -55,9 +55,12 @@ pub use cluster::Cluster;
 /// Everything that a test needs, so that this crate is its only dependency.
 pub mod prelude {
     pub use crate::{Cluster, record};
+    #[cfg(feature = "full")]
     pub use seedfast;
-    pub use seedfast_scenarios::judges::Judged;
-    pub use seedfast_scenarios::sampler::generic::FaultFamily;
+    #[cfg(not(feature = "full"))]
+    pub use seedfast_campaign as seedfast;
+    pub use seedfast_harness::judges::Judged;
+    pub use seedfast_harness::sampler::generic::FaultFamily;
     pub use seedfast_sim::Scenario;
     pub use std::time::Duration;
 }

@@ -6,7 +6,7 @@
 use crate::kernel::{NOTICE, ProgramEvent};
 use crate::scene::ProgramScene;
 use crate::sys_space::leave_nodes;
-use seedfast_core::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
     Violation,

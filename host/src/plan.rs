@@ -5,8 +5,8 @@ use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKI
 use crate::nodes_of::ProgramsAsNodes;
 use crate::scene::ProgramScene;
 use crate::sys_start::Launch;
-use seedfast_scenarios::sampler::generic::{FaultFamily, FaultMix};
-use seedfast_scenarios::sampler::{Draws, MICRO, MILLI};
+use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_harness::sampler::{Draws, MICRO, MILLI};
 use seedfast_sim::{Fault, Loss, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene, Target, Timed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -1,7 +1,7 @@
 //! How many standard schedules one core runs in a second, all oracles on: `standard [SEEDS]` prints one JSON object.
 //!
 //! `per_s` is by the wall clock, `per_cpu_s` by the time that the processor really spent here, which is what a quiet
-//! machine would show. A standard schedule is described in `scenarios/src/library/standard.rs`.
+//! machine would show. A standard schedule is described in `scenarios/src/plans/library/standard.rs`.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "a benchmark measures real time")]
 

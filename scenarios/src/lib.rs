@@ -1,43 +1,35 @@
-//! Scenarios and their judges: clusters, workloads, fault mixes and oracles.
+//! The replicated core and the store in the simulator: the built-in scenarios, their clients and their judges.
+//!
+//! Users need [`all`], [`replicated`] for a state machine of their own, and [`story`] for directed tests. The hidden
+//! modules are public for this repository's tools, and stay compilable for programs that name them.
 #![forbid(unsafe_code)]
 
-mod builds;
-pub mod client;
+mod clients;
 mod compat;
-pub mod component;
-pub mod deadlines;
-pub mod efficacy;
-pub mod explore;
-pub mod full_stack;
-pub mod groups;
-pub mod history;
+mod components;
 #[doc(hidden)]
-pub mod inert;
-pub mod judges;
-pub mod library;
-pub mod linearizable;
-pub mod numbering;
-pub mod old_device;
-pub mod oracles;
-pub mod paxos_scene;
-pub mod probes;
-pub mod process_cluster;
-pub mod recorded;
-pub mod replicated;
-pub mod rested;
-pub mod sampler;
+pub mod full_stack;
+mod judging;
+mod plans;
+mod replicas;
 pub mod story;
-pub mod strange;
-pub mod stray;
 pub mod toy;
-pub mod transport;
-pub mod unobserved;
-pub mod words;
-pub mod workload;
 
+pub use clients::workload;
+pub use compat::names::root::*;
+pub use replicas::replicated;
+#[doc(hidden)]
+pub use {
+    clients::{client, history, words},
+    components::{component, explore, transport},
+    judging::{deadlines, efficacy, linearizable, oracles, probes},
+    plans::{library, sampler},
+    replicas::{groups, numbering, old_device, paxos_scene, recorded, rested, strange, stray, unobserved},
+    seedfast_harness::{judges, process_cluster},
+};
+
+use replicas::builds;
 use seedfast_sim::Scenario;
-
-pub use crate::compat::names::root::*;
 
 /// Returns every scenario, the default mix first and those with a planted bug last.
 pub fn all() -> Vec<&'static dyn Scenario> {

@@ -163,7 +163,10 @@ fn every_bound_of_the_server_is_drawn_with_its_default_and_with_other_values() {
     }
     let constant: Vec<_> =
         drawn.iter().filter(|(_, values)| values.len() < 2).map(|(name, _)| *name).collect();
-    assert!(constant.is_empty(), "no plan varies {constant:?}: draw them in scenarios/src/sampler/bounds.rs");
+    assert!(
+        constant.is_empty(),
+        "no plan varies {constant:?}: draw them in scenarios/src/plans/sampler/bounds.rs"
+    );
     // Some bounds follow from the size of the journal: it is enough that plans have the value of one server.
     let mut servers = BTreeMap::<&str, Vec<u64>>::new();
     for size in [shipped::SMALLEST, 1 << 30, 1 << 36] {

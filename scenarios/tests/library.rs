@@ -5,7 +5,9 @@ mod common;
 use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
 use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
-use seedfast_scenarios::library::{ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, SNAPSHOTS, STANDARD};
+use seedfast_scenarios::library::{
+    ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, SNAPSHOTS, STANDARD,
+};
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]

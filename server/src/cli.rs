@@ -16,11 +16,13 @@ use std::path::PathBuf;
 /// A linearizable key-value store with the Redis protocol, replicated by multi-Paxos.
 #[derive(Parser)]
 #[command(name = "seedfast-kv", version, disable_help_subcommand = true)]
-#[command(after_help = "To try it out: `seedfast-kv local`. docs/operating/server.md is the operator's manual.\n\n\
+#[command(
+    after_help = "To try it out: `seedfast-kv local`. docs/operating/server.md is the operator's manual.\n\n\
                         Exit codes: 0 done, or terminated on request; 1 the input of `inspect`, `verify`, `backup` \
                         or `restore` is damaged, or the cluster did not make the requested change; \
                         2 wrong usage, or this machine or this data directory does not allow it, and nothing was \
-                        changed; 3 a running replica could not continue.")]
+                        changed; 3 a running replica could not continue."
+)]
 pub(crate) struct CommandLine {
     #[command(subcommand)]
     pub(crate) command: ServerCommand,

@@ -4,7 +4,7 @@
 //!
 //! Prints one JSON line: `cargo run --release -p seedfast-sim --example raw`. Figures are medians of five rounds.
 
-use seedfast_core::{Duration, GroupId, Input, Kind, NodeId, Now, Outbox, PeerSet, Process, TimerId};
+use seedfast_boundary::{Duration, GroupId, Input, Kind, NodeId, Now, Outbox, PeerSet, Process, TimerId};
 use seedfast_sim::{Network, NoTrace, Outcome, Scene, Schedule, World};
 
 const NODES: u8 = 5;

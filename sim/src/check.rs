@@ -2,7 +2,7 @@
 //! effect, or a probability above one, every run could pass without testing anything.
 
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Schedule, Target, Timed, Turns};
-use seedfast_core::Duration;
+use seedfast_boundary::Duration;
 
 /// A year, the maximum of any time in a schedule, so that no sum of times overflows.
 const LONGEST: u64 = 366 * 86_400 * 1_000_000_000;

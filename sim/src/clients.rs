@@ -17,7 +17,7 @@ use crate::timers::{NEVER, TimerCheck, Timers};
 use crate::trace::encode::Carried;
 use crate::trace::{fate, stop};
 use crate::world::World;
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, ControlCommand, GroupId, Input, Instant, NodeId, Pool, SessionId,
 };
 

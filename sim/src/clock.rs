@@ -5,7 +5,7 @@
 //! at the reading of the old one. It is kept outside the process, so a restart does not affect it. The wall clock is
 //! the monotonic clock plus an offset that steps change.
 
-use seedfast_core::{Instant, Now, WallTime};
+use seedfast_boundary::{Instant, Now, WallTime};
 
 use crate::schedule::Clock;
 

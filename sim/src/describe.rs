@@ -2,7 +2,7 @@
 
 use crate::schedule::{Cut, Fault, Impairment, Loss, Place, Target};
 use core::fmt;
-use seedfast_core::Duration;
+use seedfast_boundary::Duration;
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -8,7 +8,7 @@
 //! possibly after the restart, or vanish.
 //!
 //! What can never happen: a durable value lost or replaced by an older one; a torn unit; a value that was never
-//! written; a write of a crashed process landing after a [`Step::Drain`](seedfast_core::Step::Drain) of the next
+//! written; a write of a crashed process landing after a [`Step::Drain`](seedfast_boundary::Step::Drain) of the next
 //! incarnation completed.
 //!
 //! A barrier covers exactly the writes whose operation had completed before its own was submitted, and those that
@@ -26,7 +26,7 @@ pub(crate) use failures::{Coverage, SyncFate};
 
 use damage::Damages;
 use nvm::Cache;
-use seedfast_core::{Buffer, Geometry, Media, OperationId, Pool, Range};
+use seedfast_boundary::{Buffer, Geometry, Media, OperationId, Pool, Range};
 
 /// Maximum number of volatile writes; beyond that the oldest becomes durable, as a kernel's write-back would make it.
 const MAX_VOLATILE: usize = 1024;
@@ -125,7 +125,7 @@ impl DeviceModel {
             "an atomic unit is a power of two"
         );
         assert!(geometry.alignment.is_power_of_two(), "an alignment is a power of two");
-        let words = |size: u32| u64::from(size).is_multiple_of(seedfast_core::nvm::WORD);
+        let words = |size: u32| u64::from(size).is_multiple_of(seedfast_boundary::nvm::WORD);
         assert!(
             geometry.media != Media::Nvm || (geometry.atomic == 8 && words(geometry.alignment)),
             "NVM has atomic words of 8 bytes, and is aligned to them"

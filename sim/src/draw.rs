@@ -60,7 +60,7 @@
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use seedfast_core::random::mix;
+use seedfast_boundary::random::mix;
 
 pub use crate::compat::names::draw::*;
 

@@ -2,7 +2,7 @@
 
 use crate::rdma::RemoteEvent;
 use crate::storage::Milestone;
-use seedfast_core::Buffer;
+use seedfast_boundary::Buffer;
 
 /// A message in transit between nodes.
 #[derive(Debug)]

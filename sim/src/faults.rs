@@ -11,7 +11,7 @@ use crate::node::{PendingCrash, unseen};
 use crate::scene::Scene;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Network, Target};
 use crate::world::World;
-use seedfast_core::{Buffer, Incarnation, Instant, Kind, NodeId};
+use seedfast_boundary::{Buffer, Incarnation, Instant, Kind, NodeId};
 
 /// A fault that lasts.
 #[derive(Debug)]

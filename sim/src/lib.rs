@@ -28,6 +28,8 @@ mod run;
 pub mod scene;
 pub mod schedule;
 mod storage;
+#[doc(hidden)]
+pub mod stream;
 mod timers;
 pub mod trace;
 mod turn;

@@ -7,7 +7,7 @@ use crate::scene::Formatted;
 use crate::schedule::{Clock, Cut, Disk, Loss};
 use crate::timers::Timers;
 use crate::trace::encode::Carried;
-use seedfast_core::{Incarnation, Input, Now, OperationId, Output, Process};
+use seedfast_boundary::{Incarnation, Input, Now, OperationId, Output, Process};
 use std::collections::VecDeque;
 
 /// A write that a crash tears.

@@ -8,7 +8,7 @@ use crate::schedule::{Cut, Loss};
 use crate::timers::NEVER;
 use crate::world::World;
 use core::mem::take;
-use seedfast_core::{Buffer, Durability, Incarnation, Instant, NodeId, ObservationKind, Output, Step};
+use seedfast_boundary::{Buffer, Durability, Incarnation, Instant, NodeId, ObservationKind, Output, Step};
 
 /// Delay from a halt to the restart of a process whose incarnation was running when faults ended, in nanoseconds.
 const RESTARTED: u64 = 1_000_000;

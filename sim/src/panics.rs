@@ -1,6 +1,6 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
-use seedfast_core::{Input, Now, Outbox, Process};
+use seedfast_boundary::{Input, Now, Outbox, Process};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::sync::Once;

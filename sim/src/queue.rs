@@ -168,7 +168,7 @@ impl<T> Queue<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::random::Random;
+    use seedfast_boundary::random::Random;
     use std::collections::BTreeSet;
 
     #[test]

@@ -20,8 +20,8 @@ use crate::scene::{Scene, Violation};
 use crate::trace::encode::Carried;
 use crate::trace::{Placement, RemoteAction};
 use crate::world::World;
-use seedfast_core::nvm::{PersistentMemory, WORD};
-use seedfast_core::{
+use seedfast_boundary::nvm::{PersistentMemory, WORD};
+use seedfast_boundary::{
     Buffer, Completion, Durability, Failure, Input, Media, NodeId, OperationId, Output, Range,
 };
 

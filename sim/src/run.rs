@@ -5,7 +5,7 @@ use crate::scene::{Plan, Scene};
 use crate::schedule::Schedule;
 use crate::trace::TraceSink;
 use crate::world::World;
-use seedfast_core::Instant;
+use seedfast_boundary::Instant;
 
 /// What to run, and which results are wanted beside the outcome.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 
 use crate::disk::DeviceModel;
 use crate::schedule::Schedule;
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind,
     Process, Range, SessionId,
 };
@@ -126,7 +126,7 @@ pub enum ClientOutput {
         bytes: Buffer,
     },
     /// Sends an operator's command to a node, on the same connection as requests. The node receives
-    /// [`Input::Control`](seedfast_core::Input::Control).
+    /// [`Input::Control`](seedfast_boundary::Input::Control).
     Control {
         /// The node to send to.
         to: NodeId,
@@ -345,7 +345,7 @@ pub struct Plan {
 /// A place in the code of a process that a campaign should reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Probe {
-    /// The name that the process passes to [`Outbox::sometimes`](seedfast_core::Outbox::sometimes). Traces contain it,
+    /// The name that the process passes to [`Outbox::sometimes`](seedfast_boundary::Outbox::sometimes). Traces contain it,
     /// so it stays the same when the explanation is improved.
     pub name: &'static str,
     /// What it means that the place was reached.

@@ -29,7 +29,7 @@ pub struct Schedule {
     pub clients: u8,
     /// Time at which the run ends at the latest.
     pub end: Nanos,
-    /// The maximum length of a frame that a process may send, in bytes, as passed in [`Start`](seedfast_core::Start);
+    /// The maximum length of a frame that a process may send, in bytes, as passed in [`Start`](seedfast_boundary::Start);
     /// 0 stands for [`FRAME_LIMIT`](crate::FRAME_LIMIT).
     #[serde(default, skip_serializing_if = "is_zero")]
     pub frame_limit: u32,

@@ -27,9 +27,9 @@ use crate::scene::{Scene, Violation};
 use crate::trace::encode::Carried;
 use crate::trace::tag;
 use crate::world::{QUEUE_DEPTH, World};
-use seedfast_core::nvm::Lowering;
-use seedfast_core::storage::Chain;
-use seedfast_core::{Completion, Durability, Failure, Input, OperationId, Range, Step};
+use seedfast_boundary::nvm::Lowering;
+use seedfast_boundary::storage::Chain;
+use seedfast_boundary::{Completion, Durability, Failure, Input, OperationId, Range, Step};
 
 /// Effect of a queued storage event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use crate::scene::{Scene, Violation};
 use crate::timers::{NEVER, TimerCheck};
 use crate::trace::encode::Carried;
 use crate::world::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, ConnectionId, ControlCommand, Incarnation, Input, Instant, NodeId, Start, TimerId,
 };
 

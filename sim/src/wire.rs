@@ -13,7 +13,7 @@ use crate::timers::NEVER;
 use crate::trace::encode::Carried;
 use crate::trace::{fate, stop};
 use crate::world::World;
-use seedfast_core::{Buffer, GroupId, Input, Kind, NodeId, PeerSet};
+use seedfast_boundary::{Buffer, GroupId, Input, Kind, NodeId, PeerSet};
 
 impl World {
     /// Sends a process's frame to several peers.

@@ -23,10 +23,10 @@ use crate::scene::{ClientId, ClientOutput, Progress, Scene, Violation};
 use crate::schedule::{Disk, Fault, Network, Rdma, Schedule, Turns};
 use crate::storage::{LongReads, Submission};
 use crate::trace::{TraceSink, encode::Trace};
-use seedfast_core::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Process, SessionId};
+use seedfast_boundary::{Buffer, ClusterId, Incarnation, Instant, NodeId, Outbox, Process, SessionId};
 use std::collections::BTreeMap;
 
-/// Identifier of the cluster in every [`Start`](seedfast_core::Start).
+/// Identifier of the cluster in every [`Start`](seedfast_boundary::Start).
 pub const CLUSTER: ClusterId = ClusterId(0x5eed_fa57_0000_0000_0000_0000_0000_0001);
 /// Maximum number of storage operations that a process may have in flight; one more is a violation.
 pub const QUEUE_DEPTH: u32 = 128;

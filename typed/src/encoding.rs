@@ -1,8 +1,8 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
-use seedfast_core::checksum::xxh3_64;
-use seedfast_core::codec::Malformed;
-use seedfast_core::{Buffer, BufferMut};
+use seedfast_boundary::checksum::xxh3_64;
+use seedfast_boundary::codec::Malformed;
+use seedfast_boundary::{Buffer, BufferMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

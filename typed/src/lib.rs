@@ -1,4 +1,4 @@
-//! A typed layer over [`Process`](seedfast_core::Process): messages are values, encoded once for all receivers.
+//! A typed layer over [`Process`](seedfast_boundary::Process): messages are values, encoded once for all receivers.
 //!
 //! - [`TypedProcess`] is what a protocol implements, [`Context`] is how it acts, and [`Typed`] makes it a process
 //! - [`ReplyTo`] and [`PendingRequests`] match responses to requests, with any process

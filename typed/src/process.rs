@@ -1,8 +1,8 @@
 //! A protocol whose messages are values, and the process around it.
 
 use crate::{decode, encode};
-use seedfast_core::random::Random;
-use seedfast_core::{
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{
     Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, Process, Start, TimerId,
 };
 use serde::Serialize;

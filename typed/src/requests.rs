@@ -2,7 +2,7 @@
 //! repeats the sequence number of its request.
 
 use crate::{decode, encode};
-use seedfast_core::{Buffer, BufferMut, ConnectionId, Input, Outbox};
+use seedfast_boundary::{Buffer, BufferMut, ConnectionId, Input, Outbox};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ impl<T> PendingRequests<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::{GroupId, Output, SessionId};
+    use seedfast_boundary::{GroupId, Output, SessionId};
 
     /// Returns the response of a node that doubles numbers.
     fn serve((sequence, bytes): (u64, Buffer)) -> Buffer {

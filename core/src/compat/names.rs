@@ -10,12 +10,6 @@ pub(crate) mod root {
     pub type Command = crate::ControlCommand;
 }
 
-pub(crate) mod input {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `ControlCommand`"]
-    pub type Command = crate::ControlCommand;
-}
-
 pub(crate) mod journal {
     #[doc(hidden)]
     #[deprecated = "renamed to `ExpectedOwner`"]
@@ -68,12 +62,6 @@ pub(crate) mod journal_writer {
     #[doc(hidden)]
     #[deprecated = "renamed to `JournalEvent`"]
     pub use crate::journal::JournalEvent as Happened;
-}
-
-pub(crate) mod nvm {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `DirtyLines`"]
-    pub type Lines = crate::nvm::DirtyLines;
 }
 
 pub(crate) mod paxos {

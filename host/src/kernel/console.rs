@@ -1,7 +1,7 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
 use super::Kernel;
-use seedfast_core::ObservationKind;
+use seedfast_boundary::ObservationKind;
 use std::fmt;
 use std::io::Write;
 

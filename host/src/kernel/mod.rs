@@ -27,8 +27,8 @@ pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
 pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
 
 use crate::sys_space::AddressSpace;
-use seedfast_core::random::Random;
-use seedfast_core::{Incarnation, Input, Instant, Now, Outbox, TimerId};
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;
 
 /// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.

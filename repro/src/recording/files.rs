@@ -1,6 +1,6 @@
 //! Recordings as files.
 
-use crate::user_error::UserError;
+use seedfast_campaign::user_error::UserError;
 use seedfast_core::recording::{MAGIC, RecordingReader, RecordingSource, Unreadable};
 use std::fs::{self, File};
 use std::io::{self, Read};

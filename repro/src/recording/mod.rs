@@ -6,14 +6,14 @@ mod other_build;
 mod redact;
 mod watch;
 
-use crate::cli::{ReplayArgs, Until};
-use crate::duration::human;
-use crate::panics::quietly;
-use crate::text::{Console, Paint, count};
-use crate::user_error::UserError;
 pub(crate) use files::find;
 use lines::TurnFormatter;
 use redact::{MACHINE as REDACTED, Secret};
+use seedfast_campaign::duration::human;
+use seedfast_campaign::options::{ReplayArgs, Until};
+use seedfast_campaign::panics::quietly;
+use seedfast_campaign::text::{Console, Paint, count};
+use seedfast_campaign::user_error::UserError;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Replica;
 use seedfast_core::recording::{
@@ -71,7 +71,11 @@ fn redact(
     let is_directory = Path::new(&options.what).is_dir();
     if is_directory {
         let cannot = |error: io::Error| {
-            UserError::new(format!("cannot create {}: {}", to.display(), crate::files::plain(&error)))
+            UserError::new(format!(
+                "cannot create {}: {}",
+                to.display(),
+                seedfast_campaign::files::plain(&error)
+            ))
         };
         std::fs::create_dir_all(to).map_err(cannot)?;
     }

@@ -2,8 +2,8 @@
 //! checked all the same. Of its outputs there are only hashes.
 
 use super::{RecordingReplay, files};
-use crate::text::count;
-use crate::user_error::UserError;
+use seedfast_campaign::text::count;
+use seedfast_campaign::user_error::UserError;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::recording::{RecordingEntry, ReplayedTurn, Unreadable};
 use seedfast_scenarios::recorded;

@@ -1,8 +1,8 @@
 //! Runs work on a thread of its own, so that a turn that loops forever does not block the program: the working thread
 //! reports when a turn begins, and the watching thread waits for the next turn no longer than a given time.
 
-use crate::text::Console;
-use crate::user_error::UserError;
+use seedfast_campaign::text::Console;
+use seedfast_campaign::user_error::UserError;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -86,7 +86,7 @@ pub(super) fn watched<T: Send + 'static>(
     let reporter = Reporter { shared: shared.clone(), sender };
     let spawned = std::thread::Builder::new()
         .name("replay".to_owned())
-        .spawn(move || crate::panics::escaping(|| work(&reporter)));
+        .spawn(move || seedfast_campaign::panics::escaping(|| work(&reporter)));
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let (mut seen, mut turn, mut has_lines) = (Instant::now(), 0, false);
     let ended = loop {

@@ -1,18 +1,13 @@
 //! Byte streams: over the world's client connections, over frames between nodes, and within one node.
 //!
 //! The world's connections lose messages at a cut, and frames may arrive twice or damaged. A stream is therefore cut
-//! into chunks ([`chunk`]), and each end is a small state machine that acknowledges, retransmits and gives credit
-//! ([`pipe`]). Code sees the behaviour of TCP: bytes in order in pieces of any size, a writer that has to wait for
+//! into chunks ([`StreamChunk`]), and each end is a small state machine that acknowledges, retransmits and gives credit
+//! ([`Pipe`]). Code sees the behaviour of TCP: bytes in order in pieces of any size, a writer that has to wait for
 //! the reader, the end of one half, a stream that breaks.
 
-mod chunk;
-mod pipe;
-#[cfg(test)]
-mod pipe_tests;
 mod table;
 
-pub use chunk::{StreamChunk, flag};
-pub use pipe::Pipe;
+pub use seedfast_sim::stream::{Pipe, StreamChunk, flag};
 pub(crate) use table::{Path, StreamKey, Streams};
 
 use crate::runtime::SimRuntime;

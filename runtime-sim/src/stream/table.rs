@@ -1,10 +1,9 @@
 //! The streams of one incarnation: its listeners, the assignment of chunks to streams, and the chunks to send.
 
-use super::chunk::{HEADER, StreamChunk, flag};
-use super::pipe::Pipe;
 use crate::alarms::wake;
 use crate::choices::Choices;
 use seedfast_core::{ConnectionId, Instant, NodeId};
+use seedfast_sim::stream::{CHUNK_HEADER, Pipe, StreamChunk, flag};
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
@@ -247,7 +246,7 @@ impl Streams {
         }
         let (mut done, mut due) = (false, None::<Instant>);
         let payload =
-            self.longest.map_or(usize::MAX, |longest| (longest as usize).saturating_sub(HEADER).max(1));
+            self.longest.map_or(usize::MAX, |longest| (longest as usize).saturating_sub(CHUNK_HEADER).max(1));
         for ((path, _), entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.pipe.is_idle()) {
             let cuts = entry.cuts;
             let cut = |most: usize| {

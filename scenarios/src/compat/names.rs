@@ -66,42 +66,6 @@ pub(crate) mod full_stack_server {
     pub type Watch = crate::full_stack::server::TapFactory;
 }
 
-pub(crate) mod history {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `OperationEnd`"]
-    pub use crate::history::OperationEnd as End;
-    #[doc(hidden)]
-    #[deprecated = "renamed to `HistoryEntry`"]
-    pub type Entry = crate::history::HistoryEntry;
-    #[doc(hidden)]
-    #[deprecated = "renamed to `ReadValue`"]
-    pub use crate::history::ReadValue as Value;
-}
-
-pub(crate) mod linearizable_appends {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `NotLinearizable`"]
-    pub type Refused = crate::linearizable::appends::NotLinearizable;
-}
-
-pub(crate) mod linearizable_general {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `SequentialModel`"]
-    pub use crate::linearizable::general::SequentialModel as Model;
-    #[doc(hidden)]
-    #[deprecated = "renamed to `TimedCall`"]
-    pub type Timed<C> = crate::linearizable::general::TimedCall<C>;
-}
-
-pub(crate) mod linearizable_models {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `ListModel`"]
-    pub type List = crate::linearizable::models::ListModel;
-    #[doc(hidden)]
-    #[deprecated = "renamed to `RegisterModel`"]
-    pub use crate::linearizable::models::RegisterModel as Register;
-}
-
 pub(crate) mod oracles {
     #[doc(hidden)]
     #[deprecated = "renamed to `ProtocolStep`"]

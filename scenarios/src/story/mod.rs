@@ -370,7 +370,7 @@ impl Story {
         if let Some(broken) = self.world.broken() {
             let (violation, now) = (&broken.violation, self.world.now());
             let text = format!("{} was violated at {now}: {}", violation.invariant, violation.what);
-            panic!("{}", crate::inert::text(&text));
+            panic!("{}", seedfast_harness::inert::text(&text));
         }
     }
 }

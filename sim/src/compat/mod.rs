@@ -8,8 +8,8 @@ pub(crate) mod names;
 use crate::images::Medium;
 use crate::trace::TraceReader;
 use crate::{Scene, TraceSink, World};
-use seedfast_core::nvm::PersistentMemory;
-use seedfast_core::{Buffer, Instant, NodeId, Range};
+use seedfast_boundary::nvm::PersistentMemory;
+use seedfast_boundary::{Buffer, Instant, NodeId, Range};
 use std::io::Write;
 use std::ops::ControlFlow;
 

@@ -1,7 +1,7 @@
 //! Checks of reads and writes before they are submitted, with messages for the author of the process.
 
 use super::DeviceModel;
-use seedfast_core::{OperationId, Range};
+use seedfast_boundary::{OperationId, Range};
 
 impl DeviceModel {
     /// Checks that a range lies on the device; `does` is the verb for operation `op` in the error message.

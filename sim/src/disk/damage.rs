@@ -11,8 +11,8 @@
 use super::{DeviceModel, PAGE};
 use crate::draw::KeyedDraws;
 use crate::effects::Effect;
-use seedfast_core::nvm::LINE;
-use seedfast_core::{Media, Range};
+use seedfast_boundary::nvm::LINE;
+use seedfast_boundary::{Media, Range};
 
 /// A fault that waits for the next operation it applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 //! happen: a later barrier makes those durable after all; another write is affected.
 
 use super::{DeviceModel, VolatileWrite};
-use seedfast_core::{Buffer, OperationId, Pool, Range};
+use seedfast_boundary::{Buffer, OperationId, Pool, Range};
 
 /// A write that a barrier could cover.
 #[derive(Clone, Copy, Debug)]

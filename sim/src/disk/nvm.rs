@@ -1,6 +1,6 @@
 //! Persistent memory: which stores are visible, flushed or durable, and what a power loss leaves.
 //!
-//! The crash model, before the code. A *word* is 8 aligned bytes, a *line* 64. [`seedfast_core::nvm`] lowers chains
+//! The crash model, before the code. A *word* is 8 aligned bytes, a *line* 64. [`seedfast_boundary::nvm`] lowers chains
 //! to stores, flushes and fences; this file implements the effect of each.
 //!
 //! - A store is visible at once and pending in its line, after earlier ones. A flush takes a snapshot of the pending
@@ -18,8 +18,8 @@
 
 use super::{DeviceModel, SurvivingWrite};
 use crate::schedule::Caches;
-use seedfast_core::nvm::{DirtyLines, LINE, PersistentMemory, WORD};
-use seedfast_core::{OperationId, Range};
+use seedfast_boundary::nvm::{DirtyLines, LINE, PersistentMemory, WORD};
+use seedfast_boundary::{OperationId, Range};
 use std::collections::VecDeque;
 
 /// Maximum number of lines with pending stores; beyond that the cache evicts the line with the oldest one.

@@ -1,6 +1,6 @@
 //! The hash of an image: the exclusive or of its words' hashes, so that changing a word changes it in constant time.
 
-use seedfast_core::random::mix;
+use seedfast_boundary::random::mix;
 
 /// Odd constants that spread neighbouring positions (the golden ratio and the square root of three, in 64 bits).
 const LOW: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -2,7 +2,7 @@
 
 use super::hash::{hash, hash_word};
 use super::space::Space;
-use seedfast_core::Range;
+use seedfast_boundary::Range;
 
 /// Crash model of a device; see the table in the module's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

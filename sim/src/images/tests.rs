@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::draw::KeyedDraws;
-use seedfast_core::Range;
+use seedfast_boundary::Range;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 

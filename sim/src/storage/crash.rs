@@ -6,8 +6,8 @@ use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
 use crate::trace::tag;
 use crate::world::World;
-use seedfast_core::nvm::LINE;
-use seedfast_core::{Media, OperationId};
+use seedfast_boundary::nvm::LINE;
+use seedfast_boundary::{Media, OperationId};
 use std::collections::BTreeMap;
 
 /// Part of an incarnation's draws that decides how much of each line survives.

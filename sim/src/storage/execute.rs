@@ -12,8 +12,8 @@ use crate::effects::Effect;
 use crate::scene::Scene;
 use crate::trace::tag;
 use crate::world::World;
-use seedfast_core::nvm::{Micro, WORD};
-use seedfast_core::{Durability, Media, Range, Step};
+use seedfast_boundary::nvm::{Micro, WORD};
+use seedfast_boundary::{Durability, Media, Range, Step};
 
 /// A write of an NVM submission whose stores are being executed.
 #[derive(Clone, Debug)]

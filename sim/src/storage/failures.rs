@@ -6,7 +6,7 @@ use crate::effects::Effect;
 use crate::scene::{Damage, DamageKind, Scene};
 use crate::schedule::{Atlas, Fault, Loss, Place};
 use crate::world::World;
-use seedfast_core::{DeviceId, Failure, Geometry, NodeId, Range, Step};
+use seedfast_boundary::{DeviceId, Failure, Geometry, NodeId, Range, Step};
 
 /// Numbers of the draws for a step of an operation.
 mod draw {

@@ -7,7 +7,7 @@ use super::{READ_MIX, SubmissionPhase};
 use crate::disk::DeviceModel;
 use crate::scene::Scene;
 use crate::world::World;
-use seedfast_core::{Buffer, Completion, Failure, Range};
+use seedfast_boundary::{Buffer, Completion, Failure, Range};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 

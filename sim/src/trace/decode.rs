@@ -4,8 +4,8 @@ use super::event::{
     Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,
 };
 use super::{MAGIC, fate, stop, tag};
-use seedfast_core::codec::{Malformed, Reader};
-use seedfast_core::{Geometry, Incarnation, Instant, Media, Now, OperationId, Range, WallTime};
+use seedfast_boundary::codec::{Malformed, Reader};
+use seedfast_boundary::{Geometry, Incarnation, Instant, Media, Now, OperationId, Range, WallTime};
 
 /// Iterates over the events of a trace; ends after the first malformed record.
 #[derive(Clone, Debug)]
@@ -182,7 +182,7 @@ impl<'a> TraceReader<'a> {
                 let (to, first) = (self.fields.u64()?, self.fields.u64()?);
                 let frame = self.fields.block()?;
                 let mut messages = Vec::new();
-                for node in seedfast_core::PeerSet(to).iter() {
+                for node in seedfast_boundary::PeerSet(to).iter() {
                     messages.push(self.sent(first + messages.len() as u64, node.0)?);
                 }
                 EventKind::Send { kind, group, frame, messages }

@@ -6,7 +6,7 @@ mod fields;
 use super::{MAGIC, Placement, RemoteAction, TraceSink, tag};
 use crate::disk::SurvivingWrite;
 use fields::{Fields, TraceBuffer};
-use seedfast_core::{
+use seedfast_boundary::{
     Completion, Durability, Failure, GroupId, Input, Kind, Media, Now, ObservationKind, OperationId, PeerSet,
     Range, Step,
 };

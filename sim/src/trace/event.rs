@@ -1,6 +1,6 @@
 //! The events of a trace as typed values, one type per kind of record.
 
-use seedfast_core::{Geometry, Instant, Now, OperationId, Range};
+use seedfast_boundary::{Geometry, Instant, Now, OperationId, Range};
 
 /// The endpoint that a record belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

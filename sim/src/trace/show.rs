@@ -2,7 +2,7 @@
 
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use core::fmt;
-use seedfast_core::OperationId;
+use seedfast_boundary::OperationId;
 
 impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

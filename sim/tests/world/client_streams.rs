@@ -1,7 +1,7 @@
 //! Clients: streams stay in order, a cut link closes no connection, and a crash closes those to the node.
 
 use crate::common::*;
-use seedfast_core::{Input, Instant, NodeId, Now, Outbox, SessionId};
+use seedfast_boundary::{Input, Instant, NodeId, Now, Outbox, SessionId};
 use seedfast_sim::*;
 
 /// A server that echoes each request and reports its inputs.
@@ -125,7 +125,7 @@ fn a_test_can_send_requests_and_inject_faults() {
     world.reset(1, &one_client(), &mut stage);
     let at = |ms| Instant::from_nanos(ms * MS);
     world.run_until(at(5), &mut stage, &mut NoTrace);
-    let bytes = seedfast_core::Buffer::copy_from(&[42]);
+    let bytes = seedfast_boundary::Buffer::copy_from(&[42]);
     world.request(ClientId(0), NodeId(0), SessionId(1), 1, bytes);
     world.run_until(at(10), &mut stage, &mut NoTrace);
     assert_eq!(responses(&stage), [(7 * MS, 42)]);

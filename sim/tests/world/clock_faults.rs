@@ -1,7 +1,7 @@
 //! Clocks drift, freeze and step; the monotonic clock never steps back.
 
 use crate::common::*;
-use seedfast_core::{Input, Now, Outbox};
+use seedfast_boundary::{Input, Now, Outbox};
 use seedfast_sim::*;
 
 /// Wakes every 10 ms of its own time and reports the readings of both clocks.

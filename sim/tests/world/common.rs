@@ -1,6 +1,6 @@
 //! Test processes whose behaviour is a closure, and a scene that records their reports.
 
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, DeviceId, Durability, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now,
     ObservationKind, OperationId, Outbox, PeerSet, Process, Range, Start, Step, TimerId,
 };
@@ -42,7 +42,7 @@ impl Toy {
 
     /// Sets timer 0 to `after` nanoseconds from now.
     pub(crate) fn wake(&self, out: &mut Outbox, now: Now, after: u64) {
-        out.timer(TimerId(0), Some(now.monotonic + seedfast_core::Duration::from_nanos(after)));
+        out.timer(TimerId(0), Some(now.monotonic + seedfast_boundary::Duration::from_nanos(after)));
     }
 
     /// Writes one byte repeated over whole sectors.

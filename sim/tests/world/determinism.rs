@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use expect_test::expect;
-use seedfast_core::{Durability, Input, Instant, NodeId, Now, Outbox, SessionId};
+use seedfast_boundary::{Durability, Input, Instant, NodeId, Now, Outbox, SessionId};
 use seedfast_sim::trace::{Compare, EventKind, Memory, TraceReader};
 use seedfast_sim::*;
 

@@ -1,7 +1,9 @@
 //! What a process reads from its disk when it restarts after a crash.
 
 use crate::common::*;
-use seedfast_core::{Completion, DeviceId, Durability, Input, Now, OperationId, Outbox, Output, Range, Step};
+use seedfast_boundary::{
+    Completion, DeviceId, Durability, Input, Now, OperationId, Outbox, Output, Range, Step,
+};
 use seedfast_sim::*;
 use std::collections::BTreeSet;
 
@@ -314,7 +316,7 @@ fn an_operation_number_cannot_be_reused_while_its_completion_waits() {
 #[test]
 fn an_operation_of_another_incarnation_is_refused() {
     fn foreign(toy: &Toy) -> OperationId {
-        OperationId { incarnation: seedfast_core::Incarnation(toy.incarnation.0 + 1), number: 1 }
+        OperationId { incarnation: seedfast_boundary::Incarnation(toy.incarnation.0 + 1), number: 1 }
     }
     let submitted =
         misuse_at_start(|toy, out| out.submit(foreign(toy), DeviceId(0), vec![], Durability::Durable));

@@ -1,7 +1,7 @@
 //! An impairment stays in effect when all other faults are healed.
 
 use crate::common::*;
-use seedfast_core::{Completion, Durability, Input, Now, Outbox};
+use seedfast_boundary::{Completion, Durability, Input, Now, Outbox};
 use seedfast_sim::*;
 
 const HEAL: u64 = 300 * MS;

@@ -1,7 +1,7 @@
 //! Failing devices and silent damage, as a process observes them.
 
 use crate::common::*;
-use seedfast_core::{Completion, DeviceId, Durability, Failure, Input, Now, Outbox, Range, Step};
+use seedfast_boundary::{Completion, DeviceId, Durability, Failure, Input, Now, Outbox, Range, Step};
 use seedfast_sim::*;
 use std::collections::BTreeSet;
 

@@ -2,8 +2,8 @@
 //! and in a reused one.
 
 use crate::common::*;
-use seedfast_core::random::mix;
-use seedfast_core::{Completion, DeviceId, Durability, Geometry, Input, Now, Outbox, Range, Step};
+use seedfast_boundary::random::mix;
+use seedfast_boundary::{Completion, DeviceId, Durability, Geometry, Input, Now, Outbox, Range, Step};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::*;
 

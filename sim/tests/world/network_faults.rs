@@ -1,7 +1,7 @@
 //! Every network fault has its effect, which is counted.
 
 use crate::common::*;
-use seedfast_core::{Input, NodeId, Now, Outbox};
+use seedfast_boundary::{Input, NodeId, Now, Outbox};
 use seedfast_sim::*;
 
 /// The beacon's counters that node 1 received, each with its time.

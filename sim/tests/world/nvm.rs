@@ -1,7 +1,7 @@
 //! What a process reads from NVM when it restarts after a crash.
 
 use crate::common::*;
-use seedfast_core::{
+use seedfast_boundary::{
     Completion, Durability, Failure, Geometry, Input, Now, OperationId, Outbox, Range, Step,
 };
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};

@@ -1,7 +1,9 @@
 //! Crashes, cuts, pauses, slow turns, bursts, panics and livelocks.
 
 use crate::common::*;
-use seedfast_core::{GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, TimerId};
+use seedfast_boundary::{
+    GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, TimerId,
+};
 use seedfast_sim::*;
 
 #[test]

@@ -1,7 +1,7 @@
 //! One-sided RDMA: node 0 grants its memory to node 1, which writes one block of its number after the other.
 
 use crate::common::*;
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, Completion, DeviceId, Durability, Geometry, Input, Instant, Media, NodeId, Now, Outbox, Output,
     Range, TimerId,
 };

@@ -1,9 +1,9 @@
 //! The write-ahead log of the core under crashes, torn writes and failing devices.
 
 use crate::common::{MS, calm, count, crash, with};
-use seedfast_core::random::Random;
-use seedfast_core::wal::{Wal, WalEvent};
-use seedfast_core::{
+use seedfast_boundary::random::Random;
+use seedfast_boundary::wal::{Wal, WalEvent};
+use seedfast_boundary::{
     Completion, DeviceId, Geometry, Incarnation, Input, NodeId, Now, ObservationKind, OperationId, Outbox,
     Process, Start,
 };

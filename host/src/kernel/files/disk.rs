@@ -2,7 +2,7 @@
 
 use super::{BLOCK, FileLayout, InodeId, NodeFiles};
 use crate::kernel::{CallStop, Kernel};
-use seedfast_core::{
+use seedfast_boundary::{
     Completion, DeviceId, Durability, Failure, Incarnation, OperationId, Outbox, Range, Step,
 };
 use std::collections::{BTreeMap, VecDeque};

@@ -29,8 +29,8 @@ use super::network::node_address;
 use super::{CallResult, Kernel};
 use disk::{DiskQueue, DiskTask};
 use names::Namespace;
-use seedfast_core::random::Random;
-use seedfast_core::{Geometry, Range};
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{Geometry, Range};
 use seedfast_sim::Formatted;
 use std::collections::{BTreeMap, BTreeSet};
 

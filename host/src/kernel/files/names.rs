@@ -1,6 +1,6 @@
 //! The entries of all directories, and which of their changes are durable.
 
-use seedfast_core::random::Random;
+use seedfast_boundary::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An inode, by number.

@@ -8,7 +8,7 @@ use super::PortKey;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::{CallResult, Kernel};
 use libc::{AF_INET, AF_INET6, AF_UNIX, EAFNOSUPPORT, EINVAL, ENETUNREACH};
-use seedfast_core::{NodeId, PeerSet};
+use seedfast_boundary::{NodeId, PeerSet};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

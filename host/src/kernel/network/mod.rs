@@ -13,9 +13,9 @@ pub(crate) use address::{PortDirectory, encode_address, node_address};
 pub(super) use sockets::SocketObject;
 
 use super::Kernel;
-use seedfast_core::checksum::xxh3_64;
-use seedfast_core::{ConnectionId, GroupId, Instant, Kind, NodeId, PeerSet};
-use seedfast_runtime_sim::{Pipe, StreamChunk, flag};
+use seedfast_boundary::checksum::xxh3_64;
+use seedfast_boundary::{ConnectionId, GroupId, Instant, Kind, NodeId, PeerSet};
+use seedfast_sim::stream::{Pipe, StreamChunk, flag};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The kinds of frames.

@@ -7,8 +7,8 @@ use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use crate::kernel::{CallResult, Kernel, NOTICE};
 use libc::*;
-use seedfast_core::{Instant, ObservationKind};
-use seedfast_runtime_sim::Pipe;
+use seedfast_boundary::{Instant, ObservationKind};
+use seedfast_sim::stream::Pipe;
 use std::mem::offset_of;
 use std::net::SocketAddr;
 

@@ -19,10 +19,10 @@ pub(super) use secret::Secret;
 
 use super::files;
 use super::watch::Reporter;
-use crate::panics::quietly;
-use crate::user_error::UserError;
 use device::InitialImage;
 use played::{CallResults, ResultRecorder};
+use seedfast_campaign::panics::quietly;
+use seedfast_campaign::user_error::UserError;
 use seedfast_core::journal::{Identity, Layout};
 use seedfast_core::paxos::Replica;
 use seedfast_core::recording::{
@@ -186,7 +186,7 @@ pub(super) fn redact(from: &Path, to: &Path, secret: &Secret, reporter: &Reporte
 }
 
 fn cannot_write(path: &Path, error: &io::Error) -> UserError {
-    let why = crate::files::plain(error);
+    let why = seedfast_campaign::files::plain(error);
     UserError::new(format!("cannot write {}: {why}; free some space or give another path", path.display()))
 }
 

@@ -3,7 +3,7 @@
 //! Fields are written in place, with one check of the bounds for each record. Collecting them on the stack first is
 //! slower: the copy has to wait until all the short stores before it have reached the cache.
 
-use seedfast_core::OperationId;
+use seedfast_boundary::OperationId;
 use std::ops::Deref;
 
 /// Bytes of a trace, followed by room for more.

@@ -1,0 +1,121 @@
+//! Determines the identity of this build from git, the compiler and the sources. Outside a git checkout, or without
+//! git, unavailable parts are `unknown`; the build does not fail.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Sources that can change a trace, relative to the workspace.
+const SOURCES: [&str; 12] = [
+    "boundary",
+    "typed",
+    "sim",
+    "harness",
+    "campaign",
+    "host",
+    "core",
+    "kv",
+    "runtime-sim",
+    "scenarios",
+    "repro",
+    "Cargo.toml",
+];
+
+fn main() {
+    let root = workspace_root();
+    // This directory may be an untracked copy inside another checkout, whose commit does not apply.
+    let is_tracked = git(&root, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
+    let commit = git(&root, &["rev-parse", "HEAD"]).filter(|_| is_tracked);
+    let status = {
+        let mut arguments = vec!["status", "--porcelain", "--", "Cargo.lock"];
+        arguments.extend(SOURCES);
+        git(&root, &arguments)
+    };
+    let dirty = match (&commit, &status) {
+        (Some(_), Some(changes)) if changes.is_empty() => "false",
+        (Some(_), Some(_)) => "true",
+        _ => "unknown",
+    };
+    let compiler = std::env::var("RUSTC").ok().and_then(|rustc| output(Command::new(rustc).arg("--version")));
+    let mut files = Vec::new();
+    for name in SOURCES {
+        collect(&root.join(name), &mut files);
+        watch(&root.join(name));
+    }
+    files.sort();
+    let sources = fnv(files.iter().flat_map(|file| {
+        let name = file.strip_prefix(&root).unwrap_or(file).to_string_lossy().replace('\\', "/");
+        [name.into_bytes(), std::fs::read(file).unwrap_or_default()]
+    }));
+    let lock_path = root.join("Cargo.lock");
+    let lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
+    watch(&lock_path);
+    watch_git(&root);
+
+    let unknown = || "unknown".to_owned();
+    println!("cargo::rustc-env=SEEDFAST_COMMIT={}", commit.unwrap_or_else(unknown));
+    println!("cargo::rustc-env=SEEDFAST_DIRTY={dirty}");
+    println!("cargo::rustc-env=SEEDFAST_COMPILER={}", compiler.unwrap_or_else(unknown));
+    println!("cargo::rustc-env=SEEDFAST_SOURCES={sources}");
+    println!("cargo::rustc-env=SEEDFAST_LOCK={}", lock.unwrap_or_else(unknown));
+}
+
+/// The directory above this package.
+fn workspace_root() -> PathBuf {
+    let package =
+        PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts"));
+    package.parent().map_or_else(|| package.clone(), Path::to_path_buf)
+}
+
+/// Reruns this script when a path changes. Cargo would rerun it in every build for a path that is missing, as all of
+/// these are in a published package.
+fn watch(path: &Path) {
+    if path.exists() {
+        println!("cargo::rerun-if-changed={}", path.display());
+    }
+}
+
+/// Reruns this script after each commit. A new commit on the same branch changes the branch's file, not `HEAD`.
+fn watch_git(root: &Path) {
+    let names = ["HEAD", "logs/HEAD", "packed-refs"];
+    for name in names {
+        if let Some(path) = git(root, &["rev-parse", "--git-path", name]) {
+            watch(&root.join(path));
+        }
+    }
+}
+
+fn git(root: &Path, arguments: &[&str]) -> Option<String> {
+    output(Command::new("git").arg("-C").arg(root).args(arguments))
+}
+
+fn output(command: &mut Command) -> Option<String> {
+    let output = command.output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| text.trim().to_owned())
+}
+
+/// All Rust sources and manifests below `path`.
+fn collect(path: &Path, files: &mut Vec<PathBuf>) {
+    if path.is_file() {
+        if path.extension().is_some_and(|extension| extension == "rs" || extension == "toml") {
+            files.push(path.to_path_buf());
+        }
+        return;
+    }
+    for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
+        if entry.file_name() != "target" {
+            collect(&entry.path(), files);
+        }
+    }
+}
+
+/// Hashes the parts, each with its length, by FNV-1a with 64 bits. It distinguishes builds and is not cryptographic.
+fn fnv(parts: impl IntoIterator<Item = Vec<u8>>) -> String {
+    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+    for part in parts {
+        for byte in (part.len() as u64).to_le_bytes().iter().chain(&part) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
+        }
+    }
+    format!("{hash:016x}")
+}

@@ -1,0 +1,77 @@
+//! The `shrink` command.
+
+use super::Shrink;
+use super::progress::Meter;
+use crate::campaign::processors;
+use crate::shrink::case::Trial;
+use crate::shrink::{ShrinkError, ShrinkResources, pace, regression, shrink_case};
+use crate::text::Console;
+use crate::user_error::UserError;
+use crate::{files, replay};
+use seedfast_sim::Scenario;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Instant;
+
+/// Shrinks a case and returns the exit code: 0 once the small bundle is written.
+pub(crate) fn shrink(
+    scenarios: &[&'static dyn Scenario],
+    options: &Shrink,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let case = replay::find(scenarios, &options.what, options.seed.as_deref(), "shrink")?;
+    if let Some(bundle) = &case.bundle {
+        replay::warn(bundle, console);
+    }
+    let means = ShrinkResources {
+        jobs: options.jobs.map_or_else(processors, usize::from),
+        limit: options.limit,
+        watchdog: options.watchdog,
+    };
+    let (scenario, seed) = (case.scenario, case.seed);
+    let (mut meter, began) = (Meter::spinner(console.live), Instant::now());
+    let result = shrink_case(scenario, Trial { seed, plan: case.plan }, means, &mut |search_progress| {
+        let elapsed = began.elapsed();
+        if let Some(line) = meter.show_text(elapsed, pace::describe(search_progress, elapsed, options.limit))
+        {
+            console.note(&line);
+        }
+    });
+    meter.clear();
+    let name = scenario.name();
+    let shrunk = match result {
+        Ok(shrunk) => shrunk,
+        Err(ShrinkError::UserError(problem)) => return Err(problem),
+        Err(ShrinkError::Held) => {
+            return Err(UserError::new(format!(
+                "seed {seed} of scenario `{name}` breaks nothing here, so there is nothing to shrink"
+            )));
+        }
+        Err(ShrinkError::Differs) => {
+            console.note(&format!(
+                "two runs of seed {seed} of scenario `{name}` differed, so it cannot be shrunk; `replay --check` names \
+                 the first event that differs\n"
+            ));
+            return Ok(3);
+        }
+    };
+    let path = match &options.out {
+        Some(path) => path.clone(),
+        None => {
+            let directory = Path::new(super::DEFAULT_DIRECTORY);
+            files::prepare_directory(directory)?;
+            directory.join(shrunk.file_name())
+        }
+    };
+    files::write(&path, shrunk.text(&path)?.as_bytes())?;
+    if options.json {
+        console.print_json(&format!("{}\n", shrunk.json(&path)?))?;
+    } else {
+        let mut text = shrunk.summary(Some(&path), console.paint());
+        if options.test {
+            let _ = write!(text, "\n{}", regression::test(&shrunk)?);
+        }
+        console.print(&text)?;
+    }
+    Ok(0)
+}

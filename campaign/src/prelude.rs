@@ -1,0 +1,12 @@
+//! What a protocol, its scenario and its judges need: `use seedfast::prelude::*`.
+
+pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
+pub use seedfast_boundary::{
+    DeviceId, Duration, Input, NodeId, Now, Outbox, PeerSet, Process, Start, TimerId,
+};
+pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
+pub use seedfast_harness::process_cluster::{ProcessCluster, ProcessSetup};
+pub use seedfast_harness::sampler::generic::FaultFamily;
+pub use seedfast_sim::Scenario;
+#[cfg(feature = "typed")]
+pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess};

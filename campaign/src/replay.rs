@@ -1,0 +1,376 @@
+//! The `replay` command: shows one run, of a seed or of a bundle, in detail.
+
+use crate::bundle::{self, Bundle, SavedVerdict};
+use crate::events::{self, Descriptions, Filter, LEGEND};
+use crate::execute;
+use crate::files;
+use crate::identity::BuildIdentity;
+use crate::interrupt;
+use crate::options::{ReplayArgs, Until};
+use crate::panics;
+use crate::recorded::{Comparison, RecordedEvents};
+use crate::report::{self, ReplayHint};
+use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
+use crate::scenarios;
+use crate::seeds;
+use crate::text::{Console, Paint, count};
+use crate::user_error::UserError;
+use seedfast_boundary::Instant;
+use seedfast_sim::trace::{Memory, NoTrace};
+use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
+use std::fmt::Write as _;
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+/// The run to replay.
+pub(crate) struct ReplayTarget {
+    pub(crate) scenario: &'static dyn Scenario,
+    pub(crate) seed: u64,
+    pub(crate) plan: Plan,
+    /// The bundle from which the run was read, if any.
+    pub(crate) bundle: Option<Bundle>,
+}
+
+/// The results of a replay.
+struct Replayed {
+    outcome: Outcome,
+    trace: Vec<u8>,
+    history: String,
+    events: String,
+    /// Whether `--until` ended it, rather than the run itself.
+    is_cut: bool,
+}
+
+/// Number of seeds that a world runs before it counts as warm.
+const WARM: u64 = 20;
+
+/// Approximate size in bytes of the pieces in which events are printed.
+const PIECE: usize = 32 << 10;
+
+/// Replays and returns the exit code.
+pub(crate) fn replay(
+    scenarios: &[&'static dyn Scenario],
+    options: &ReplayArgs,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let case = find(scenarios, &options.what, options.seed.as_deref(), "replay")?;
+    let differences = case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(bundle, console));
+    let paint = console.paint();
+    let ReplayTarget { scenario, seed, .. } = case;
+    let again = if case.bundle.is_some() { ReplayHint::File(&options.what) } else { ReplayHint::Seed };
+
+    let (collect, until) = (options.events.is_some(), options.until_time()?);
+    let plan = case.plan.clone();
+    let ran = guarded(options.watchdog, move || run(scenario, seed, &plan, collect, until))?;
+    let Some(replayed) = ran else {
+        let stuck = crate::campaign::Stuck { scenario, seed, after: options.watchdog };
+        console.print(&report::stuck(&stuck, paint, again))?;
+        return Ok(1);
+    };
+    let replayed = replayed?;
+
+    for (path, bytes) in [
+        (&options.trace, replayed.trace.as_slice()),
+        (&options.history, replayed.history.as_bytes()),
+        (&options.events, replayed.events.as_bytes()),
+    ] {
+        if let Some(path) = path {
+            files::write(path, bytes)?;
+            if bytes.is_empty() {
+                let (name, path) = (scenario.name(), path.display());
+                console.note(&format!("note: scenario `{name}` exports no such data; {path} is empty\n"));
+            }
+        }
+    }
+    if options.verbose {
+        let filter = Filter { lanes: &options.node, words: &options.kind };
+        let words = Descriptions::of(scenario, seed, &case.plan);
+        let mut text = LEGEND.to_owned();
+        for line in events::lines(&replayed.trace, &words, filter) {
+            text.push_str(&line);
+            text.push('\n');
+            if text.len() >= PIECE {
+                console.print(&std::mem::take(&mut text))?;
+            }
+        }
+        text.push('\n');
+        console.print(&text)?;
+    }
+    console.print(&summary(&case, options, &replayed, paint))?;
+
+    if let Some(path) = &options.redact {
+        let bundle = redacted(&case, &replayed)?;
+        files::write(path, bundle.to_text()?.as_bytes())?;
+        console.print(&format!(
+            "  redacted     {}: marks of its events, none of their bytes\n",
+            path.display()
+        ))?;
+    }
+    let (mut mismatch, mut is_another_build_s) = (None, false);
+    if let Some(verdict) = recorded(&case).filter(|_| !replayed.is_cut)
+        && verdict.trace_hash != bundle::hash(replayed.outcome.trace_hash)
+    {
+        mismatch = explain(&case, options, verdict, &differences, &replayed, console)?;
+        is_another_build_s = mismatch.is_none();
+    }
+    if options.check && mismatch.is_none() {
+        let plan = case.plan.clone();
+        let checked = guarded(options.watchdog * 4, move || check(scenario, seed, &plan))?;
+        mismatch = match checked {
+            Some(found) => found?,
+            None => return Err(UserError::new("the check took too long; use a longer --watchdog")),
+        };
+        if mismatch.is_none() {
+            console.print(if is_another_build_s {
+                    "  checked      this build is reproducible, but its trace differs from the bundle's: see above\n"
+                } else {
+                    "  checked      a new world and one that had run other seeds gave the same bytes\n"
+                },
+            )?;
+        }
+    }
+    if let Some(mismatch) = mismatch {
+        console.print(&format!("\n{}", report::mismatch(&mismatch, paint, again)))?;
+        return Ok(3);
+    }
+    if options.check && is_another_build_s {
+        return Ok(3);
+    }
+    Ok(match &replayed.outcome.broken {
+        Some(broken) if broken.violation.invariant == Violation::NONDETERMINISM => 3,
+        broken => u8::from(broken.is_some()),
+    })
+}
+
+/// Interprets the arguments `SCENARIO SEED` or `BUNDLE` of a command.
+pub(crate) fn find(
+    scenarios: &[&'static dyn Scenario],
+    what: &str,
+    seed: Option<&str>,
+    command: &str,
+) -> Result<ReplayTarget, UserError> {
+    let path = Path::new(what);
+    if let Some(seed) = seed {
+        let scenario = scenarios::find(scenarios, what)?;
+        let seed = seeds::seed(seed)?;
+        return Ok(ReplayTarget { scenario, seed, plan: execute::plan(scenario, seed)?, bundle: None });
+    }
+    if !path.exists() {
+        return Err(match scenarios::find(scenarios, what) {
+            Ok(scenario) => UserError::new(format!(
+                "which seed of `{name}`? write: {command} {name} SEED",
+                name = scenario.name()
+            )),
+            Err(_) => UserError::new(format!(
+                "there is not a valid bundle {what}; write: {command} BUNDLE, or: {command} SCENARIO SEED"
+            )),
+        });
+    }
+    let bundle = Bundle::read(path)?;
+    let scenario = scenarios::find(scenarios, &bundle.scenario)?;
+    bundle.plan.schedule.check().map_err(|why| {
+        UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
+    })?;
+    Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
+}
+
+/// Prints in which parts the build that wrote a bundle differs from this one, and whether the bundle was edited.
+/// Returns these parts.
+pub(crate) fn warn(bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
+    let differences = BuildIdentity::current().differences(&bundle.build);
+    if !differences.is_empty() {
+        let mut text = "warning: another build wrote this bundle, so its run may differ here:\n".to_owned();
+        for part in &differences {
+            let _ = writeln!(text, "  {part}");
+        }
+        console.note(&text);
+    }
+    if bundle.is_edited() {
+        console.note(
+            "warning: the bundle was edited after it was written (its scenario, seed or plan), so its recorded \
+             verdict no longer applies: this replay uses the edited contents\n",
+        );
+    }
+    differences
+}
+
+/// Returns the verdict that a replay must reproduce.
+pub(crate) fn recorded(case: &ReplayTarget) -> Option<&SavedVerdict> {
+    case.bundle.as_ref().filter(|bundle| !bundle.is_edited())?.verdict.as_ref()
+}
+
+/// Runs `work` on a thread of its own, so that a turn that loops forever does not block the program. Returns `None` if
+/// it takes longer than `patience`, or if a campaign is interrupted.
+pub(crate) fn guarded<T: Send + 'static>(
+    patience: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<Option<T>, UserError> {
+    let (sender, receiver) = mpsc::channel();
+    let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || {
+        let _ = sender.send(panics::escaping(work));
+    });
+    let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
+    let began = std::time::Instant::now();
+    while began.elapsed() < patience && interrupt::received().is_none() {
+        match receiver.recv_timeout(patience.min(crate::campaign::TICK)) {
+            Ok(result) => return Ok(Some(result)),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => match thread.join() {
+                Err(panic) => std::panic::resume_unwind(panic),
+                Ok(()) => unreachable!("a thread that ended well has sent its result"),
+            },
+        }
+    }
+    Ok(receiver.try_recv().ok())
+}
+
+/// Runs the plan in a new world.
+fn run(
+    scenario: &'static dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+    collect: bool,
+    until: Option<Duration>,
+) -> Result<Replayed, UserError> {
+    let until = until.map(|until| Instant::from_nanos(u64::try_from(until.as_nanos()).unwrap_or(u64::MAX)));
+    let request = RunRequest { seed, plan, until, history: true, events: collect };
+    let mut memory = Memory::default();
+    let RunOutput { outcome, history, events, is_cut, .. } =
+        execute::run(&mut World::new(), scenario, request, &mut memory)?;
+    Ok(Replayed { outcome, trace: memory.0, history, events, is_cut })
+}
+
+/// Runs a plan in a new world, and again in one that has run other seeds of the scenario.
+fn check(scenario: &'static dyn Scenario, seed: u64, plan: &Plan) -> Result<Option<Mismatch>, UserError> {
+    let subject = Subject { scenario, seed, plan };
+    let (outcome, bytes) = subject.record(&mut World::new())?;
+    let mut warm = World::new();
+    for other in (1..=WARM).map(|step| seed.wrapping_add(step)) {
+        // A refusal of another seed is no finding about this one.
+        let _ = execute::plan(scenario, other)
+            .and_then(|plan| Subject { scenario, seed: other, plan: &plan }.run(&mut warm, &mut NoTrace));
+    }
+    let reference = Reference { bytes: Some(&bytes), hash: outcome.trace_hash };
+    let between = "between a run in a new world and one in a world that had run other seeds";
+    rerun::compare(&mut warm, subject, reference, between)
+}
+
+/// Formats the result of a run.
+fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint: Paint) -> String {
+    let ReplayTarget { scenario, seed, .. } = case;
+    let outcome = &replayed.outcome;
+    let mut text = String::new();
+    let cut = match options.until {
+        Some(Until::Time(until)) if replayed.is_cut => {
+            format!(", stopped at {}", seedfast_boundary::Duration::from_nanos(until.as_nanos() as u64))
+        }
+        _ => String::new(),
+    };
+    match &outcome.broken {
+        Some(Broken { violation: Violation { invariant, what }, at, event }) => {
+            let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.bad("BROKEN"), scenario.name());
+            let _ = writeln!(text, "  {}  {what}", paint.bold(invariant));
+            let at = seedfast_boundary::Duration::from_nanos(*at);
+            let _ = writeln!(text, "  {}\n", paint.dim(&format!("at {at}, event {event}")));
+            text.push_str(&report::halts(&events::halts(&replayed.trace)));
+        }
+        None => {
+            let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.good("HELD"), scenario.name());
+        }
+    }
+    let simulated = seedfast_boundary::Duration::from_nanos(outcome.sim_nanos);
+    let _ = writeln!(text, "  simulated    {simulated}, {} messages delivered", outcome.delivered);
+    let (events, bytes) = (count(outcome.events, "event"), count(outcome.trace_bytes, "byte"));
+    let _ = writeln!(text, "  trace        {} ({events}, {bytes})", bundle::hash(outcome.trace_hash));
+    let effects: Vec<String> = outcome
+        .effects
+        .iter()
+        .filter(|(_, times)| **times > 0)
+        .map(|(name, times)| format!("{name} {times}"))
+        .collect();
+    if !effects.is_empty() {
+        let _ = writeln!(text, "  effects      {}", effects.join(", "));
+    }
+    if let Some(verdict) = recorded(case).filter(|_| !replayed.is_cut)
+        && verdict.trace_hash == bundle::hash(outcome.trace_hash)
+    {
+        let _ = writeln!(text, "  the bundle   recorded the same trace and the same verdict");
+    }
+    text
+}
+
+/// Returns a bundle of the run without any of its bytes. The plan contains none, because what clients send is drawn
+/// from the seed and the workload's numbers.
+fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserError> {
+    let is_other =
+        recorded(case).is_some_and(|verdict| verdict.trace_hash != bundle::hash(replayed.outcome.trace_hash));
+    if is_other || replayed.is_cut {
+        return Err(UserError::new(
+            "this run differs from the one that the bundle recorded, so it cannot replace it; redact it \
+             with the build that wrote it, and without --until",
+        ));
+    }
+    let events = RecordedEvents::redacted(&replayed.trace);
+    let of_run =
+        |bundle: &Bundle| Bundle { events: events.clone(), format: bundle::FORMAT, ..bundle.clone() };
+    match case.bundle.as_ref().filter(|bundle| !bundle.is_edited()) {
+        Some(bundle) => Ok(of_run(bundle)),
+        None => Bundle::new(case.scenario.name(), case.seed, case.plan.clone(), Some(&replayed.outcome))
+            .map(|bundle| of_run(&bundle)),
+    }
+}
+
+/// Returns the first event that differs from the run that the bundle recorded; or the reason why it cannot be
+/// determined.
+fn against_recorded(case: &ReplayTarget, replayed: &Replayed) -> (Option<Difference>, &'static str) {
+    let events = case.bundle.as_ref().and_then(|bundle| bundle.events.as_ref());
+    let Some(events) = events else { return (None, "the bundle contains no events") };
+    let words = Descriptions::of(case.scenario, case.seed, &case.plan);
+    match events.compare(&replayed.trace, &words) {
+        Comparison::Different(difference) => (Some(*difference), ""),
+        Comparison::Same => (None, "the events in the bundle are the same"),
+        Comparison::Unreadable(why) => (None, why),
+    }
+}
+
+/// Explains why the trace differs from the one that the bundle recorded: because of the build, or because the run is
+/// not reproducible.
+fn explain(
+    case: &ReplayTarget,
+    options: &ReplayArgs,
+    verdict: &SavedVerdict,
+    differences: &[String],
+    replayed: &Replayed,
+    console: &mut Console<'_>,
+) -> Result<Option<Mismatch>, UserError> {
+    let recorded = verdict.invariant.as_deref().unwrap_or("nothing broken");
+    let here = replayed.outcome.broken.as_ref().map_or("nothing broken", |b| b.violation.invariant.as_str());
+    console.print(&format!(
+        "  the bundle   recorded another trace: {} ({recorded}); here: {here}\n",
+        verdict.trace_hash
+    ))?;
+    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
+    let checked = guarded(options.watchdog * 4, move || check(scenario, seed, &plan))?;
+    if let Some(mismatch) = checked.transpose()?.flatten() {
+        return Ok(Some(mismatch));
+    }
+    let (difference, why_unknown) = against_recorded(case, replayed);
+    if differences.is_empty() {
+        let between =
+            format!("between the run that the bundle recorded (trace {}) and this one", verdict.trace_hash);
+        return Ok(Some(Mismatch { scenario: scenario.name(), seed, between, difference }));
+    }
+    let shown = difference.map_or_else(
+        || format!("  the first event that differs is unknown: {why_unknown}\n"),
+        |difference| report::difference(&difference, console.paint()),
+    );
+    console.print(&format!(
+            "\n{shown}\n  this build is reproducible, so the difference comes from the build: check out the bundle's\n"
+        ),
+    )?;
+    if let Some(checkout) = case.bundle.as_ref().and_then(|bundle| bundle.build.checkout()) {
+        console.print(&format!("  it was       {checkout}\n"))?;
+    }
+    Ok(None)
+}

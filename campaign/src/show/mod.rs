@@ -1,0 +1,152 @@
+//! The `show` command: one run as a picture, in one HTML file that opens from disk.
+//!
+//! [`picture`] collects the trace's contents ([`messages`] from sender to receiver, [`causes`] for the happens-before
+//! relation, [`spans`] of faults, [`steps`] of the protocol as the scene describes them), [`columns`] encodes it
+//! compactly, and [`page`] inserts it into the template of `campaign/assets/`.
+
+mod causes;
+mod columns;
+mod messages;
+mod page;
+mod picture;
+mod record;
+mod spans;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use crate::bundle;
+use crate::events::Descriptions;
+use crate::execute;
+use crate::files;
+use crate::identity::BuildIdentity;
+use crate::options::Show;
+use crate::replay;
+use crate::text::Console;
+use crate::user_error::UserError;
+use picture::{MOST_RECORDS, Picture, RunResults};
+use seedfast_sim::trace::Memory;
+use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
+use serde_json::{Value, json};
+
+/// Writes the picture and returns the exit code: 0, whatever the verdict on the run.
+pub(crate) fn show(
+    scenarios: &[&'static dyn Scenario],
+    options: &Show,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let case = replay::find(scenarios, &options.what, options.seed.as_deref(), "show")?;
+    if let Some(bundle) = &case.bundle {
+        replay::warn(bundle, console);
+    }
+    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
+    let drawn = replay::guarded(options.watchdog, move || draw(scenario, seed, &plan, MOST_RECORDS))?;
+    let Some(drawn) = drawn else {
+        return Err(UserError::new(format!(
+            "seed {seed} of scenario `{}` took longer than {:?}, so there is no complete run to draw; use a longer \
+             --watchdog, or find the loop with replay --until",
+            scenario.name(),
+            options.watchdog
+        )));
+    };
+    let RenderedPage { page, outcome, records, left_out } = drawn?;
+    let path = options
+        .out
+        .clone()
+        .unwrap_or_else(|| format!("{}.html", bundle::file_stem(scenario.name(), seed)).into());
+    files::write(&path, page.as_bytes())?;
+
+    let paint = console.paint();
+    let mut text = match &outcome.broken {
+        Some(broken) => {
+            let violation = &broken.violation;
+            format!(
+                "{}  {}, seed {seed}\n\n  {}  {}\n",
+                paint.bad("BROKEN"),
+                scenario.name(),
+                paint.bold(&violation.invariant),
+                violation.what
+            )
+        }
+        None => format!("{}  {}, seed {seed}\n\n", paint.good("HELD"), scenario.name()),
+    };
+    let kib = page.len().div_ceil(1024);
+    text.push_str(&format!("  the picture  {} ({records} events, {kib} KiB)\n", path.display()));
+    if left_out > 0 {
+        text.push_str(&format!("  left out     the first {left_out} events: a page holds {MOST_RECORDS}\n"));
+    }
+    if let Some(verdict) = replay::recorded(&case)
+        && verdict.trace_hash != bundle::hash(outcome.trace_hash)
+    {
+        text.push_str("  the bundle   recorded another trace: `replay` shows the reason\n");
+    }
+    console.print(&text)?;
+    Ok(0)
+}
+
+/// A page, with the outcome and the size of the run that it shows.
+struct RenderedPage {
+    page: String,
+    outcome: Outcome,
+    records: usize,
+    left_out: u64,
+}
+
+/// Runs a plan and draws at most its last `most` records.
+fn draw(
+    scenario: &'static dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+    most: usize,
+) -> Result<RenderedPage, UserError> {
+    let mut memory = Memory::default();
+    let request = RunRequest { events: true, ..RunRequest::whole(seed, plan) };
+    let RunOutput { outcome, events: lines, is_judged_at_end, .. } =
+        execute::run(&mut World::new(), scenario, request, &mut memory)?;
+    let words = Descriptions::of(scenario, seed, plan);
+    let ran = RunResults {
+        trace: &memory.0,
+        lines: &lines,
+        plan,
+        words: &words,
+        broken: outcome.broken.as_ref(),
+        is_judged_at_end,
+    };
+    let picture = Picture::of(&ran, most);
+    let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
+    let title = format!("{} {seed}", scenario.name());
+    let page = page::page(&title, &columns::encode(&picture, &head));
+    Ok(RenderedPage { page, outcome, records: picture.records.len(), left_out: picture.left_out })
+}
+
+/// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program
+/// was started.
+fn head(scenario: &dyn Scenario, seed: u64, plan: &Plan, outcome: &Outcome, at_end: bool) -> Value {
+    let identity = BuildIdentity::current();
+    let broken = outcome.broken.as_ref().map(|broken| {
+        json!({
+            "invariant": broken.violation.invariant,
+            "what": broken.violation.what,
+            "at": broken.at,
+            "event": broken.event,
+            "atEnd": at_end,
+        })
+    });
+    json!({
+        "program": identity.program,
+        "version": env!("CARGO_PKG_VERSION"),
+        "commit": identity.short_commit(),
+        "scenario": scenario.name(),
+        "about": scenario.about(),
+        "names": scenario.node_names(),
+        "planted": scenario.planted(),
+        // JavaScript cannot represent every 64-bit number.
+        "seed": seed.to_string(),
+        "hash": bundle::hash(outcome.trace_hash),
+        "events": outcome.events,
+        "delivered": outcome.delivered,
+        "effects": outcome.effects,
+        "broken": broken,
+        "latencyMax": plan.schedule.network.latency_max,
+    })
+}

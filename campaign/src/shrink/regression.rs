@@ -1,0 +1,105 @@
+//! Runs a bundle as a test, which fails as long as the bundle's plan breaks an invariant.
+
+use super::Shrunk;
+use crate::bundle::Bundle;
+use crate::execute;
+use crate::identity::BuildIdentity;
+use crate::scenarios;
+use crate::user_error::UserError;
+use seedfast_harness::inert;
+use seedfast_sim::trace::NoTrace;
+use seedfast_sim::{Broken, Outcome, Scenario, World};
+use std::fmt::Write as _;
+
+/// Replays the text of a bundle in a test. The bundle's scenario must be one of `scenarios`.
+///
+/// ```
+/// # use seedfast_campaign as seedfast;
+/// # let scenario = &seedfast_scenarios::toy::TOY;
+/// # let plan = seedfast_sim::Scenario::plan(scenario, 7);
+/// # let text = seedfast::bundle::Bundle::new("toy", 7, plan, None).unwrap().to_text().unwrap();
+/// // let text = include_str!("toy-7-shrunk.repro");
+/// seedfast::replay_bundle(&seedfast_scenarios::all(), &text);
+/// ```
+///
+/// # Panics
+/// If an invariant breaks, with a description of what was seen; or if the text is not a bundle of one of these
+/// scenarios.
+pub fn replay_bundle(scenarios: &[&'static dyn Scenario], text: &str) {
+    let failure = match judge_bundle(scenarios, text).map(|outcome| outcome.broken) {
+        Ok(None) => return,
+        Ok(Some(Broken { violation, at, event })) => {
+            format!("{} broke at {}, event {event}: {}", violation.invariant, super::time(at), violation.what)
+        }
+        Err(problem) => problem.without_advice(),
+    };
+    panic!("{}", inert::text(&failure));
+}
+
+/// Replays the text of a bundle and returns the outcome, whatever build wrote the bundle.
+///
+/// # Errors
+/// If the text is not a bundle of this format, if its scenario is not one of these, or if its plan cannot be run.
+pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<Outcome, UserError> {
+    let bundle = Bundle::from_text(text, "the bundle")?;
+    let scenario = scenarios::find(scenarios, &bundle.scenario)?;
+    bundle.plan.schedule.check().map_err(|why| {
+        UserError::new(format!("the bundle's plan cannot be run: {why}; correct it by hand"))
+    })?;
+    execute::execute(&mut World::new(), scenario, bundle.seed, &bundle.plan, &mut NoTrace)
+}
+
+/// Returns the source text of a test that contains the bundle.
+///
+/// # Errors
+/// If the bundle cannot be written.
+pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
+    // The test needs only what is run, because it compares no events.
+    let mut bundle = Bundle { events: None, ..shrunk.bundle.clone() };
+    if let Some(verdict) = &mut bundle.verdict {
+        // Escaping the printed test instead would leave a bundle that cannot be parsed.
+        verdict.what = verdict.what.as_deref().map(inert::text);
+    }
+    let text = bundle.to_text()?;
+    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let body: String = lines.flat_map(|line| [line, "\n"]).collect();
+    let mut fence = "#".to_owned();
+    while body.contains(&format!("\"{fence}")) {
+        fence.push('#');
+    }
+    let mut test = String::new();
+    for line in std::iter::once(shrunk.headline()).chain(shrunk.faults.iter().cloned()) {
+        let _ = writeln!(test, "// {line}");
+    }
+    let known = if BuildIdentity::current().is_ours() {
+        "&seedfast_scenarios::all()"
+    } else {
+        test.push_str("// SCENARIOS: the scenarios that this program passes to `seedfast::cli::main`.\n");
+        "SCENARIOS"
+    };
+    let name = function_name(shrunk.scenario, shrunk.seed, &shrunk.signature.invariant);
+    let _ = write!(
+        test,
+        "#[test]\nfn {name}() {{\n    seedfast::replay_bundle(\n        {known},\n        r{fence}\"\n{body}\"{fence},\n    );\n}}\n"
+    );
+    Ok(test)
+}
+
+/// Returns a name for the test that consists of the scenario, the seed and the invariant, in characters that Rust
+/// allows.
+fn function_name(scenario: &str, seed: u64, invariant: &str) -> String {
+    let text = format!("{scenario}_{seed}_{invariant}").to_lowercase();
+    let name: String = text.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+    if name.starts_with(|c: char| c.is_ascii_digit()) { format!("seed_{name}") } else { name }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn test_names_are_valid_rust_identifiers() {
+        assert_eq!(function_name("toy-double-vote", 7, "T1"), "toy_double_vote_7_t1");
+        assert_eq!(function_name("3 nodes", 7, "A/B"), "seed_3_nodes_7_a_b");
+    }
+}

@@ -1,0 +1,234 @@
+//! Everything that CI runs, in order.
+
+use crate::campaign::{Flavour, build, build_release};
+use crate::options::Options;
+use crate::{
+    TaskError, TaskResult, cannot, determinism, edges, failed, golden, guest, interface, javascript, shell,
+    spec, torture,
+};
+use std::io::{self, BufRead, BufReader};
+use std::sync::Mutex;
+use std::thread;
+use std::time::Instant;
+
+/// Number of seeds of the campaign in each CI run. The first seed is derived from the commit.
+const CAMPAIGN: &str = "10000";
+
+/// The crates that only this repository uses.
+const UNPUBLISHED: [&str; 6] = [
+    "xtask",
+    "seedfast-guest",
+    "seedfast-testkit",
+    "seedfast-conformance",
+    "example-bank",
+    "example-register",
+];
+
+/// A step: its name and its function.
+type CiStep = (&'static str, fn() -> TaskResult);
+
+/// The steps: cheap checks first, and the tests last, so that their counts are at the end of the output.
+const STEPS: [CiStep; 14] = [
+    ("format", format),
+    ("JavaScript", javascript::run),
+    ("clippy", clippy),
+    ("clippy of the examples", examples),
+    ("edges", edges::run),
+    ("packages and their documentation", packages),
+    ("released interfaces", || interface::run(&Options::default())),
+    ("release builds and specification", builds_and_specification),
+    ("golden hashes", || golden::run(&Options::default())),
+    ("determinism", || determinism::run(&Options::default())),
+    ("campaign", campaign),
+    ("torture", torture::short),
+    ("guest and power cuts", guest::short),
+    ("tests", tests),
+];
+
+/// The checks and tests that did not run, each with its reason.
+static LEFT_OUT: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Notes for the end of the output that a check did not run.
+pub(crate) fn leave_out(what_and_why: String) {
+    LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
+}
+
+/// Runs every step; stops at the first that fails.
+pub(crate) fn run() -> TaskResult {
+    let begin = Instant::now();
+    for (number, (name, step)) in STEPS.iter().enumerate() {
+        eprintln!("\n== {}/{} {name}", number + 1, STEPS.len());
+        let start = Instant::now();
+        step()?;
+        eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());
+    }
+    eprintln!("== all: {:.1} s", begin.elapsed().as_secs_f64());
+    Ok(())
+}
+
+/// Runs the test that checks the style.
+pub(crate) fn tidy() -> TaskResult {
+    shell::run(shell::cargo().args(["test", "--quiet", "--locked", "-p", "xtask", "--test", "tidy"]))
+}
+
+fn component(tool: &str, name: &str) -> TaskResult {
+    match shell::output(shell::cargo().args([tool, "--version"])) {
+        Ok(output) if output.status.success() => Ok(()),
+        _ => cannot(format!("`cargo {tool}` is missing; `rustup component add {name}` installs it")),
+    }
+}
+
+fn format() -> TaskResult {
+    component("fmt", "rustfmt")?;
+    shell::run(shell::cargo().args(["fmt", "--all", "--check"]))
+}
+
+fn clippy() -> TaskResult {
+    component("clippy", "clippy")?;
+    let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
+    shell::run(shell::cargo().args(arguments))?;
+    // No crate of the workspace enables this feature.
+    let send = ["check", "--quiet", "--locked", "-p", "seedfast-core", "--features", "send"];
+    shell::run(shell::cargo().args(send))
+}
+
+/// Runs clippy over the workspaces that the root excludes. They share a build directory, and with it most dependencies.
+pub(crate) fn examples() -> TaskResult {
+    let manifest: toml::Table =
+        shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
+    let excluded =
+        manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
+    excluded.filter(|path| path.starts_with("examples/")).try_for_each(|path| {
+        let mut clippy = shell::cargo();
+        clippy.args([
+            "clippy",
+            "--quiet",
+            "--locked",
+            "--all-targets",
+            "--manifest-path",
+            &format!("{path}/Cargo.toml"),
+        ]);
+        // Nothing is run, so optimizing build scripts and macros would only take time.
+        clippy.args(["--config", "profile.dev.package.'*'.opt-level=0"]);
+        shell::run(
+            clippy.args(["--", "-D", "warnings"]).env("CARGO_TARGET_DIR", shell::target().join("examples")),
+        )
+    })
+}
+
+/// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
+/// files, so the packages are not built again.
+fn packages() -> TaskResult {
+    let mut package = shell::cargo();
+    package.args(["package", "--quiet", "--locked", "--workspace", "--no-verify", "--allow-dirty"]);
+    let mut doc = shell::cargo();
+    doc.args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"])
+        .env("RUSTDOCFLAGS", "-D warnings");
+    for name in UNPUBLISHED {
+        package.args(["--exclude", name]);
+    }
+    shell::run(&mut package).and_then(|()| shell::run(&mut doc))
+}
+
+/// Runs both at the same time, because the end of a release build uses only one processor.
+fn builds_and_specification() -> TaskResult {
+    let quick = Options::parse(&["--quick"], &["quick"])?;
+    thread::scope(|scope| {
+        let specification = scope.spawn(|| spec::run(&quick));
+        let built = build_release();
+        built.and(specification.join().expect("the check of the specification does not panic"))
+    })
+}
+
+fn campaign() -> TaskResult {
+    let summary = build(Flavour::USUAL)?.run(&["--seeds", CAMPAIGN])?;
+    let figures = ["seeds", "failures", "events", "rerun_checked", "rerun_mismatches", "trace_hash_sum"];
+    let figures: Vec<String> = figures.iter().map(|name| format!("{name} {}", summary[*name])).collect();
+    println!("{}", figures.join(", "));
+    if summary["failures"] != 0 {
+        println!("{}", summary["failed"]);
+    }
+    match (summary["failures"].as_u64(), summary["rerun_mismatches"].as_u64()) {
+        (Some(0), Some(0)) => Ok(()),
+        _ => failed(
+            "the campaign above failed; `seedfast run` with the same --seeds prints the replay command",
+        ),
+    }
+}
+
+/// Runs the README's test command and adds up its results.
+fn tests() -> TaskResult {
+    let mut cargo = shell::cargo();
+    // Tests report on standard error that they are left out.
+    let pipe = io::pipe().and_then(|(reader, writer)| Ok((reader, writer.try_clone()?, writer)));
+    let (output, out, errors) =
+        pipe.map_err(|error| TaskError::Cannot(format!("no pipe can be made: {error}")))?;
+    cargo.args(["test", "--locked", "--workspace"]).stdout(out).stderr(errors);
+    eprintln!("$ {}", shell::line(&cargo));
+    let mut child =
+        cargo.spawn().map_err(|error| TaskError::Cannot(format!("cargo cannot be started: {error}")))?;
+    // The output ends only when this process has closed its copies of the pipe.
+    drop(cargo);
+    let mut sum = [0; 3];
+    for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        println!("{line}");
+        left_out(&line).into_iter().for_each(leave_out);
+        if let Some(counts) = line.strip_prefix("test result: ") {
+            for (sum, count) in sum.iter_mut().zip(results(counts)) {
+                *sum += count;
+            }
+        }
+    }
+    let status =
+        child.wait().map_err(|error| TaskError::Cannot(format!("cannot wait for cargo: {error}")))?;
+    let [passed, broken, skipped] = sum;
+    LEFT_OUT
+        .lock()
+        .expect("no holder of the lock panics")
+        .iter()
+        .for_each(|what| println!("left out: {what}"));
+    println!("\n{passed} passed, {broken} failed, {skipped} skipped");
+    if status.success() && passed > 0 {
+        Ok(())
+    } else {
+        failed(format!("`cargo test --workspace` ended with {status}"))
+    }
+}
+
+/// Returns the name and the reason if this line of `cargo test` reports a test that is ignored or left out
+/// (`dev/testkit/src/skip.rs`).
+fn left_out(line: &str) -> Option<String> {
+    if let Some((_, report)) = line.split_once("left out: ") {
+        return Some(report.to_owned());
+    }
+    let (name, reason) = line.strip_prefix("test ")?.split_once(" ... ignored")?;
+    Some(format!("{name}: {}", reason.strip_prefix(", ").unwrap_or("ignored")))
+}
+
+/// Returns the numbers of passed, failed and ignored tests in `ok. 3 passed; 0 failed; 1 ignored; ...`.
+fn results(line: &str) -> [u64; 3] {
+    ["passed", "failed", "ignored"].map(|what| {
+        let words: Vec<&str> = line.split([' ', ';']).filter(|word| !word.is_empty()).collect();
+        let at = words.iter().position(|word| *word == what);
+        at.and_then(|at| words.get(at.checked_sub(1)?)?.parse().ok()).unwrap_or(0)
+    })
+}
+
+#[cfg(test)]
+mod tests_of_results {
+    #[test]
+    fn the_summary_line_of_cargo_test_is_parsed() {
+        let line = "ok. 12 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.03s";
+        assert_eq!(super::results(line), [12, 1, 2]);
+    }
+
+    #[test]
+    fn tests_that_did_not_run_are_found_with_their_reasons() {
+        let lines = ["test a ... ok", "test b ... ignored, slow", "test c ... left out: show: c: no browser"];
+        assert_eq!(
+            lines.map(super::left_out),
+            [None, Some("b: slow".into()), Some("show: c: no browser".into())]
+        );
+    }
+}

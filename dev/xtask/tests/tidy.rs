@@ -1,0 +1,399 @@
+//! Checks the style rules of this repository that can be checked automatically. Each rule is one test.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Maximum length of a file in lines.
+const LONGEST: usize = 500;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("xtask lies in dev/")
+}
+
+/// Returns the files of the working tree with their relative paths, as git lists them or, without a repository, all
+/// except build outputs.
+fn files(wanted: impl Fn(&str) -> bool) -> Vec<(String, String)> {
+    let listed = Command::new("git")
+        .current_dir(root())
+        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
+        .output();
+    let names: Vec<String> = match listed {
+        Ok(output) if output.status.success() => {
+            String::from_utf8_lossy(&output.stdout).split('\0').map(str::to_owned).collect()
+        }
+        _ => walk(root()),
+    };
+    let wanted = names.into_iter().filter(|name| wanted(name));
+    let read = |name: String| Some((name.clone(), std::fs::read_to_string(root().join(&name)).ok()?));
+    let files: Vec<_> = wanted.filter_map(read).collect();
+    assert!(!files.is_empty(), "no file matches this rule");
+    files
+}
+
+fn walk(directory: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).expect("a directory of the tree can be listed");
+    let paths = entries.flatten().map(|entry| entry.path());
+    let (directories, files): (Vec<PathBuf>, Vec<PathBuf>) = paths.partition(|path| path.is_dir());
+    let names =
+        files.iter().map(|path| path.strip_prefix(root()).expect("it lies in it").display().to_string());
+    let kept = directories.iter().filter(|path| {
+        let name = path.file_name().unwrap_or_default();
+        name != "target" && name != ".git"
+    });
+    names.chain(kept.flat_map(|path| walk(path))).collect()
+}
+
+fn rust() -> Vec<(String, String)> {
+    files(|name| name.ends_with(".rs"))
+}
+
+/// Returns a line without its comment and without the contents of its string literals.
+fn code(line: &str) -> String {
+    let (mut code, mut quoted, mut escaped) = (String::new(), false, false);
+    let mut characters = line.chars().peekable();
+    while let Some(c) = characters.next() {
+        match c {
+            _ if escaped => escaped = false,
+            '\\' if quoted => escaped = true,
+            // A quote as a character literal opens no string.
+            '"' if !quoted && code.ends_with('\'') && characters.peek() == Some(&'\'') => {}
+            '"' => quoted = !quoted,
+            '/' if !quoted && characters.peek() == Some(&'/') => break,
+            _ if quoted => {}
+            _ => code.push(c),
+        }
+    }
+    code
+}
+
+/// Returns the words of a line of code.
+fn words(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty())
+}
+
+/// Returns `file:line: text` for every line of code that `wrong` selects.
+fn lines(files: Vec<(String, String)>, wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
+    let mut found = Vec::new();
+    for (name, text) in files {
+        for (number, line) in text.lines().enumerate() {
+            if wrong(&name, &code(line)) {
+                found.push(format!("{name}:{}: {}", number + 1, line.trim()));
+            }
+        }
+    }
+    found
+}
+
+#[track_caller]
+fn none(found: Vec<String>, rule: &str) {
+    assert!(found.is_empty(), "{rule}:\n{}", found.join("\n"));
+}
+
+#[test]
+fn every_file_begins_with_a_module_comment() {
+    let silent = rust().into_iter().filter(|(_, text)| !text.starts_with("//!")).map(|(name, _)| name);
+    none(silent.collect(), "these files do not begin with //!");
+}
+
+#[test]
+fn no_file_is_too_long() {
+    let long =
+        rust().into_iter().map(|(name, text)| (name, text.lines().count())).filter(|(_, n)| *n > LONGEST);
+    none(long.map(|(name, n)| format!("{name}: {n} lines")).collect(), "split these files by topic");
+}
+
+/// Returns the name of the type or trait that a line defines at the top level of its file.
+fn defined(line: &str) -> Option<&str> {
+    let item = if line.starts_with("pub") { line.split_once(' ')?.1 } else { line };
+    let (keyword, rest) = item.split_once(' ')?;
+    ["struct", "enum", "trait", "type"].contains(&keyword).then(|| words(rest).next())?
+}
+
+#[test]
+fn a_type_name_has_one_meaning() {
+    // Each of these is the same concept wherever it is defined, and its module says of what.
+    let conventional = ["Client", "Cluster", "CommandLine", "Error", "Limits", "Lowering", "Options"];
+    let sources =
+        files(|name| name.contains("/src/") && name.ends_with(".rs") && !name.ends_with("tests.rs"));
+    let mut places = BTreeMap::<&str, Vec<&str>>::new();
+    for (file, text) in &sources {
+        text.lines().filter_map(defined).for_each(|name| places.entry(name).or_default().push(file));
+    }
+    places.retain(|name, files| files.len() > 1 && !conventional.contains(name));
+    let found = places.iter().map(|(name, files)| format!("{name}: {}", files.join(", ")));
+    none(found.collect(), "give these types names that say how they differ");
+}
+
+#[test]
+fn processes_are_described_in_technical_terms() {
+    let vague = [
+        "nobody", "somebody", "anybody", "whoever", "told", "tells", "hears", "heard", "speaks", "life",
+        "lives",
+    ];
+    let mut found = Vec::new();
+    // Released names stay as they are. These files define or list them, and `released` occur in other files too.
+    let exempt = [file!(), "LICENSE", "docs/simulating/upgrading.md", "dev/xtask/interface/", "/compat/"];
+    let released = ["peers_heard", "\"peers heard", "log.lives", "pub(crate) lives:"];
+    for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
+        let text = released.iter().fold(text.to_lowercase(), |text, name| text.replace(name, ""));
+        for (number, line) in text.lines().enumerate() {
+            let word = line.split(|c: char| !c.is_alphabetic()).find(|word| vague.contains(word));
+            found.extend(word.map(|word| format!("{name}:{}: {word}", number + 1)));
+        }
+    }
+    none(found, "name the node, client or incarnation, and say that it sends, receives or reports");
+}
+
+#[test]
+fn no_file_is_marked_as_unfinished() {
+    let macros = ["todo", "unimplemented", "dbg"];
+    let calls = |_: &str, code: &str| {
+        macros.iter().any(|name| words(code).any(|word| word == *name) && code.contains(&format!("{name}!")))
+    };
+    none(lines(rust(), calls), "unfinished");
+    // The marks are concatenated, so that this file does not contain them.
+    let marks = [concat!("FIX", "ME"), concat!("XX", "X")];
+    let noted = files(|name| [".rs", ".md", ".toml", ".tla"].iter().any(|end| name.ends_with(end)));
+    let noted = noted
+        .into_iter()
+        .filter(|(_, text)| marks.iter().any(|mark| text.contains(mark)))
+        .map(|(name, _)| name);
+    none(noted.collect(), "marked as unfinished");
+}
+
+#[test]
+fn unsafe_code_is_only_in_the_modules_for_system_calls() {
+    let outside = |name: &str, code: &str| {
+        let belongs = ["runtime-real/src/sys_", "host/src/sys_", "host/tests/programs/sys_"]
+            .iter()
+            .any(|place| name.starts_with(place));
+        !belongs && words(code).any(|word| word == "unsafe")
+    };
+    none(
+        lines(rust(), outside),
+        "unsafe code is allowed only in the files sys_*.rs of runtime-real and host",
+    );
+}
+
+#[test]
+fn each_unsafe_block_has_a_safety_comment() {
+    let mut bare = Vec::new();
+    for (name, text) in rust() {
+        let rows: Vec<&str> = text.lines().collect();
+        for (number, row) in rows.iter().enumerate() {
+            if code(row).contains("unsafe {") {
+                let above = &rows[number.saturating_sub(4)..number];
+                if !above.iter().any(|row| row.contains("SAFETY:")) {
+                    bare.push(format!("{name}:{}", number + 1));
+                }
+            }
+        }
+    }
+    none(bare, "no `SAFETY:` comment within the four lines above");
+}
+
+#[test]
+fn core_and_sim_use_no_clock_thread_random_map_or_float() {
+    let banned =
+        ["HashMap", "HashSet", "RandomState", "SystemTime", "thread_rng", "from_os_rng", "f32", "f64"];
+    let found = lines(
+        files(|name| {
+            (name.starts_with("core/src/") || name.starts_with("sim/src/")) && name.ends_with(".rs")
+        }),
+        |_, code| {
+            words(code).any(|word| banned.contains(&word))
+                || ["std::time", "std::thread", "std::env", "std::net", "std::fs"]
+                    .iter()
+                    .any(|path| code.contains(path))
+        },
+    );
+    none(found, "a run must depend only on its seed");
+}
+
+#[test]
+fn sim_does_not_depend_on_paxos() {
+    let known = ["paxos", "Ballot", "Acceptor", "StateMachine", "ChunkedMachine", "Replica"];
+    let found = lines(files(|name| name.starts_with("sim/src/") && name.ends_with(".rs")), |_, code| {
+        words(code).any(|word| known.contains(&word))
+    });
+    none(found, "the simulator must not depend on a protocol");
+}
+
+#[test]
+fn no_file_contains_an_absolute_path_of_one_machine() {
+    let places =
+        [concat!("/ho", "me/"), concat!("/ro", "ot/"), concat!("/wo", "rk/"), concat!("/Us", "ers/")];
+    let all = files(|name| !name.ends_with(".png"));
+    let found = all.iter().flat_map(|(name, text)| {
+        let lines =
+            text.lines().enumerate().filter(|(_, line)| places.iter().any(|place| line.contains(place)));
+        lines.map(move |(number, line)| format!("{name}:{}: {}", number + 1, line.trim()))
+    });
+    none(found.collect(), "these lines contain an absolute path of one machine");
+}
+
+#[test]
+fn the_lock_file_uses_only_one_registry() {
+    let lock = std::fs::read_to_string(root().join("Cargo.lock")).expect("the lock file is committed");
+    let sources = lock.lines().filter_map(|line| line.strip_prefix("source = "));
+    let foreign =
+        sources.filter(|source| *source != "\"registry+https://github.com/rust-lang/crates.io-index\"");
+    none(foreign.map(str::to_owned).collect(), "the lock file names another source");
+}
+
+/// Returns the invariant numbers in a text: words that consist of `I` and digits.
+fn invariants(text: &str) -> BTreeSet<u32> {
+    text.split(|c: char| !c.is_alphanumeric())
+        .filter_map(|word| word.strip_prefix('I'))
+        .filter(|digits| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit()))
+        .filter_map(|digits| digits.parse().ok())
+        .collect()
+}
+
+#[test]
+fn invariants_are_numbered_once_in_one_table() {
+    let table = std::fs::read_to_string(root().join("docs/internals/paxos.md"))
+        .expect("docs/internals/paxos.md holds the table");
+    let known = invariants(&table);
+    let mut unknown = Vec::new();
+    let spoken = files(|name| {
+        let ours = ["core/", "scenarios/", "spec/"].iter().any(|place| name.starts_with(place));
+        ours && [".rs", ".tla", ".cfg", ".patch", ".list"].iter().any(|end| name.ends_with(end))
+    });
+    for (name, text) in spoken {
+        let missing = invariants(&text).into_iter().filter(|number| !known.contains(number));
+        unknown.extend(missing.map(|number| format!("{name}: I{number}")));
+    }
+    none(unknown, "docs/internals/paxos.md has no invariant with this number");
+}
+
+#[test]
+fn every_invariant_has_a_test_of_its_own() {
+    let table = std::fs::read_to_string(root().join("docs/internals/paxos.md"))
+        .expect("docs/internals/paxos.md holds the table");
+    let mut untested = invariants(&table);
+    for (_, text) in rust() {
+        let above = text.lines().zip(text.lines().skip(1)).filter(|(_, next)| *next == "#[test]");
+        above.flat_map(|(comment, _)| invariants(comment)).for_each(|number| _ = untested.remove(&number));
+    }
+    none(untested.iter().map(|number| format!("I{number}")).collect(), "no test names these in its comment");
+}
+
+/// The structs with more than a dozen fields, and why each is not divided.
+const LARGE_TYPES: [(&str, &str); 7] = [
+    ("Header SavedCampaign", "mirrors a stored format, field by field"),
+    (
+        "Config Disk Options RunArgs Serve TortureSettings TestCluster",
+        "independent settings, which users set by name",
+    ),
+    ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
+    (
+        "Judge PaxosScene Machine MeshState ServiceState World",
+        "owns parts that have their own types and methods",
+    ),
+    ("Link Node Submission", "plain data of the world's event loop, which `World` alone changes"),
+    (
+        "Journal Leader Snapshots Fetching ConnectionState Pipe",
+        "one state machine, whose invariants span its fields",
+    ),
+    ("Auditor Call Explorer TrialRunner WorkloadClient", "a model or driver, with the state that it checks"),
+];
+
+#[test]
+fn a_type_with_more_than_a_dozen_fields_has_a_reason() {
+    let mut large = BTreeSet::new();
+    for (_, text) in files(|name| name.contains("/src/") && name.ends_with(".rs")) {
+        for item in syn::parse_file(&text).expect("the file compiles").items {
+            if let syn::Item::Struct(item) = item
+                && item.fields.len() > 12
+            {
+                large.insert(item.ident.to_string());
+            }
+        }
+    }
+    let listed = LARGE_TYPES.iter().flat_map(|(names, _)| names.split(' ')).map(str::to_owned).collect();
+    none(
+        large.symmetric_difference(&listed).cloned().collect(),
+        "divide these types, or correct `LARGE_TYPES`",
+    );
+}
+
+/// Returns the lines in fenced blocks of a document that begin with `cargo`, with or without a prompt.
+fn commands(document: &str) -> Vec<String> {
+    let mut fenced = false;
+    let mut commands = Vec::new();
+    for line in document.lines() {
+        if line.trim_start().starts_with("```") {
+            fenced = !fenced;
+        } else if fenced {
+            let line = line.trim().trim_start_matches("$ ");
+            if line.starts_with("cargo ") {
+                commands.push(line.split(" #").next().unwrap_or(line).trim().to_owned());
+            }
+        }
+    }
+    commands
+}
+
+#[test]
+fn the_commands_in_the_readme_exist() {
+    let readme = std::fs::read_to_string(root().join("README.md")).expect("there is a README.md");
+    let commands = commands(&readme);
+    for needed in ["cargo run --release -- run", "cargo test --workspace"] {
+        assert!(
+            commands.iter().any(|command| command.starts_with(needed)),
+            "README.md does not show `{needed}`"
+        );
+    }
+    let tasks = include_str!("../src/main.rs");
+    let packages: Vec<String> =
+        files(|name| name.ends_with("Cargo.toml")).into_iter().map(|(_, text)| text).collect();
+    for command in &commands {
+        let words: Vec<&str> = command.split_whitespace().collect();
+        match words[1] {
+            "run" | "test" | "build" | "bench" | "install" | "add" => {}
+            "xtask" => {
+                let task = words.get(2).copied().unwrap_or("help");
+                assert!(tasks.contains(&format!("\"{task}\"")), "`{command}`: xtask has no such task");
+            }
+            other => panic!("README.md: cargo has no `{other}` here: {command}"),
+        }
+        if let Some(at) = words.iter().position(|word| *word == "-p") {
+            let name = format!("name = \"{}\"", words[at + 1]);
+            assert!(packages.iter().any(|manifest| manifest.contains(&name)), "`{command}`: no such package");
+        }
+    }
+}
+
+#[test]
+fn every_planted_bug_can_still_be_planted() {
+    let patches = files(|name| {
+        ["scenarios/bugs/", "dev/guest/"].iter().any(|place| name.starts_with(place))
+            && name.ends_with(".patch")
+    });
+    let cannot = patches.iter().filter(|(name, _)| {
+        let mut git = Command::new("git");
+        // Ignore a repository above this tree, in which git would silently apply nothing.
+        git.current_dir(root()).env("GIT_CEILING_DIRECTORIES", root().parent().unwrap_or(root()));
+        !git.args(["apply", "--check", name]).status().expect("git").success()
+    });
+    none(cannot.map(|(name, _)| name.clone()).collect(), "these patches no longer apply; update them");
+}
+
+#[test]
+fn every_mutant_can_still_be_planted() {
+    let checked = Command::new(env!("CARGO_BIN_EXE_xtask")).args(["mutants", "--check"]).output();
+    let checked = checked.expect("it was built for this test");
+    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
+}
+
+#[test]
+fn the_rules_detect_violations() {
+    assert_eq!(code("let a = \"unsafe // no\"; // unsafe"), "let a = ; ");
+    assert_eq!(code("if c == '\"' { f64() }"), "if c == '' { f64() }");
+    assert_eq!([defined("pub(crate) struct A<T>(T);"), defined("    type B = u8;")], [Some("A"), None]);
+    assert!(words("fn a() -> f64 {").any(|word| word == "f64"));
+    assert_eq!(invariants("contract \"I12\" (I3), ID7, I"), BTreeSet::from([3, 12]));
+    assert_eq!(commands("```\n$ cargo xtask ci  # all\n```\ncargo out"), ["cargo xtask ci"]);
+}

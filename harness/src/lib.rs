@@ -1,0 +1,16 @@
+//! What a scenario is made of, whatever protocol or program it tests.
+//!
+//! - [`sampler`] draws plans from seeds: the environment, and faults by family
+//! - [`judges`] are rules of one line each over what nodes log
+//! - [`history`] records the operations of clients, and [`linearizable`] checks them
+//! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
+#![forbid(unsafe_code)]
+
+mod compat;
+pub mod history;
+#[doc(hidden)]
+pub mod inert;
+pub mod judges;
+pub mod linearizable;
+pub mod process_cluster;
+pub mod sampler;

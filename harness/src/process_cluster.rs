@@ -1,0 +1,179 @@
+//! A ready-made scenario for any process: equal nodes with one disk each, the generic faults, and judges over the
+//! lines that the nodes log.
+
+use crate::judges::{Judged, Judges, LogJudge, LogLine};
+use crate::sampler::generic::{FaultFamily, FaultMix};
+use crate::sampler::{Draws, MILLI, SECOND};
+use seedfast_boundary::{Geometry, Instant, NodeId, ObservationKind, PeerSet, Process};
+use seedfast_sim::{Formatted, Plan, Scenario, Scene, Schedule, Seen, Violation};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// Capacity of each node's disk.
+const CAPACITY: u64 = 16 << 20;
+
+/// What a [`ProcessCluster`] passes to the function that creates its processes.
+#[derive(Clone, Debug)]
+pub struct ProcessSetup {
+    /// All nodes. Shrinking may leave fewer than the scenario has.
+    pub nodes: PeerSet,
+    workload: BTreeMap<String, u64>,
+}
+
+impl ProcessSetup {
+    /// Returns the value of a [setting](ProcessCluster::setting) in this run.
+    ///
+    /// # Panics
+    /// If the scenario has no such setting.
+    pub fn setting(&self, name: &str) -> u64 {
+        *self.workload.get(name).unwrap_or_else(|| panic!("the scenario has no setting `{name}`: add it"))
+    }
+}
+
+type ProcessFactory = Arc<dyn Fn(&ProcessSetup) -> Box<dyn Process> + Send + Sync>;
+type ScheduleEdit = Arc<dyn Fn(&mut Schedule) + Send + Sync>;
+
+/// A cluster of equal processes. Faults strike for three seconds; the run ends a second after the last deadline of its
+/// judges.
+#[derive(Clone)]
+pub struct ProcessCluster {
+    name: &'static str,
+    about: &'static str,
+    nodes: u8,
+    factory: ProcessFactory,
+    families: Vec<FaultFamily>,
+    settings: BTreeMap<&'static str, RangeInclusive<u64>>,
+    edits: Vec<ScheduleEdit>,
+    judges: Judges,
+}
+
+impl ProcessCluster {
+    /// Creates a scenario of `nodes` nodes, on which `process` is called for every incarnation.
+    pub fn new<P: Process + 'static>(
+        name: &'static str,
+        nodes: u8,
+        process: impl Fn(&ProcessSetup) -> P + Send + Sync + 'static,
+    ) -> Self {
+        ProcessCluster {
+            name,
+            about: "a cluster of equal processes",
+            nodes,
+            factory: Arc::new(move |setup| Box::new(process(setup))),
+            families: FaultFamily::DEFAULT.to_vec(),
+            settings: BTreeMap::new(),
+            edits: Vec::new(),
+            judges: Judges::default(),
+        }
+    }
+
+    /// Sets the description in the list of scenarios.
+    #[must_use]
+    pub fn described(self, about: &'static str) -> Self {
+        ProcessCluster { about, ..self }
+    }
+
+    /// Draws faults from these families instead of [`FaultFamily::DEFAULT`].
+    #[must_use]
+    pub fn faults(self, families: &[FaultFamily]) -> Self {
+        ProcessCluster { families: families.to_vec(), ..self }
+    }
+
+    /// Adds or replaces a number that each seed draws from `range`, and that shrinking moves towards its start. A range
+    /// of one number pins it.
+    #[must_use]
+    pub fn setting(mut self, name: &'static str, range: RangeInclusive<u64>) -> Self {
+        self.settings.insert(name, range);
+        self
+    }
+
+    /// Changes every schedule after it was drawn.
+    #[must_use]
+    pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule) + Send + Sync + 'static) -> Self {
+        self.edits.push(Arc::new(edit));
+        self
+    }
+}
+
+impl Judged for ProcessCluster {
+    fn judges(&mut self) -> &mut Judges {
+        &mut self.judges
+    }
+}
+
+impl Scenario for ProcessCluster {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.about
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        let draws = Draws::new(self.name, seed);
+        let targets: Vec<u8> = (0..self.nodes).collect();
+        let settle = self.judges.longest_wait().as_nanos() as u64 + SECOND;
+        let (nodes, families) = (self.nodes, &self.families[..]);
+        let mix = FaultMix { nodes, targets: &targets, families, window: MILLI..3 * SECOND, settle };
+        // A process that halts after an error of its disk is restarted, as a service manager would do.
+        let mut schedule = Schedule { restart_halted_after: Some(100 * MILLI), ..mix.schedule(&draws) };
+        self.edits.iter().for_each(|edit| edit(&mut schedule));
+        let workload = self.settings.iter().map(|(name, range)| {
+            ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
+        });
+        Plan { workload: workload.collect(), schedule }
+    }
+
+    fn calm(&self) -> BTreeMap<String, u64> {
+        self.settings.iter().map(|(name, range)| ((*name).to_owned(), *range.start())).collect()
+    }
+
+    fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {
+        for (name, range) in &self.settings {
+            if !plan.workload.get(*name).is_some_and(|value| range.contains(value)) {
+                return Err(format!("the setting `{name}` must be in {range:?}"));
+            }
+        }
+        let nodes = PeerSet::first(plan.schedule.nodes.into());
+        Ok(Box::new(ProcessClusterScene {
+            factory: self.factory.clone(),
+            setup: ProcessSetup { nodes, workload: plan.workload.clone() },
+            judge: LogJudge::new(&self.judges),
+            end: Instant::from_nanos(plan.schedule.end),
+        }))
+    }
+}
+
+struct ProcessClusterScene {
+    factory: ProcessFactory,
+    setup: ProcessSetup,
+    judge: LogJudge,
+    end: Instant,
+}
+
+impl Scene for ProcessClusterScene {
+    fn process(&mut self, _node: NodeId) -> Box<dyn Process> {
+        (self.factory)(&self.setup)
+    }
+
+    fn devices(&mut self, _node: NodeId) -> Formatted {
+        vec![(Geometry::disk(CAPACITY), Vec::new())]
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        let Seen { at, node, incarnation, kind: ObservationKind::LOG, bytes, .. } = seen else {
+            return Ok(());
+        };
+        let text = String::from_utf8_lossy(bytes).into_owned();
+        self.judge.line(LogLine { at, node, name: node.to_string(), incarnation, text })
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.judge.healed(at);
+    }
+
+    fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
+        self.judge.finish(self.end)
+    }
+}
