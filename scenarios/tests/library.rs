@@ -6,7 +6,7 @@ use common::{run, run_plan};
 use seedfast_scenarios::efficacy::Efficacy;
 use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
 use seedfast_scenarios::library::{
-    ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, SNAPSHOTS, STANDARD,
+    ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, RECONFIGURATION, SNAPSHOTS, STANDARD,
 };
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
@@ -116,6 +116,9 @@ fn plans_that_found_bugs_pass() {
         (&FULL_STACK, 12_767_949_576_766, include_str!("plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("plans/connections-104496612660123.json")),
         (&RDMA, 76_102_004_054, include_str!("plans/rdma-76102004054.json")),
+        (&RDMA, 76_102_004_054, include_str!("plans/rdma-76102004054-restarts.json")),
+        (&NO_GOOD_COPY, 6_974_865_239_428, include_str!("plans/no-good-copy-6974865239428.json")),
+        (&RECONFIGURATION, 20_282_809_113_140, include_str!("plans/reconfiguration-20282809113140.json")),
         (&PARTIAL_FAILURE, 51, include_str!("plans/partial-failure-51.json")),
         (&SNAPSHOTS, 244, include_str!("plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("plans/snapshots-668.json")),

@@ -236,6 +236,9 @@ impl Scan<'_, '_> {
             if !is_plausible {
                 return Err(Refusal::Malformed { number: header.number, offset });
             }
+            if header.kind == frame::RecordKind::Note as u8 && header.slot > self.view.decided {
+                return Err(Refusal::StaleMetadata);
+            }
             for copy in &self.view.copies {
                 if let MarkCopy::Whole(mark) = copy
                     && mark.number == header.number

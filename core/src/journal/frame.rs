@@ -31,7 +31,8 @@ pub enum RecordKind {
     Vote = 2,
     /// A decided value that was learned: the value's id in 8 bytes, then the value.
     Learned = 3,
-    /// Nothing but the durable mark and the decided prefix that every record carries: no payload.
+    /// Nothing but the durable mark and the decided prefix that every record carries: no payload. Its slot is 0, or one
+    /// that the decided prefix of a durable checkpoint has reached.
     Note = 4,
     /// A configuration: the caller defines the payload.
     Configuration = 5,

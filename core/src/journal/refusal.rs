@@ -50,6 +50,8 @@ pub enum Refusal {
     Contradiction,
     /// No metadata copy is whole.
     MetadataLost,
+    /// The log continues a snapshot that neither metadata copy refers to.
+    StaleMetadata,
     /// A record that was durable is unreadable.
     Damage {
         /// The number of the record that is expected there.
@@ -87,7 +89,7 @@ impl Refusal {
             Refusal::NewerRecord { .. } => Some(Row::NewerRecord),
             Refusal::Foreign { .. } => Some(Row::ForeignDevice),
             Refusal::Contradiction => Some(Row::Contradiction),
-            Refusal::MetadataLost => Some(Row::MetadataLost),
+            Refusal::MetadataLost | Refusal::StaleMetadata => Some(Row::MetadataLost),
             Refusal::Damage { .. } => Some(Row::Damage),
             Refusal::Malformed { .. } => Some(Row::Malformed),
             Refusal::Unreadable { .. } => Some(Row::Unreadable),
@@ -135,6 +137,9 @@ impl fmt::Display for Refusal {
             ),
             Refusal::Contradiction => f.write_str(
                 "the two metadata copies of the device contradict each other: it is damaged, replace this replica",
+            ),
+            Refusal::StaleMetadata => f.write_str(
+                "both metadata copies of the device are older than its log: it lost writes, replace this replica",
             ),
             Refusal::MetadataLost => f.write_str(
                 "neither metadata copy of the device is whole: it is damaged, replace this replica",

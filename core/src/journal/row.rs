@@ -54,7 +54,7 @@ rows! {
         => "the other copy counts, and this one is rewritten from it", "the next damage must find two copies again";
     Contradiction: "both metadata copies are whole, but of different serials, layouts or owners, or of one generation with different contents"
         => "refused", "no update produces this, so neither copy can be trusted";
-    MetadataLost: "no metadata copy is whole, and at least one is recognised or unreadable"
+    MetadataLost: "no metadata copy is whole, and at least one is recognised or unreadable; or a note names a later snapshot than both copies"
         => "refused", "the beginning of the log is unknown";
     Replacement: "the device was formatted as a replacement"
         => "recovered, and this node must not vote", "its node lost its promises and votes with the former device";

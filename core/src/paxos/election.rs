@@ -6,7 +6,7 @@
 //! rejected waits for about as long as the other one may need.
 
 use super::acceptor::{Acceptor, observe_promise};
-use super::candidate::{Candidate, PromiseOutcome};
+use super::candidate::{Candidate, PromiseOutcome, RoomToLead};
 use super::config::Config;
 use super::leader::{Leader, Resignation};
 use super::observe::{Observation, observe};
@@ -61,8 +61,10 @@ pub(crate) struct Election {
     /// Number of terms that this node gave up because its links carried less than clients wrote.
     pub(crate) slow_link_terms: u32,
     /// The decided prefix when this node last had no room in its journal to become leader, and how many bytes it would
-    /// have needed. The number is valid only while the prefix is the same.
-    needed: (Slot, u64),
+    /// have needed. The numbers are valid only while the prefix is the same.
+    needed: (Slot, RoomToLead),
+    /// Since when this node has had no room for all open slots, and followed no leader.
+    without_room_since: Option<Instant>,
 }
 
 impl Election {
@@ -77,7 +79,8 @@ impl Election {
             failed_campaigns: 0,
             abstains_since: None,
             slow_link_terms: 0,
-            needed: (Slot(0), 0),
+            needed: (Slot(0), RoomToLead::default()),
+            without_room_since: None,
         }
     }
 
@@ -119,13 +122,15 @@ impl Election {
     pub(crate) fn leader_found(&mut self, led: Option<Ballot>) {
         self.spent = self.spent.max(led.unwrap_or_default());
         self.failed_campaigns = 0;
+        // A term for a part of the open slots is followed by the next one at once.
+        self.without_room_since = self.without_room_since.filter(|_| led.is_some());
     }
 
     /// Records why this node gave up its leadership. After `Unreachable` it may campaign like any other node: the
     /// pre-vote shows whether it reaches a quorum again. The other reasons lie in its device or its links, and those of
     /// other nodes may be better, so it leaves the next elections to them.
     pub(crate) fn resigned(&mut self, now: Now, reason: Resignation) {
-        if reason != Resignation::Unreachable {
+        if !matches!(reason, Resignation::Unreachable | Resignation::PartDecided) {
             self.abstains_since = Some(now.monotonic);
         }
         self.slow_link_terms += u32::from(reason == Resignation::SlowLinks);
@@ -236,22 +241,25 @@ impl Paxos {
         // A node whose journal has no room to propose the undecided slots again does not campaign either.
         let open = acceptor.log.end().0 - acceptor.log.decided().0;
         let (decided, needed) = self.election.needed;
-        let needed = if decided == acceptor.log.decided() { needed } else { 0 };
-        self.has_room_to_lead(turn, needed.max(open * vote_of(None)))
+        let needed = if decided == acceptor.log.decided() { needed } else { RoomToLead::default() };
+        self.has_room_to_lead(turn, RoomToLead { all: needed.all.max(open * vote_of(None)), ..needed })
     }
 
-    /// Whether the journal has room for `votes` bytes of votes. If not, leadership is left to another voter, whose
-    /// journal may have room.
-    fn has_room_to_lead(&mut self, turn: &mut Turn<'_>, votes: u64) -> bool {
+    /// Whether the journal has room for the votes of a new leader. If not, leadership is left to another voter, whose
+    /// journal may have room. If none leads for long, room for the first open slot is enough: this node then decides as
+    /// many slots as fit, which frees space for the next ones.
+    fn has_room_to_lead(&mut self, turn: &mut Turn<'_>, needed: RoomToLead) -> bool {
         let settings = (self.versions.founding().len() as u64).next_multiple_of(GRAIN);
-        let has = turn.has_room_to_lead(votes + settings);
-        if !has {
-            turn.out.sometimes(true, "no-room-to-lead");
-            // Without a leader nothing is decided and no space is freed, so release the segments that a snapshot
-            // covers now.
-            turn.effects.tasks.free_room = true;
+        if turn.has_room_to_lead(needed.all + settings) {
+            self.election.without_room_since = None;
+            return true;
         }
-        has
+        turn.out.sometimes(true, "no-room-to-lead");
+        // Without a leader nothing is decided and no space is freed, so release the segments that a snapshot covers now.
+        turn.effects.tasks.free_room = true;
+        let (now, patience) = (turn.now.monotonic, self.acceptor.config.election_max.times(LEADERLESS));
+        *self.election.without_room_since.get_or_insert(now) + patience <= now
+            && turn.has_room_to_lead(needed.first.max(vote_of(None)) + settings)
     }
 
     /// Cancels a pre-vote, because this node received a message from a leader or was drained.
@@ -449,12 +457,14 @@ impl Paxos {
         observe(turn.out, || Observation::Leader { ballot });
         // From here on values are proposed under this ballot, so no later campaign may use it (I5).
         self.election.leader_found(Some(ballot));
+        let is_short_of_room = self.election.without_room_since.is_some();
         self.leader = Some(self.acceptor.me);
         self.role = Role::Leader(Box::new(Leader::begin(
             &mut self.acceptor,
             turn,
             candidate,
             self.versions.founding(),
+            is_short_of_room,
         )));
     }
 

@@ -49,6 +49,7 @@ impl HaltReason {
                 | Refusal::TooShort { .. }
                 | Refusal::Contradiction
                 | Refusal::MetadataLost
+                | Refusal::StaleMetadata
                 | Refusal::Damage { .. }
                 | Refusal::Malformed { .. } => HaltCause::Lost,
                 // The error may be temporary. If it is not, no replica can use the device.

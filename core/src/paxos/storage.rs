@@ -42,6 +42,9 @@ pub(crate) enum AcceptorRecord {
     Vote(Slot, Ballot, Value),
     /// A decided value that a peer has sent.
     Learned(Slot, Value),
+    /// A peer's snapshot replaces the slots below this one. Later records state them as decided, although this node's
+    /// votes there may be for other values, so recovery has to notice if the device lost the checkpoint.
+    Installed(Slot),
 }
 
 impl AcceptorRecord {
@@ -56,7 +59,7 @@ impl AcceptorRecord {
     /// Number of bytes that the record takes in the journal.
     pub(crate) fn size(&self) -> u64 {
         match self {
-            AcceptorRecord::Promise(_) => record_of(0),
+            AcceptorRecord::Promise(_) | AcceptorRecord::Installed(_) => record_of(0),
             AcceptorRecord::Vote(_, _, value) | AcceptorRecord::Learned(_, value) => {
                 vote_of(Some(value.bytes.len()))
             }
@@ -204,6 +207,10 @@ impl Storage {
         let (kind, slot, ballot, value) = match record {
             AcceptorRecord::Promise(ballot) => {
                 self.journal.append(RecordKind::Promise, 0, ballot.0, self.epoch, &[], out);
+                return;
+            }
+            AcceptorRecord::Installed(slot) => {
+                self.journal.append(RecordKind::Note, slot.0, 0, self.epoch, &[], out);
                 return;
             }
             AcceptorRecord::Vote(slot, ballot, value) => (RecordKind::Vote, slot, *ballot, value),

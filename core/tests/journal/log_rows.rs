@@ -294,6 +294,13 @@ fn lower_incarnation() {
 }
 
 #[test]
+fn a_note_of_a_later_snapshot_than_the_metadata_has_shows_a_lost_checkpoint() {
+    let (mut device, last) = with_promises(2);
+    device.record(&Record { kind: 4, slot: 64, ..Record::promise(3, 1024, last, 2) });
+    assert_eq!(refuses(&mut device, Row::MetadataLost), Refusal::StaleMetadata);
+}
+
+#[test]
 fn malformed() {
     let malformed: [fn(&mut Record); 6] = [
         |record| record.kind = 99,

@@ -32,6 +32,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ),
     ("handover-without-volunteer", "A leader found no successor."),
     ("hole-filled", "A new leader filled a slot without votes with a no-op."),
+    ("leader-for-a-part", "A leader had room for only a part of the open slots."),
     ("leader-learned-other-value", "A leader learned a value that it had not proposed, and stepped down."),
     ("leader-stepped-down", "A leader stepped down."),
     ("leader-with-narrow-links", "A leader stepped down because its links carry too little."),

@@ -311,6 +311,7 @@ fn consequence(refusal: &Refusal) -> Option<&'static str> {
         Refusal::Damage { .. }
         | Refusal::Malformed { .. }
         | Refusal::MetadataLost
+        | Refusal::StaleMetadata
         | Refusal::Contradiction => Some(
             "the other replicas are not affected, and every acknowledged write is on a majority of them as long as no more \
              nodes are lost",

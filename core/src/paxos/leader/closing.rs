@@ -25,6 +25,8 @@ pub(super) enum ChangePhase {
     /// The stop-sign is proposed. Another node may learn first that it is decided, and the next configuration then
     /// executes writes, so this leader must not even serve reads any more (I16).
     Stopped,
+    /// The leader had room for only a part of the open slots. It accepts no requests, and resigns when these are decided.
+    Partial,
 }
 
 impl Leader {

@@ -1,6 +1,7 @@
 //! Heartbeat rounds. They show that this leader still reaches a quorum, which confirms reads, and are the occasion to
 //! check whether another node should lead.
 
+use super::closing::ChangePhase;
 use super::{FIRST_ROUND, Leader, MAX_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
 use crate::ensures;
 use crate::outbox::Outbox;
@@ -30,6 +31,8 @@ impl Leader {
         // node from campaigning again, and after the others a longer pause (`Election::resigned`).
         let reason = if 1 + self.responsive(turn.now, config.election_max) < config.voters.majority() {
             Resignation::Unreachable
+        } else if matches!(self.closing, ChangePhase::Partial) && acceptor.log.decided() >= self.next {
+            Resignation::PartDecided
         } else if self.has_slow_links(acceptor, turn.now, election.slow_link_terms) {
             Resignation::SlowLinks
         } else if self.lacks_votes(acceptor, turn) {

@@ -16,12 +16,14 @@ use super::device_check::DeviceCheck;
 use super::gather::Gather;
 use super::log::Value;
 use super::pace::Pace;
+use super::storage::vote_of;
 use super::timer::Timer;
 use super::turn::Turn;
 use super::wire::{Accepted, HeartbeatReply, LeaseGrant, Message};
 use super::{Ballot, Slot};
 use crate::ensures;
 use crate::id::{NodeId, PeerSet};
+use crate::journal::layout::GRAIN;
 use crate::time::{Instant, Now};
 use alloc::vec::Vec;
 use closing::ChangePhase;
@@ -102,6 +104,8 @@ pub(crate) enum Resignation {
     NoVotes,
     /// The device is slower than those of the other voters.
     SlowDevice,
+    /// The journal had room for only a part of the open slots, and that part is decided.
+    PartDecided,
 }
 
 /// When a read may be served.
@@ -124,11 +128,15 @@ impl Leader {
     /// everything that earlier leaders decided. It also announces the new leader to the voters.
     ///
     /// The first no-op contains `settings`. In a new group it is in slot 0, so they precede every command.
+    ///
+    /// A leader that `is_short_of_room` proposes only as many of the open slots as fit into its journal. Its term ends
+    /// when they are decided, and it serves no client.
     pub(crate) fn begin(
         acceptor: &mut Acceptor,
         turn: &mut Turn<'_>,
         mut candidate: Candidate,
         mut settings: Vec<u8>,
+        is_short_of_room: bool,
     ) -> Self {
         let (now, config) = (turn.now, &acceptor.config);
         let end = candidate.end(&acceptor.log);
@@ -186,6 +194,11 @@ impl Leader {
                         no_op(acceptor, now, &mut settings)
                     }
                 };
+                let bytes = acceptor.log.vote_for(slot, value.id).is_none().then_some(value.bytes.len());
+                let founding = (settings.len() as u64).next_multiple_of(GRAIN);
+                if is_short_of_room && !turn.has_room_to_lead(vote_of(bytes) + founding) {
+                    break;
+                }
                 // Votes in partial reports were respected as well, so the quorum depends on the slot.
                 leader.quorum = candidate.quorum_at(slot);
                 leader.propose(acceptor, turn, slot, value);
@@ -193,7 +206,10 @@ impl Leader {
             slot = slot.next();
         }
         leader.quorum = promises;
-        if is_stopped {
+        if slot < end {
+            turn.out.sometimes(true, "leader-for-a-part");
+            (leader.closing, leader.next) = (ChangePhase::Partial, slot);
+        } else if is_stopped {
             // This leader only completes the change that its predecessor began. Nothing may follow it (C1).
             (leader.closing, leader.next) = (ChangePhase::Stopped, end);
         } else {
