@@ -5,45 +5,52 @@ use crate::{TaskResult, failed, shell};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Every workspace crate and the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them.
-const ALLOWED: [(&str, &[&str]); 18] = [
-    ("seedfast-core", &[]),
-    ("seedfast-typed", &["seedfast-core"]),
-    ("seedfast-sim", &["seedfast-core"]),
-    ("seedfast-runtime-sim", &["seedfast-sim", "seedfast-core"]),
-    ("seedfast-runtime-real", &["seedfast-core"]),
-    ("seedfast-conformance", &["seedfast-core"]),
-    ("seedfast-testkit", &["seedfast-core"]),
-    ("seedfast-kv", &["seedfast-core"]),
-    ("seedfast-scenarios", &["seedfast-runtime-sim", "seedfast-sim", "seedfast-core", "seedfast-kv"]),
-    (
-        "seedfast",
-        &["seedfast-scenarios", "seedfast-sim", "seedfast-typed", "seedfast-core", "seedfast-macros"],
-    ),
-    (
-        "seedfast-host",
-        &["seedfast", "seedfast-scenarios", "seedfast-runtime-sim", "seedfast-sim", "seedfast-core"],
-    ),
-    ("seedfast-macros", &[]),
-    // A crate of a user depends only on the core; its dependencies on other crates of the workspace are for
-    // development.
-    ("example-register", &["seedfast-core"]),
-    // Its binary is a server.
-    ("example-bank", &["seedfast-core", "seedfast-server"]),
-    ("seedfast-server", &["seedfast-kv", "seedfast-runtime-real", "seedfast-core"]),
-    // It tests real processes of the server with the server's client, and the simulator's operations and
-    // checker.
-    ("seedfast-torture", &["seedfast-scenarios", "seedfast-server", "seedfast-kv", "seedfast-core"]),
-    // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
-    (
-        "seedfast-guest",
-        &["seedfast-torture", "seedfast-scenarios", "seedfast-sim", "seedfast-kv", "seedfast-core"],
-    ),
-    ("xtask", &["seedfast-torture", "seedfast-guest"]),
+/// The crates of the simulator, each with the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them. The
+/// names lack the prefix `seedfast-`.
+const SIMULATOR: &[(&str, &str)] = &[
+    ("boundary", ""),
+    ("macros", ""),
+    ("typed", "boundary"),
+    ("sim", "boundary"),
+    ("harness", "sim boundary"),
+    ("campaign", "harness sim typed macros boundary"),
+    // Only its feature `full` needs `seedfast`.
+    ("host", "campaign harness sim boundary seedfast"),
+    ("example-register", "boundary"),
 ];
 
-/// All dependencies of the core: crates that are `no_std` and have no dependencies of their own.
-const CORE_DEPENDENCIES: [&str; 1] = ["twox-hash"];
+/// The other crates: the replicated core, its simulation, and the tools of this repository.
+const OTHERS: &[(&str, &str)] = &[
+    ("core", "boundary"),
+    ("kv", "core"),
+    ("runtime-real", "core"),
+    ("server", "kv runtime-real core"),
+    ("example-bank", "server core"),
+    ("runtime-sim", "sim core"),
+    ("scenarios", "runtime-sim harness sim kv core"),
+    ("seedfast", "scenarios campaign sim core"),
+    ("conformance", "core"),
+    ("testkit", "core"),
+    // It tests real processes of the server with the server's client, and the simulator's operations and checker.
+    ("torture", "scenarios server kv core"),
+    // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
+    ("guest", "torture scenarios sim kv core"),
+    ("xtask", "torture guest"),
+];
+
+/// The two dependency lines that give a user the simulator alone.
+const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
+
+/// All dependencies of the core: crates that are `no_std`.
+const CORE_DEPENDENCIES: [&str; 2] = ["seedfast-boundary", "twox-hash"];
+
+fn allowed() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
+    SIMULATOR.iter().chain(OTHERS).map(|(name, allowed)| (*name, allowed.split_whitespace().collect()))
+}
+
+fn short(name: &str) -> String {
+    name.trim_start_matches("seedfast-").to_owned()
+}
 
 /// Prints the dependencies of each crate; fails at the first one that is not allowed.
 pub(crate) fn run() -> TaskResult {
@@ -59,16 +66,38 @@ pub(crate) fn run() -> TaskResult {
         edges.insert(text(&package["name"]), names);
     }
     check(&edges)?;
+    for selection in LEAN {
+        let built = tree(selection, "normal,build")?;
+        if let Some(wrong) = beyond_the_simulator(&built) {
+            return failed(format!(
+                "`{}` builds `{wrong}`, which is no part of the simulator",
+                selection.join(" ")
+            ));
+        }
+        println!("`{}` builds nothing of the replicated core", selection.join(" "));
+    }
     core()
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+    short(value.as_str().unwrap_or_default())
+}
+
+/// Returns everything that cargo builds for a selection of packages, one on each line.
+fn tree(selection: &[&str], kinds: &str) -> TaskResult<String> {
+    let tree = ["tree", "-e", kinds, "--prefix", "none", "--locked", "-f", "{p}"];
+    shell::text(shell::cargo().args(tree).args(selection))
+}
+
+/// Returns the first crate in such a list that belongs to the workspace and not to the simulator.
+fn beyond_the_simulator(built: &str) -> Option<&str> {
+    let mut names = built.lines().filter_map(|line| line.split(' ').next());
+    names.find(|name| OTHERS.iter().any(|(other, _)| *other == short(name)))
 }
 
 fn check(edges: &BTreeMap<String, Vec<String>>) -> TaskResult {
     for (name, dependencies) in edges {
-        let Some((_, allowed)) = ALLOWED.iter().find(|(known, _)| known == name) else {
+        let Some((_, allowed)) = allowed().find(|(known, _)| known == name) else {
             return failed(format!(
                 "`{name}` is not in the table of allowed dependencies; add it there and in ARCHITECTURE.md"
             ));
@@ -80,34 +109,32 @@ fn check(edges: &BTreeMap<String, Vec<String>>) -> TaskResult {
         }
         println!("{name:22} -> {}", if ours.is_empty() { "nothing".into() } else { ours.join(", ") });
     }
-    match ALLOWED.iter().find(|(known, _)| !edges.contains_key(*known)) {
+    match allowed().find(|(known, _)| !edges.contains_key(*known)) {
         Some((missing, _)) => failed(format!("the workspace no longer has the crate `{missing}`")),
         None => Ok(()),
     }
 }
 
 fn core() -> TaskResult {
-    let tree =
-        ["tree", "-p", "seedfast-core", "-e", "normal,build", "--prefix", "none", "--locked", "-f", "{p}"];
-    let tree = shell::text(shell::cargo().args(tree))?;
+    let built = tree(&["-p", "seedfast-core"], "normal,build")?;
     let names =
-        tree.lines().skip(1).filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty());
+        built.lines().skip(1).filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty());
     for name in names {
         if !CORE_DEPENDENCIES.contains(&name) {
             return failed(format!("seedfast-core depends on `{name}`, which is not an allowed dependency"));
         }
     }
     // Whether a dependency uses `std` is a feature; that the core itself is `no_std` is an attribute in its source.
-    let tree =
-        ["tree", "-p", "seedfast-core", "-e", "normal,features", "--prefix", "none", "--locked", "-f", "{p}"];
-    let features = shell::text(shell::cargo().args(tree))?;
+    let features = tree(&["-p", "seedfast-core"], "normal,features")?;
     if let Some(line) = features.lines().find(|line| line.contains("feature \"std\"")) {
         return failed(format!("a dependency of seedfast-core uses the standard library: {line}"));
     }
-    let source = shell::read(&shell::root().join("core/src/lib.rs"))?;
-    for attribute in ["#![no_std]", "#![forbid(unsafe_code)]"] {
-        if !source.lines().any(|line| line == attribute) {
-            return failed(format!("core/src/lib.rs no longer contains {attribute}"));
+    for file in ["boundary/src/lib.rs", "core/src/lib.rs"] {
+        let source = shell::read(&shell::root().join(file))?;
+        for attribute in ["#![no_std]", "#![forbid(unsafe_code)]"] {
+            if !source.lines().any(|line| line == attribute) {
+                return failed(format!("{file} no longer contains {attribute}"));
+            }
         }
     }
     println!("{:22} is no_std, forbids unsafe, depends on {}", "seedfast-core", CORE_DEPENDENCIES.join(", "));
@@ -119,9 +146,8 @@ mod tests {
     use super::*;
 
     fn workspace() -> BTreeMap<String, Vec<String>> {
-        ALLOWED
-            .iter()
-            .map(|(name, allowed)| ((*name).into(), allowed.iter().map(|a| (*a).into()).collect()))
+        allowed()
+            .map(|(name, allowed)| (name.into(), allowed.iter().map(|a| (*a).into()).collect()))
             .collect()
     }
 
@@ -129,10 +155,17 @@ mod tests {
     fn an_edge_that_is_not_allowed_is_refused() {
         assert!(check(&workspace()).is_ok());
         let mut wrong = workspace();
-        wrong.get_mut("seedfast-core").unwrap().push("seedfast-sim".into());
+        wrong.get_mut("harness").unwrap().push("core".into());
         assert!(check(&wrong).is_err());
         let mut unknown = workspace();
         unknown.insert("seedfast-new".into(), vec![]);
         assert!(check(&unknown).is_err());
+    }
+
+    #[test]
+    fn a_build_with_a_crate_of_the_core_is_not_lean() {
+        let lean = "seedfast-host v0.1.2\nserde v1.0.0\nseedfast-sim v0.1.2\n";
+        assert_eq!(beyond_the_simulator(lean), None);
+        assert_eq!(beyond_the_simulator(&format!("{lean}seedfast-kv v0.1.2\n")), Some("seedfast-kv"));
     }
 }

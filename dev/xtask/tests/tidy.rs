@@ -199,7 +199,8 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
         ["HashMap", "HashSet", "RandomState", "SystemTime", "thread_rng", "from_os_rng", "f32", "f64"];
     let found = lines(
         files(|name| {
-            (name.starts_with("core/src/") || name.starts_with("sim/src/")) && name.ends_with(".rs")
+            ["boundary/src/", "core/src/", "sim/src/"].iter().any(|place| name.starts_with(place))
+                && name.ends_with(".rs")
         }),
         |_, code| {
             words(code).any(|word| banned.contains(&word))
@@ -258,7 +259,9 @@ fn invariants_are_numbered_once_in_one_table() {
     let known = invariants(&table);
     let mut unknown = Vec::new();
     let spoken = files(|name| {
-        let ours = ["core/", "scenarios/", "spec/"].iter().any(|place| name.starts_with(place));
+        let ours = ["boundary/", "core/", "harness/", "scenarios/", "spec/"]
+            .iter()
+            .any(|place| name.starts_with(place));
         ours && [".rs", ".tla", ".cfg", ".patch", ".list"].iter().any(|end| name.ends_with(end))
     });
     for (name, text) in spoken {

@@ -4,7 +4,7 @@ use crate::storage::{InsertKey, InsertedKeys, RecordingStorage, UnwrittenCalls};
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
-use seedfast_core::random::mix;
+use seedfast_boundary::random::mix;
 use std::collections::BTreeSet;
 
 pub(crate) struct OmniInstance<const S: bool> {

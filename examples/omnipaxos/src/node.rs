@@ -11,7 +11,7 @@ use omnipaxos::util::FlexibleQuorum;
 use omnipaxos::{ClusterConfig, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
 use seedfast::prelude::*;
-use seedfast_core::BufferMut;
+use seedfast_boundary::BufferMut;
 use seedfast_typed::{decode, encode};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -107,7 +107,7 @@ impl<const S: bool> OmniNode<S> {
             .or_insert_with(|| OmniInstance::new(config, server(), memory));
     }
 
-    fn recover(&mut self, records: &[seedfast_core::Buffer], cx: &mut Context<'_, Self>) {
+    fn recover(&mut self, records: &[seedfast_boundary::Buffer], cx: &mut Context<'_, Self>) {
         let members = cx.nodes.iter().take(self.setup.setting("members") as usize).map(pid).collect();
         let mut stored = BTreeMap::from([(1, (self.configuration(1, members), MemoryStorage::default()))]);
         for record in records {

@@ -1,7 +1,7 @@
 //! The clients: they write, read and change the members, and judge that no read is stale.
 
-use seedfast_core::random::Random;
-use seedfast_core::{Duration, Instant, NodeId, SessionId};
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{Duration, Instant, NodeId, SessionId};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Violation};
 use seedfast_typed::PendingRequests;
 use serde::{Deserialize, Serialize};

@@ -4,9 +4,9 @@ use crate::Pins;
 use crate::clients::{RaftClients, WEIGHTS};
 use crate::options::{Options, RaftWrites};
 use crate::scene::RaftScene;
-use seedfast_core::Duration;
-use seedfast_scenarios::sampler::generic::{FaultFamily, FaultMix};
-use seedfast_scenarios::sampler::{Draw, Draws, MICRO, MILLI, SECOND};
+use seedfast_boundary::Duration;
+use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_harness::sampler::{Draw, Draws, MICRO, MILLI, SECOND};
 use seedfast_sim::{
     Cut, Disk, Fault, Loss, Nanos, Network, Plan, Scenario, Scene, Schedule, Target, Timed, Turns,
 };

@@ -4,7 +4,7 @@ use crate::clients::RaftClients;
 use crate::node::RaftProcess;
 use crate::options::Options;
 use crate::storage::FIRST_INDEX;
-use seedfast_core::{Duration, Geometry, Instant, NodeId, ObservationKind, Outbox, Output, Process};
+use seedfast_boundary::{Duration, Geometry, Instant, NodeId, ObservationKind, Outbox, Output, Process};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Formatted, Progress, Scene, Seen, Violation};
 use seedfast_typed::{decode, encode};
 use serde::{Deserialize, Serialize};

@@ -8,8 +8,8 @@
 //! `tests/register.rs` tests it under crashes.
 #![forbid(unsafe_code)]
 
-use seedfast_core::codec::{Malformed, Reader};
-use seedfast_core::{
+use seedfast_boundary::codec::{Malformed, Reader};
+use seedfast_boundary::{
     Buffer, ConnectionId, Duration, GroupId, Incarnation, Input, Kind, NodeId, Now, Outbox, PeerSet, Process,
     TimerId,
 };

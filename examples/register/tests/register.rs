@@ -4,7 +4,7 @@
 //! fail; remove its `#[should_panic]` to see the report of a failure.
 
 use example_register::{Answer, BACKUP, PRIMARY, Register};
-use seedfast_core::{Duration, Instant, NodeId, Process, SessionId};
+use seedfast_boundary::{Duration, Instant, NodeId, Process, SessionId};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Cut, Fault, Loss, Network, Plan, Progress, Scenario, Scene,

@@ -5,8 +5,8 @@ use crate::scene::RaftEvent;
 use crate::storage::RaftChange;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeV2, Entry, EntryType};
-use seedfast_core::Outbox;
-use seedfast_core::random::mix;
+use seedfast_boundary::Outbox;
+use seedfast_boundary::random::mix;
 use std::collections::VecDeque;
 
 #[derive(Default)]

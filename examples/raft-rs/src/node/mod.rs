@@ -9,9 +9,9 @@ use crate::scene::RaftEvent;
 use crate::storage::{AppliedState, FIRST_INDEX, RaftChange, RaftStorage, as_protobuf};
 use raft::eraftpb::{ConfState, Message, MessageType};
 use raft::{Config, RawNode, SnapshotStatus, StateRole};
-use seedfast_core::random::Random;
-use seedfast_core::wal::{Wal, WalError, WalEvent};
-use seedfast_core::{
+use seedfast_boundary::random::Random;
+use seedfast_boundary::wal::{Wal, WalError, WalEvent};
+use seedfast_boundary::{
     Buffer, DeviceId, Duration, GroupId, Input, Kind, NodeId, Now, Outbox, PeerSet, Process, Start, TimerId,
 };
 use seedfast_typed::{decode, encode};

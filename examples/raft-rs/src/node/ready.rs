@@ -6,7 +6,7 @@ use crate::scene::RaftEvent;
 use crate::storage::{AppliedState, RaftChange};
 use raft::eraftpb::Message;
 use raft::{Ready, StateRole};
-use seedfast_core::{BufferMut, Duration, Input, Now, Outbox};
+use seedfast_boundary::{BufferMut, Duration, Input, Now, Outbox};
 use seedfast_typed::encode;
 use std::collections::VecDeque;
 

@@ -6,8 +6,8 @@ use raft::ReadState;
 use raft::eraftpb::{
     ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry,
 };
-use seedfast_core::random::Random;
-use seedfast_core::{Input, Outbox};
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{Input, Outbox};
 use seedfast_typed::ReplyTo;
 use std::collections::BTreeMap;
 
