@@ -17,7 +17,6 @@
 
 use crate::campaign::{BUILD_FAST, Binary, EXPLORED, EXPLORER, FirstFailure, Flavour, lowest_failure};
 use crate::copies::Copies;
-use crate::options::Options;
 use crate::shrink::{self, ShrinkResult};
 use crate::{TaskError, TaskResult, cannot, failed, lines, shell};
 use serde_json::json;
@@ -48,21 +47,49 @@ struct BugResult {
     caught_by: BTreeMap<String, usize>,
 }
 
+#[derive(clap::Args)]
+pub(crate) struct BugsArgs {
+    /// Names of bugs, or rows of the list of public bugs [default: all]
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Print one JSON object for each bug
+    #[arg(long)]
+    json: bool,
+    /// Seeds of each range. A bug that takes more, in the median, is missed
+    #[arg(long, value_name = "N", default_value_t = SEEDS, value_parser = crate::positive())]
+    seeds: u64,
+    /// Disjoint ranges of seeds to search
+    #[arg(long, value_name = "R", default_value_t = RANGES, value_parser = crate::positive())]
+    ranges: u64,
+    /// Search this scenario instead of each bug's own
+    #[arg(long, value_name = "NAME")]
+    scenario: Option<String>,
+    /// Measure only with contracts on, or off [default: both]
+    #[arg(long, value_parser = ["on", "off"])]
+    contracts: Option<String>,
+    /// Shrink the first failure of each bug, and measure the result
+    #[arg(long)]
+    shrink: bool,
+    /// Has no effect
+    #[arg(long, hide = true)]
+    guide: bool,
+}
+
 /// Measures the named bugs, or all.
-pub(crate) fn run(options: &Options) -> TaskResult {
-    if options.has("guide") {
+pub(crate) fn run(args: &BugsArgs) -> TaskResult {
+    if args.guide {
         eprintln!("warning: --guide has no effect, because guided campaigns were removed: omit it");
     }
-    let limit = options.number("seeds", SEEDS)?;
-    let ranges = options.number("ranges", RANGES)?;
-    let flavours = flavours(options.value("contracts"))?;
-    let mut bugs = choose(&options.names)?;
-    if let Some(scenario) = options.value("scenario") {
+    let limit = args.seeds;
+    let ranges = args.ranges;
+    let flavours = flavours(args.contracts.as_deref())?;
+    let mut bugs = choose(&args.names)?;
+    if let Some(scenario) = &args.scenario {
         bugs.iter_mut().for_each(|bug| scenario.clone_into(&mut bug.scenario));
     }
     let copies = Copies::of_the_tree()?;
-    if options.has("shrink") {
-        return shrink_all(&bugs, options, &flavours, limit, &copies);
+    if args.shrink {
+        return shrink_all(&bugs, args, &flavours, limit, &copies);
     }
     let (mut missed, mut stale) = (Vec::new(), Vec::new());
     'bugs: for bug in &bugs {
@@ -84,7 +111,7 @@ pub(crate) fn run(options: &Options) -> TaskResult {
             let judged =
                 flavour.contracts || bug.expect.iter().any(|name| found.caught_by.contains_key(name));
             ok &= median <= limit && judged;
-            if !options.has("json") {
+            if !args.json {
                 println!("{}", bug.line(label, &found, limit, judged));
             }
             report[label] = json!({
@@ -94,7 +121,7 @@ pub(crate) fn run(options: &Options) -> TaskResult {
             });
         }
         report["ok"] = json!(ok);
-        if options.has("json") {
+        if args.json {
             println!("{report}");
         }
         if !ok {
@@ -110,7 +137,7 @@ pub(crate) fn run(options: &Options) -> TaskResult {
 /// Shrinks the first failure of each bug that a campaign finds; the explorer shrinks its own.
 fn shrink_all(
     bugs: &[Bug],
-    options: &Options,
+    args: &BugsArgs,
     flavours: &[(Flavour, &'static str)],
     limit: u64,
     copies: &Copies,
@@ -142,14 +169,14 @@ fn shrink_all(
                 continue;
             }
         };
-        if options.has("json") {
+        if args.json {
             println!("{}", one.json());
         } else {
             println!("{}", one.row());
         }
         small.push(one);
     }
-    shrink::judge(&small, options.has("json"))?;
+    shrink::judge(&small, args.json)?;
     if not.is_empty() { Ok(()) } else { failed(format!("not measured: {}", not.join(", "))) }
 }
 

@@ -1,11 +1,7 @@
 //! Everything that CI runs, in order.
 
 use crate::campaign::{Flavour, build, build_release};
-use crate::options::Options;
-use crate::{
-    TaskError, TaskResult, cannot, determinism, edges, failed, golden, guest, interface, javascript, shell,
-    spec, torture,
-};
+use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
 use std::io::{self, BufRead, BufReader};
 use std::sync::Mutex;
 use std::thread;
@@ -35,10 +31,10 @@ const STEPS: [CiStep; 14] = [
     ("clippy of the examples", examples),
     ("edges", edges::run),
     ("packages and their documentation", packages),
-    ("released interfaces", || interface::run(&Options::default())),
+    ("released interfaces", || task("interface")),
     ("release builds and specification", builds_and_specification),
-    ("golden hashes", || golden::run(&Options::default())),
-    ("determinism", || determinism::run(&Options::default())),
+    ("golden hashes", || task("golden")),
+    ("determinism", || task("determinism")),
     ("campaign", campaign),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),
@@ -132,9 +128,8 @@ fn packages() -> TaskResult {
 
 /// Runs both at the same time, because the end of a release build uses only one processor.
 fn builds_and_specification() -> TaskResult {
-    let quick = Options::parse(&["--quick"], &["quick"])?;
     thread::scope(|scope| {
-        let specification = scope.spawn(|| spec::run(&quick));
+        let specification = scope.spawn(|| task("spec --quick"));
         let built = build_release();
         built.and(specification.join().expect("the check of the specification does not panic"))
     })

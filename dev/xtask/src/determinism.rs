@@ -2,7 +2,6 @@
 //! contracts.
 
 use crate::campaign::{Binary, Flavour, build};
-use crate::options::Options;
 use crate::{TaskResult, failed};
 use serde_json::Value;
 use std::process::Command;
@@ -12,9 +11,16 @@ use std::thread;
 /// The fields of a campaign's summary that may differ between two machines.
 const MAY_DIFFER: [&str; 3] = ["wall_seconds", "seeds_per_second", "jobs"];
 
+#[derive(clap::Args)]
+pub(crate) struct DeterminismArgs {
+    /// Seeds of each scenario
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = crate::positive())]
+    seeds: u64,
+}
+
 /// Compares a few seeds of every scenario while changing everything that must not affect a trace.
-pub(crate) fn run(options: &Options) -> TaskResult {
-    let seeds = options.number("seeds", 3)?;
+pub(crate) fn run(args: &DeterminismArgs) -> TaskResult {
+    let seeds = args.seeds;
     let usual = build(Flavour::USUAL)?;
     let others = [("debug", build(Flavour::DEBUG)?), ("without contracts", build(Flavour::PRODUCTION)?)];
     let (scenarios, next) = (usual.scenarios()?, AtomicUsize::new(0));

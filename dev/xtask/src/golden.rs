@@ -4,7 +4,6 @@
 //! Paxos may change in a commit that gives the reason.
 
 use crate::campaign::{Binary, Flavour, build};
-use crate::options::Options;
 use crate::{TaskResult, failed, lines, shell};
 use std::path::PathBuf;
 use twox_hash::XxHash3_128;
@@ -14,15 +13,22 @@ const SEEDS: usize = 100;
 /// Number of seeds of each toy scenario.
 const TOY_SEEDS: usize = 20;
 
+#[derive(clap::Args)]
+pub(crate) struct GoldenArgs {
+    /// Write the hashes instead
+    #[arg(long)]
+    bless: bool,
+}
+
 /// Compares with the files in `dev/xtask/golden/`, or writes them.
-pub(crate) fn run(options: &Options) -> TaskResult {
+pub(crate) fn run(args: &GoldenArgs) -> TaskResult {
     let binary = build(Flavour::USUAL)?;
     let (toys, others): (Vec<_>, Vec<_>) =
         binary.scenarios()?.into_iter().partition(|name| name.starts_with("toy"));
     let each = SEEDS.div_ceil(others.len().max(1));
     let toy = table(&binary, &toys, TOY_SEEDS)?;
     let paxos = table(&binary, &others, each)?;
-    if options.has("bless") {
+    if args.bless {
         bless_toy(&toy)?;
         shell::write(&file("paxos"), text(PAXOS_TOP, &paxos))?;
         println!("wrote {} and {}", shell::name(&file("toy")), shell::name(&file("paxos")));

@@ -1,9 +1,8 @@
 //! `cargo xtask guest` and `cargo xtask power`: build the server, and run it in a guest (`docs/internals/guest.md`).
 
 use crate::copies::Copies;
-use crate::options::Options;
-use crate::torture::server_binary;
-use crate::{TaskError, TaskResult, cannot, failed, shell};
+use crate::torture::{ServerBinaryArgs, server_binary};
+use crate::{TaskError, TaskResult, cannot, failed, shell, task};
 use seedfast_guest::{PowerControl, PowerSettings};
 use std::path::{Path, PathBuf};
 
@@ -40,21 +39,36 @@ fn conformance_suite() -> TaskResult<PathBuf> {
 }
 
 /// Runs the server over RDMA, on a block device and on persistent memory.
-pub(crate) fn hardware(options: &Options) -> TaskResult {
+pub(crate) fn hardware(args: &ServerBinaryArgs) -> TaskResult {
     in_a_directory(|directory| {
-        let (server, suite) = (server_binary(options, directory)?, conformance_suite()?);
+        let (server, suite) = (server_binary(args, directory)?, conformance_suite()?);
         seedfast_guest::hardware(&packages(), directory, &server, &suite)
     })
 }
 
+#[derive(clap::Args)]
+pub(crate) struct PowerArgs {
+    /// Number of power cuts
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = crate::positive())]
+    cuts: u64,
+    /// Seed of the times of the cuts
+    #[arg(long, value_name = "S", default_value_t = 1, value_parser = crate::positive())]
+    seed: u64,
+    /// Check that a server that omits syncs is detected
+    #[arg(long)]
+    controls: bool,
+    #[command(flatten)]
+    server: ServerBinaryArgs,
+}
+
 /// Cuts the power, or runs the controls.
-pub(crate) fn power(options: &Options) -> TaskResult {
-    let (cuts, seed, packages) = (options.number("cuts", 8)?, options.number("seed", 1)?, packages());
+pub(crate) fn power(args: &PowerArgs) -> TaskResult {
+    let (cuts, seed, packages) = (args.cuts, args.seed, packages());
     in_a_directory(|directory| {
-        let has_controls = options.has("controls");
-        let is_patched_here = has_controls && !options.has("binary");
+        let has_controls = args.controls;
+        let is_patched_here = has_controls && args.server.binary.is_none();
         let server =
-            &if is_patched_here { server_with_controls()? } else { server_binary(options, directory)? };
+            &if is_patched_here { server_with_controls()? } else { server_binary(&args.server, directory)? };
         let settings = PowerSettings { packages: &packages, directory, server, cuts, seed, control: None };
         if !has_controls {
             return seedfast_guest::power(&settings);
@@ -100,5 +114,5 @@ pub(crate) fn short() -> TaskResult {
         crate::ci::leave_out(format!("guest and power cuts: {why}"));
         return Ok(());
     }
-    hardware(&Options::default()).and_then(|()| power(&Options::default()))
+    task("guest").and_then(|()| task("power"))
 }

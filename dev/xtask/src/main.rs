@@ -15,55 +15,67 @@ mod interface;
 mod javascript;
 mod lines;
 mod mutants;
-mod options;
 mod shell;
 mod shrink;
 mod spec;
 mod torture;
 
-use options::{NAMES, Options};
+use clap::builder::RangedU64ValueParser;
+use clap::{CommandFactory, Parser, Subcommand};
 // Tasks fail in the same two ways as a torture: a check found a violation, or it could not be made.
 use seedfast_torture::{TortureError as TaskError, TortureResult as TaskResult};
 use std::process::ExitCode;
 
-const USAGE: &str = "\
-cargo xtask TASK
+/// Development tasks of this repository.
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask", flatten_help = true, args_override_self = true)]
+#[command(override_usage = "cargo xtask TASK [OPTIONS]")]
+#[command(after_help = "Exit codes: 0 all held; 1 a check failed; 2 usage or environment.")]
+struct CommandLine {
+    #[command(subcommand)]
+    task: Option<DevelopmentTask>,
+}
 
-  ci                         runs everything that CI does, in order, until the first failure
-  edges                      checks the dependencies between crates (ARCHITECTURE.md)
-  tidy                       checks the style rules that can be checked automatically (dev/xtask/tests/tidy.rs)
-  examples                   runs clippy over the examples that are workspaces of their own
-  javascript                 lints JavaScript files and checks their types (needs npm)
-  interface [items|programs|names ..]
-                             checks that what was written against a release still works (dev/xtask/interface/README.md)
-  interface --record VERSION [--tree DIR --binaries DIR]
-                             writes the listings of a release, from this tree or from a checkout and its binaries
-  determinism [--seeds N]    checks that a seed always gives the same trace, whatever the jobs, environment and profile
-  golden [--bless]           compares the trace hashes of 100 seeds with dev/xtask/golden/; --bless writes them
-  fixtures [--binaries DIR] [--release X.Y.Z]
-                             adds what this build, or the programs in DIR, store to fixtures/ (docs/operating/formats.md)
-  spec [--quick]             checks the TLA+ specifications and that their broken variants are rejected
-  bugs [NAME..] [--json] [--seeds N] [--ranges R] [--scenario NAME] [--contracts on|off] [--shrink]
-                             plants each bug of scenarios/bugs/ in a copy and counts the seeds that find it;
-                             --shrink shrinks the first failure of each and measures the result
-  mutants [ID..] [--json] [--seeds N] [--jobs J] [--check] [--write-docs]
-                             plants each mutant of scenarios/mutants/ and counts the seeds of the default mix that find
-                             it; --check only checks that each can be planted; --write-docs writes docs/internals/mutants.md
-  mutants [ID..] --ranges N  counts the seeds of their own scenarios instead: medians, with contracts on and off
-  torture [--for 60s | --rounds N] [--nodes 3..5] [--clients N] [--seed S] [--out DIR] [--keep] [--release]
-          [--binary FILE] [--replay] [--replayer FILE] [--self-test]
-          [--failover KILLS [--value-bytes B] [--restart-after MILLISECONDS | --planned]]
-          [--members REPLACEMENTS [--value-bytes B]] [--other-binary FILE] [--leases] [--groups N]
-                             kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
-  guest [--release | --binary FILE]
-                             runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/internals/guest.md)
-  power [--cuts N] [--seed S] [--release | --binary FILE] [--controls]
-                             cuts the power of three replicas in QEMU; --controls checks that lost syncs are detected
-  bench [--only NAME] [--runs N] [--other-binary FILE] [--json]
-                             runs the benchmarks; a figure is the median of its runs; `start` compares with FILE
+#[derive(Subcommand)]
+enum DevelopmentTask {
+    /// Runs everything that CI does, in order, until the first failure
+    Ci,
+    /// Checks the dependencies between crates (ARCHITECTURE.md)
+    Edges,
+    /// Checks the style rules that can be checked automatically (dev/xtask/tests/tidy.rs)
+    Tidy,
+    /// Runs clippy over the examples that are workspaces of their own
+    Examples,
+    /// Lints JavaScript files and checks their types (needs npm)
+    Javascript,
+    /// Checks that what was written against a release still works (dev/xtask/interface/README.md)
+    Interface(interface::InterfaceArgs),
+    /// Checks that a seed always gives the same trace, whatever the jobs, environment and profile
+    Determinism(determinism::DeterminismArgs),
+    /// Compares the trace hashes of 100 seeds with dev/xtask/golden/
+    Golden(golden::GoldenArgs),
+    /// Adds what this build stores to fixtures/ (docs/operating/formats.md)
+    Fixtures(fixtures::FixturesArgs),
+    /// Checks the TLA+ specifications and that their broken variants are rejected
+    Spec(spec::SpecArgs),
+    /// Counts the seeds that find each planted bug in its own scenario (docs/internals/mutants.md)
+    Bugs(bugs::BugsArgs),
+    /// Counts the seeds of the default mix that find each mutant (docs/internals/mutants.md)
+    Mutants(mutants::MutantsArgs),
+    /// Kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
+    Torture(torture::TortureArgs),
+    /// Runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/internals/guest.md)
+    Guest(torture::ServerBinaryArgs),
+    /// Cuts the power of three replicas in QEMU (docs/internals/guest.md)
+    Power(guest::PowerArgs),
+    /// Runs the benchmarks; a figure is the median of its runs
+    Bench(bench::BenchArgs),
+}
 
-Exit codes: 0 all held; 1 a check failed; 2 usage or environment.
-";
+/// Returns the parser of a number from 1 up.
+pub(crate) fn positive() -> RangedU64ValueParser {
+    (1..).into()
+}
 
 /// Returns the error of a check that found a violation.
 pub(crate) fn failed<T>(why: impl Into<String>) -> TaskResult<T> {
@@ -76,52 +88,85 @@ pub(crate) fn cannot<T>(why: impl Into<String>) -> TaskResult<T> {
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let (task, arguments) = arguments.split_first().unwrap_or((&"", &[]));
-    match run(task, arguments) {
+    match run(CommandLine::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("xtask {task}: {why}");
+            eprintln!("xtask {}: {why}", std::env::args().nth(1).unwrap_or_default());
             ExitCode::from(if matches!(why, TaskError::Failed(_)) { 1 } else { 2 })
         }
     }
 }
 
-fn run(task: &str, arguments: &[&str]) -> TaskResult {
-    let options = |accepted: &[&str]| Options::parse(arguments, accepted);
+/// Runs a task as part of another one. `line` is what would follow `cargo xtask`.
+pub(crate) fn task(line: &str) -> TaskResult {
+    run(CommandLine::parse_from(std::iter::once("xtask").chain(line.split(' '))))
+}
+
+fn run(line: CommandLine) -> TaskResult {
+    let Some(task) = line.task else {
+        print!("{}", CommandLine::command().render_help());
+        return Ok(());
+    };
     match task {
-        "ci" => options(&[]).and_then(|_| ci::run()),
-        "edges" => options(&[]).and_then(|_| edges::run()),
-        "tidy" => options(&[]).and_then(|_| ci::tidy()),
-        "examples" => options(&[]).and_then(|_| ci::examples()),
-        "javascript" => options(&[]).and_then(|_| javascript::run()),
-        "interface" => interface::run(&options(&[NAMES, "record=", "tree=", "binaries="])?),
-        "determinism" => determinism::run(&options(&["seeds="])?),
-        "golden" => golden::run(&options(&["bless"])?),
-        "fixtures" => fixtures::run(&options(&["binaries=", "release="])?),
-        "spec" => spec::run(&options(&["quick"])?),
-        "bugs" => bugs::run(&options(&[
-            NAMES,
-            "json",
-            "seeds=",
-            "ranges=",
-            "scenario=",
-            "contracts=",
-            "shrink",
-            "guide",
-        ])?),
-        "mutants" => {
-            mutants::run(&options(&[NAMES, "json", "seeds=", "jobs=", "check", "write-docs", "ranges="])?)
+        DevelopmentTask::Ci => ci::run(),
+        DevelopmentTask::Edges => edges::run(),
+        DevelopmentTask::Tidy => ci::tidy(),
+        DevelopmentTask::Examples => ci::examples(),
+        DevelopmentTask::Javascript => javascript::run(),
+        DevelopmentTask::Interface(args) => interface::run(&args),
+        DevelopmentTask::Determinism(args) => determinism::run(&args),
+        DevelopmentTask::Golden(args) => golden::run(&args),
+        DevelopmentTask::Fixtures(args) => fixtures::run(&args),
+        DevelopmentTask::Spec(args) => spec::run(&args),
+        DevelopmentTask::Bugs(args) => bugs::run(&args),
+        DevelopmentTask::Mutants(args) => mutants::run(&args),
+        DevelopmentTask::Torture(args) => torture::run(&args),
+        DevelopmentTask::Guest(args) => guest::hardware(&args),
+        DevelopmentTask::Power(args) => guest::power(&args),
+        DevelopmentTask::Bench(args) => bench::run(&args),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<CommandLine, clap::Error> {
+        CommandLine::try_parse_from(std::iter::once("xtask").chain(line.split_whitespace()))
+    }
+
+    #[test]
+    fn released_command_lines_are_accepted() {
+        for line in [
+            "",
+            "ci",
+            "edges",
+            "tidy",
+            "examples",
+            "javascript",
+            "interface items names --record 0.1.0 --tree a --binaries b",
+            "determinism --seeds 2 --seeds 2",
+            "golden --bless",
+            "fixtures --binaries a --release 0.1.0",
+            "spec --quick",
+            "bugs a --json b --seeds 9 --ranges 2 --scenario c --contracts off --shrink --guide",
+            "mutants a --json b --seeds 9 --jobs 2 --check --write-docs --ranges 2",
+            "torture --for 5m --nodes 5 --clients 2 --seed 0 --out a --keep --release --binary b --replay",
+            "torture --rounds 2 --replayer a --self-test --failover 2 --value-bytes 16 --restart-after 5 --planned",
+            "torture --members 58 --other-binary a --leases --groups 2",
+            "guest --release --binary a",
+            "power --cuts 2 --seed 3 --release --binary a --controls",
+            "bench --only kv --runs 1 --other-binary a --json",
+        ] {
+            parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
         }
-        "torture" => torture::run(&options(&torture::FLAGS)?),
-        "guest" => guest::hardware(&options(&["binary=", "release"])?),
-        "power" => guest::power(&options(&["binary=", "release", "cuts=", "seed=", "controls"])?),
-        "bench" => bench::run(&options(&["only=", "runs=", "other-binary=", "json"])?),
-        "" | "help" | "--help" | "-h" => {
-            print!("{USAGE}");
-            Ok(())
-        }
-        other => cannot(format!("there is no task `{other}`\n\n{USAGE}")),
+    }
+
+    #[test]
+    fn help_exits_with_0_and_a_wrong_line_with_2() {
+        let code = |line| parse(line).err().map(|error| error.exit_code());
+        assert_eq!(["help", "--help", "-h"].map(code), [Some(0); 3]);
+        let wrong = ["absent", "ci name", "golden --json", "bugs --seeds 0", "torture --for 1 --rounds 1"];
+        assert_eq!(wrong.map(code), [Some(2); 5]);
     }
 }

@@ -9,7 +9,6 @@
 //! ```
 //! `--quick` omits lines that begin with `slow`.
 
-use crate::options::Options;
 use crate::{TaskResult, failed, lines, shell};
 use serde_json::Value;
 use std::num::NonZero;
@@ -34,11 +33,18 @@ enum ExpectedResult<'a> {
 /// A line of the list: its text, the checker's arguments, and the expected result.
 type SpecCheck<'a> = (&'a str, Vec<String>, ExpectedResult<'a>);
 
+#[derive(clap::Args)]
+pub(crate) struct SpecArgs {
+    /// Omit the slow checks
+    #[arg(long)]
+    quick: bool,
+}
+
 /// Runs all lines of the list, as many at the same time as there are processors, and prints each when it is done.
-pub(crate) fn run(options: &Options) -> TaskResult {
+pub(crate) fn run(args: &SpecArgs) -> TaskResult {
     let checker = checker()?;
     let list = shell::read(&shell::root().join("spec/check.list"))?;
-    let checks = chosen(&list, options.has("quick"))?;
+    let checks = chosen(&list, args.quick)?;
     let (next, (done, results)) = (AtomicUsize::new(0), mpsc::channel());
     let mut wrong = 0;
     thread::scope(|scope| {

@@ -1,8 +1,8 @@
 //! `cargo xtask torture`: builds the server, and passes it and the options to `seedfast-torture` (`docs/internals/torture.md`).
 
 use crate::campaign::{self, Flavour};
-use crate::options::Options;
-use crate::{TaskResult, cannot, shell};
+use crate::{TaskResult, cannot, positive, shell, task};
+use clap::value_parser;
 use seedfast_torture::{Extent, TortureSettings};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,48 +10,106 @@ use std::time::Duration;
 /// Maximum length of a value in bytes: a command has at most 256 KiB, including its key.
 const LONGEST_VALUE: u64 = 255 << 10;
 
-/// The flags of the task, for [`Options::parse`].
-pub(crate) const FLAGS: [&str; 20] = [
-    "nodes=",
-    "for=",
-    "rounds=",
-    "seed=",
-    "clients=",
-    "out=",
-    "binary=",
-    "release",
-    "keep",
-    "replay",
-    "replayer=",
-    "self-test",
-    "failover=",
-    "planned",
-    "members=",
-    "other-binary=",
-    "leases",
-    "groups=",
-    "value-bytes=",
-    "restart-after=",
-];
+// Selects the server that a task runs. A doc comment here would replace the task's own description.
+#[derive(clap::Args)]
+pub(crate) struct ServerBinaryArgs {
+    /// Run this server instead of building one
+    #[arg(long, value_name = "FILE")]
+    pub(crate) binary: Option<PathBuf>,
+    /// Build the server with the release profile, without contracts
+    #[arg(long)]
+    release: bool,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct TortureArgs {
+    #[command(flatten)]
+    server: ServerBinaryArgs,
+    #[command(flatten)]
+    mode: TortureModeArgs,
+    #[command(flatten)]
+    cluster: TortureClusterArgs,
+    /// How long to run, as in 90s, 5m or 1h
+    #[arg(long = "for", value_name = "TIME", default_value = "60s", value_parser = duration)]
+    time: Duration,
+    /// Run this many rounds of faults instead
+    #[arg(long, value_name = "N", conflicts_with = "time", value_parser = positive())]
+    rounds: Option<u64>,
+    /// Seed of the faults
+    #[arg(long, value_name = "S", default_value_t = 1)]
+    seed: u64,
+    /// Directory of the run [default: below target/torture/]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Keep the files of a run that held
+    #[arg(long)]
+    keep: bool,
+    /// Record the replicas, and replay their recordings
+    #[arg(long)]
+    replay: bool,
+    /// Replay with this `seedfast` instead of building one
+    #[arg(long, value_name = "FILE")]
+    replayer: Option<PathBuf>,
+}
+
+// What runs instead of random faults.
+#[derive(clap::Args)]
+struct TortureModeArgs {
+    /// Check that violations would be detected
+    #[arg(long)]
+    self_test: bool,
+    /// Kill the leader this many times, and measure each failover
+    #[arg(long, value_name = "KILLS", value_parser = positive())]
+    failover: Option<u64>,
+    /// With --failover: time between the kill of the leader and the restart of all other replicas
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = 0)]
+    restart_after: u64,
+    /// With --failover: ask the leader to hand over instead of killing it
+    #[arg(long)]
+    planned: bool,
+    /// Replace this many members, at most 58: each needs a new id
+    #[arg(long, value_name = "REPLACEMENTS", value_parser = value_parser!(u8).range(1..=58))]
+    members: Option<u8>,
+}
+
+// The replicas and their load.
+#[derive(clap::Args)]
+struct TortureClusterArgs {
+    /// Number of replicas, 3 to 5
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u8).range(3..=5))]
+    nodes: u8,
+    /// Number of clients, 2 to 200: each is a thread
+    #[arg(long, value_name = "N", default_value_t = 12, value_parser = value_parser!(u8).range(2..=200))]
+    clients: u8,
+    /// With --failover or --members: length of a value
+    #[arg(long, value_name = "B", default_value_t = 100, value_parser = value_parser!(u64).range(16..=LONGEST_VALUE))]
+    value_bytes: u64,
+    /// Another build of the server, for a cluster of mixed versions
+    #[arg(long, value_name = "FILE")]
+    other_binary: Option<PathBuf>,
+    /// Serve reads under leases
+    #[arg(long)]
+    leases: bool,
+    /// With --members: number of Paxos groups
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = positive())]
+    groups: u64,
+}
 
 /// Runs the torture test, or its self-test.
-pub(crate) fn run(options: &Options) -> TaskResult {
-    let mut settings = settings(options)?;
-    let binary = server_binary(options, &settings.out)?;
-    if options.has("replay") && settings.replayer.is_none() {
+pub(crate) fn run(args: &TortureArgs) -> TaskResult {
+    let mut settings = settings(args)?;
+    let binary = server_binary(&args.server, &settings.out)?;
+    if args.replay && settings.replayer.is_none() {
         settings.replayer = Some(campaign::build(Flavour::USUAL)?.path);
     }
-    if options.has("failover") {
-        return seedfast_torture::failover(&settings, &binary, options.number("failover", 1)?);
+    if let Some(kills) = args.mode.failover {
+        return seedfast_torture::failover(&settings, &binary, kills);
     }
-    if options.has("members") {
-        let replacements @ ..=58 = options.number("members", 1)? else {
-            return cannot("--members takes 1 to 58: each replacement needs a new id");
-        };
+    if let Some(replacements) = args.mode.members {
         settings.nodes = 5;
-        return seedfast_torture::members(&settings, &binary, replacements as u8);
+        return seedfast_torture::members(&settings, &binary, replacements);
     }
-    if options.has("self-test") {
+    if args.mode.self_test {
         return seedfast_torture::self_test(&settings, &binary, None);
     }
     seedfast_torture::store(&settings, &binary)
@@ -59,21 +117,20 @@ pub(crate) fn run(options: &Options) -> TaskResult {
 
 /// Runs a short torture for CI, and the self-test, which shows that violations would have been detected.
 pub(crate) fn short() -> TaskResult {
-    run(&Options::parse(&["--for", "15s", "--replay"], &FLAGS)?)?;
-    run(&Options::parse(&["--self-test"], &FLAGS)?)
+    task("torture --for 15s --replay").and_then(|()| task("torture --self-test"))
 }
 
 /// Returns the path of the server's binary: the given one, or one that is built, with contracts unless it is for
 /// release.
-pub(crate) fn server_binary(options: &Options, out: &Path) -> TaskResult<PathBuf> {
-    if let Some(binary) = options.value("binary").map(|path| shell::root().join(path)) {
+pub(crate) fn server_binary(args: &ServerBinaryArgs, out: &Path) -> TaskResult<PathBuf> {
+    if let Some(binary) = args.binary.as_ref().map(|path| shell::root().join(path)) {
         eprintln!("using the server {}", shell::name(&binary));
         return match binary.is_file() {
             true => Ok(binary),
             false => cannot(format!("{} does not exist", shell::name(&binary))),
         };
     }
-    let release = options.has("release");
+    let release = args.release;
     let profile = if release { "release" } else { "debug" };
     match release {
         true => {
@@ -95,57 +152,33 @@ pub(crate) fn server_binary(options: &Options, out: &Path) -> TaskResult<PathBuf
 }
 
 /// Reads the settings from the command line.
-fn settings(options: &Options) -> TaskResult<TortureSettings> {
-    let extent = match (options.value("for"), options.value("rounds")) {
-        (Some(_), Some(_)) => return cannot("--for and --rounds exclude each other"),
-        (None, Some(_)) => Extent::Rounds(options.number("rounds", 1)?),
-        (time, None) => Extent::For(duration(time.unwrap_or("60s"))?),
-    };
-    let nodes = options.number("nodes", 3)?;
-    if !(3..=5).contains(&nodes) {
-        return cannot("--nodes takes 3, 4 or 5");
-    }
-    let seed = match options.value("seed").map(str::parse) {
-        None => 1,
-        Some(Ok(seed)) => seed,
-        Some(Err(_)) => return cannot("--seed takes a number"),
-    };
-    let clients = options.number("clients", 12)?;
-    if !(2..=200).contains(&clients) {
-        return cannot("--clients takes 2 to 200: each is a thread");
-    }
-    let value_bytes = options.number("value-bytes", 100)?;
-    if !(16..=LONGEST_VALUE).contains(&value_bytes) {
-        return cannot(format!("--value-bytes takes 16 to {LONGEST_VALUE}"));
-    }
-    let groups = options.number("groups", 1)?;
-    if groups > 1 && (!options.has("members") || options.has("other-binary")) {
+fn settings(args: &TortureArgs) -> TaskResult<TortureSettings> {
+    let TortureArgs { mode, cluster, seed, .. } = args;
+    if cluster.groups > 1 && (mode.members.is_none() || cluster.other_binary.is_some()) {
         return cannot("--groups needs --members, and no --other-binary");
     }
-    let out = options.value("out").map_or_else(
-        || shell::target().join("torture").join(format!("{seed}-{}", std::process::id())),
-        PathBuf::from,
-    );
+    let in_root = |path: &Option<PathBuf>| path.as_ref().map(|path| shell::root().join(path));
+    let usual_out = || shell::target().join("torture").join(format!("{seed}-{}", std::process::id()));
     Ok(TortureSettings {
-        nodes: nodes as usize,
-        extent,
-        seed,
-        clients: clients as usize,
-        out: shell::root().join(out),
-        replayer: options.value("replayer").map(|path| shell::root().join(path)),
+        nodes: cluster.nodes.into(),
+        extent: args.rounds.map_or(Extent::For(args.time), Extent::Rounds),
+        seed: *seed,
+        clients: cluster.clients.into(),
+        out: in_root(&args.out).unwrap_or_else(usual_out),
+        replayer: in_root(&args.replayer),
         disks: true,
-        keep: options.has("keep"),
-        other_binary: options.value("other-binary").map(|path| shell::root().join(path)),
-        groups,
-        leases: options.has("leases"),
-        planned: options.has("planned"),
-        value_bytes: value_bytes as usize,
-        restart_after: Duration::from_millis(options.number("restart-after", 0)?),
+        keep: args.keep,
+        other_binary: in_root(&cluster.other_binary),
+        groups: cluster.groups,
+        leases: cluster.leases,
+        planned: mode.planned,
+        value_bytes: cluster.value_bytes as usize,
+        restart_after: Duration::from_millis(mode.restart_after),
     })
 }
 
 /// Parses `90`, `90s`, `5m`, `1h` or `250ms`.
-fn duration(text: &str) -> TaskResult<Duration> {
+fn duration(text: &str) -> Result<Duration, &'static str> {
     let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
     let millis = match unit {
@@ -157,7 +190,7 @@ fn duration(text: &str) -> TaskResult<Duration> {
     };
     match number.parse::<u64>().ok().and_then(|number| number.checked_mul(millis)) {
         Some(millis @ 1..) => Ok(Duration::from_millis(millis)),
-        _ => cannot(format!("--for takes a time as in 90s, 5m or 1h, not {text:?}")),
+        _ => Err("give a time as in 90s, 5m or 1h"),
     }
 }
 

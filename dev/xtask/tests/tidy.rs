@@ -349,7 +349,6 @@ fn the_commands_in_the_readme_exist() {
             "README.md does not show `{needed}`"
         );
     }
-    let tasks = include_str!("../src/main.rs");
     let packages: Vec<String> =
         files(|name| name.ends_with("Cargo.toml")).into_iter().map(|(_, text)| text).collect();
     for command in &commands {
@@ -358,7 +357,8 @@ fn the_commands_in_the_readme_exist() {
             "run" | "test" | "build" | "bench" | "install" | "add" => {}
             "xtask" => {
                 let task = words.get(2).copied().unwrap_or("help");
-                assert!(tasks.contains(&format!("\"{task}\"")), "`{command}`: xtask has no such task");
+                let help = Command::new(env!("CARGO_BIN_EXE_xtask")).args(["help", task]).output();
+                assert!(help.is_ok_and(|help| help.status.success()), "`{command}`: xtask has no such task");
             }
             other => panic!("README.md: cargo has no `{other}` here: {command}"),
         }

@@ -9,7 +9,6 @@ mod security;
 mod service;
 mod start;
 
-use crate::options::Options;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use figures::Figures;
 use serde_json::{Map, Value};
@@ -45,10 +44,26 @@ fn serves(name: &str, only: &str) -> bool {
     only.starts_with(name) || name.starts_with(only)
 }
 
+#[derive(clap::Args)]
+pub(crate) struct BenchArgs {
+    /// Run only the benchmarks whose name or figures begin with this
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
+    /// Runs of each benchmark
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = crate::positive())]
+    runs: u64,
+    /// Another server, with which `start` compares this one
+    #[arg(long, value_name = "FILE")]
+    other_binary: Option<String>,
+    /// Print the figures as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
 /// Runs all benchmarks, or those whose name or figures begin with `--only`.
-pub(crate) fn run(options: &Options) -> TaskResult {
-    let runs = options.number("runs", 5)?;
-    let only = options.value("only").unwrap_or_default();
+pub(crate) fn run(args: &BenchArgs) -> TaskResult {
+    let runs = args.runs;
+    let only = args.only.as_deref().unwrap_or_default();
     let chosen: Vec<&Bench> = BENCHES.iter().filter(|bench| serves(bench.name, only)).collect();
     // If `--only` selects the figures of one program, the comparison with etcd is not run.
     let service = serves(SERVICE, only) && !chosen.iter().any(|bench| only.starts_with(bench.name));
@@ -69,11 +84,11 @@ pub(crate) fn run(options: &Options) -> TaskResult {
         service::measure(runs, only, &mut figures)?;
     }
     if restarts {
-        start::measure(runs, options.value("other-binary"), &mut figures)?;
+        start::measure(runs, args.other_binary.as_deref(), &mut figures)?;
     }
     let whole = only == SERVICE || BENCHES.iter().any(|bench| bench.name == only);
     let figures = figures.medians(|name| whole || name.starts_with(only));
-    if options.has("json") {
+    if args.json {
         println!("{}", Value::Object(figures));
     } else {
         for (name, value) in &figures {

@@ -12,7 +12,6 @@ mod signature;
 #[cfg(test)]
 mod tests;
 
-use crate::options::Options;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use std::path::PathBuf;
 
@@ -32,18 +31,30 @@ type InterfaceCheck = (&'static str, fn() -> TaskResult);
 const CHECKS: [InterfaceCheck; 3] =
     [("items", items::check), ("programs", programs::check), ("names", names::check)];
 
+#[derive(clap::Args)]
+pub(crate) struct InterfaceArgs {
+    /// Checks to run [default: all]
+    #[arg(value_name = "CHECK", value_parser = CHECKS.map(|(name, _)| name))]
+    names: Vec<String>,
+    /// Write the listings of this release instead
+    #[arg(long, value_name = "VERSION")]
+    record: Option<String>,
+    /// Checkout of the release to record [default: this tree]
+    #[arg(long, value_name = "DIR")]
+    tree: Option<PathBuf>,
+    /// Binaries of that checkout
+    #[arg(long, value_name = "DIR")]
+    binaries: Option<PathBuf>,
+}
+
 /// Runs the named checks or all of them, or records the listings of a release.
-pub(crate) fn run(options: &Options) -> TaskResult {
-    if let Some(name) = options.names.iter().find(|name| CHECKS.iter().all(|(known, _)| known != name)) {
-        return cannot(format!("there is no check `{name}`: choose among items, programs and names"));
-    }
-    let is_chosen =
-        |name: &str| options.names.is_empty() || options.names.iter().any(|chosen| chosen == name);
-    let Some(version) = options.value("record") else {
+pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
+    let is_chosen = |name: &str| args.names.is_empty() || args.names.iter().any(|chosen| chosen == name);
+    let Some(version) = &args.record else {
         return CHECKS.iter().filter(|(name, _)| is_chosen(name)).try_for_each(|(_, check)| check());
     };
-    let given = |flag| options.value(flag).map(|path| shell::root().join(path));
-    let (tree, binaries) = match (given("tree"), given("binaries")) {
+    let given = |path: &Option<PathBuf>| path.as_ref().map(|path| shell::root().join(path));
+    let (tree, binaries) = match (given(&args.tree), given(&args.binaries)) {
         (Some(tree), Some(binaries)) => (tree, binaries),
         (None, None) => (shell::root().to_owned(), names::build()?),
         _ => return cannot("--tree and --binaries describe the same release: give both or neither"),

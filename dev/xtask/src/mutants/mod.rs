@@ -12,7 +12,6 @@ mod search;
 
 use crate::campaign::{Binary, Flavour};
 use crate::copies::Copies;
-use crate::options::Options;
 use crate::{TaskError, TaskResult, cannot, shell};
 use list::Mutant;
 use plant::{Change, SourceFile};
@@ -24,43 +23,68 @@ use std::path::Path;
 /// Number of seeds of the default mix that are run for each mutant.
 const SEEDS: u64 = 5000;
 
+#[derive(clap::Args)]
+pub(crate) struct MutantsArgs {
+    /// Ids of mutants [default: all]
+    #[arg(value_name = "ID")]
+    names: Vec<String>,
+    /// Print one JSON object for each mutant
+    #[arg(long)]
+    json: bool,
+    /// Seeds for each mutant
+    #[arg(long, value_name = "N", default_value_t = SEEDS, value_parser = crate::positive())]
+    seeds: u64,
+    /// Workers of each campaign
+    #[arg(long, value_name = "J")]
+    jobs: Option<String>,
+    /// Only check that every mutant can be planted
+    #[arg(long)]
+    check: bool,
+    /// Write the score and the survivors to docs/internals/mutants.md
+    #[arg(long)]
+    write_docs: bool,
+    /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
+    #[arg(long, value_name = "N", value_parser = crate::positive())]
+    ranges: Option<u64>,
+}
+
 /// Runs campaigns against the named mutants, or against all, and reports which survive.
-pub(crate) fn run(options: &Options) -> TaskResult {
+pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let all = list::read()?;
-    let chosen = list::choose(&all, &options.names)?;
+    let chosen = list::choose(&all, &args.names)?;
     let files = plant(&all)?;
-    if options.has("check") {
+    if args.check {
         println!("{} mutants can be planted", all.len());
         return Ok(());
     }
     let copies = Copies::of_the_tree()?;
     let binary = build(&all, &files, &copies, Flavour::USUAL)?;
-    let seeds = options.number("seeds", SEEDS)?;
-    if options.has("ranges") {
+    let seeds = args.seeds;
+    if let Some(ranges) = args.ranges {
         let binaries = [binary, build(&all, &files, &copies, Flavour::PRODUCTION)?];
-        return medians::run(&chosen, &binaries, seeds, options.number("ranges", 1)?);
+        return medians::run(&chosen, &binaries, seeds, ranges);
     }
     let mut kept = ResultCache::open(&copies);
-    let search = MutantSearch { binary: &binary, seeds, jobs: options.value("jobs") };
+    let search = MutantSearch { binary: &binary, seeds, jobs: args.jobs.as_deref() };
     eprintln!("to run a single mutant: {}=ID {} run", search::SWITCH, shell::name(&binary.path));
     search.holds("", &mut kept)?;
     let mut results = Vec::new();
     for mutant in chosen {
         let found = search.mutant(&mutant, &mut kept)?;
-        if options.has("json") {
+        if args.json {
             println!("{}", report::json(&mutant, &found));
         } else {
             println!("{}", report::row(&mutant, &found));
         }
         results.push((mutant, found));
     }
-    if options.has("write-docs") {
+    if args.write_docs {
         if results.len() < all.len() {
             return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
         }
         report::write(&results, seeds)?;
     }
-    report::judge(&results, seeds, options.has("json"))
+    report::judge(&results, seeds, args.json)
 }
 
 /// Plants all mutants; returns the text of each changed file by its path.
