@@ -79,7 +79,7 @@ pub(crate) fn for_clients(member: &ClusterMember) -> Member {
     Member { node: *node, host: clients.host.clone(), port: clients.port, peer_port: peers.port }
 }
 
-/// What `SEEDFAST JSON` and `seedfast-kv status` print. `docs/operating/server.md` describes the fields.
+/// What `SEEDFAST JSON` and `seedfast-kv status` print. `docs/operating/monitoring.md` describes the fields.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StatusDocument {
     pub(crate) build: String,

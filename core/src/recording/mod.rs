@@ -1,7 +1,7 @@
 //! A recording of one run of a process: all its inputs, and a hash of all its outputs.
 //!
-//! The state of a process follows from its construction, [`Start`](crate::Start) and the inputs (`docs/internals/boundary.md`
-//! section 16). So a [`Recorder`], which observes a [`drive`](crate::runtime::drive::drive), stores the construction in
+//! The state of a process follows from its construction, [`Start`](crate::Start) and the inputs (`docs/internals/boundary.md`,
+//! "Determinism"). So a [`Recorder`], which observes a [`drive`](crate::runtime::drive::drive), stores the construction in
 //! a [`RecordingHeader`] and then each input with the clocks of its turn. [`RecordingReader`] reads them back, and a
 //! [`Replay`] passes them to a new process and compares the hash of its outputs turn by turn.
 //!

@@ -5,7 +5,7 @@
 //! these turns have left room, and [`Input::EndOfBurst`] gets the last turn.
 //!
 //! Only then do the outputs of all these turns take effect, in order. So a burst costs the runtime one submission, and a
-//! crash loses a suffix of the outputs, as `docs/internals/boundary.md` section 1 allows.
+//! crash loses a suffix of the outputs, as `docs/internals/boundary.md` allows.
 
 use super::clients::Clients;
 use super::{Alarm, Device, Endpoint, Runtime, remember};

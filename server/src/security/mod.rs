@@ -1,4 +1,4 @@
-//! Who may connect: certificates or a secret for peers, TLS and passwords for clients (`docs/operating/server.md`, "Security").
+//! Who may connect: certificates or a secret for peers, TLS and passwords for clients (`docs/operating/security.md`).
 //!
 //! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.

@@ -1,4 +1,4 @@
-//! The runbook of `docs/operating/server.md` on real processes, the accidents of operators, and reads at followers.
+//! The runbook of `docs/operating/operations.md` on real processes, the accidents of operators, and reads at followers.
 
 mod accidents;
 mod addresses;
