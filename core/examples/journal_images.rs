@@ -3,66 +3,27 @@
 //! `journal_images [IMAGES]` prints one JSON object. The images are those of a 4 KiB journal on NVM and on a disk whose
 //! last group is torn according to a table of random bits. The records that recovery returns are counted.
 
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::journal::{
-    DeviceOrigin, ExpectedOwner, Identity, Journal, Options, RecordKind, Recovery, RecoveryOptions,
-    RecoveryStatus, format,
+    DeviceOrigin, ExpectedOwner, Identity, Journal, Options, RecordKind, Recovery, RecoveryOptions, format,
 };
-use seedfast_core::storage::Step;
-use seedfast_core::{
-    Buffer, ClusterId, Completion, DeviceId, Geometry, GroupId, Incarnation, NodeId, OperationId, Outbox,
-    Output,
-};
+use seedfast_core::{ClusterId, DeviceId, Geometry, GroupId, Incarnation, NodeId, Outbox, Output, Step};
 
 const EXPECTED: ExpectedOwner = ExpectedOwner { cluster: ClusterId(7), group: GroupId(1), node: NodeId(0) };
 
-/// Executes the operations of one recovery after another.
-struct Host {
-    out: Outbox,
-    outputs: Vec<Output>,
-    records: u64,
+/// Returns the journal on `image` and the number of its records.
+fn recover(
+    image: &mut [u8],
     geometry: Geometry,
-}
-
-impl Host {
-    fn recover(&mut self, incarnation: u32, image: &mut [u8]) -> Journal {
-        let setting = RecoveryOptions {
-            expected: EXPECTED,
-            incarnation: Incarnation(incarnation),
-            device: DeviceId(0),
-            geometry: self.geometry,
-            queue_depth: 16,
-        };
-        let mut recovery = Recovery::begin(setting, &mut self.out);
-        loop {
-            self.out.swap(&mut self.outputs);
-            let (op, result): (OperationId, Completion) =
-                match self.outputs.pop().expect("recovery submits an operation") {
-                    Output::Submit { op, chain, .. } => {
-                        for step in &chain {
-                            if let Step::Write { at, buffer } = step {
-                                image[*at as usize..*at as usize + buffer.len()].copy_from_slice(buffer);
-                            }
-                        }
-                        self.out.recycle_chain(chain);
-                        (op, Completion::Done)
-                    }
-                    Output::Read { op, range, .. } => {
-                        let bytes = &image[range.at as usize..(range.at + range.length) as usize];
-                        (op, Completion::Data(self.out.pool().copy_from(bytes)))
-                    }
-                    other => panic!("unexpected: {other:?}"),
-                };
-            let records = &mut self.records;
-            let step = recovery.step(op, &result, &mut |_| *records += 1, &mut self.out);
-            if let Completion::Data(bytes) = result {
-                self.out.pool().recycle(bytes);
-            }
-            match step {
-                RecoveryStatus::More => {}
-                RecoveryStatus::Recovered => return recovery.finish().0,
-                other => panic!("{other:?}"),
-            }
-        }
+    incarnation: Incarnation,
+    out: &mut Outbox,
+) -> (Box<Journal>, u64) {
+    let setting =
+        RecoveryOptions { expected: EXPECTED, incarnation, device: DeviceId(0), geometry, queue_depth: 16 };
+    let mut records = 0;
+    match image.run_recovery(Recovery::begin(setting, out), out, &mut |_| records += 1, |_, _| true) {
+        (_, RecoveryOutcome::Recovered(journal, _)) => (journal, records),
+        _ => panic!("a torn group must be recovered"),
     }
 }
 
@@ -78,40 +39,35 @@ fn measure(geometry: Geometry, options: &Options, images: u64) -> (f64, u64) {
     for (at, bytes) in format(&identity, &geometry, options).expect("it fits") {
         image[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
     }
-    let mut host = Host { out: Outbox::new(false), outputs: Vec::new(), records: 0, geometry };
-    let mut journal = host.recover(1, &mut image);
-    let mut group = (0, Buffer::new());
+    let out = &mut Outbox::new(false);
+    let (mut journal, _) = recover(&mut image, geometry, Incarnation(1), out);
     for slot in 0..6_u64 {
-        journal.append(RecordKind::Vote, slot, 256, 0, &[&slot.to_le_bytes(), &[7; 24]], &mut host.out);
-        if slot % 3 != 2 {
-            continue;
+        journal.append(RecordKind::Vote, slot, 256, 0, &[&slot.to_le_bytes(), &[7; 24]], out);
+        if slot % 3 == 2 {
+            journal.commit(slot, false, out).expect("there is room");
         }
-        journal.commit(slot, false, &mut host.out).expect("there is room");
-        host.out.swap(&mut host.outputs);
-        let Some(Output::Submit { op, chain, .. }) = host.outputs.pop() else { panic!("a group") };
-        let [Step::Write { at, buffer }] = &chain[..] else { panic!("one write") };
-        group = (*at as usize, buffer.clone());
-        if slot < 5 {
-            image[group.0..group.0 + buffer.len()].copy_from_slice(buffer);
-            journal.completed(op, Completion::Done, &mut host.out);
+        // The first group is written. The second one is only submitted.
+        if slot == 2 {
+            image.next_event(&mut journal, out);
         }
     }
-    let (clean, atomic) = (image.clone(), geometry.atomic as usize);
-    host.records = 0;
+    let Some(Output::Submit { chain, .. }) = out.outputs_mut().pop() else { panic!("a group") };
+    let [Step::Write { at, buffer: group }] = &chain[..] else { panic!("one write") };
+    let (clean, atomic, mut records) = (image.clone(), geometry.atomic as usize, 0);
     // The image is rebuilt each time. This is measured, too, because an exhaustive test has to do it as well.
     let begin = cpu_nanos();
     for number in 0..images {
         image.copy_from_slice(&clean);
         let bits = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        for (index, unit) in group.1.chunks(atomic).enumerate() {
+        for (index, unit) in group.chunks(atomic).enumerate() {
             if bits.rotate_left(index as u32) & 1 == 0 {
-                let at = group.0 + index * atomic;
+                let at = *at as usize + index * atomic;
                 image[at..at + unit.len()].copy_from_slice(unit);
             }
         }
-        host.recover(2, &mut image);
+        records += recover(&mut image, geometry, Incarnation(2), out).1;
     }
-    (images as f64 * 1e9 / (cpu_nanos() - begin) as f64, host.records)
+    (images as f64 * 1e9 / (cpu_nanos() - begin) as f64, records)
 }
 
 fn cpu_nanos() -> u64 {

@@ -17,6 +17,8 @@
 extern crate alloc;
 
 pub mod block;
+#[doc(hidden)]
+pub mod blocking;
 pub mod client;
 mod compat;
 pub mod groups;

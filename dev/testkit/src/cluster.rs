@@ -1,7 +1,8 @@
 //! Replicas on one thread, over devices in memory and a network without latency.
 
-use crate::device::{MemoryDevice, steps};
+use crate::device::MemoryDevice;
 use crate::sum::Sum;
+use seedfast_core::blocking::steps;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::machine::ChunkedMachine;

@@ -1,8 +1,9 @@
 //! A device in memory, on which every step takes effect at once.
 
+use seedfast_core::blocking::{BlockingDevice, steps};
 use seedfast_core::journal::{Identity, Options, format};
 use seedfast_core::storage::{Chain, Durability, Failure, Range, Step};
-use seedfast_core::{Buffer, Completion, Geometry};
+use seedfast_core::{Buffer, Completion, Geometry, Pool};
 use std::collections::BTreeMap;
 
 /// A larger device, unless sparse, keeps only [`WINDOW`] bytes: its writes wrap around, and must not be read back.
@@ -104,7 +105,13 @@ impl MemoryDevice {
     }
 }
 
-/// The steps of a chain, including the barrier with which a durable one ends.
-pub(crate) fn steps(chain: &Chain, durability: Durability) -> impl Iterator<Item = &Step> {
-    chain.iter().chain((durability == Durability::Durable).then_some(&Step::Barrier))
+impl BlockingDevice for MemoryDevice {
+    fn execute_step(&mut self, step: &Step) -> Result<(), Failure> {
+        self.execute(step);
+        Ok(())
+    }
+
+    fn read_range(&self, range: Range, _: &mut Pool) -> Completion {
+        self.read(range)
+    }
 }

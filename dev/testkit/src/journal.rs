@@ -1,14 +1,16 @@
 //! A journal over a device in memory. Submissions are executed when the test requests it.
 
 use crate::device::MemoryDevice;
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::journal::{
-    DeviceOrigin, ExpectedOwner, Identity, Journal, JournalEvent, Options, RecordKind, Recovery,
-    RecoveryOptions, RecoveryStatus, Refusal, Restored, Rows,
+    DeviceOrigin, ExpectedOwner, Identity, Journal, JournalEvent, Options, Record, RecordKind, Recovery,
+    RecoveryOptions, Refusal, Restored, Rows,
 };
 use seedfast_core::storage::{Chain, Durability, Range, Step};
 use seedfast_core::{
-    ClusterId, Completion, DeviceId, Geometry, GroupId, Incarnation, NodeId, OperationId, Outbox, Output,
+    ClusterId, DeviceId, Geometry, GroupId, Incarnation, NodeId, OperationId, Outbox, Output,
 };
+use std::mem::take;
 use std::ops::{Deref, DerefMut};
 
 /// The cluster of the journal.
@@ -107,9 +109,7 @@ impl JournalHost {
 
     /// Collects the submissions and reads of the journal.
     pub fn collect(&mut self) {
-        let mut outputs = Vec::new();
-        self.out.swap(&mut outputs);
-        for output in outputs {
+        for output in take(self.out.outputs_mut()) {
             match output {
                 Output::Submit { op, chain, durability, .. } => self.submitted.push((op, chain, durability)),
                 Output::Read { op, range, .. } => self.reads.push((op, range)),
@@ -120,21 +120,14 @@ impl JournalHost {
 
     /// Executes and completes all submissions and reads, including those that follow from them.
     pub fn settle(&mut self, journal: &mut Journal) -> Vec<JournalEvent> {
-        let mut happened = Vec::new();
-        loop {
-            self.collect();
-            if self.submitted.is_empty() && self.reads.is_empty() {
-                return happened;
-            }
-            for (op, chain, durability) in std::mem::take(&mut self.submitted) {
-                self.carry_out(&chain, durability);
-                happened.push(journal.completed(op, Completion::Done, &mut self.out));
-            }
-            for (op, range) in std::mem::take(&mut self.reads) {
-                let result = self.read(range);
-                happened.push(journal.completed(op, result, &mut self.out));
-            }
+        self.collect();
+        for (op, chain, durability) in self.submitted.drain(..) {
+            self.out.submit(op, DeviceId(0), chain, durability);
         }
+        self.reads.drain(..).for_each(|(op, range)| self.out.read(op, DeviceId(0), range));
+        let happened = std::iter::from_fn(|| self.device.next_event(journal, &mut self.out)).collect();
+        self.collect();
+        happened
     }
 
     /// Recovers from the device with a new incarnation.
@@ -151,8 +144,7 @@ impl JournalHost {
     pub fn recover_with_rows(&mut self, expected: ExpectedOwner) -> (Rows, Result<Recovered, Refusal>) {
         self.incarnation += 1;
         self.submitted.clear();
-        let mut outputs = Vec::new();
-        self.out.swap(&mut outputs);
+        self.out.outputs_mut().clear();
         let setting = RecoveryOptions {
             expected,
             incarnation: Incarnation(self.incarnation),
@@ -161,58 +153,40 @@ impl JournalHost {
             queue_depth: self.queue_depth,
         };
         let before = self.writes;
-        let mut recovery = Recovery::begin(setting, &mut self.out);
-        let (mut seen, mut reads, mut inactive_bytes) = (Vec::new(), Vec::new(), Vec::new());
-        self.collect();
+        let recovery = Recovery::begin(setting, &mut self.out);
         // Before the first read, no earlier write may be in flight, and all visible bytes must be durable.
-        let all = Range { at: 0, length: self.geometry.capacity };
-        let [(_, settle, Durability::Durable)] = &self.submitted[..] else {
+        let [Output::Submit { chain, durability: Durability::Durable, .. }] = self.out.outputs() else {
             panic!("recovery must begin with one durable chain")
         };
-        assert_eq!(settle[..], [Step::Drain, Step::Persist(all)]);
-        loop {
-            self.collect();
-            let (op, result) = match (self.submitted.pop(), self.reads.pop()) {
-                (Some((op, chain, durability)), None) => {
-                    self.carry_out(&chain, durability);
-                    (op, Completion::Done)
+        assert_eq!(chain[..], [Step::Drain, Step::Persist(Range { at: 0, length: self.geometry.capacity })]);
+        let (mut seen, mut reads, mut inactive_bytes) = (Vec::new(), Vec::new(), Vec::new());
+        let mut each = |Record { number, kind, slot, ballot, decided, payload, .. }: Record<'_>| {
+            seen.push(OwnedRecord { number, kind, slot, ballot, decided, payload: payload.to_vec() });
+        };
+        let (rows, outcome) =
+            self.device.run_recovery(recovery, &mut self.out, &mut each, |recovery, out| {
+                inactive_bytes.push(recovery.inactive_bytes());
+                match out.outputs() {
+                    [] | [Output::Submit { .. }] => {}
+                    [Output::Read { range, .. }] => reads.push(*range),
+                    other => panic!("recovery submits one operation at a time, not {other:?}"),
                 }
-                (None, Some((op, range))) => {
-                    reads.push(range);
-                    (op, self.read(range))
-                }
-                other => panic!("recovery submits one operation at a time, not {other:?}"),
-            };
-            let mut each = |record: seedfast_core::journal::Record<'_>| {
-                seen.push(OwnedRecord {
-                    number: record.number,
-                    kind: record.kind,
-                    slot: record.slot,
-                    ballot: record.ballot,
-                    decided: record.decided,
-                    payload: record.payload.to_vec(),
-                });
-            };
-            let step = recovery.step(op, &result, &mut each, &mut self.out);
-            let rows = recovery.rows();
-            inactive_bytes.push(recovery.inactive_bytes());
-            match step {
-                RecoveryStatus::More => {}
-                RecoveryStatus::Recovered => {
-                    let (journal, restored) = recovery.finish();
-                    return (rows, Ok(Recovered { journal, restored, seen, rows, reads, inactive_bytes }));
-                }
-                RecoveryStatus::Refused(refusal) => {
-                    self.collect();
-                    assert!(
-                        self.submitted.is_empty() && self.writes == before,
-                        "a refusal changed the device"
-                    );
-                    assert!(seen.is_empty(), "a refused recovery returned records");
-                    return (rows, Err(refusal));
-                }
-                other => panic!("{other:?}"),
+                true
+            });
+        let result = match outcome {
+            RecoveryOutcome::Recovered(journal, restored) => {
+                Ok(Recovered { journal: *journal, restored, seen, rows, reads, inactive_bytes })
             }
-        }
+            RecoveryOutcome::Refused(refusal) => {
+                assert!(
+                    self.out.outputs().is_empty() && self.writes == before,
+                    "a refusal changed the device"
+                );
+                assert!(seen.is_empty(), "a refused recovery returned records");
+                Err(refusal)
+            }
+            _ => panic!("recovery did not end, although no write failed"),
+        };
+        (rows, result)
     }
 }

@@ -7,10 +7,12 @@
 
 use crate::oracles::{By, ProtocolStep, Verdict, broken};
 use crate::paxos_scene::GROUP;
-use seedfast_core::journal::{ExpectedOwner, Recovery, RecoveryOptions, RecoveryStatus};
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
+use seedfast_core::journal::{ExpectedOwner, Recovery, RecoveryOptions, Rows};
 use seedfast_core::paxos::Config;
 use seedfast_core::{
-    Buffer, Completion, DeviceId, Duration, Geometry, Incarnation, Instant, NodeId, Outbox, Output, Range,
+    Completion, DeviceId, Duration, Failure, Geometry, Incarnation, Instant, NodeId, Outbox, Pool, Range,
+    Step,
 };
 use seedfast_sim::{CLUSTER, Devices, Fault, Schedule};
 
@@ -98,39 +100,34 @@ impl IdleMarks {
 
 /// Recovers a journal from these bytes. Returns the number of its last record, or `None` if the device is refused.
 fn recovered(bytes: &[u8], node: NodeId, geometry: Geometry, incarnation: Incarnation) -> Option<u64> {
-    let (status, recovery) = run_recovery(bytes, node, geometry, incarnation)?;
-    (status == RecoveryStatus::Recovered).then(|| recovery.finish().1.last)
+    let (_, outcome) = run_recovery(bytes, node, geometry, incarnation);
+    if let RecoveryOutcome::Recovered(_, restored) = outcome { Some(restored.last) } else { None }
 }
 
-/// Runs a recovery over these bytes, without its repairs, and returns it with its last status.
+/// A device that discards writes. The repairs of a recovery do not change what it has read.
+struct ReadOnlyBytes<'a>(&'a [u8]);
+
+impl BlockingDevice for ReadOnlyBytes<'_> {
+    fn execute_step(&mut self, _: &Step) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn read_range(&self, range: Range, pool: &mut Pool) -> Completion {
+        self.0.read_range(range, pool)
+    }
+}
+
+/// Runs a recovery over these bytes, without its repairs.
 pub(crate) fn run_recovery(
     bytes: &[u8],
     node: NodeId,
     geometry: Geometry,
     incarnation: Incarnation,
-) -> Option<(RecoveryStatus, Recovery)> {
+) -> (Rows, RecoveryOutcome) {
     let expected = ExpectedOwner { cluster: CLUSTER, group: GROUP, node };
     let setting = RecoveryOptions { expected, incarnation, device: DeviceId(0), geometry, queue_depth: 8 };
-    let mut out = Outbox::new(false);
-    let mut recovery = Recovery::begin(setting, &mut out);
-    let mut outputs = Vec::new();
-    loop {
-        out.swap(&mut outputs);
-        // Recovery has one operation in flight. Its repairs do not change what it has read.
-        let (op, result) = match outputs.pop()? {
-            Output::Submit { op, .. } => (op, Completion::Done),
-            Output::Read { op, range, .. } => {
-                let range = range.at as usize..(range.at + range.length) as usize;
-                (op, Completion::Data(Buffer::copy_from(&bytes[range])))
-            }
-            _ => return None,
-        };
-        outputs.clear();
-        match recovery.step(op, &result, &mut |_| {}, &mut out) {
-            RecoveryStatus::Ignored | RecoveryStatus::More => {}
-            status => return Some((status, recovery)),
-        }
-    }
+    let out = &mut Outbox::new(false);
+    ReadOnlyBytes(bytes).run_recovery(Recovery::begin(setting, out), out, &mut |_| {}, |_, _| true)
 }
 
 #[cfg(test)]

@@ -147,7 +147,8 @@ mod tests {
     use super::*;
     use crate::rested::run_recovery;
     use seedfast_core::Incarnation;
-    use seedfast_core::journal::{RecoveryStatus, Row, Rows};
+    use seedfast_core::blocking::RecoveryOutcome;
+    use seedfast_core::journal::{Row, Rows};
     use seedfast_core::paxos::founding;
 
     /// Recovers from the device. Returns the rows that were used and whether the recovery succeeded.
@@ -158,9 +159,11 @@ mod tests {
             let end = geometry.capacity.min(*at + piece.len() as u64) as usize;
             bytes[*at as usize..end].copy_from_slice(&piece[..end - *at as usize]);
         }
-        let (status, recovery) = run_recovery(&bytes, NodeId(1), *geometry, Incarnation(3)).expect("it ends");
-        assert!(matches!(status, RecoveryStatus::Recovered | RecoveryStatus::Refused(_)), "{status:?}");
-        (recovery.rows(), status == RecoveryStatus::Recovered)
+        match run_recovery(&bytes, NodeId(1), *geometry, Incarnation(3)) {
+            (rows, RecoveryOutcome::Recovered(..)) => (rows, true),
+            (rows, RecoveryOutcome::Refused(_)) => (rows, false),
+            _ => panic!("recovery must return a journal or a refusal"),
+        }
     }
 
     #[test]

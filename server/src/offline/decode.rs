@@ -1,7 +1,7 @@
 //! Decodes every value in the log. A replica that starts does not: it applies only those that are known to be decided,
 //! and answers a command that it cannot decode with an error.
 
-use super::dry::{self, SyncDriver};
+use super::dry::SyncDriver;
 use super::medium::{JournalSource, Shielded};
 use crate::machine::ServedMachine;
 use seedfast_core::journal::{ExpectedOwner, Identity, Metadata, RecordKind};
@@ -20,7 +20,7 @@ pub(super) fn unknown_values(
     let Identity { cluster, group, node, .. } = metadata.identity;
     let (first, mut found) = (metadata.snapshot.map_or(0, |snapshot| snapshot.slot), None);
     let mut driver = SyncDriver::new(Shielded::new(source));
-    dry::recover(&mut driver, ExpectedOwner { cluster, group, node }, &mut |record| {
+    driver.recover(ExpectedOwner { cluster, group, node }, &mut |record| {
         // A vote for the same value as the one before it has only the ID.
         let has_value =
             matches!(record.kind, RecordKind::Vote | RecordKind::Learned) && record.payload.len() > ID;

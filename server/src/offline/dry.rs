@@ -1,84 +1,38 @@
-//! Runs the core's own recovery, or a complete replica, on a medium turn by turn, without a runtime.
+//! Runs the core's own recovery and journal on a medium, without a runtime.
 
-use super::medium::{JournalSource, WritableSource};
+use super::medium::JournalSource;
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::journal::{
-    ExpectedOwner, Journal, JournalEvent, Record, Recovery, RecoveryOptions, RecoveryStatus, Refusal,
-    Restored, Rows, Snapshot,
+    ExpectedOwner, Journal, JournalEvent, Record, Recovery, RecoveryOptions, Rows, Snapshot,
 };
-use seedfast_core::storage::{Chain, Durability, Failure, Step};
-use seedfast_core::{
-    Buffer, Completion, DeviceId, Geometry, Incarnation, Media, OperationId, Outbox, Output, Range,
-};
-use std::collections::VecDeque;
+use seedfast_core::{Buffer, DeviceId, Failure, Geometry, Incarnation, Media, Outbox, Range};
 
 /// Returns the geometry for reading a device here. Any byte can be read, so that only the journal itself is checked.
 pub(crate) fn geometry(source: &dyn JournalSource) -> Geometry {
     Geometry { media: Media::Disk, atomic: 64, alignment: 1, capacity: source.length() }
 }
 
-/// Executes storage operations on the only device. Discards all other outputs except a halt.
+/// A medium with the outbox of its journal.
 pub(crate) struct SyncDriver<M> {
     pub(crate) medium: M,
     pub(crate) out: Outbox,
-    outputs: Vec<Output>,
-    ended: VecDeque<(OperationId, Completion)>,
-    /// The reason why the process halted.
-    pub(crate) halted: Option<String>,
 }
 
-impl<M: WritableSource> SyncDriver<M> {
+impl<M: JournalSource + BlockingDevice> SyncDriver<M> {
     pub(crate) fn new(medium: M) -> Self {
-        SyncDriver {
-            medium,
-            out: Outbox::new(false),
-            outputs: Vec::new(),
-            ended: VecDeque::new(),
-            halted: None,
-        }
+        SyncDriver { medium, out: Outbox::new(false) }
     }
 
-    /// Returns the next completed operation, if there is one.
-    pub(crate) fn next(&mut self) -> Option<(OperationId, Completion)> {
-        self.collect();
-        self.ended.pop_front()
-    }
-
-    /// Executes the operations requested since the last call.
-    pub(crate) fn collect(&mut self) {
-        let mut outputs = std::mem::take(&mut self.outputs);
-        self.out.swap(&mut outputs);
-        for output in outputs.drain(..) {
-            match output {
-                Output::Submit { op, chain, durability, .. } => {
-                    let result = match self.carry_out(&chain, durability) {
-                        Ok(()) => Completion::Done,
-                        Err(failure) => Completion::Failed(failure),
-                    };
-                    self.ended.push_back((op, result));
-                }
-                Output::Read { op, range, .. } => {
-                    let result = match self.medium.read(range) {
-                        Ok(bytes) => Completion::Data(bytes.into()),
-                        Err(failure) => Completion::Failed(failure),
-                    };
-                    self.ended.push_back((op, result));
-                }
-                Output::Halt { why } => self.halted = Some(String::from_utf8_lossy(&why).into_owned()),
-                _ => {}
-            }
-        }
-        self.outputs = outputs;
-    }
-
-    fn carry_out(&mut self, chain: &Chain, durability: Durability) -> Result<(), Failure> {
-        for step in chain {
-            match step {
-                Step::Write { at, buffer } => self.medium.write(*at, buffer)?,
-                Step::Barrier => self.medium.sync()?,
-                Step::Drain | Step::Persist(_) => {}
-            }
-        }
-        if durability == Durability::Durable { self.medium.sync() } else { Ok(()) }
+    /// Recovers the journal of `expected`, and passes every record to `each`.
+    pub(crate) fn recover(
+        &mut self,
+        expected: ExpectedOwner,
+        each: &mut dyn FnMut(Record<'_>),
+    ) -> (Rows, RecoveryOutcome) {
+        let (incarnation, geometry) = (Incarnation(1), geometry(&self.medium));
+        let setting =
+            RecoveryOptions { expected, incarnation, device: DeviceId(0), geometry, queue_depth: 64 };
+        self.medium.run_recovery(Recovery::begin(setting, &mut self.out), &mut self.out, each, |_, _| true)
     }
 
     /// Executes all outstanding operations of a journal.
@@ -87,8 +41,8 @@ impl<M: WritableSource> SyncDriver<M> {
     /// The first failure of the medium.
     pub(crate) fn settle(&mut self, journal: &mut Journal) -> Result<Vec<JournalEvent>, Failure> {
         let mut happened = Vec::new();
-        while let Some((op, result)) = self.next() {
-            match journal.completed(op, result, &mut self.out) {
+        while let Some(event) = self.medium.next_event(journal, &mut self.out) {
+            match event {
                 JournalEvent::NoSpace => return Err(Failure::NoSpace),
                 JournalEvent::Dead(failure) => return Err(failure),
                 other => happened.push(other),
@@ -108,45 +62,6 @@ impl<M: WritableSource> SyncDriver<M> {
         };
         (1..=snapshot.pieces).map(piece).collect()
     }
-}
-
-/// The outcome of recovery on a medium.
-pub(crate) enum DryRunOutcome {
-    /// The journal was recovered, with its repairs written.
-    Recovered(Box<Journal>, Restored),
-    Refused(Refusal),
-    /// The medium could not be written, or not be read completely.
-    Failed,
-}
-
-/// Recovers the journal of `expected` from the medium of `driver`, and passes every record to `each`.
-pub(crate) fn recover<M: WritableSource>(
-    driver: &mut SyncDriver<M>,
-    expected: ExpectedOwner,
-    each: &mut dyn FnMut(Record<'_>),
-) -> (Rows, DryRunOutcome) {
-    let setting = RecoveryOptions {
-        expected,
-        incarnation: Incarnation(1),
-        device: DeviceId(0),
-        geometry: geometry(&driver.medium),
-        queue_depth: 64,
-    };
-    let mut recovery = Recovery::begin(setting, &mut driver.out);
-    while let Some((op, result)) = driver.next() {
-        let step = recovery.step(op, &result, each, &mut driver.out);
-        let rows = recovery.rows();
-        match step {
-            RecoveryStatus::Ignored | RecoveryStatus::More => {}
-            RecoveryStatus::Recovered => {
-                let (journal, restored) = recovery.finish();
-                return (rows, DryRunOutcome::Recovered(Box::new(journal), restored));
-            }
-            RecoveryStatus::Refused(refusal) => return (rows, DryRunOutcome::Refused(refusal)),
-            RecoveryStatus::Failed(_) => return (rows, DryRunOutcome::Failed),
-        }
-    }
-    unreachable!("recovery waits for an operation that it did not begin")
 }
 
 /// Returns the range `at..at + length`.

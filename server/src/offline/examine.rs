@@ -1,10 +1,11 @@
 //! Examines a journal: its contents, the result of recovery, and what is wrong with it.
 
-use super::dry::{self, DryRunOutcome, SyncDriver, range};
+use super::dry::{self, SyncDriver, range};
 use super::figures::{LogStatistics, listed};
 use super::medium::{JournalSource, Shielded, read_around};
 use super::report::{self, ByteRange, RecordReport, Report};
 use crate::identity::origin_name;
+use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::layout::{COPY_MAX, COPY_MIN};
 use seedfast_core::journal::mark::{MARK, Mark, MarkCopy};
 use seedfast_core::journal::metadata::MetadataCopy;
@@ -47,14 +48,15 @@ pub(crate) fn examine(
     let mut driver = SyncDriver::new(Shielded::new(source));
     let any_owner =
         ExpectedOwner { cluster: Default::default(), group: Default::default(), node: Default::default() };
-    let (mut rows, mut outcome) = dry::recover(&mut driver, expected.unwrap_or(any_owner), &mut |_| ());
+    let (mut rows, mut outcome) = driver.recover(expected.unwrap_or(any_owner), &mut |_| ());
     // Without an expected identity, recovery runs again with the identity in the journal.
-    if let (None, &DryRunOutcome::Refused(Refusal::Foreign { cluster, group, node })) = (expected, &outcome) {
-        (rows, outcome) = dry::recover(&mut driver, ExpectedOwner { cluster, group, node }, &mut |_| ());
+    if let (None, &RecoveryOutcome::Refused(Refusal::Foreign { cluster, group, node })) = (expected, &outcome)
+    {
+        (rows, outcome) = driver.recover(ExpectedOwner { cluster, group, node }, &mut |_| ());
     }
     report.recovery.repairs = driver.medium.writes().map(ByteRange::from).collect();
     report.recovery.rows = rows.iter().map(described).collect();
-    report.recovery.recovers = matches!(outcome, DryRunOutcome::Recovered(..));
+    report.recovery.recovers = matches!(outcome, RecoveryOutcome::Recovered(..));
     report.recovery.unreadable = bad.iter().copied().map(ByteRange::from).collect();
     let metadata = found.ok();
     if let Some(metadata) = &metadata {
@@ -79,7 +81,7 @@ fn look(
     source: &dyn JournalSource,
     metadata: &Metadata,
     front: &[u8],
-    outcome: &DryRunOutcome,
+    outcome: &RecoveryOutcome,
     report: &mut Report,
     listing: Option<Listing>,
     each: &mut dyn FnMut(RecordReport),
@@ -122,8 +124,8 @@ fn look(
     let (log, unread) = read_around(source, layout.log_range(), layout.unit);
     bad.extend(unread);
     let last = match outcome {
-        DryRunOutcome::Recovered(_, restored) => Some(restored.last),
-        DryRunOutcome::Refused(Refusal::Damage { number, .. } | Refusal::Malformed { number, .. }) => {
+        RecoveryOutcome::Recovered(_, restored) => Some(restored.last),
+        RecoveryOutcome::Refused(Refusal::Damage { number, .. } | Refusal::Malformed { number, .. }) => {
             Some(number - 1)
         }
         _ => None,
@@ -141,7 +143,7 @@ fn look(
         report.notes.push(sentence);
     }
     let mut log = figures.end();
-    if let DryRunOutcome::Recovered(_, restored) = outcome {
+    if let RecoveryOutcome::Recovered(_, restored) = outcome {
         log.mark = restored.mark;
     }
     report.recovery.unreadable.extend(bad.into_iter().map(ByteRange::from));
@@ -222,17 +224,19 @@ fn copies(counts: &Metadata, front: &[u8], report: &mut Report) -> Vec<report::C
 }
 
 /// Adds the problems and notes to the report.
-fn judge(rows: &Rows, outcome: &DryRunOutcome, metadata: Option<&Metadata>, report: &mut Report) {
+fn judge(rows: &Rows, outcome: &RecoveryOutcome, metadata: Option<&Metadata>, report: &mut Report) {
     let smallest = 2 * COPY_MIN;
-    report.has_unknown_format =
-        matches!(outcome, DryRunOutcome::Refused(Refusal::NewerFormat { .. } | Refusal::NewerRecord { .. }));
+    report.has_unknown_format = matches!(
+        outcome,
+        RecoveryOutcome::Refused(Refusal::NewerFormat { .. } | Refusal::NewerRecord { .. })
+    );
     report.recognised = match outcome {
-        DryRunOutcome::Refused(Refusal::TooShort { takes, .. }) => *takes > smallest,
-        DryRunOutcome::Refused(Refusal::Unformatted | Refusal::NotAJournal) => false,
+        RecoveryOutcome::Refused(Refusal::TooShort { takes, .. }) => *takes > smallest,
+        RecoveryOutcome::Refused(Refusal::Unformatted | Refusal::NotAJournal) => false,
         _ => !report.has_unknown_format,
     };
     match outcome {
-        DryRunOutcome::Refused(refusal) => {
+        RecoveryOutcome::Refused(refusal) => {
             report.recovery.refusal = Some(refusal.to_string());
             report.recovery.row = refusal.row().map(|row| row.to_string());
             report.problems.push(match consequence(refusal) {
@@ -240,8 +244,7 @@ fn judge(rows: &Rows, outcome: &DryRunOutcome, metadata: Option<&Metadata>, repo
                 None => refusal.to_string(),
             });
         }
-        DryRunOutcome::Failed => report.problems.push("the device could not be read to its end".to_owned()),
-        DryRunOutcome::Recovered(_, restored) => {
+        RecoveryOutcome::Recovered(_, restored) => {
             if let SnapshotFound::Damaged(snapshot) = restored.snapshot
                 && !report.problems.iter().any(|problem| problem.contains("snapshot"))
             {
@@ -259,6 +262,7 @@ fn judge(rows: &Rows, outcome: &DryRunOutcome, metadata: Option<&Metadata>, repo
                 ));
             }
         }
+        _ => report.problems.push("the device could not be read to its end".to_owned()),
     }
     if !report.recovery.unreadable.is_empty() && report.recovery.recovers {
         let first = report.recovery.unreadable[0].at;

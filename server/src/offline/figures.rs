@@ -1,7 +1,7 @@
 //! Statistics of the log: its records, and the frames in the ring that do not count.
 
-use super::dry::DryRunOutcome;
 use super::report::{self, Aside, Kinds, LogReport, RecordReport};
+use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::survey::{Fate, SurveyedFrame};
 use seedfast_core::journal::{Layout, Metadata, RecordKind, Refusal, frame};
 use seedfast_core::paxos::Ballot;
@@ -106,8 +106,8 @@ impl LogStatistics {
     }
 
     /// Describes a damaged record: what its header still shows, and which records are behind it.
-    pub(crate) fn damage(&self, outcome: &DryRunOutcome, layout: &Layout) -> Option<String> {
-        let DryRunOutcome::Refused(Refusal::Damage { number, offset, .. }) = outcome else { return None };
+    pub(crate) fn damage(&self, outcome: &RecoveryOutcome, layout: &Layout) -> Option<String> {
+        let RecoveryOutcome::Refused(Refusal::Damage { number, offset, .. }) = outcome else { return None };
         let claims = self.broken.iter().find(|(at, header)| header.number == *number && at >= offset);
         let what = match claims {
             Some((at, header)) => format!(

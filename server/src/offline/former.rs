@@ -5,9 +5,9 @@
 //! another state. Therefore the history is replayed under the former limits, and the new cluster starts with
 //! the resulting state.
 
-use super::dry::{self, DryRunOutcome, SyncDriver};
+use super::dry::{self, SyncDriver};
 use super::history::MergedBackups;
-use super::medium::{Fresh, WritableSource};
+use super::medium::Fresh;
 use super::restore;
 use super::startup::{OfflineReplica, quietly};
 use crate::exit_error::ExitError;
@@ -15,9 +15,10 @@ use crate::format;
 use crate::identity::DirectoryIdentity;
 use crate::machine::ServedMachine;
 use crate::size;
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, SnapshotFound};
 use seedfast_core::paxos::control;
-use seedfast_core::{Buffer, ConnectionId, ControlCommand, GroupId, Input};
+use seedfast_core::{ConnectionId, ControlCommand, GroupId, Input, Step};
 use seedfast_kv::Store;
 use std::fs::{self, OpenOptions};
 use std::path::Path;
@@ -60,7 +61,7 @@ pub(crate) fn condense(
     format::empty(source, group, &dry::geometry(&driver.medium), 0)
         .map_err(|why| ExitError::wrong(format!("{former} cannot be created: {why}")))?
         .into_iter()
-        .try_for_each(|(at, bytes)| driver.medium.write(at, &Buffer::from(bytes)))
+        .try_for_each(|(at, bytes)| driver.medium.execute_step(&Step::Write { at, buffer: bytes.into() }))
         .map_err(|why| ExitError::usage(format!("{} cannot be written: {why:?}", path.display())))?;
     let metadata = restore::fill(&mut driver, former, source, group, history, ALONE)?;
     let replayed = quietly(|| {
@@ -93,8 +94,7 @@ pub(crate) fn condense(
     }
     let mut driver = SyncDriver::new(medium);
     let expected = ExpectedOwner { cluster: source.cluster, group, node: source.node };
-    if let (_, DryRunOutcome::Recovered(mut journal, restored)) =
-        dry::recover(&mut driver, expected, &mut |_| ())
+    if let (_, RecoveryOutcome::Recovered(mut journal, restored)) = driver.recover(expected, &mut |_| ())
         && let SnapshotFound::Whole(snapshot) = restored.snapshot
         && let Some(pieces) = driver.pieces(&mut journal, &snapshot)
     {

@@ -7,8 +7,9 @@
 //! because no later slot can have been acknowledged, as far as these backups show.
 
 use super::archive::Archive;
-use super::dry::{self, DryRunOutcome, SyncDriver};
+use super::dry::SyncDriver;
 use super::medium::{GroupJournal, Shielded};
+use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::{DeviceOrigin, Record, RecordKind, Restored, Snapshot, SnapshotFound};
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
@@ -135,11 +136,11 @@ fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> 
     let journal = GroupJournal(archive, range);
     let mut driver = SyncDriver::new(Shielded::new(&journal));
     let mut slots = Slots::default();
-    let (_, outcome) = dry::recover(&mut driver, expected, &mut |record| slots.take(&record));
+    let (_, outcome) = driver.recover(expected, &mut |record| slots.take(&record));
     let (mut journal, restored) = match outcome {
-        DryRunOutcome::Recovered(journal, restored) => (journal, restored),
-        DryRunOutcome::Refused(refusal) => return Err(refusal.to_string()),
-        DryRunOutcome::Failed => return Err("it cannot be read".to_owned()),
+        RecoveryOutcome::Recovered(journal, restored) => (journal, restored),
+        RecoveryOutcome::Refused(refusal) => return Err(refusal.to_string()),
+        _ => return Err("it cannot be read".to_owned()),
     };
     members.extend(Members::decode(&restored.configuration));
     let Restored { snapshot, origin, .. } = restored;

@@ -1,8 +1,8 @@
 //! Sources of journals (a device of a stopped replica, a backup, or memory), and media to which new ones are written.
 
 use crate::exit_error::ExitError;
-use seedfast_core::Buffer;
-use seedfast_core::storage::{Failure, Range};
+use seedfast_core::blocking::BlockingDevice;
+use seedfast_core::{Buffer, Completion, Failure, Pool, Range, Step};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -20,21 +20,6 @@ pub(crate) trait JournalSource {
     /// # Errors
     /// [`Failure::Media`] if the medium cannot return the bytes, [`Failure::Device`] for any other error.
     fn read(&self, range: Range) -> Result<Vec<u8>, Failure>;
-}
-
-/// A medium to which a journal can be written as well.
-pub(crate) trait WritableSource: JournalSource {
-    /// Writes `bytes` at offset `at`.
-    ///
-    /// # Errors
-    /// The write failed.
-    fn write(&mut self, at: u64, bytes: &Buffer) -> Result<(), Failure>;
-
-    /// Makes all previous writes durable.
-    ///
-    /// # Errors
-    /// The sync failed.
-    fn sync(&mut self) -> Result<(), Failure>;
 }
 
 /// Maximum time to wait for a lock. The kernel completes the I/O of a killed process, and keeps its lock, for a moment
@@ -122,16 +107,23 @@ impl JournalSource for Fresh {
     }
 }
 
-impl WritableSource for Fresh {
-    fn write(&mut self, at: u64, bytes: &Buffer) -> Result<(), Failure> {
-        self.0.write_all_at(bytes, self.1.at + at).map_err(|why| match why.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Failure::NoSpace,
-            _ => Failure::Device,
-        })
+impl BlockingDevice for Fresh {
+    fn execute_step(&mut self, step: &Step) -> Result<(), Failure> {
+        match step {
+            Step::Write { at, buffer } => {
+                self.0.write_all_at(buffer, self.1.at + at).map_err(|why| match why.kind() {
+                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Failure::NoSpace,
+                    _ => Failure::Device,
+                })
+            }
+            Step::Barrier => self.0.sync_data().map_err(|_| Failure::Device),
+            // Only the first chain of a recovery has these, and it ends with a barrier.
+            Step::Drain | Step::Persist(_) => Ok(()),
+        }
     }
 
-    fn sync(&mut self) -> Result<(), Failure> {
-        self.0.sync_data().map_err(|_| Failure::Device)
+    fn read_range(&self, range: Range, _: &mut Pool) -> Completion {
+        self.read(range).map_or_else(Completion::Failed, |bytes| Completion::Data(bytes.into()))
     }
 }
 
@@ -171,14 +163,16 @@ impl JournalSource for Shielded<'_> {
     }
 }
 
-impl WritableSource for Shielded<'_> {
-    fn write(&mut self, at: u64, bytes: &Buffer) -> Result<(), Failure> {
-        self.writes.push((at, bytes.clone()));
+impl BlockingDevice for Shielded<'_> {
+    fn execute_step(&mut self, step: &Step) -> Result<(), Failure> {
+        if let Step::Write { at, buffer } = step {
+            self.writes.push((*at, buffer.clone()));
+        }
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), Failure> {
-        Ok(())
+    fn read_range(&self, range: Range, _: &mut Pool) -> Completion {
+        self.read(range).map_or_else(Completion::Failed, |bytes| Completion::Data(bytes.into()))
     }
 }
 

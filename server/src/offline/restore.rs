@@ -6,9 +6,9 @@
 //! learns, and never votes.
 
 use super::archive::{Archive, Unusable};
-use super::dry::{self, DryRunOutcome, SyncDriver};
+use super::dry::SyncDriver;
 use super::history::{self, MergedBackups};
-use super::medium::{Fresh, GroupJournal, LockedFile, WritableSource};
+use super::medium::{Fresh, GroupJournal, LockedFile};
 use super::{cli, decode, former, startup};
 use crate::cli::MemberArgs;
 use crate::exit_error::ExitError;
@@ -16,13 +16,14 @@ use crate::format;
 use crate::identity::{DirectoryIdentity, StorageKind, journal};
 use crate::machine::ServedMachine;
 use crate::size;
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
 };
 use seedfast_core::paxos::{Ballot, commands_of};
 use seedfast_core::storage::Failure;
-use seedfast_core::{GroupId, Range};
+use seedfast_core::{GroupId, Range, Step};
 use std::fs::OpenOptions;
 use std::path::Path;
 
@@ -169,8 +170,8 @@ pub(crate) fn fill(
     advice: &str,
 ) -> Result<Metadata, ExitError> {
     let expected = ExpectedOwner { cluster: identity.cluster, group, node: identity.node };
-    let (_, outcome) = dry::recover(driver, expected, &mut |_| ());
-    let DryRunOutcome::Recovered(mut journal, _) = outcome else {
+    let (_, outcome) = driver.recover(expected, &mut |_| ());
+    let RecoveryOutcome::Recovered(mut journal, _) = outcome else {
         return Err(ExitError::usage(format!("{at} cannot be read back")));
     };
     write(driver, &mut journal, history, ballot(identity)).map_err(|why| {
@@ -246,7 +247,7 @@ fn write(
     commit(driver, journal, history.end)?;
     journal.rest(&mut driver.out);
     driver.settle(journal)?;
-    driver.medium.sync()?;
+    driver.medium.execute_step(&Step::Barrier)?;
     Ok(())
 }
 

@@ -1,16 +1,19 @@
 //! Starts a complete replica on the contents of a device, with the code that `serve` runs, to find out its initial
 //! state. No timer fires and no message is sent.
 
-use super::dry::{self, SyncDriver};
-use super::medium::{JournalSource, Shielded, WritableSource};
+use super::dry;
+use super::medium::{JournalSource, Shielded};
 use super::report::StartReport;
 use crate::format;
 use crate::machine::{ServedMachine, of_store};
+use seedfast_core::blocking::BlockingDevice;
 use seedfast_core::journal::Metadata;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Ballot, Replica, ReplicaStatus};
-use seedfast_core::{self as core, Incarnation, Input, Instant, Now, PeerSet, Process, WallTime};
+use seedfast_core::{
+    self as core, Incarnation, Input, Instant, Now, Outbox, Output, PeerSet, Process, WallTime,
+};
 use seedfast_kv::Store;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
 
@@ -63,10 +66,11 @@ pub(crate) fn quietly<T>(act: impl FnOnce() -> Result<T, String>) -> Result<T, S
 /// A replica that runs on a medium.
 pub(crate) struct OfflineReplica<M> {
     replica: Replica<BoxedMachine>,
-    driver: SyncDriver<M>,
+    medium: M,
+    out: Outbox,
 }
 
-impl<M: WritableSource> OfflineReplica<M> {
+impl<M: JournalSource + BlockingDevice> OfflineReplica<M> {
     /// Starts the replica whose metadata are on `medium`, and returns it with its initial status.
     ///
     /// # Errors
@@ -93,7 +97,7 @@ impl<M: WritableSource> OfflineReplica<M> {
             queue_depth: 64,
             frame_limit: 16 << 20,
         };
-        let mut replica = OfflineReplica { replica, driver: SyncDriver::new(medium) };
+        let mut replica = OfflineReplica { replica, medium, out: Outbox::new(false) };
         let status = replica.process(Input::Start(start))?;
         Ok((replica, status))
     }
@@ -104,26 +108,28 @@ impl<M: WritableSource> OfflineReplica<M> {
     /// # Errors
     /// The reason why the replica halted.
     pub(crate) fn process(&mut self, input: Input) -> Result<ReplicaStatus, String> {
-        self.turn(input);
-        while self.driver.halted.is_none()
-            && let Some((op, result)) = self.driver.next()
-        {
-            self.turn(Input::Completed { op, result });
-        }
-        if let Some(why) = self.driver.halted.take() {
-            return Err(why);
+        self.turn(input)?;
+        while let Some((op, result)) = self.medium.complete_next(&mut self.out) {
+            self.turn(Input::Completed { op, result })?;
         }
         self.replica
             .status()
             .ok_or_else(|| "it waits for an operation of its device that never completes".to_owned())
     }
 
-    fn turn(&mut self, input: Input) {
+    /// Runs a burst with `input`, and discards its outputs except storage operations. A halt is an error.
+    fn turn(&mut self, input: Input) -> Result<(), String> {
         let now = Now { monotonic: Instant::from_nanos(1), wall: WallTime(1) };
-        for input in [input, Input::EndOfBurst] {
-            self.replica.turn(now, input, &mut self.driver.out);
-            self.driver.collect();
-        }
+        self.replica.turn(now, input, &mut self.out);
+        self.replica.turn(now, Input::EndOfBurst, &mut self.out);
+        let mut result = Ok(());
+        self.out.outputs_mut().retain(|output| {
+            if let Output::Halt { why } = output {
+                result = Err(String::from_utf8_lossy(why).into_owned());
+            }
+            matches!(output, Output::Submit { .. } | Output::Read { .. })
+        });
+        result
     }
 
     /// Returns a statistic of the store, which is zero for any other machine.
@@ -133,6 +139,6 @@ impl<M: WritableSource> OfflineReplica<M> {
 
     /// Stops the replica and returns its medium.
     pub(crate) fn end(self) -> M {
-        self.driver.medium
+        self.medium
     }
 }

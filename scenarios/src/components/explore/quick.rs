@@ -3,16 +3,15 @@
 
 use super::ledger::{BrokenRule, Demand, JournalModel, RecordChecker, RecoverySummary, Rule, wrong};
 use super::sequence::Shape;
+use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
 use seedfast_core::journal::{
     DeviceOrigin, ExpectedOwner, Identity, Journal, JournalEvent, Record, RecordKind, Recovery,
-    RecoveryOptions, RecoveryStatus as Stage, Refusal, Restored, Rows,
+    RecoveryOptions, Rows,
 };
 use seedfast_core::{
-    ClusterId, Completion, DeviceId, Failure, GroupId, Incarnation, NodeId, OperationId, Outbox, Output,
-    Range, Step,
+    ClusterId, Completion, DeviceId, Failure, GroupId, Incarnation, NodeId, Outbox, Pool, Range, Step,
 };
 use seedfast_sim::images::{hash, hash_word};
-use std::collections::VecDeque;
 
 /// Maximum number of operations in progress.
 pub(super) const QUEUE_DEPTH: u32 = 8;
@@ -43,18 +42,6 @@ pub(super) fn setting(shape: &Shape) -> RecoveryOptions {
     }
 }
 
-/// The result of a recovery.
-pub(super) enum RecoveryResult {
-    /// The journal was recovered.
-    Recovered(Box<(Journal, Restored)>),
-    /// Recovery refused the device.
-    Refused(Refusal),
-    /// A repair failed.
-    Failed(Failure),
-    /// Recovery has not ended, but no operation is in progress.
-    Stuck,
-}
-
 #[derive(Clone, Copy)]
 struct Undo {
     at: u32,
@@ -62,18 +49,77 @@ struct Undo {
     saved: u32,
 }
 
+/// The changes to an image, with the bytes that they replaced.
+#[derive(Default)]
+pub(super) struct ImageChanges {
+    writes: Vec<Undo>,
+    saved: Vec<u8>,
+    difference: u128,
+    /// A range whose reads fail with a medium error until it is overwritten.
+    pub(super) poison: Option<Range>,
+}
+
+impl ImageChanges {
+    /// Undoes every change since the last call.
+    pub(super) fn undo(&mut self, bytes: &mut [u8]) {
+        for undo in self.writes.drain(..).rev() {
+            let (at, length, saved) = (undo.at as usize, undo.length as usize, undo.saved as usize);
+            bytes[at..at + length].copy_from_slice(&self.saved[saved..saved + length]);
+        }
+        self.saved.clear();
+        self.difference = 0;
+    }
+
+    /// Number of writes since the last undo.
+    pub(super) fn writes(&self) -> usize {
+        self.writes.len()
+    }
+
+    /// A hash of the places written since the last undo. It is zero if there were none.
+    pub(super) fn places(&self) -> u128 {
+        let places = self.writes.iter().map(|undo| hash_word(u64::from(undo.at), u64::from(undo.length)));
+        places.fold(0, |all, place| all ^ place)
+    }
+
+    /// The difference in the hash of the bytes since the last undo, combined by exclusive or.
+    pub(super) fn difference(&self) -> u128 {
+        self.difference
+    }
+}
+
+/// An image as a device whose writes can be undone.
+struct UndoableImage<'a>(&'a mut [u8], &'a mut ImageChanges);
+
+impl BlockingDevice for UndoableImage<'_> {
+    fn execute_step(&mut self, step: &Step) -> Result<(), Failure> {
+        let UndoableImage(bytes, changes) = self;
+        if let Step::Write { at, buffer } = step {
+            let old = &bytes[*at as usize..][..buffer.len()];
+            let saved = changes.saved.len() as u32;
+            changes.saved.extend_from_slice(old);
+            changes.writes.push(Undo { at: *at as u32, length: buffer.len() as u32, saved });
+            changes.difference ^= hash(*at, old) ^ hash(*at, buffer);
+            changes.poison.take_if(|bad| *at <= bad.at && bad.at + bad.length <= at + buffer.len() as u64);
+        }
+        bytes.execute_step(step)
+    }
+
+    fn read_range(&self, range: Range, pool: &mut Pool) -> Completion {
+        match self.1.poison {
+            Some(bad) if bad.at < range.at + range.length && range.at < bad.at + bad.length => {
+                Completion::Failed(Failure::Media)
+            }
+            _ => self.0.read_range(range, pool),
+        }
+    }
+}
+
 /// Recovers images and reuses its buffers between recoveries.
 pub(super) struct Quick {
     out: Outbox,
-    outputs: Vec<Output>,
-    done: VecDeque<(OperationId, Completion)>,
-    undo: Vec<Undo>,
-    saved: Vec<u8>,
-    difference: u128,
+    pub(super) changes: ImageChanges,
     /// The records of the last recovery.
     pub(super) found: RecordChecker,
-    /// A range whose reads fail with a medium error until it is overwritten.
-    pub(super) poison: Option<Range>,
     /// Whether the device was damaged at rest.
     pub(super) struck: bool,
     /// The rows of the decision table that the last recovery used.
@@ -84,13 +130,8 @@ impl Default for Quick {
     fn default() -> Self {
         Quick {
             out: Outbox::new(false),
-            outputs: Vec::new(),
-            done: VecDeque::new(),
-            undo: Vec::new(),
-            saved: Vec::new(),
-            difference: 0,
+            changes: ImageChanges::default(),
             found: RecordChecker::default(),
-            poison: None,
             struck: false,
             rows: Rows::default(),
         }
@@ -98,7 +139,7 @@ impl Default for Quick {
 }
 
 impl Quick {
-    /// Recovers from `bytes` and judges the result. The changes made by recovery remain until [`undo`](Self::undo).
+    /// Recovers from `bytes` and judges the result. The changes made by recovery remain until [`ImageChanges::undo`].
     ///
     /// # Errors
     /// The broken rule.
@@ -108,11 +149,10 @@ impl Quick {
         shape: &Shape,
         ledger: &JournalModel,
         demand: &Demand,
-    ) -> Result<(Box<(Journal, Restored)>, RecoverySummary), BrokenRule> {
+    ) -> Result<(Box<Journal>, RecoverySummary), BrokenRule> {
         match self.run_recovery(bytes, shape, ledger) {
-            RecoveryResult::Recovered(recovered) => {
-                let outcome = ledger.judge(&self.found, &recovered.1, demand)?;
-                let (journal, restored) = &*recovered;
+            RecoveryOutcome::Recovered(journal, restored) => {
+                let outcome = ledger.judge(&self.found, &restored, demand)?;
                 if journal.durable() != restored.last || journal.position() != restored.last {
                     return wrong(
                         Rule::GoesOn,
@@ -124,19 +164,17 @@ impl Quick {
                         ),
                     );
                 }
-                Ok((recovered, outcome))
+                Ok((journal, outcome))
             }
-            RecoveryResult::Refused(refusal) => {
+            RecoveryOutcome::Refused(refusal) => {
                 let rule = if demand.struck { Rule::Struck } else { Rule::NoFalseAlarm };
                 wrong(rule, format!("recovery refused the image of a crash: {refusal}"))
             }
-            RecoveryResult::Failed(failure) => wrong(
+            RecoveryOutcome::Failed(failure) => wrong(
                 Rule::NoFalseAlarm,
                 format!("recovery failed with {failure:?}, but no operation had failed"),
             ),
-            RecoveryResult::Stuck => {
-                wrong(Rule::NoFalseAlarm, "recovery has not ended, but no operation is in progress")
-            }
+            _ => wrong(Rule::NoFalseAlarm, "recovery has not ended, but no operation is in progress"),
         }
     }
 
@@ -146,42 +184,18 @@ impl Quick {
         bytes: &mut [u8],
         shape: &Shape,
         ledger: &JournalModel,
-    ) -> RecoveryResult {
+    ) -> RecoveryOutcome {
         self.found.clear();
-        let mut recovery = Recovery::begin(setting(shape), &mut self.out);
-        self.carry_out(bytes);
-        for _ in 0..ENDLESS {
-            let Some((op, completion)) = self.done.pop_front() else {
-                self.rows = recovery.rows();
-                return RecoveryResult::Stuck;
-            };
-            let found = &mut self.found;
-            let mut each = |record: Record<'_>| found.take(ledger, &record);
-            let stage = recovery.step(op, &completion, &mut each, &mut self.out);
-            if let Completion::Data(buffer) = completion {
-                self.out.pool().recycle(buffer);
-            }
-            match stage {
-                Stage::Ignored | Stage::More => self.carry_out(bytes),
-                Stage::Recovered => {
-                    self.carry_out(bytes);
-                    self.rows = recovery.rows();
-                    return RecoveryResult::Recovered(Box::new(recovery.finish()));
-                }
-                Stage::Refused(refusal) => {
-                    self.carry_out(bytes);
-                    self.rows = recovery.rows();
-                    return RecoveryResult::Refused(refusal);
-                }
-                Stage::Failed(failure) => {
-                    self.done.clear();
-                    self.rows = recovery.rows();
-                    return RecoveryResult::Failed(failure);
-                }
-            }
-        }
-        self.done.clear();
-        RecoveryResult::Stuck
+        self.out.outputs_mut().clear();
+        let recovery = Recovery::begin(setting(shape), &mut self.out);
+        let mut each = |record: Record<'_>| self.found.take(ledger, &record);
+        let (mut image, mut left) = (UndoableImage(bytes, &mut self.changes), 1..ENDLESS);
+        let (rows, outcome) =
+            image.run_recovery(recovery, &mut self.out, &mut each, |_, _| left.next().is_some());
+        // A write that is submitted together with a refusal changes the device, too.
+        while image.complete_next(&mut self.out).is_some() {}
+        self.rows = rows;
+        outcome
     }
 
     /// Appends a promise to a recovered journal, makes it durable and recovers again. The ledger is restored
@@ -194,10 +208,9 @@ impl Quick {
         bytes: &mut [u8],
         shape: &Shape,
         ledger: &mut JournalModel,
-        recovered: Box<(Journal, Restored)>,
+        mut journal: Box<Journal>,
         outcome: &RecoverySummary,
     ) -> Result<(), BrokenRule> {
-        let (mut journal, _) = *recovered;
         let stash = ledger.branch(&ledger.exactly(outcome));
         let result = self.goes_on_branch(bytes, shape, ledger, &mut journal, outcome);
         ledger.rejoin(stash);
@@ -231,11 +244,7 @@ impl Quick {
             }
             return Ok(());
         }
-        self.carry_out(bytes);
-        while let Some((op, completion)) = self.done.pop_front() {
-            journal.completed(op, completion, &mut self.out);
-            self.carry_out(bytes);
-        }
+        while UndoableImage(bytes, &mut self.changes).next_event(journal, &mut self.out).is_some() {}
         if journal.durable() != number {
             let durable = journal.durable();
             return wrong(
@@ -263,9 +272,9 @@ impl Quick {
                 // A damaged snapshot cannot be read. Whether it may be damaged was judged before.
                 return Ok(());
             }
-            self.carry_out(bytes);
-            while let Some((op, completion)) = self.done.pop_front() {
-                let happened = journal.completed(op, completion, &mut self.out);
+            while let Some(happened) =
+                UndoableImage(bytes, &mut self.changes).next_event(journal, &mut self.out)
+            {
                 let JournalEvent::Piece { number: found, payload, .. } = happened else {
                     return wrong(
                         Rule::Metadata,
@@ -283,76 +292,6 @@ impl Quick {
             }
         }
         Ok(())
-    }
-
-    /// Undoes every change since the last call.
-    pub(super) fn undo(&mut self, bytes: &mut [u8]) {
-        for undo in self.undo.drain(..).rev() {
-            let (at, length, saved) = (undo.at as usize, undo.length as usize, undo.saved as usize);
-            bytes[at..at + length].copy_from_slice(&self.saved[saved..saved + length]);
-        }
-        self.saved.clear();
-        self.difference = 0;
-    }
-
-    /// Number of writes since the last undo.
-    pub(super) fn writes(&self) -> usize {
-        self.undo.len()
-    }
-
-    /// A hash of the places written since the last undo. It is zero if there were none.
-    pub(super) fn places(&self) -> u128 {
-        let places = self.undo.iter().map(|undo| hash_word(u64::from(undo.at), u64::from(undo.length)));
-        places.fold(0, |all, place| all ^ place)
-    }
-
-    /// The difference in the hash of the bytes since the last undo, combined by exclusive or.
-    pub(super) fn difference(&self) -> u128 {
-        self.difference
-    }
-
-    /// Executes the operations in the outbox.
-    fn carry_out(&mut self, bytes: &mut [u8]) {
-        self.out.swap(&mut self.outputs);
-        let mut outputs = std::mem::take(&mut self.outputs);
-        for output in outputs.drain(..) {
-            match output {
-                Output::Submit { op, chain, .. } => {
-                    for step in &chain {
-                        if let Step::Write { at, buffer } = step {
-                            let (from, to) = (*at as usize, *at as usize + buffer.len());
-                            let saved = self.saved.len() as u32;
-                            self.saved.extend_from_slice(&bytes[from..to]);
-                            self.undo.push(Undo { at: from as u32, length: buffer.len() as u32, saved });
-                            self.difference ^= hash(*at, &bytes[from..to]) ^ hash(*at, buffer);
-                            bytes[from..to].copy_from_slice(buffer);
-                            if let Some(Range { at, length }) = self.poison
-                                && from as u64 <= at
-                                && at + length <= to as u64
-                            {
-                                self.poison = None;
-                            }
-                        }
-                    }
-                    self.out.recycle_chain(chain);
-                    self.done.push_back((op, Completion::Done));
-                }
-                Output::Read { op, range, .. } => {
-                    let (from, to) = (range.at as usize, (range.at + range.length) as usize);
-                    let struck = self.poison.is_some_and(|bad| {
-                        bad.at < range.at + range.length && range.at < bad.at + bad.length
-                    });
-                    let completion = if struck {
-                        Completion::Failed(Failure::Media)
-                    } else {
-                        Completion::Data(self.out.pool().copy_from(&bytes[from..to]))
-                    };
-                    self.done.push_back((op, completion));
-                }
-                _ => {}
-            }
-        }
-        self.outputs = outputs;
     }
 }
 

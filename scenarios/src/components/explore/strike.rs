@@ -3,9 +3,9 @@
 
 use super::explorer::{ALL, Explorer, panic_message};
 use super::ledger::{BrokenRule, Demand, Rule, wrong};
-use super::quick::RecoveryResult;
 use super::sequence::{Shape, Words};
 use seedfast_core::Range;
+use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::{Journal, Refusal, Restored};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::images::CrashModel;
@@ -164,7 +164,7 @@ pub(super) fn one(
     match *strike {
         Strike::Flip { at, bit } => bytes[at as usize] ^= 1 << (bit & 7),
         Strike::Poison { .. } => {
-            explorer.quick.poison = Some(Range { at: begin as u64, length: unit as u64 });
+            explorer.quick.changes.poison = Some(Range { at: begin as u64, length: unit as u64 });
         }
         Strike::Copy { from, .. } => {
             let from = from as usize / unit * unit;
@@ -186,8 +186,8 @@ pub(super) fn one(
         _ => judge(explorer, bytes, begin, demand),
     }));
     let result = ran.unwrap_or_else(|panic| wrong(Rule::Panic, panic_message(&*panic)));
-    explorer.quick.undo(bytes);
-    explorer.quick.poison = None;
+    explorer.quick.changes.undo(bytes);
+    explorer.quick.changes.poison = None;
     explorer.quick.struck = false;
     bytes.copy_from_slice(&before);
     result
@@ -197,22 +197,20 @@ pub(super) fn one(
 fn recover(
     explorer: &mut Explorer,
     bytes: &mut [u8],
-) -> Result<Result<Box<(Journal, Restored)>, Refusal>, BrokenRule> {
+) -> Result<Result<(Box<Journal>, Restored), Refusal>, BrokenRule> {
     explorer.tally.strikes += 1;
     explorer.tally.recoveries += 1;
     let shape = explorer.shape;
     let ended = explorer.quick.run_recovery(bytes, &shape, &explorer.ledger);
     explorer.tally.rows(explorer.quick.rows);
     match ended {
-        RecoveryResult::Recovered(recovered) => Ok(Ok(recovered)),
-        RecoveryResult::Refused(refusal) => {
+        RecoveryOutcome::Recovered(journal, restored) => Ok(Ok((journal, restored))),
+        RecoveryOutcome::Refused(refusal) => {
             explorer.tally.refused += 1;
             Ok(Err(refusal))
         }
-        RecoveryResult::Failed(failure) => wrong(Rule::Struck, format!("recovery failed with {failure:?}")),
-        RecoveryResult::Stuck => {
-            wrong(Rule::Struck, "recovery has not ended, but no operation is in progress")
-        }
+        RecoveryOutcome::Failed(failure) => wrong(Rule::Struck, format!("recovery failed with {failure:?}")),
+        _ => wrong(Rule::Struck, "recovery has not ended, but no operation is in progress"),
     }
 }
 
@@ -255,14 +253,14 @@ fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Deman
                     format!("{} of {} records were recovered", outcome.last, demand.acked),
                 );
             }
-            if explorer.quick.poison.is_some() {
+            if explorer.quick.changes.poison.is_some() {
                 // The journal works until its log reaches the unreadable unit, and then refuses to continue.
                 return Ok(());
             }
-            explorer.quick.goes_on(bytes, &shape, &mut explorer.ledger, recovered, &outcome)
+            explorer.quick.goes_on(bytes, &shape, &mut explorer.ledger, recovered.0, &outcome)
         }
         Err(refusal) => {
-            if explorer.quick.writes() > 0 {
+            if explorer.quick.changes.writes() > 0 {
                 return wrong(
                     Rule::Struck,
                     format!("recovery refused ({refusal}) after it had changed the device"),
@@ -272,7 +270,7 @@ fn judge(explorer: &mut Explorer, bytes: &mut [u8], begin: usize, demand: &Deman
             // medium error in a snapshot.
             let areas = 2 * shape.copy + 2 * unit(&shape) as u64;
             let log = areas + 2 * shape.area;
-            if (begin as u64) < if explorer.quick.poison.is_some() { areas } else { log } {
+            if (begin as u64) < if explorer.quick.changes.poison.is_some() { areas } else { log } {
                 return wrong(
                     Rule::Struck,
                     format!("recovery refused one damaged unit that it could repair: {refusal}"),

@@ -78,11 +78,11 @@ impl Explorer {
         let (journal, outcome) = match recovered {
             Ok(recovered) => recovered,
             Err(wrong) => {
-                self.quick.undo(bytes);
+                self.quick.changes.undo(bytes);
                 return Err(wrong);
             }
         };
-        let (repaired, repairs) = (hash ^ self.quick.difference(), self.quick.places());
+        let (repaired, repairs) = (hash ^ self.quick.changes.difference(), self.quick.changes.places());
         // Many images become equal after their repair, so each repaired image is tested once. Of the images that needed
         // no repair, one in eight is tested.
         let asked = thorough || repairs != 0 || hash as u8 & 7 == 0;
@@ -97,7 +97,7 @@ impl Explorer {
                 wrong(Rule::Panic, panic_message(&*panic))
             });
         }
-        self.quick.undo(bytes);
+        self.quick.changes.undo(bytes);
         result.map(|()| (outcome, repairs))
     }
 
