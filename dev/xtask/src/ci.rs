@@ -2,9 +2,11 @@
 
 use crate::campaign::{Flavour, build, build_release};
 use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader};
+use std::path::PathBuf;
+use std::process::Child;
 use std::sync::Mutex;
-use std::thread;
 use std::time::Instant;
 
 /// Number of seeds of the campaign in each CI run. The first seed is derived from the commit.
@@ -23,16 +25,15 @@ const UNPUBLISHED: [&str; 6] = [
 /// A step: its name and its function.
 type CiStep = (&'static str, fn() -> TaskResult);
 
-/// The steps: cheap checks first, and the tests last, so that their counts are at the end of the output.
-const STEPS: [CiStep; 14] = [
+/// The steps: cheap checks first.
+const STEPS: &[CiStep] = &[
     ("format", format),
     ("JavaScript", javascript::run),
     ("clippy", clippy),
-    ("clippy of the examples", examples),
     ("edges", edges::run),
     ("packages and their documentation", packages),
     ("released interfaces", || task("interface")),
-    ("release builds and specification", builds_and_specification),
+    ("release builds", build_release),
     ("golden hashes", || task("golden")),
     ("determinism", || task("determinism")),
     ("campaign", campaign),
@@ -40,6 +41,12 @@ const STEPS: [CiStep; 14] = [
     ("guest and power cuts", guest::short),
     ("tests", tests),
 ];
+
+/// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
+const IN_IDLE_TIME: [&str; 2] = ["spec --quick", "examples"];
+
+/// The numbers of passed, failed and skipped tests.
+static TESTS: Mutex<[u64; 3]> = Mutex::new([0; 3]);
 
 /// The checks and tests that did not run, each with its reason.
 static LEFT_OUT: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -49,17 +56,65 @@ pub(crate) fn leave_out(what_and_why: String) {
     LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
 }
 
-/// Runs every step; stops at the first that fails.
+/// Runs every step; stops at the first that fails. What was left out and the counts of the tests end the output.
 pub(crate) fn run() -> TaskResult {
+    let result = steps();
+    for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
+        println!("left out: {what}");
+    }
+    let [passed, broken, skipped] = *TESTS.lock().expect("no holder of the lock panics");
+    println!("\n{passed} passed, {broken} failed, {skipped} skipped");
+    result
+}
+
+fn steps() -> TaskResult {
     let begin = Instant::now();
+    let idle: Vec<IdleTask> = IN_IDLE_TIME.into_iter().map(IdleTask::start).collect::<TaskResult<_>>()?;
     for (number, (name, step)) in STEPS.iter().enumerate() {
         eprintln!("\n== {}/{} {name}", number + 1, STEPS.len());
         let start = Instant::now();
         step()?;
         eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());
     }
+    idle.into_iter().try_for_each(IdleTask::finish)?;
     eprintln!("== all: {:.1} s", begin.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// A task in a process of the lowest priority, with its output in a file.
+struct IdleTask {
+    name: &'static str,
+    process: Child,
+    log: PathBuf,
+}
+
+impl IdleTask {
+    fn start(name: &'static str) -> TaskResult<Self> {
+        let log = shell::target().join(format!("xtask/{}.log", name.replace(' ', "")));
+        shell::write(&log, "")?;
+        let spawn = || -> io::Result<Child> {
+            let file = File::create(&log)?;
+            let mut nice = shell::command("nice");
+            nice.args(["-n", "19"]).arg(std::env::current_exe()?).args(name.split(' '));
+            nice.stdout(file.try_clone()?).stderr(file).spawn()
+        };
+        let process = spawn().or_else(|error| cannot(format!("`{name}` cannot be started: {error}")))?;
+        Ok(IdleTask { name, process, log })
+    }
+
+    /// Waits for the task, and prints its output.
+    fn finish(mut self) -> TaskResult {
+        let status =
+            self.process.wait().or_else(|error| cannot(format!("cannot wait for a task: {error}")))?;
+        eprintln!("\n== {}\n{}", self.name, shell::read(&self.log)?);
+        if status.success() { Ok(()) } else { failed(format!("`{}` ended with {status}", self.name)) }
+    }
+}
+
+impl Drop for IdleTask {
+    fn drop(&mut self) {
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
 }
 
 /// Runs the test that checks the style.
@@ -126,15 +181,6 @@ fn packages() -> TaskResult {
     shell::run(&mut package).and_then(|()| shell::run(&mut doc))
 }
 
-/// Runs both at the same time, because the end of a release build uses only one processor.
-fn builds_and_specification() -> TaskResult {
-    thread::scope(|scope| {
-        let specification = scope.spawn(|| task("spec --quick"));
-        let built = build_release();
-        built.and(specification.join().expect("the check of the specification does not panic"))
-    })
-}
-
 fn campaign() -> TaskResult {
     let summary = build(Flavour::USUAL)?.run(&["--seeds", CAMPAIGN])?;
     let figures = ["seeds", "failures", "events", "rerun_checked", "rerun_mismatches", "trace_hash_sum"];
@@ -177,14 +223,8 @@ fn tests() -> TaskResult {
     }
     let status =
         child.wait().map_err(|error| TaskError::Cannot(format!("cannot wait for cargo: {error}")))?;
-    let [passed, broken, skipped] = sum;
-    LEFT_OUT
-        .lock()
-        .expect("no holder of the lock panics")
-        .iter()
-        .for_each(|what| println!("left out: {what}"));
-    println!("\n{passed} passed, {broken} failed, {skipped} skipped");
-    if status.success() && passed > 0 {
+    *TESTS.lock().expect("no holder of the lock panics") = sum;
+    if status.success() && sum[0] > 0 {
         Ok(())
     } else {
         failed(format!("`cargo test --workspace` ended with {status}"))
