@@ -53,30 +53,40 @@ macro_rules! layouts {
     };
 }
 
-layouts! {
-    1 => Prepare { ballot, from },
-    2 => Promise { ballot, from, votes },
-    3 => Propose { ballot, slot, value, quorum, commands },
-    4 => Accept { vote },
-    5 => Decide { slot, value },
-    6 => Leader { ballot },
-    7 => StepDown { ballot },
-    8 => Restart { promised, first, votes },
-    9 => Apply { slot, value, time, digest, executed },
-    10 => Read { index, ballot, round, quorum },
-    11 => Refused { from, why },
-    12 => Halt { cause, why },
-    13 => Snapshot { slot, digest },
-    14 => Install { slot, digest },
-    15 => Trim { below },
-    16 => Amnesiac,
-    17 => Durable { last, at, length },
-    18 => Ask { index, ballot, round },
-    19 => StopSign(value, next),
-    20 => Configure(members),
-    21 => RemoteVote { voter, grant, vote },
-    22 => RegionClosed { ballot, grant, first, votes },
+/// Passes the kind and the fields of each observation to the macro `$define`. The oracles derive their decoder, which
+/// borrows instead of allocating, from the same table.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! observation_layouts {
+    ($define:ident) => {
+        $define! {
+            1 => Prepare { ballot, from },
+            2 => Promise { ballot, from, votes },
+            3 => Propose { ballot, slot, value, quorum, commands },
+            4 => Accept { vote },
+            5 => Decide { slot, value },
+            6 => Leader { ballot },
+            7 => StepDown { ballot },
+            8 => Restart { promised, first, votes },
+            9 => Apply { slot, value, time, digest, executed },
+            10 => Read { index, ballot, round, quorum },
+            11 => Refused { from, why },
+            12 => Halt { cause, why },
+            13 => Snapshot { slot, digest },
+            14 => Install { slot, digest },
+            15 => Trim { below },
+            16 => Amnesiac,
+            17 => Durable { last, at, length },
+            18 => Ask { index, ballot, round },
+            19 => StopSign(value, next),
+            20 => Configure(members),
+            21 => RemoteVote { voter, grant, vote },
+            22 => RegionClosed { ballot, grant, first, votes },
+        }
+    };
 }
+
+observation_layouts!(layouts);
 
 /// A value with an encoding in observations.
 pub(super) trait ObservedField: Sized {

@@ -1,12 +1,13 @@
 //! The core's observations as the oracles read them. They borrow from the encoded bytes, so that judging a step
 //! allocates nothing.
 //!
-//! The encoding is defined by `seedfast_core::paxos::observe`. A test in this file checks that both agree.
+//! The decoder is derived from the layouts in `seedfast_core::paxos::observe`.
 
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::observe::{CommandSeen, HaltCause, MembersSeen, VoteSeen};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Incarnation, Instant, NodeId, ObservationKind, PeerSet, SessionId, WallTime};
+use std::fmt;
 
 pub use crate::compat::names::oracles_step::*;
 
@@ -33,11 +34,11 @@ impl By {
 }
 
 /// Encoded votes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Votes<'a>(&'a [u8]);
 
 /// Encoded commands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Commands<'a>(&'a [u8]);
 
 const VOTE: usize = 24;
@@ -88,6 +89,18 @@ impl<'a> Commands<'a> {
     }
 }
 
+impl fmt::Debug for Votes<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
+
+impl fmt::Debug for Commands<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
+
 fn word(bytes: &[u8], index: usize) -> u64 {
     u64::from_le_bytes(bytes[8 * index..8 * index + 8].try_into().expect("eight bytes"))
 }
@@ -120,97 +133,63 @@ pub enum ProtocolStep<'a> {
     Durable { last: u64, at: u64, length: u64 },
 }
 
-impl<'a> ProtocolStep<'a> {
-    /// Decodes a step. Returns `None` for a kind that the core does not define.
-    ///
-    /// # Errors
-    /// [`Malformed`] if the bytes do not match the kind, or if a slot is not below [`MOST_SLOTS`].
-    pub fn decode(kind: ObservationKind, bytes: &'a [u8]) -> Result<Option<Self>, Malformed> {
-        let mut fields = Reader::new(bytes);
-        let fields = &mut fields;
-        let step = match kind.0 {
-            1 => ProtocolStep::Prepare { ballot: ballot(fields)?, from: slot(fields)? },
-            2 => ProtocolStep::Promise {
-                ballot: ballot(fields)?,
-                from: slot(fields)?,
-                votes: Votes::read(fields)?,
-            },
-            3 => ProtocolStep::Propose {
-                ballot: ballot(fields)?,
-                slot: slot(fields)?,
-                value: ValueId(fields.u64()?),
-                quorum: PeerSet(fields.u64()?),
-                commands: Commands::read(fields)?,
-            },
-            4 => ProtocolStep::Accept { vote: vote(fields)? },
-            5 => ProtocolStep::Decide { slot: slot(fields)?, value: ValueId(fields.u64()?) },
-            6 => ProtocolStep::Leader { ballot: ballot(fields)? },
-            7 => ProtocolStep::StepDown { ballot: ballot(fields)? },
-            8 => ProtocolStep::Restart {
-                promised: ballot(fields)?,
-                first: slot(fields)?,
-                votes: Votes::read(fields)?,
-            },
-            9 => ProtocolStep::Apply {
-                slot: slot(fields)?,
-                value: ValueId(fields.u64()?),
-                time: WallTime(fields.u64()?.cast_signed()),
-                digest: fields.u64()?,
-                executed: Commands::read(fields)?,
-            },
-            10 => ProtocolStep::Read {
-                index: slot(fields)?,
-                ballot: ballot(fields)?,
-                round: fields.u64()?,
-                quorum: PeerSet(fields.u64()?),
-            },
-            11 => ProtocolStep::Refused { from: NodeId(fields.u8()?), why: fields.u8()? },
-            12 => {
-                let cause = HaltCause::of(fields.u8()?).ok_or(Malformed)?;
-                let why = core::str::from_utf8(fields.bytes(fields.remaining())?).map_err(|_| Malformed)?;
-                ProtocolStep::Halt { cause, why }
+macro_rules! decoder {
+    ($($kind:literal => $variant:ident $({ $($field:ident),* })? $(($($part:ident),*))?,)*) => {
+        impl<'a> ProtocolStep<'a> {
+            /// Decodes a step. Returns `None` for a kind that the core does not define.
+            ///
+            /// # Errors
+            /// [`Malformed`] if the bytes do not match the kind, or if a slot is not below [`MOST_SLOTS`].
+            pub fn decode(kind: ObservationKind, bytes: &'a [u8]) -> Result<Option<Self>, Malformed> {
+                let fields = &mut Reader::new(bytes);
+                let step = match kind.0 {
+                    $($kind => ProtocolStep::$variant {
+                        $($($field: StepField::take(fields)?),*)?
+                        $($($part: StepField::take(fields)?),*)?
+                    },)*
+                    _ => return Ok(None),
+                };
+                fields.end()?;
+                Ok(Some(step))
             }
-            13 => ProtocolStep::Snapshot { slot: slot(fields)?, digest: fields.u64()? },
-            14 => ProtocolStep::Install { slot: slot(fields)?, digest: fields.u64()? },
-            15 => ProtocolStep::Trim { below: slot(fields)? },
-            16 => ProtocolStep::Amnesiac,
-            17 => ProtocolStep::Durable { last: fields.u64()?, at: fields.u64()?, length: fields.u64()? },
-            18 => ProtocolStep::Ask { index: slot(fields)?, ballot: ballot(fields)?, round: fields.u64()? },
-            19 => {
-                ProtocolStep::StopSign { value: ValueId(fields.u64()?), next: MembersSeen::decode(fields)? }
+        }
+    };
+}
+
+seedfast_core::observation_layouts!(decoder);
+
+/// A field of a step, which may borrow from the encoded bytes.
+trait StepField<'a>: Sized {
+    fn take(fields: &mut Reader<'a>) -> Result<Self, Malformed>;
+}
+
+/// Decodes each type with this expression.
+macro_rules! step_fields {
+    ($fields:ident: $($name:ty => $take:expr,)*) => {$(
+        impl<'a> StepField<'a> for $name {
+            #[inline(always)]
+            fn take($fields: &mut Reader<'a>) -> Result<Self, Malformed> {
+                $take
             }
-            20 => ProtocolStep::Configure { members: MembersSeen::decode(fields)? },
-            21 => ProtocolStep::RemoteVote {
-                voter: NodeId(fields.u8()?),
-                grant: fields.u64()?,
-                vote: vote(fields)?,
-            },
-            22 => ProtocolStep::RegionClosed {
-                ballot: ballot(fields)?,
-                grant: fields.u64()?,
-                first: slot(fields)?,
-                votes: Votes::read(fields)?,
-            },
-            _ => return Ok(None),
-        };
-        fields.end()?;
-        Ok(Some(step))
-    }
+        }
+    )*};
 }
 
-fn vote(fields: &mut Reader<'_>) -> Result<VoteSeen, Malformed> {
-    Ok(VoteSeen { slot: slot(fields)?, ballot: ballot(fields)?, value: ValueId(fields.u64()?) })
-}
-
-fn ballot(fields: &mut Reader<'_>) -> Result<Ballot, Malformed> {
-    fields.u64().map(Ballot)
-}
-
-fn slot(fields: &mut Reader<'_>) -> Result<Slot, Malformed> {
-    match fields.u64()? {
-        slot if slot < MOST_SLOTS => Ok(Slot(slot)),
-        _ => Err(Malformed),
-    }
+step_fields! { fields:
+    u8 => fields.u8(),
+    u64 => fields.u64(),
+    NodeId => fields.u8().map(NodeId),
+    Ballot => fields.u64().map(Ballot),
+    PeerSet => fields.u64().map(PeerSet),
+    ValueId => fields.u64().map(ValueId),
+    WallTime => Ok(WallTime(fields.u64()?.cast_signed())),
+    Slot => Some(Slot(fields.u64()?)).filter(|slot| slot.0 < MOST_SLOTS).ok_or(Malformed),
+    VoteSeen => Ok(VoteSeen { slot: Slot::take(fields)?, ballot: Ballot::take(fields)?, value: ValueId::take(fields)? }),
+    HaltCause => HaltCause::of(fields.u8()?).ok_or(Malformed),
+    MembersSeen => MembersSeen::decode(fields),
+    Votes<'a> => Votes::read(fields),
+    Commands<'a> => Commands::read(fields),
+    &'a str => str::from_utf8(fields.bytes(fields.remaining())?).map_err(|_| Malformed),
 }
 
 #[cfg(test)]
@@ -254,46 +233,13 @@ mod tests {
             observation.encode(&mut bytes);
             let step =
                 ProtocolStep::decode(observation.kind(), &bytes).expect("well-formed").expect("the core's");
-            let again = match step {
-                ProtocolStep::Prepare { ballot, from } => Observation::Prepare { ballot, from },
-                ProtocolStep::Promise { ballot, from, votes } => {
-                    Observation::Promise { ballot, from, votes: votes.iter().collect() }
-                }
-                ProtocolStep::Propose { ballot, slot, value, quorum, commands } => {
-                    Observation::Propose { ballot, slot, value, quorum, commands: commands.iter().collect() }
-                }
-                ProtocolStep::Accept { vote } => Observation::Accept { vote },
-                ProtocolStep::RemoteVote { voter, grant, vote } => {
-                    Observation::RemoteVote { voter, grant, vote }
-                }
-                ProtocolStep::RegionClosed { ballot, grant, first, votes } => {
-                    Observation::RegionClosed { ballot, grant, first, votes: votes.iter().collect() }
-                }
-                ProtocolStep::Decide { slot, value } => Observation::Decide { slot, value },
-                ProtocolStep::Leader { ballot } => Observation::Leader { ballot },
-                ProtocolStep::StepDown { ballot } => Observation::StepDown { ballot },
-                ProtocolStep::Restart { promised, first, votes } => {
-                    Observation::Restart { promised, first, votes: votes.iter().collect() }
-                }
-                ProtocolStep::Apply { slot, value, time, digest, executed } => {
-                    let executed = executed.iter().collect();
-                    Observation::Apply { slot, value, time, digest, executed }
-                }
-                ProtocolStep::Ask { index, ballot, round } => Observation::Ask { index, ballot, round },
-                ProtocolStep::Read { index, ballot, round, quorum } => {
-                    Observation::Read { index, ballot, round, quorum }
-                }
-                ProtocolStep::Refused { from, why } => Observation::Refused { from, why },
-                ProtocolStep::Halt { cause, why } => Observation::Halt { cause, why: why.into() },
-                ProtocolStep::Snapshot { slot, digest } => Observation::Snapshot { slot, digest },
-                ProtocolStep::Install { slot, digest } => Observation::Install { slot, digest },
-                ProtocolStep::Trim { below } => Observation::Trim { below },
-                ProtocolStep::Amnesiac => Observation::Amnesiac,
-                ProtocolStep::StopSign { value, next } => Observation::StopSign(value, next),
-                ProtocolStep::Configure { members } => Observation::Configure(members),
-                ProtocolStep::Durable { last, at, length } => Observation::Durable { last, at, length },
+            // Both types name their fields alike, except where the core's variant is a tuple.
+            let decoded = match step {
+                ProtocolStep::StopSign { value, next } => format!("{:?}", Observation::StopSign(value, next)),
+                ProtocolStep::Configure { members } => format!("{:?}", Observation::Configure(members)),
+                step => format!("{step:?}"),
             };
-            assert_eq!(again, observation);
+            assert_eq!(decoded, format!("{observation:?}"));
             for end in 0..bytes.len() {
                 let cut = ProtocolStep::decode(observation.kind(), &bytes[..end]);
                 assert!(
