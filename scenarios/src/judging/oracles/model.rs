@@ -5,6 +5,8 @@
 //! because of its size changes nothing here either. Every change of a key counts as one revision.
 
 mod scan;
+#[cfg(test)]
+mod tests;
 
 use seedfast_core::WallTime;
 use seedfast_kv::command::{Command, Condition};
@@ -359,47 +361,4 @@ fn parts(reply: &[u8]) -> Option<Vec<&[u8]>> {
         rest = &rest[end..];
     }
     (parts.len() == expected).then_some(parts)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use seedfast_core::machine::ChunkedMachine;
-    use seedfast_core::random::Random;
-    use seedfast_kv::Store;
-
-    #[test]
-    fn the_store_and_the_model_agree_on_any_commands() {
-        let scope = crate::client::commands::CommandScope {
-            prefix: "k",
-            keys: 12,
-            longest: 300,
-            large_percent: 5,
-            wild: true,
-        };
-        let (mut random, mut store, mut model) = (Random::new(&[7; 32]), Store::new(), StoreModel::default());
-        for fresh in 0..20_000 {
-            let command = scope.draw(&mut random, fresh).payload;
-            let mut reply = Vec::new();
-            store.apply(WallTime(0), &command, &mut reply);
-            let result = model.execute(&command, &reply);
-            assert_eq!(result, Ok(()), "the reply to {:?} was {reply:?}", Command::decode(&command));
-            assert_eq!(model.bytes(), store.bytes());
-        }
-    }
-
-    #[test]
-    fn a_wrong_reply_is_detected() {
-        let encoded = |command: Command<'_>| {
-            let mut bytes = Vec::new();
-            command.encode(&mut bytes);
-            bytes
-        };
-        let mut model = StoreModel::default();
-        let set = encoded(Command::set(b"a", b"1"));
-        assert_eq!(model.execute(&set, NOT_SWAPPED), Err(OK.to_vec()));
-        let get = encoded(Command::Get { key: b"a" });
-        assert_eq!(model.execute(&get, NIL), Err(text(b"1")));
-        assert_eq!(model.execute(&get, REFUSED[0]), Ok(()));
-    }
 }
