@@ -16,43 +16,33 @@
 //! little-endian, and no bytes may follow.
 
 use alloc::vec::Vec;
-use core::fmt;
 use seedfast_core::codec::{Malformed, Reader, Write};
 
 /// The reason why a command was refused. A refused command has changed nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The key holds a list where a string is needed, or vice versa.
+    #[error("operation against a key holding the wrong kind of value")]
     WrongType = 1,
     /// The string is not the decimal form of a 64-bit signed integer.
+    #[error("value is not an integer or out of range")]
     NotAnInteger = 2,
     /// The sum does not fit into a signed 64-bit integer.
+    #[error("increment or decrement would overflow")]
     Overflow = 3,
     /// The bytes are not a valid command.
+    #[error("the command is malformed")]
     Malformed = 4,
     /// A key, a value, a list, or the reply would be larger than the [`Limits`](crate::Limits) allow.
+    #[error("a key, a value or the answer exceeds the configured size")]
     TooLarge = 5,
     /// The store has no space for the additional bytes.
+    #[error("the store is full")]
     Full = 6,
     /// A command that can change something was sent as a query.
+    #[error("a command that changes the state cannot be executed as a query")]
     NotAQuery = 7,
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Error::WrongType => "operation against a key holding the wrong kind of value",
-            Error::NotAnInteger => "value is not an integer or out of range",
-            Error::Overflow => "increment or decrement would overflow",
-            Error::Malformed => "the command is malformed",
-            Error::TooLarge => "a key, a value or the answer exceeds the configured size",
-            Error::Full => "the store is full",
-            Error::NotAQuery => "a command that changes the state cannot be executed as a query",
-        })
-    }
-}
-
-impl core::error::Error for Error {}
 
 /// A reply. A decoded reply borrows from the bytes that it was decoded from.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,6 @@
 use super::frame::{InvalidFrame, put_request, take_answer};
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::random::Random;
 use seedfast_core::transport::Backoff;
@@ -41,63 +40,47 @@ impl Default for Patience {
 }
 
 /// The outcome of a request that failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failed {
     /// The request was not executed and never will be.
+    #[error("not carried out: {0}")]
     Refused(FailureReason),
     /// The request may have been executed, or may still be.
+    #[error("unknown whether it was carried out: {0}")]
     Unknown(FailureReason),
 }
 
 /// The reason why a request failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FailureReason {
     /// A replica was unreachable or sent no response in time.
+    #[error("{0}: {1}")]
     Connection(NodeId, String),
     /// No replica accepted the request as leader.
+    #[error("no leader was found")]
     NoLeader,
     /// The replicas have no room for more requests.
+    #[error("the replicas have no room for more requests")]
     Overloaded,
     /// The leader lost leadership while the request was in progress.
+    #[error("the leader changed")]
     LeaderChanged,
     /// The replicas have evicted the session.
+    #[error("the replicas have evicted the session")]
     SessionEvicted,
     /// The session has already discarded the response to this sequence number as acknowledged.
+    #[error("the session has used its number before")]
     Stale,
     /// The replicas cannot decode the request, it is too large, or it names a key of another group.
+    #[error("it is malformed or too large, or has a key of another group")]
     Malformed,
     /// The command needs a newer version than the cluster has been upgraded to.
+    #[error("the upgrade of the cluster is not finished")]
     Unsupported,
     /// A replica sent a response that violates the protocol.
+    #[error("{0}")]
     InvalidReply(&'static str),
 }
-
-impl fmt::Display for FailureReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            FailureReason::Connection(node, why) => return write!(f, "{node}: {why}"),
-            FailureReason::NoLeader => "no leader was found",
-            FailureReason::Overloaded => "the replicas have no room for more requests",
-            FailureReason::LeaderChanged => "the leader changed",
-            FailureReason::SessionEvicted => "the replicas have evicted the session",
-            FailureReason::Stale => "the session has used its number before",
-            FailureReason::Malformed => "it is malformed or too large, or has a key of another group",
-            FailureReason::Unsupported => "the upgrade of the cluster is not finished",
-            FailureReason::InvalidReply(what) => what,
-        })
-    }
-}
-
-impl fmt::Display for Failed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Failed::Refused(why) => write!(f, "not carried out: {why}"),
-            Failed::Unknown(why) => write!(f, "unknown whether it was carried out: {why}"),
-        }
-    }
-}
-
-impl core::error::Error for Failed {}
 
 /// The next action for the request in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -42,48 +42,36 @@ impl Default for Limits {
 
 /// The error for bytes that are not a request. The bytes after them cannot be parsed, so the connection closes after
 /// the error was sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// The line with the number of arguments does not end.
+    #[error("Protocol error: too big mbulk count string")]
     CountTooLong,
     /// The number of arguments is invalid or larger than [`Limits::arguments`].
+    #[error("Protocol error: invalid multibulk length")]
     Count,
     /// The line with an argument's length does not end.
+    #[error("Protocol error: too big bulk count string")]
     LengthTooLong,
     /// The length of an argument is invalid or larger than [`Limits::argument`].
+    #[error("Protocol error: invalid bulk length")]
     Length,
     /// An argument begins with this byte instead of `$`.
+    #[error("Protocol error: expected '$', got '{}'", char::from(*.0).escape_default())]
     NoArgument(u8),
     /// An argument is not followed by CRLF.
+    #[error("Protocol error: expected CRLF after an argument")]
     Unterminated,
     /// A quote in an inline command is not closed, or its end is not followed by a blank.
+    #[error("Protocol error: unbalanced quotes in request")]
     Quotes,
     /// An inline command is longer than [`Limits::line`].
+    #[error("Protocol error: too big inline request")]
     LineTooLong,
     /// A request is larger than [`Limits::request`].
+    #[error("Protocol error: too big request")]
     TooLarge,
 }
-
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Protocol error: ")?;
-        f.write_str(match self {
-            ProtocolError::CountTooLong => "too big mbulk count string",
-            ProtocolError::Count => "invalid multibulk length",
-            ProtocolError::LengthTooLong => "too big bulk count string",
-            ProtocolError::Length => "invalid bulk length",
-            ProtocolError::NoArgument(byte) => {
-                return write!(f, "expected '$', got '{}'", char::from(*byte).escape_default());
-            }
-            ProtocolError::Unterminated => "expected CRLF after an argument",
-            ProtocolError::Quotes => "unbalanced quotes in request",
-            ProtocolError::LineTooLong => "too big inline request",
-            ProtocolError::TooLarge => "too big request",
-        })
-    }
-}
-
-impl core::error::Error for ProtocolError {}
 
 /// The range of an argument, relative to the beginning of the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
