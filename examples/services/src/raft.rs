@@ -1,83 +1,27 @@
 //! openraft with its memory store, over axum and reqwest. The bug is real: Raft needs a durable vote and log, and this
 //! store forgets both when its process is killed. `examples/openraft` has a durable store.
 
+#[path = "../../openraft/src/node/peers.rs"]
+mod peers;
+
 use crate::{Fallible, http_client, sleep};
 use axum::{Json, Router, extract::State, routing::post};
-use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError};
-use openraft::network::RPCOption;
-use openraft::raft::*;
 use openraft::storage::Adaptor;
-use openraft::{Config, Raft, RaftNetwork, RaftNetworkFactory, ServerState, SnapshotPolicy};
+use openraft::{Raft, ServerState};
 use openraft_memstore::{ClientRequest, MemStore, TypeConfig};
-use serde::{Serialize, de::DeserializeOwned};
+use peers::{HttpPeer, config};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 type RaftHandle = State<Raft<TypeConfig>>;
-type RpcResult<T, E = Infallible> = Result<T, RPCError<u64, (), RaftError<u64, E>>>;
-
-/// The connection to the peer with this id.
-struct RaftPeer(reqwest::Client, u64);
-
-impl RaftPeer {
-    async fn call<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
-        &self,
-        path: &str,
-        request: impl Serialize,
-    ) -> RpcResult<T, E> {
-        let failed = |error: reqwest::Error| RPCError::Network(NetworkError::new(&error));
-        let response = self.0.post(format!("http://raft-{}:7000/{path}", self.1)).json(&request).send().await;
-        let result: Result<T, RaftError<u64, E>> = response.map_err(failed)?.json().await.map_err(failed)?;
-        result.map_err(|error| RPCError::RemoteError(RemoteError::new(self.1, error)))
-    }
-}
-
-impl RaftNetworkFactory<TypeConfig> for RaftPeer {
-    type Network = RaftPeer;
-
-    async fn new_client(&mut self, target: u64, _: &()) -> RaftPeer {
-        RaftPeer(self.0.clone(), target)
-    }
-}
-
-impl RaftNetwork<TypeConfig> for RaftPeer {
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<u64>> {
-        self.call("append", request).await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        request: InstallSnapshotRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> RpcResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
-        self.call("snapshot", request).await
-    }
-
-    async fn vote(&mut self, request: VoteRequest<u64>, _: RPCOption) -> RpcResult<VoteResponse<u64>> {
-        self.call("vote", request).await
-    }
-}
 
 /// Runs the member whose id is the first argument.
 #[tokio::main]
 pub async fn main() -> Fallible {
     let id: u64 = std::env::args().nth(1).ok_or("the id is missing")?.parse()?;
-    let config = Config {
-        heartbeat_interval: 200,
-        election_timeout_min: 600,
-        election_timeout_max: 1_200,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(8),
-        max_in_snapshot_log_to_keep: 2,
-        snapshot_max_chunk_size: 200,
-        ..Config::default()
-    };
     let (log, machine) = Adaptor::new(MemStore::new_async().await);
     let raft =
-        Raft::new(id, Arc::new(config.validate()?), RaftPeer(http_client(500), id), log, machine).await?;
+        Raft::new(id, Arc::new(config().validate()?), HttpPeer(http_client(500), id), log, machine).await?;
     let write = async |raft: RaftHandle, Json(request)| {
         Json(raft.client_write(request).await.ok().map(|done| done.log_id.index))
     };
