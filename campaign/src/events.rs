@@ -103,25 +103,16 @@ impl<'a> EventFormatter<'a> {
 
     /// Formats the event as a line.
     pub(crate) fn format_event(&self, event: &Event<'a>) -> String {
-        let line = event.to_string();
-        match &event.what {
-            EventKind::Send { kind, frame, .. } => {
-                let Some(words) = self.words.of_frame(*kind, frame) else { return line };
-                match line.split_once("send        ").map(|(head, rest)| (head, rest.split_once("; "))) {
-                    Some((head, Some((_, fates)))) => format!("{head}send        {words}; {fates}"),
-                    _ => format!("{line}: {words}"),
-                }
-            }
+        let frame = match &event.what {
+            EventKind::Send { kind, frame, .. } => Some((*kind, *frame)),
             EventKind::Turn { reason: TurnCause::Receive { message, changed: None, .. }, .. } => {
-                let words =
-                    self.frames.get(message).and_then(|(kind, frame)| self.words.of_frame(*kind, frame));
-                match (words, line.rsplit_once(" kind ")) {
-                    (Some(words), Some((head, _))) => format!("{head}: {words}"),
-                    _ => line,
-                }
+                self.frames.get(message).copied()
             }
-            _ => line,
-        }
+            _ => None,
+        };
+        event
+            .described(frame.and_then(|(kind, frame)| self.words.of_frame(kind, frame)).as_deref())
+            .to_string()
     }
 }
 

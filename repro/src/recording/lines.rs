@@ -1,12 +1,14 @@
-//! A recorded turn in readable form: the input with its reason to wake, and indented below it the turn's outputs. The
-//! lines have the format of the trace (`docs/internals/trace.md`), as far as one node's recording contains the data.
+//! A recorded turn in readable form. Its input and outputs are converted to the events of a trace, whose printer formats
+//! them. What a recording contains beyond those events follows after a comma.
 
 use seedfast_core::client::{Request, Response};
 use seedfast_core::recording::ReplayedTurn;
 use seedfast_core::{
-    Completion, Duration, Input, Instant, NodeId, OperationId, Output, Process, Range, Step,
+    Completion, Durability, Duration, Input, Instant, NodeId, Output, Process, Range, Start, Step,
 };
-use std::fmt::Write as _;
+use seedfast_sim::trace::{
+    Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause, UNNUMBERED, shown_bytes,
+};
 
 /// Formats the turns of one incarnation.
 pub(super) struct TurnFormatter {
@@ -29,136 +31,143 @@ impl TurnFormatter {
         process: &impl Process,
         words: &[String],
     ) -> String {
-        let head = format!(
-            "{:>14} {:<4}/{:<3}",
-            self.since(turn).to_string(),
-            self.node.to_string(),
-            self.incarnation
-        );
-        let mut text = String::new();
-        let mut line = |what: &str| {
-            let line = format!("{head}{what}");
-            if words.is_empty() || words.iter().any(|word| line.contains(word.as_str())) {
-                text.push_str(&line);
-                text.push('\n');
-            }
+        let (at, who) = (Instant::ZERO + self.since(turn), Actor::Node(self.node.0));
+        let event = |what| Event { index: 0, offset: 0, at, who, incarnation: self.incarnation, what };
+        let input = event(EventKind::Turn { local: turn.now, reason: cause(&turn.input) });
+        let mut lines = vec![format!("{input}{}", input_details(&turn.input, process))];
+        for output in &turn.outputs {
+            let (event, description) = (event(self.effect(output)), description(output, process));
+            lines.push(format!("{}{}", event.described(description.as_deref()), output_details(output)));
+        }
+        lines.retain(|line| words.is_empty() || words.iter().any(|word| line.contains(word.as_str())));
+        lines.into_iter().map(|line| line + "\n").collect()
+    }
+
+    fn effect<'a>(&self, output: &'a Output) -> EventKind<'a> {
+        let sent = |to| SendOutcome { message: UNNUMBERED, to, at: None, copy: None, fate: "on its way" };
+        let remote = |op, action, peer: NodeId, region, range| EventKind::Remote {
+            op,
+            action,
+            peer: peer.0,
+            region,
+            range,
+            bytes: &[],
         };
-        line(&input(&turn.input, process));
-        turn.outputs.iter().for_each(|output| line(&self.output(output, process)));
-        text
-    }
-
-    fn output(&self, output: &Output, process: &impl Process) -> String {
-        match output {
-            Output::Send { to, kind, group: _, frame } => {
-                let to: Vec<String> = to.iter().map(|node| node.to_string()).collect();
-                let what = process.describe(*kind, frame).unwrap_or_else(|| bytes(frame));
-                format!("  send        kind {} to {}, {what}", kind.0, to.join(" "))
+        match *output {
+            Output::Send { to, kind, group, ref frame } => {
+                let messages = to.iter().map(|node| sent(node.0)).collect();
+                EventKind::Send { kind: kind.0, group: group.0, frame, messages }
             }
-            Output::Timer { id, at: Some(at) } => {
-                format!("  set timer   {} to {}", id.0, at.since(self.began))
+            Output::Timer { id, at } => {
+                EventKind::SetTimer { id: id.0, due: at.map(|at| Instant::ZERO + at.since(self.began)) }
             }
-            Output::Timer { id, at: None } => format!("  cancel      timer {}", id.0),
-            Output::Submit { op, device, chain, durability } => {
-                let mut text = format!("  submit      {} device {}", name(*op), device.0);
-                for step in chain {
-                    let _ = match step {
-                        Step::Write { at, buffer } => write!(text, "; write {} at {at}", bytes(buffer)),
-                        Step::Barrier => write!(text, "; barrier"),
-                        Step::Drain => write!(text, "; drain"),
-                        Step::Persist(range) => write!(text, "; persist {}", place(*range)),
-                    };
-                }
-                if *durability == seedfast_core::Durability::Durable {
-                    text.push_str("; durable");
-                }
-                text
+            Output::Submit { op, device, ref chain, durability } => {
+                let steps = chain.iter().map(step).collect();
+                EventKind::Submit { op, device: device.0, durable: durability == Durability::Durable, steps }
             }
-            Output::Read { op, device, range } => {
-                format!("  read        {} device {} at {}", name(*op), device.0, place(*range))
+            Output::Read { op, device, range } => EventKind::Read { op, device: device.0, range },
+            Output::Respond { connection, ref bytes } => {
+                EventKind::Respond { connection: connection.0, sent: sent(255), bytes }
             }
-            Output::Respond { connection, bytes: answer } => {
-                let what = match Response::decode(answer) {
-                    Ok(response) => format!("{:?}, {}", response.status, bytes(response.payload)),
-                    Err(_) => bytes(answer),
-                };
-                format!("  respond     connection {}, {what}", connection.0)
+            Output::Observe { kind, ref bytes } => EventKind::Observe { kind: kind.0, bytes },
+            Output::RemoteWrite { op, to, region, at, ref buffer, durability } => {
+                let flushes = durability == Durability::Durable;
+                let action = if flushes { RemoteAction::WriteAndFlush } else { RemoteAction::Write };
+                remote(op, action, to, region, Range { at, length: buffer.len() as u64 })
             }
-            Output::Observe { kind, bytes: what } => {
-                format!("  observe     kind {}, {}", kind.0, bytes(what))
+            Output::Grant { op, to, region, range, .. } => remote(op, RemoteAction::Grant, to, region, range),
+            Output::Revoke { op, region } => {
+                remote(op, RemoteAction::Revoke, self.node, region, Range::default())
             }
-            Output::RemoteWrite { op, to, region, at, buffer, .. } => {
-                format!("  remote      {} to {to} region {region} at {at}, {}", name(*op), bytes(buffer))
+            Output::Peer { node, ref address } => {
+                EventKind::Peer { node: node.0, address: address.as_deref() }
             }
-            Output::Grant { op, to, region, device, range } => {
-                let (op, range) = (name(*op), place(*range));
-                format!("  grant       {op} to {to} region {region}, device {} at {range}", device.0)
-            }
-            Output::Revoke { op, region } => format!("  revoke      {} region {region}", name(*op)),
-            Output::Peer { node, address: Some(address) } => {
-                format!("  peer        {node} is at {}", String::from_utf8_lossy(address))
-            }
-            Output::Peer { node, address: None } => format!("  peer        remove {node}"),
-            Output::Halt { why } => format!("  halt        {}", String::from_utf8_lossy(why)),
+            Output::Halt { ref why } => EventKind::Halt { why },
         }
     }
 }
 
-fn input(input: &Input, process: &impl Process) -> String {
-    let what = match input {
-        Input::Start(start) => {
-            let devices =
-                start.devices.iter().map(|device| format!("{:?} of {}", device.media, device.capacity));
-            devices.collect::<Vec<_>>().join(", ")
+fn step(step: &Step) -> TracedStep<'_> {
+    match step {
+        Step::Write { at, buffer } => TracedStep::Write { at: *at, bytes: buffer },
+        Step::Barrier => TracedStep::Barrier,
+        Step::Drain => TracedStep::Drain,
+        Step::Persist(range) => TracedStep::Persist(*range),
+    }
+}
+
+fn cause(input: &Input) -> TurnCause<'_> {
+    let message = UNNUMBERED;
+    match *input {
+        Input::Start(Start { ref entropy, queue_depth, frame_limit, ref devices, .. }) => {
+            TurnCause::Start { entropy, queue_depth, frame_limit, devices: devices.clone() }
         }
-        Input::Receive { from, kind, group: _, frame } => {
-            let what = process.describe(*kind, frame).unwrap_or_else(|| bytes(frame));
-            format!("from {from} kind {}, {what}", kind.0)
+        Input::Receive { from, kind, .. } => {
+            TurnCause::Receive { message, from: from.0, kind: kind.0, changed: None }
         }
-        Input::Timer { id } => id.0.to_string(),
-        Input::EndOfBurst => String::new(),
-        Input::Completed { op, result } => {
-            let op = name(*op);
-            match result {
-                Completion::Done => format!("{op} done"),
-                Completion::Data(data) => format!("{op} data, {}", bytes(data)),
-                Completion::Failed(why) => format!("{op} failed: {why:?}"),
-                Completion::Unknown => format!("{op} unknown"),
-                Completion::Volatile => format!("{op} volatile"),
-            }
-        }
-        Input::Request { group: _, connection, session, sequence, bytes: asked } => {
-            let what = match Request::decode(asked) {
-                Ok(request) => format!("{:?}, {}", request.verb, bytes(request.payload)),
-                Err(_) => bytes(asked),
+        Input::Timer { id } => TurnCause::Timer { id: id.0 },
+        Input::EndOfBurst => TurnCause::EndOfBurst,
+        Input::Completed { op, ref result } => {
+            let result = match result {
+                Completion::Done => "done",
+                Completion::Data(_) => "data",
+                Completion::Failed(_) => "failed",
+                Completion::Unknown => "unknown",
+                Completion::Volatile => "volatile",
             };
-            let (connection, session) = (connection.0, session.0);
-            format!("connection {connection} session {session} sequence {sequence}, {what}")
+            TurnCause::Completed { op, result, data: None }
         }
-        Input::Writable { peer } => peer.to_string(),
-        Input::Closed { connection } => format!("connection {}", connection.0),
-        Input::Control(command) => format!("connection {}, {}", command.connection.0, bytes(&command.bytes)),
-        Input::Landed { from, region, range } => format!("from {from} region {region} at {}", place(*range)),
-    };
-    format!("{:<14}{what}", input.name()).trim_end().to_owned()
-}
-
-fn name(op: OperationId) -> String {
-    format!("{}.{}", op.incarnation.0, op.number)
-}
-
-fn place(range: Range) -> String {
-    format!("{}+{}", range.at, range.length)
-}
-
-/// Formats a payload as its length and its first bytes.
-fn bytes(bytes: &[u8]) -> String {
-    let mut text = format!("{} bytes", bytes.len());
-    for (index, byte) in bytes.iter().take(12).enumerate() {
-        let _ = write!(text, "{}{byte:02x}", if index == 0 { " " } else { "" });
+        Input::Request { connection, session, sequence, .. } => {
+            TurnCause::Request { message, connection: connection.0, session: session.0, sequence }
+        }
+        Input::Writable { peer } => TurnCause::Writable { peer: peer.0 },
+        Input::Closed { connection } => TurnCause::Closed { connection: connection.0 },
+        Input::Control(ref command) => {
+            TurnCause::Control { connection: command.connection.0, bytes: &command.bytes }
+        }
+        Input::Landed { from, region, range } => TurnCause::Landed { from: from.0, region, range },
     }
-    if bytes.len() > 12 {
-        text.push_str("..");
+}
+
+fn input_details(input: &Input, process: &impl Process) -> String {
+    match input {
+        Input::Start(start) => start
+            .devices
+            .iter()
+            .map(|device| format!(", {:?} of {}", device.media, device.capacity))
+            .collect(),
+        Input::Receive { kind, frame, .. } => {
+            format!(", {}", process.describe(*kind, frame).unwrap_or_else(|| shown_bytes(frame).to_string()))
+        }
+        Input::Completed { result: Completion::Data(data), .. } => format!(", {}", shown_bytes(data)),
+        Input::Completed { result: Completion::Failed(why), .. } => format!(": {why:?}"),
+        Input::Request { bytes, .. } => match Request::decode(bytes) {
+            Ok(request) => format!(", {:?}, {}", request.verb, shown_bytes(request.payload)),
+            Err(_) => format!(", {}", shown_bytes(bytes)),
+        },
+        Input::Control(command) => format!(", connection {}", command.connection.0),
+        _ => String::new(),
     }
-    text
+}
+
+/// Describes the frame or the response that an output sends.
+fn description(output: &Output, process: &impl Process) -> Option<String> {
+    match output {
+        Output::Send { kind, frame, .. } => {
+            Some(format!("kind {}, {}", kind.0, process.describe(*kind, frame)?))
+        }
+        Output::Respond { bytes, .. } => Some(match Response::decode(bytes) {
+            Ok(response) => format!("{:?}, {}", response.status, shown_bytes(response.payload)),
+            Err(_) => shown_bytes(bytes).to_string(),
+        }),
+        _ => None,
+    }
+}
+
+fn output_details(output: &Output) -> String {
+    match output {
+        Output::RemoteWrite { buffer, .. } => format!(", {}", shown_bytes(buffer)),
+        Output::Grant { device, .. } => format!(", device {}", device.0),
+        _ => String::new(),
+    }
 }

@@ -14,6 +14,8 @@ pub use decode::TraceReader;
 pub use event::{
     Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,
 };
+#[doc(hidden)]
+pub use show::{UNNUMBERED, shown_bytes};
 pub use sink::{Compare, Memory, NoTrace, TraceSink};
 
 /// The first eight bytes of every trace; the last one is the version of the format.

@@ -1,8 +1,30 @@
-//! Formats each event as one aligned line.
+//! Formats each event as one aligned line. This is the only printer of inputs and outputs: traces, the picture and
+//! recordings all use it.
 
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use core::fmt;
 use seedfast_boundary::OperationId;
+
+/// The id of a message that has none, because it is not from a trace. Lines omit it.
+#[doc(hidden)]
+pub const UNNUMBERED: u64 = u64::MAX;
+
+/// Formats the length and the first bytes of a payload.
+#[doc(hidden)]
+pub fn shown_bytes(bytes: &[u8]) -> impl fmt::Display {
+    fmt::from_fn(move |f| {
+        write!(f, "{} bytes", bytes.len())?;
+        for (index, byte) in bytes.iter().take(12).enumerate() {
+            write!(f, "{}{byte:02x}", if index == 0 { " " } else { "" })?;
+        }
+        if bytes.len() > 12 { f.write_str("..") } else { Ok(()) }
+    })
+}
+
+/// Formats the id of a message as the first word of a phrase.
+fn shown_id(message: u64) -> impl fmt::Display {
+    fmt::from_fn(move |f| if message == UNNUMBERED { Ok(()) } else { write!(f, "#{message} ") })
+}
 
 impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -23,24 +45,11 @@ impl fmt::Display for ShownOperation {
     }
 }
 
-/// Formats the length and the first bytes of a payload.
-struct ShownBytes<'a>(&'a [u8]);
-
-impl fmt::Display for ShownBytes<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())?;
-        for (index, byte) in self.0.iter().take(12).enumerate() {
-            write!(f, "{}{byte:02x}", if index == 0 { " " } else { "" })?;
-        }
-        if self.0.len() > 12 { f.write_str("..") } else { Ok(()) }
-    }
-}
-
 impl fmt::Display for SendOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#{}", self.message)?;
-        if self.to != 255 {
-            write!(f, " to n{}", self.to)?;
+        match self.to {
+            255 => write!(f, "#{}", self.message)?,
+            to => write!(f, "{}to n{to}", shown_id(self.message))?,
         }
         if self.fate != "on its way" {
             write!(f, " {}", self.fate)?;
@@ -60,9 +69,9 @@ impl fmt::Display for TurnCause<'_> {
         match self {
             TurnCause::Start { devices, .. } => write!(f, "start         {} devices", devices.len()),
             TurnCause::Receive { message, from, kind, changed } => {
-                write!(f, "receive       #{message} from n{from} kind {kind}")?;
+                write!(f, "receive       {}from n{from} kind {kind}", shown_id(*message))?;
                 match changed {
-                    Some(bytes) => write!(f, " damaged: {}", ShownBytes(bytes)),
+                    Some(bytes) => write!(f, " damaged: {}", shown_bytes(bytes)),
                     None => Ok(()),
                 }
             }
@@ -76,13 +85,11 @@ impl fmt::Display for TurnCause<'_> {
                 }
             }
             TurnCause::Request { message, connection, session, sequence } => {
-                write!(
-                    f,
-                    "request       #{message} connection {connection} session {session} sequence {sequence}"
-                )
+                let id = shown_id(*message);
+                write!(f, "request       {id}connection {connection} session {session} sequence {sequence}")
             }
             TurnCause::Closed { connection } => write!(f, "closed        connection {connection}"),
-            TurnCause::Control { bytes, .. } => write!(f, "control       {}", ShownBytes(bytes)),
+            TurnCause::Control { bytes, .. } => write!(f, "control       {}", shown_bytes(bytes)),
             TurnCause::Writable { peer } => write!(f, "writable      n{peer}"),
             TurnCause::Landed { from, region, range } => {
                 write!(f, "landed        from n{from} region {region} at {}+{}", range.at, range.length)
@@ -97,7 +104,7 @@ impl fmt::Display for EventKind<'_> {
             EventKind::Turn { reason, .. } => write!(f, "{reason}"),
             EventKind::SlowTurnEnded => f.write_str("slow turn ended"),
             EventKind::Send { kind, frame, messages, .. } => {
-                write!(f, "  send        kind {kind}, {}", ShownBytes(frame))?;
+                write!(f, "  send        kind {kind}, {}", shown_bytes(frame))?;
                 messages.iter().try_for_each(|sent| write!(f, "; {sent}"))
             }
             EventKind::SetTimer { id, due: Some(due) } => write!(f, "  set timer   {id} to {due} local"),
@@ -107,7 +114,7 @@ impl fmt::Display for EventKind<'_> {
                 for step in steps {
                     match step {
                         TracedStep::Write { at, bytes } => {
-                            write!(f, "; write {} at {at}", ShownBytes(bytes))?
+                            write!(f, "; write {} at {at}", shown_bytes(bytes))?
                         }
                         TracedStep::Barrier => f.write_str("; barrier")?,
                         TracedStep::Drain => f.write_str("; drain")?,
@@ -126,7 +133,7 @@ impl fmt::Display for EventKind<'_> {
                 )
             }
             EventKind::Respond { connection, sent, bytes } => {
-                write!(f, "  respond     connection {connection}, {}; {sent}", ShownBytes(bytes))
+                write!(f, "  respond     connection {connection}, {}; {sent}", shown_bytes(bytes))
             }
             EventKind::Observe { kind: 255, bytes } => {
                 write!(f, "  probe       {}", String::from_utf8_lossy(bytes))
@@ -135,7 +142,7 @@ impl fmt::Display for EventKind<'_> {
                 write!(f, "  log         {}", String::from_utf8_lossy(bytes))
             }
             EventKind::Observe { kind, bytes } => {
-                write!(f, "  observe     kind {kind}, {}", ShownBytes(bytes))
+                write!(f, "  observe     kind {kind}, {}", shown_bytes(bytes))
             }
             EventKind::Remote { op, action, peer, region, range, .. } => {
                 let (op, end) = (ShownOperation(*op), range.at.saturating_add(range.length));
@@ -203,7 +210,7 @@ impl fmt::Display for EventKind<'_> {
             EventKind::ClientRequest { connection, session, sequence, sent, bytes } => write!(
                 f,
                 "  request     connection {connection} session {session} sequence {sequence}, {}; {sent}",
-                ShownBytes(bytes)
+                shown_bytes(bytes)
             ),
             EventKind::ClientClose { connection, sent } => {
                 write!(f, "  close       connection {connection}; {sent}")
@@ -216,13 +223,36 @@ impl fmt::Display for EventKind<'_> {
     }
 }
 
+impl Event<'_> {
+    /// Formats the event as a line, in which the `description` of a frame or a response replaces its kind and bytes.
+    #[doc(hidden)]
+    pub fn described(&self, description: Option<&str>) -> impl fmt::Display {
+        fmt::from_fn(move |f| {
+            write!(f, "{:>14} {:<4}", self.at.to_string(), self.who)?;
+            match self.incarnation {
+                0 => f.write_str("    ")?,
+                incarnation => write!(f, "/{incarnation:<3}")?,
+            }
+            let Some(text) = description else { return write!(f, "{}", self.what) };
+            match &self.what {
+                EventKind::Turn { reason: TurnCause::Receive { message, from, .. }, .. } => {
+                    write!(f, "receive       {}from n{from}: {text}", shown_id(*message))
+                }
+                EventKind::Send { messages, .. } if !messages.is_empty() => {
+                    write!(f, "  send        {text}")?;
+                    messages.iter().try_for_each(|sent| write!(f, "; {sent}"))
+                }
+                EventKind::Respond { connection, .. } => {
+                    write!(f, "  respond     connection {connection}, {text}")
+                }
+                what => write!(f, "{what}: {text}"),
+            }
+        })
+    }
+}
+
 impl fmt::Display for Event<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>14} {:<4}", self.at.to_string(), self.who)?;
-        match self.incarnation {
-            0 => f.write_str("    ")?,
-            incarnation => write!(f, "/{incarnation:<3}")?,
-        }
-        write!(f, "{}", self.what)
+        write!(f, "{}", self.described(None))
     }
 }
