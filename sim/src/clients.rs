@@ -10,36 +10,37 @@
 //! What can never happen: a response on a connection that its client closed; a connection that outlives the
 //! incarnation it was made to; two connections with the same identifier.
 
+use crate::context::{QueuedEvent, StreamPayload, WorldContext};
 use crate::effects::Effect;
-use crate::event::{QueuedEvent, StreamPayload};
-use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene};
+use crate::network::NetworkModel;
+use crate::nodes::{Node, NodeTable};
+use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene, Violation};
+use crate::schedule::Schedule;
 use crate::timers::{NEVER, TimerCheck, Timers};
-use crate::trace::encode::Carried;
 use crate::trace::{fate, stop};
-use crate::world::World;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, ControlCommand, GroupId, Input, Instant, NodeId, Pool, SessionId,
 };
 
 /// A client endpoint.
 #[derive(Debug, Default)]
-pub(crate) struct ClientEndpoint {
+struct ClientEndpoint {
     timers: Timers,
     /// The client's connection to each node, 0 for none.
     connected: Vec<u64>,
 }
 
 impl ClientEndpoint {
-    pub(crate) fn reset(&mut self, nodes: usize) {
+    fn reset(&mut self, nodes: usize) {
         self.timers.clear();
         self.connected.clear();
         self.connected.resize(nodes, 0);
     }
 }
 
-/// A connection. Its identifier is its position in the world's list, from 1.
+/// A connection. Its identifier is its position in the list of connections, from 1.
 #[derive(Debug)]
-pub(crate) struct ClientConnection {
+struct ClientConnection {
     client: u8,
     node: u8,
     /// Incarnation of the node that the connection was made to; 0 until its first request has arrived.
@@ -67,80 +68,136 @@ impl ClientOutbox for ClientOutputs<'_> {
     }
 }
 
-impl World {
-    pub(crate) fn start_client(&mut self, c: usize, scene: &mut dyn Scene) {
-        let entropy = self.draw.entropy((self.node_count + c) as u8, 0);
-        self.trace.client_start(self.now, c as u8, &entropy);
-        self.client_turn(c, ClientInput::Start { entropy }, scene);
+/// All clients, and their connections to the nodes.
+#[derive(Default)]
+pub(crate) struct ClientModel {
+    clients: Vec<ClientEndpoint>,
+    /// Number of `clients` that this run uses; the others are kept to reuse their memory.
+    client_count: usize,
+    /// Number of nodes, which is also the endpoint of the first client.
+    node_count: usize,
+    connections: Vec<ClientConnection>,
+    /// The memory for the outputs of the next turn.
+    spare: Vec<ClientOutput>,
+}
+
+impl ClientModel {
+    /// Discards the connections of the last run, and leaves no client.
+    pub(crate) fn clear(&mut self) {
+        (self.node_count, self.client_count) = (0, 0);
+        self.connections.clear();
+        self.spare.clear();
     }
 
-    fn client_turn(&mut self, c: usize, input: ClientInput, scene: &mut dyn Scene) {
-        self.moved = true;
-        self.instant_turns += 1;
-        if self.instant_turns > crate::world::TURNS_PER_INSTANT {
+    /// Creates the clients of a schedule, which have not started yet.
+    pub(crate) fn configure(&mut self, schedule: &Schedule) {
+        (self.node_count, self.client_count) = (schedule.nodes.into(), schedule.clients.into());
+        self.clients.resize_with(self.clients.len().max(self.client_count), ClientEndpoint::default);
+        for client in &mut self.clients[..self.client_count] {
+            client.reset(self.node_count);
+        }
+    }
+
+    pub(crate) fn start(
+        &mut self,
+        c: usize,
+        scene: &mut dyn Scene,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
+        let entropy = cx.keys.entropy((self.node_count + c) as u8, 0);
+        cx.trace.client_start(cx.now(), c as u8, &entropy);
+        self.client_turn(c, ClientInput::Start { entropy }, scene, network, cx);
+    }
+
+    fn client_turn(
+        &mut self,
+        c: usize,
+        input: ClientInput,
+        scene: &mut dyn Scene,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
+        cx.status.scene_changed();
+        if !cx.timeline.admit_turn() {
             let what = format!("c{c} and its peers took too many turns while no time passed");
-            self.violate(crate::scene::Violation { invariant: "livelock".into(), what });
+            cx.violate(Violation { invariant: "livelock".into(), what });
             return;
         }
         let buffer = match &input {
             ClientInput::Response { bytes, .. } => Some(bytes.clone()),
             _ => None,
         };
-        let mut outputs = core::mem::take(&mut self.client_spare);
-        let mut gathered = ClientOutputs { pool: self.out.pool(), outputs: &mut outputs };
-        scene.client(ClientId(c as u8), Instant::from_nanos(self.now), input, &mut gathered);
+        let mut outputs = core::mem::take(&mut self.spare);
+        let now = cx.instant();
+        let mut gathered = ClientOutputs { pool: cx.out.pool(), outputs: &mut outputs };
+        scene.client(ClientId(c as u8), now, input, &mut gathered);
         if let Some(buffer) = buffer {
-            self.out.pool().recycle(buffer);
+            cx.out.pool().recycle(buffer);
         }
         for output in outputs.drain(..) {
-            self.client_output(c, output);
+            self.execute(c, output, network, cx);
         }
-        self.client_spare = outputs;
+        self.spare = outputs;
     }
 
-    pub(crate) fn client_output(&mut self, c: usize, output: ClientOutput) {
+    /// Carries out an output of client `c`.
+    pub(crate) fn execute(
+        &mut self,
+        c: usize,
+        output: ClientOutput,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
         let endpoint = self.node_count + c;
         match output {
             ClientOutput::Request { to, session, sequence, bytes } => {
-                self.send_request(c, to, Some((session, sequence)), bytes);
+                self.send_request(c, to, Some((session, sequence)), bytes, network, cx);
             }
-            ClientOutput::Control { to, bytes } => self.send_request(c, to, None, bytes),
+            ClientOutput::Control { to, bytes } => self.send_request(c, to, None, bytes, network, cx),
             ClientOutput::Close { to } => {
                 let n = usize::from(to.0);
                 let Some(connected) = self.clients[c].connected.get_mut(n) else { return };
                 let connection = core::mem::take(connected);
                 if connection != 0 {
                     self.connections[connection as usize - 1].client_open = false;
-                    let id = self.next_id();
-                    self.trace.client_close(self.now, c as u8, to.0, connection, id);
-                    self.stream(endpoint, n, id, connection, 0, StreamPayload::Close);
+                    let id = network.next_id();
+                    cx.trace.client_close(cx.now(), c as u8, to.0, connection, id);
+                    self.stream((endpoint, n), id, connection, StreamPayload::Close, network, cx);
                 }
             }
             ClientOutput::Timer { id, at } => {
                 let due = at.map_or(NEVER, Instant::as_nanos);
-                self.trace.client_set_timer(self.now, c as u8, id, due);
+                cx.trace.client_set_timer(cx.now(), c as u8, id, due);
                 let slot = self.clients[c].timers.set(id, due);
-                self.arm_client(c, slot, due);
+                self.arm(c, slot, due, cx);
             }
         }
     }
 
     /// Sends a request with its session and sequence number, or an operator's command, which has neither.
-    fn send_request(&mut self, c: usize, to: NodeId, numbers: Option<(SessionId, u64)>, bytes: Buffer) {
+    fn send_request(
+        &mut self,
+        c: usize,
+        to: NodeId,
+        numbers: Option<(SessionId, u64)>,
+        bytes: Buffer,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
         let (endpoint, is_control) = (self.node_count + c, numbers.is_none());
         let (session, sequence) = numbers.unwrap_or_default();
         let n = usize::from(to.0);
-        let id = self.next_id();
+        let id = network.next_id();
         if n >= self.node_count {
-            self.trace.client_request(self.now, c as u8, to.0, 0, session.0, sequence, id, &bytes);
-            self.trace.fate(fate::NO_RECEIVER, 0, 0);
+            cx.trace.client_request(cx.now(), c as u8, to.0, 0, session.0, sequence, id, &bytes);
+            cx.trace.fate(fate::NO_RECEIVER, 0, 0);
             return;
         }
         let connection = self.connect(c, n);
-        self.trace.client_request(self.now, c as u8, to.0, connection, session.0, sequence, id, &bytes);
-        let length = bytes.len();
+        cx.trace.client_request(cx.now(), c as u8, to.0, connection, session.0, sequence, id, &bytes);
         let payload = StreamPayload::Request { session: session.0, sequence, is_control, bytes };
-        self.stream(endpoint, n, id, connection, length, payload);
+        self.stream((endpoint, n), id, connection, payload, network, cx);
     }
 
     fn connect(&mut self, c: usize, n: usize) -> u64 {
@@ -162,37 +219,41 @@ impl World {
     /// Sends bytes on a connection and writes their fate into the trace.
     fn stream(
         &mut self,
-        from: usize,
-        to: usize,
+        (from, to): (usize, usize),
         id: u64,
         connection: u64,
-        length: usize,
         payload: StreamPayload,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
     ) {
-        match self.stream_at(from, to, connection, length) {
+        let length = match &payload {
+            StreamPayload::Request { bytes, .. } | StreamPayload::Response { bytes } => bytes.len(),
+            StreamPayload::Close | StreamPayload::Broken => 0,
+        };
+        match self.stream_at(from, to, connection, length, network, cx) {
             Ok(at) => {
-                self.trace.fate(fate::IN_TRANSIT, at, 0);
-                self.queue.push(at, QueuedEvent::Stream { id, connection, payload });
+                cx.trace.fate(fate::IN_TRANSIT, at, 0);
+                cx.timeline.push(at, QueuedEvent::Stream { id, connection, payload });
             }
             Err(stopped) => {
-                self.trace.fate(stopped, 0, 0);
+                cx.trace.fate(stopped, 0, 0);
                 if let StreamPayload::Request { bytes, .. } | StreamPayload::Response { bytes } = payload {
-                    self.out.pool().recycle(bytes);
+                    cx.out.pool().recycle(bytes);
                 }
             }
         }
     }
 
-    fn stream_at(&mut self, from: usize, to: usize, connection: u64, length: usize) -> Result<u64, u8> {
-        let index = self.link(from, to);
-        if self.links[index].is_faulty && self.is_cut(from, to) {
-            self.effects.count(Effect::PartitionStopped);
-            return Err(fate::CUT);
-        }
-        let Some(at) = self.links[index].decide_stream(self.now, length) else {
-            self.effects.count(Effect::Lost);
-            return Err(fate::LOST);
-        };
+    fn stream_at(
+        &mut self,
+        from: usize,
+        to: usize,
+        connection: u64,
+        length: usize,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) -> Result<u64, u8> {
+        let at = network.send_stream(from, to, length, cx)?;
         let connection = &mut self.connections[connection as usize - 1];
         let after = if to < from { &mut connection.to_node_after } else { &mut connection.to_client_after };
         *after = (*after).max(at);
@@ -201,11 +262,17 @@ impl World {
 
     /// Sends a process's response to a client.
     #[inline(never)]
-    pub(crate) fn respond(&mut self, n: usize, name: ConnectionId, bytes: Buffer) {
-        self.nodes[n].has_sent = true;
-        let id = self.next_id();
-        self.trace.respond(name.0, id, &bytes);
-        let incarnation = self.nodes[n].incarnation;
+    pub(crate) fn respond(
+        &mut self,
+        sender: &Node,
+        name: ConnectionId,
+        bytes: Buffer,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
+        let id = network.next_id();
+        cx.trace.respond(name.0, id, &bytes);
+        let (n, incarnation) = (sender.number(), sender.incarnation());
         let open = (name.0 as usize)
             .checked_sub(1)
             .and_then(|index| self.connections.get(index))
@@ -214,47 +281,55 @@ impl World {
         match open {
             Some(known) => {
                 let client = self.node_count + usize::from(known.client);
-                let length = bytes.len();
-                self.stream(n, client, id, name.0, length, StreamPayload::Response { bytes });
+                self.stream((n, client), id, name.0, StreamPayload::Response { bytes }, network, cx);
             }
             None => {
-                self.trace.fate(fate::NO_RECEIVER, 0, 0);
-                self.out.pool().recycle(bytes);
+                cx.trace.fate(fate::NO_RECEIVER, 0, 0);
+                cx.out.pool().recycle(bytes);
             }
         }
     }
 
     /// Closes the node's side of a connection. The client is notified if the link lets the notification through.
-    fn break_connection(&mut self, connection: u64) {
+    fn break_connection(&mut self, connection: u64, network: &mut NetworkModel, cx: &mut WorldContext) {
         let known = &mut self.connections[connection as usize - 1];
         known.node_open = false;
         let (from, to) = (usize::from(known.node), self.node_count + usize::from(known.client));
-        if let Ok(at) = self.stream_at(from, to, connection, 0) {
-            self.queue.push(at, QueuedEvent::Stream { id: 0, connection, payload: StreamPayload::Broken });
+        if let Ok(at) = self.stream_at(from, to, connection, 0, network, cx) {
+            cx.timeline.push(at, QueuedEvent::Stream { id: 0, connection, payload: StreamPayload::Broken });
         }
     }
 
-    /// Breaks the client connections of a node that crashed.
-    pub(crate) fn break_connections(&mut self, n: usize) {
+    /// Breaks the client connections of an incarnation that crashed.
+    pub(crate) fn break_connections(
+        &mut self,
+        n: usize,
+        incarnation: u32,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
         for c in 0..self.client_count {
             let connection = self.clients[c].connected[n];
-            if connection != 0
-                && self.connections[connection as usize - 1].incarnation == self.nodes[n].incarnation
-            {
-                self.break_connection(connection);
+            if connection != 0 && self.connections[connection as usize - 1].incarnation == incarnation {
+                self.break_connection(connection, network, cx);
             }
         }
     }
 
-    /// Delivers what was sent on a connection, unless a fault stops it.
-    #[inline(never)]
+    /// Delivers what was sent on a connection, unless a fault stops it. A client takes its turn here; an input for a
+    /// running process is returned with its node.
+    #[inline(always)]
+    #[expect(clippy::too_many_arguments, reason = "the event, and the parts that it passes through")]
     pub(crate) fn stream_arrives(
         &mut self,
         id: u64,
         connection: u64,
         payload: StreamPayload,
         scene: &mut dyn Scene,
-    ) {
+        nodes: &NodeTable,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) -> Option<(usize, Input)> {
         let known = &self.connections[connection as usize - 1];
         let (c, n) = (usize::from(known.client), usize::from(known.node));
         let client = self.node_count + c;
@@ -262,32 +337,24 @@ impl World {
             StreamPayload::Request { .. } | StreamPayload::Close => (client, n),
             StreamPayload::Response { .. } | StreamPayload::Broken => (n, client),
         };
-        let index = self.link(from, to);
-        if self.links[index].is_faulty {
-            if self.is_cut(from, to) {
-                self.effects.count(Effect::PartitionStopped);
-                self.trace.stopped(self.now, id, stop::CUT);
-                return;
+        if let Err(why) = network.pass(from, to, id, cx) {
+            if why == stop::CLOGGED {
+                network.hold(from, to, QueuedEvent::Stream { id, connection, payload });
             }
-            if self.links[index].clogged {
-                self.effects.count(Effect::Clogged);
-                self.trace.stopped(self.now, id, stop::CLOGGED);
-                self.held.push((index, QueuedEvent::Stream { id, connection, payload }));
-                return;
-            }
+            return None;
         }
         match payload {
             StreamPayload::Request { session, sequence, is_control, bytes } => {
-                let node = &self.nodes[n];
+                let node = &nodes[n];
                 let known = &mut self.connections[connection as usize - 1];
-                if known.incarnation == 0 && node.process.is_some() {
-                    known.incarnation = node.incarnation;
+                if known.incarnation == 0 && node.is_up() {
+                    known.incarnation = node.incarnation();
                 }
-                if node.process.is_none() || known.incarnation != node.incarnation || !known.node_open {
-                    self.trace.stopped(self.now, id, stop::CONNECTION_GONE);
-                    self.out.pool().recycle(bytes);
-                    self.break_connection(connection);
-                    return;
+                if !node.runs(known.incarnation) || !known.node_open {
+                    cx.trace.stopped(cx.now(), id, stop::CONNECTION_GONE);
+                    cx.out.pool().recycle(bytes);
+                    self.break_connection(connection, network, cx);
+                    return None;
                 }
                 let connection = ConnectionId(connection);
                 let input = if is_control {
@@ -301,27 +368,27 @@ impl World {
                         bytes,
                     }
                 };
-                self.arrive(n, input, Carried { id, changed: false }, scene);
+                return Some((n, input));
             }
             StreamPayload::Close => {
                 let known = &mut self.connections[connection as usize - 1];
-                let node = &self.nodes[n];
-                if known.node_open && node.process.is_some() && known.incarnation == node.incarnation {
+                let node = &nodes[n];
+                if known.node_open && node.runs(known.incarnation) {
                     known.node_open = false;
                     let input = Input::Closed { connection: ConnectionId(connection) };
-                    self.arrive(n, input, Carried { id, changed: false }, scene);
-                } else {
-                    self.trace.stopped(self.now, id, stop::CONNECTION_GONE);
+                    return Some((n, input));
                 }
+                cx.trace.stopped(cx.now(), id, stop::CONNECTION_GONE);
             }
             StreamPayload::Response { bytes } => {
                 if self.connections[connection as usize - 1].client_open {
-                    self.trace.client_response(self.now, c as u8, connection, id);
+                    cx.trace.client_response(cx.now(), c as u8, connection, id);
                     let (connection, node) = (ConnectionId(connection), NodeId(n as u8));
-                    self.client_turn(c, ClientInput::Response { connection, node, bytes }, scene);
+                    let input = ClientInput::Response { connection, node, bytes };
+                    self.client_turn(c, input, scene, network, cx);
                 } else {
-                    self.trace.stopped(self.now, id, stop::CONNECTION_GONE);
-                    self.out.pool().recycle(bytes);
+                    cx.trace.stopped(cx.now(), id, stop::CONNECTION_GONE);
+                    cx.out.pool().recycle(bytes);
                 }
             }
             StreamPayload::Broken => {
@@ -329,32 +396,40 @@ impl World {
                 if known.client_open {
                     known.client_open = false;
                     self.clients[c].connected[n] = 0;
-                    self.effects.count(Effect::ConnectionBroken);
-                    self.trace.client_closed(self.now, c as u8, connection);
+                    cx.effects.count(Effect::ConnectionBroken);
+                    cx.trace.client_closed(cx.now(), c as u8, connection);
                     let (connection, node) = (ConnectionId(connection), NodeId(n as u8));
-                    self.client_turn(c, ClientInput::Closed { connection, node }, scene);
+                    self.client_turn(c, ClientInput::Closed { connection, node }, scene, network, cx);
                 }
             }
         }
+        None
     }
 
-    fn arm_client(&mut self, c: usize, slot: u16, due: u64) {
-        let at = due.max(self.now);
+    fn arm(&mut self, c: usize, slot: u16, due: u64, cx: &mut WorldContext) {
+        let at = due.max(cx.now());
         if due != NEVER && at < self.clients[c].timers.check_at(slot) {
             self.clients[c].timers.checking(slot, at);
             let endpoint = (self.node_count + c) as u8;
-            self.queue.push(at, QueuedEvent::Timer { endpoint, slot, incarnation: 0 });
+            cx.timeline.push(at, QueuedEvent::Timer { endpoint, slot, incarnation: 0 });
         }
     }
 
     #[inline(never)]
-    pub(crate) fn check_client_timer(&mut self, c: usize, slot: u16, scene: &mut dyn Scene) {
-        match self.clients[c].timers.on_check(slot, self.now, self.now) {
+    pub(crate) fn check_timer(
+        &mut self,
+        c: usize,
+        slot: u16,
+        scene: &mut dyn Scene,
+        network: &mut NetworkModel,
+        cx: &mut WorldContext,
+    ) {
+        match self.clients[c].timers.on_check(slot, cx.now(), cx.now()) {
             TimerCheck::Stale => {}
-            TimerCheck::Later(due) => self.arm_client(c, slot, due),
+            TimerCheck::Later(due) => self.arm(c, slot, due, cx),
             TimerCheck::Due(id, _) => {
-                self.trace.client_timer(self.now, c as u8, id);
-                self.client_turn(c, ClientInput::Timer { id }, scene);
+                cx.trace.client_timer(cx.now(), c as u8, id);
+                self.client_turn(c, ClientInput::Timer { id }, scene, network, cx);
             }
         }
     }

@@ -7,24 +7,20 @@
 
 mod check;
 mod clients;
-mod clock;
 mod compat;
+mod context;
 mod describe;
 mod disk;
 pub mod draw;
 pub mod effects;
-mod event;
 mod faults;
 pub mod images;
 mod kinds;
 mod network;
-mod node;
+mod nodes;
 pub mod outcome;
-mod outputs;
 mod panics;
-mod queue;
 mod rdma;
-mod run;
 pub mod scene;
 pub mod schedule;
 mod storage;
@@ -32,16 +28,13 @@ mod storage;
 pub mod stream;
 mod timers;
 pub mod trace;
-mod turn;
-mod wire;
 mod world;
 
-pub use clock::WALL_EPOCH;
 pub use effects::Effect;
+pub use nodes::WALL_EPOCH;
 pub use outcome::{Broken, Outcome};
 #[doc(hidden)]
 pub use panics::is_catching_panics;
-pub use run::{PlanExecutor, RunOutput, RunRequest};
 pub use scene::{
     ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, DamageKind, Devices, Formatted, Plan, Probe,
     Progress, Scenario, Scene, Seen, Violation,
@@ -51,4 +44,6 @@ pub use schedule::{
     Target, Timed, Turns,
 };
 pub use trace::{NoTrace, TraceSink};
-pub use world::{CLUSTER, FRAME_LIMIT, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
+pub use world::{
+    CLUSTER, FRAME_LIMIT, PlanExecutor, QUEUE_DEPTH, RunOutput, RunRequest, TURNS_PER_INSTANT, World,
+};

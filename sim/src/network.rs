@@ -1,257 +1,329 @@
-//! A directed link, which decides the fate of each message.
+//! The network: messages between nodes from the send to the delivery, and the links that streams share with them.
 //!
-//! What may happen: a message between nodes is lost, late, duplicated, reordered, or damaged. What can never happen:
-//! a message that, apart from damage, was not sent; a message from a node that did not send it; a message before its
-//! minimum latency. Client connections use the same latencies, losses and cuts, but are streams: see `clients.rs`.
+//! A cut link can stop a message at two times: when it is sent, and when it would be delivered. A message that was in
+//! transit when a cut began is therefore lost if the link is still cut when the message would arrive, and arrives
+//! otherwise.
 
-use crate::draw::{KeyedDraws, hits, scale, threshold};
-use crate::schedule::Network;
+mod link;
+
+use crate::FRAME_LIMIT;
+use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
+use crate::draw::{KeyedDraws, Purpose, SeedKeys};
+use crate::effects::Effect;
+use crate::faults::{FaultTable, FlappingLink};
+use crate::scene::Violation;
+use crate::schedule::{Network, Schedule};
 use crate::timers::NEVER;
+use crate::trace::{fate, stop};
+use link::{Delivery, Link, LinkDecision, damage};
+use seedfast_boundary::{Buffer, GroupId, Kind, NodeId, PeerSet};
 
-/// Fate of a message when it is sent; a cut or a clog may still stop its delivery.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LinkDecision {
-    Lost,
-    /// The message arrives once and unchanged, at this time.
-    Deliver(u64),
-    Disturbed(Delivery),
+/// The links between all endpoints: the nodes, and after them the clients.
+#[derive(Default)]
+pub(crate) struct NetworkModel {
+    /// Behaviour of the links on which no fault is active.
+    settings: Network,
+    /// The maximum length of a frame, in bytes.
+    frame_limit: u32,
+    node_count: usize,
+    endpoints: usize,
+    /// Directed links, at index `from * endpoints + to`.
+    links: Vec<Link>,
+    /// Messages held by clogged links, in order, each with its link.
+    held: Vec<(usize, QueuedEvent)>,
+    flapping: Vec<FlappingLink>,
+    /// The kinds of messages that are lost, each with the only node to which that applies, if there is one.
+    starved: Vec<(u8, Option<u8>)>,
+    /// Number of messages sent, which is also the identifier of the last one.
+    messages: u64,
+    /// Number of messages delivered to processes.
+    delivered: u64,
 }
 
-/// Time and faults of a delivery.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Delivery {
-    pub(crate) at: u64,
-    /// When a second copy arrives; `NEVER` if there is none.
-    pub(crate) copy: u64,
-    pub(crate) corrupt: bool,
-    pub(crate) corrupt_copy: bool,
-    pub(crate) held_back: bool,
-    pub(crate) late: bool,
-    pub(crate) throttled: bool,
-}
-
-/// One directed link, with its [`Network`] precomputed for speed.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Link {
-    key: u64,
-    min: u64,
-    span: u64,
-    /// Whether any of the probabilities is above zero.
-    rare: bool,
-    loss: u64,
-    tail: u64,
-    tail_max: u64,
-    duplication: u64,
-    reordering: u64,
-    corruption: u64,
-    throttle: u64,
-    busy_until: u64,
-    last_send: u64,
-    ordinal: u64,
-    /// The highest message id delivered so far.
-    pub(crate) newest: u64,
-    /// Whether any of the three flags below is set, which selects the slow path.
-    pub(crate) is_faulty: bool,
-    pub(crate) cut: bool,
-    pub(crate) clogged: bool,
-    pub(crate) flapping: bool,
-}
-
-/// How much longer than the ordinary maximum a held-back message takes, in multiples of that maximum.
-const HOLD_BACK: u64 = 3;
-
-impl Link {
-    /// Resets the link to its state at the beginning of a run.
-    pub(crate) fn reset(&mut self, key: u64) {
-        *self = Link { key, last_send: NEVER, ..Link::default() };
+impl NetworkModel {
+    /// Discards the messages and the faults of the last run, and leaves no endpoint.
+    pub(crate) fn clear(&mut self) {
+        (self.node_count, self.endpoints, self.messages, self.delivered) = (0, 0, 0, 0);
+        self.held.clear();
+        self.flapping.clear();
+        self.starved.clear();
     }
 
-    /// Makes the link behave like `network` from now on. Messages in transit are not affected.
-    pub(crate) fn configure(&mut self, network: &Network) {
-        self.min = network.latency_min;
-        self.span = network.latency_max.saturating_sub(network.latency_min).saturating_add(1);
-        self.loss = threshold(network.loss);
-        self.tail = threshold(network.tail);
-        self.tail_max = network.tail_max;
-        self.duplication = threshold(network.duplication);
-        self.reordering = threshold(network.reordering);
-        self.corruption = threshold(network.corruption);
-        self.throttle = network.throttle;
-        self.rare = self.loss | self.tail | self.duplication | self.reordering | self.corruption != 0;
-    }
-
-    /// Returns the draws for a message sent at `now`. Its identity is the instant and its position among the messages
-    /// sent at that instant.
-    #[inline]
-    pub(crate) fn identify(&mut self, now: u64) -> KeyedDraws {
-        self.ordinal = if self.last_send == now { self.ordinal + 1 } else { 0 };
-        self.last_send = now;
-        KeyedDraws::of(self.key, now.rotate_left(20) ^ self.ordinal)
-    }
-
-    #[inline]
-    fn base_latency(&self, bits: u64) -> u64 {
-        self.min + scale(bits, self.span)
-    }
-
-    /// Returns the time at which the last byte of `length` bytes is transmitted.
-    #[inline]
-    fn transmit(&mut self, now: u64, length: usize) -> u64 {
-        let needed = (length as u64).saturating_mul(1_000_000_000) / self.throttle;
-        self.busy_until = self.busy_until.max(now).saturating_add(needed);
-        self.busy_until
-    }
-
-    /// Decides the fate of a message between nodes.
-    #[inline(always)]
-    pub(crate) fn decide(&mut self, draws: KeyedDraws, now: u64, length: usize) -> LinkDecision {
-        let mut is_disturbed = self.throttle != 0;
-        if self.rare {
-            let (first, second) = (draws.bits(1), draws.bits(2));
-            if hits(first >> 32, self.loss) {
-                return LinkDecision::Lost;
+    /// Connects the endpoints of a schedule.
+    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
+        self.settings = schedule.network;
+        self.frame_limit = if schedule.frame_limit == 0 { FRAME_LIMIT } else { schedule.frame_limit };
+        self.node_count = usize::from(schedule.nodes);
+        let endpoints = self.node_count + usize::from(schedule.clients);
+        self.endpoints = endpoints;
+        self.links.resize_with(self.links.len().max(endpoints * endpoints), Link::default);
+        for from in 0..endpoints {
+            for to in 0..endpoints {
+                let link = &mut self.links[from * endpoints + to];
+                link.reset(keys.key(Purpose::Network, (from << 8 | to) as u64));
+                link.configure(&self.settings);
             }
-            is_disturbed |= hits(first & 0xffff_ffff, self.tail)
-                || hits(second >> 32, self.duplication)
-                || hits(second & 0xffff_ffff, self.reordering)
-                || (self.corruption != 0 && hits(draws.bits(3) >> 32, self.corruption));
-        }
-        let at = now + self.base_latency(draws.bits(0));
-        if is_disturbed {
-            LinkDecision::Disturbed(self.disturb(draws, now, at, length))
-        } else {
-            LinkDecision::Deliver(at)
         }
     }
 
-    /// Decides what happens to a message that is not lost, and would otherwise arrive at `at`.
+    pub(crate) fn frame_limit(&self) -> u32 {
+        self.frame_limit
+    }
+
+    /// The ordinary maximum latency of a link on which no fault is active.
+    pub(crate) fn latency_max(&self) -> u64 {
+        self.settings.latency_max
+    }
+
+    pub(crate) fn delivered(&self) -> u64 {
+        self.delivered
+    }
+
+    #[inline]
+    fn link(&self, from: usize, to: usize) -> usize {
+        from * self.endpoints + to
+    }
+
+    /// Returns the identifier of the next message.
+    #[inline]
+    pub(crate) fn next_id(&mut self) -> u64 {
+        self.messages += 1;
+        self.messages
+    }
+
+    /// Sends a process's frame to several peers.
+    #[inline(never)]
+    pub(crate) fn send(
+        &mut self,
+        from: usize,
+        to: PeerSet,
+        kind: Kind,
+        group: GroupId,
+        frame: Buffer,
+        cx: &mut WorldContext,
+    ) {
+        if frame.len() > self.frame_limit as usize {
+            return self.report_oversized(from, frame.len(), cx);
+        }
+        let to = to.without(NodeId(from as u8));
+        cx.trace.send(to, kind, group, self.messages + 1, &frame);
+        for peer in to.iter() {
+            let (id, to) = (self.next_id(), usize::from(peer.0));
+            if to >= self.node_count {
+                cx.trace.fate(fate::NO_RECEIVER, 0, 0);
+                continue;
+            }
+            let index = self.link(from, to);
+            let draws = self.links[index].identify(cx.now());
+            if (self.links[index].is_faulty() || !self.starved.is_empty())
+                && let Some(stopped) = self.stopped_at_send(from, to, kind, cx)
+            {
+                cx.trace.fate(stopped, 0, 0);
+                continue;
+            }
+            let message = || MessageInTransit {
+                id,
+                frame: frame.clone(),
+                group: group.0,
+                from: from as u8,
+                to: peer.0,
+                kind: kind.0,
+                flags: 0,
+            };
+            match self.links[index].decide(draws, cx.now(), frame.len()) {
+                LinkDecision::Deliver(at) => {
+                    cx.trace.fate(fate::IN_TRANSIT, at, 0);
+                    cx.timeline.push_with(at, || QueuedEvent::Deliver(message()));
+                }
+                LinkDecision::Disturbed(delivery) => send_disturbed(message(), delivery, draws, cx),
+                LinkDecision::Lost => {
+                    cx.effects.count(Effect::Lost);
+                    cx.trace.fate(fate::LOST, 0, 0);
+                }
+            }
+        }
+        // If no copy was queued, the buffer can be reused at once.
+        cx.out.pool().recycle(frame);
+    }
+
     #[cold]
-    fn disturb(&mut self, draws: KeyedDraws, now: u64, at: u64, length: usize) -> Delivery {
-        let mut delivery = Delivery {
-            at,
-            copy: NEVER,
-            corrupt: false,
-            corrupt_copy: false,
-            held_back: false,
-            late: false,
-            throttled: false,
-        };
-        if self.rare {
-            if hits(draws.bits(1) & 0xffff_ffff, self.tail) {
-                delivery.late = true;
-                delivery.at += scale(draws.bits(4), self.tail_max) + 1;
-            }
-            let bits = draws.bits(2);
-            if hits(bits >> 32, self.duplication) {
-                delivery.copy = now + self.base_latency(draws.bits(6));
-            }
-            if hits(bits & 0xffff_ffff, self.reordering) {
-                delivery.held_back = true;
-                let longest = (self.min + self.span - 1).max(1).saturating_mul(HOLD_BACK);
-                delivery.at += scale(draws.bits(5), longest) + 1;
-            }
-            if self.corruption != 0 {
-                let bits = draws.bits(3);
-                delivery.corrupt = length > 0 && hits(bits >> 32, self.corruption);
-                delivery.corrupt_copy =
-                    length > 0 && delivery.copy != NEVER && hits(bits & 0xffff_ffff, self.corruption);
-            }
-        }
-        if self.throttle != 0 {
-            let wait = self.transmit(now, length) - now;
-            delivery.throttled = wait > 0;
-            delivery.at = delivery.at.saturating_add(wait);
-            if delivery.copy != NEVER {
-                delivery.copy = delivery.copy.saturating_add(wait);
-            }
-        }
-        delivery
+    fn report_oversized(&self, from: usize, length: usize, cx: &mut WorldContext) {
+        let what = format!("n{from} sent a frame of {length} bytes; the limit is {}", self.frame_limit);
+        cx.violate(Violation { invariant: "boundary".into(), what });
     }
 
-    /// Decides the fate of bytes on a stream: returns their earliest arrival time, or `None` if they are lost.
-    pub(crate) fn decide_stream(&mut self, now: u64, length: usize) -> Option<u64> {
-        let draws = self.identify(now);
-        match self.decide(draws, now, length) {
-            LinkDecision::Lost => None,
-            LinkDecision::Deliver(at) | LinkDecision::Disturbed(Delivery { at, .. }) => Some(at),
+    #[cold]
+    fn stopped_at_send(&self, from: usize, to: usize, kind: Kind, cx: &mut WorldContext) -> Option<u8> {
+        if self.is_cut(from, to, cx.now()) {
+            cx.effects.count(Effect::PartitionStopped);
+            return Some(fate::CUT);
         }
+        if self
+            .starved
+            .iter()
+            .any(|(of, only)| *of == kind.0 && only.is_none_or(|only| usize::from(only) == to))
+        {
+            cx.effects.count(Effect::Starved);
+            return Some(fate::STARVED);
+        }
+        None
+    }
+
+    /// Returns when `length` bytes that are sent on a stream now can arrive, or the [`fate`] that stops them.
+    pub(crate) fn send_stream(
+        &mut self,
+        from: usize,
+        to: usize,
+        length: usize,
+        cx: &mut WorldContext,
+    ) -> Result<u64, u8> {
+        if self.links[self.link(from, to)].is_faulty() && self.is_cut(from, to, cx.now()) {
+            cx.effects.count(Effect::PartitionStopped);
+            return Err(fate::CUT);
+        }
+        let Some(at) = self.decide_stream(from, to, cx.now(), length) else {
+            cx.effects.count(Effect::Lost);
+            return Err(fate::LOST);
+        };
+        Ok(at)
+    }
+
+    /// Draws the earliest arrival time of bytes on a stream, whether or not the link is cut; `None` if they are lost.
+    #[inline]
+    pub(crate) fn decide_stream(&mut self, from: usize, to: usize, now: u64, length: usize) -> Option<u64> {
+        let index = self.link(from, to);
+        self.links[index].decide_stream(now, length)
+    }
+
+    /// Checks whether the link lets message `id` arrive now. If not, the reason to [`stop`] it is traced and returned.
+    #[inline(always)]
+    pub(crate) fn pass(&self, from: usize, to: usize, id: u64, cx: &mut WorldContext) -> Result<(), u8> {
+        let link = &self.links[self.link(from, to)];
+        if link.is_faulty() {
+            if self.is_cut(from, to, cx.now()) {
+                return Err(record_stop(id, Effect::PartitionStopped, stop::CUT, cx));
+            }
+            if link.is_clogged() {
+                return Err(record_stop(id, Effect::Clogged, stop::CLOGGED, cx));
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a message as delivered, unless it does not [pass](Self::pass) or its receiver is not up.
+    #[inline(always)]
+    pub(crate) fn accept(
+        &mut self,
+        message: &MessageInTransit,
+        is_up: bool,
+        cx: &mut WorldContext,
+    ) -> Result<(), u8> {
+        let (from, to) = (usize::from(message.from), usize::from(message.to));
+        let index = self.link(from, to);
+        self.pass(from, to, message.id, cx)?;
+        if !is_up {
+            return Err(record_stop(message.id, Effect::ArrivedAtDead, stop::NODE_DOWN, cx));
+        }
+        self.delivered += 1;
+        if self.links[index].record_delivery(message.id) && message.flags & MessageInTransit::COPY == 0 {
+            cx.effects.count(Effect::Reordered);
+        }
+        if message.flags != 0 {
+            if message.flags & MessageInTransit::COPY != 0 {
+                cx.effects.count(Effect::Duplicated);
+            }
+            if message.flags & MessageInTransit::CHANGED != 0 {
+                cx.effects.count(Effect::Corrupted);
+            }
+        }
+        Ok(())
+    }
+
+    /// Disposes of a message that was not [accepted](Self::accept), for the reason `why`.
+    #[inline(always)]
+    pub(crate) fn hold_or_drop(&mut self, message: MessageInTransit, why: u8, cx: &mut WorldContext) {
+        if why == stop::CLOGGED {
+            self.hold(message.from.into(), message.to.into(), QueuedEvent::Deliver(message));
+        } else {
+            cx.out.pool().recycle(message.frame);
+        }
+    }
+
+    /// Holds an arrival back until its link is no longer clogged.
+    pub(crate) fn hold(&mut self, from: usize, to: usize, arrival: QueuedEvent) {
+        self.held.push((self.link(from, to), arrival));
+    }
+
+    fn is_cut(&self, from: usize, to: usize, now: u64) -> bool {
+        self.links[self.link(from, to)].is_cut() || self.flapping.iter().any(|flap| flap.cuts(from, to, now))
+    }
+
+    /// Whether a directed link is cut or clogged at this moment.
+    pub(crate) fn is_blocked(&self, from: usize, to: usize, now: u64) -> bool {
+        self.is_cut(from, to, now) || self.links[self.link(from, to)].is_clogged()
+    }
+
+    /// Makes the links behave as the active faults require, and releases in order what they no longer hold.
+    pub(crate) fn apply_faults(&mut self, faults: &FaultTable, cx: &mut WorldContext) {
+        self.starved.clear();
+        self.starved.extend(faults.starved());
+        self.flapping.clear();
+        self.flapping.extend(faults.flapping());
+        for from in 0..self.endpoints {
+            for to in 0..self.endpoints {
+                let condition = faults.link_condition(from, to, self.node_count, self.settings);
+                self.links[from * self.endpoints + to].set_condition(&condition);
+            }
+        }
+        for (_, event) in self.held.extract_if(.., |(link, _)| !self.links[*link].is_clogged()) {
+            cx.timeline.push(cx.now(), event);
+        }
+    }
+
+    /// Ends loss, duplication and corruption from the next [`apply_faults`](Self::apply_faults) on.
+    pub(crate) fn heal(&mut self) {
+        self.settings = Network { loss: 0, duplication: 0, corruption: 0, ..self.settings };
     }
 }
 
-/// Damages a copy of a frame (not empty): in one case of four its end is cut off, otherwise one to three bits flip.
-pub(crate) fn damage(draws: KeyedDraws, second_copy: bool, bytes: &mut Vec<u8>) {
-    let draws = draws.part(if second_copy { 8 } else { 7 });
-    if draws.below(0, 4) == 0 {
-        bytes.truncate(draws.below(1, bytes.len() as u64) as usize);
-        return;
-    }
-    let bits = bytes.len() as u64 * 8;
-    let first = draws.below(1, bits);
-    bytes[(first / 8) as usize] ^= 1 << (first % 8);
-    for flip in 1..=draws.below(2, 3) {
-        let bit = draws.below(2 + flip, bits);
-        // The first flip stays, so that the copy always differs from the original.
-        if bit != first {
-            bytes[(bit / 8) as usize] ^= 1 << (bit % 8);
-        }
-    }
+/// Counts and traces that a message does not arrive. Returns `why`.
+#[inline]
+fn record_stop(id: u64, effect: Effect, why: u8, cx: &mut WorldContext) -> u8 {
+    cx.effects.count(effect);
+    cx.trace.stopped(cx.now(), id, why);
+    why
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn link(network: Network) -> Link {
-        let mut link = Link::default();
-        link.reset(99);
-        link.configure(&network);
-        link
+/// Queues a message that is delayed, duplicated or damaged.
+#[cold]
+fn send_disturbed(message: MessageInTransit, delivery: Delivery, draws: KeyedDraws, cx: &mut WorldContext) {
+    if delivery.late {
+        cx.effects.count(Effect::Late);
     }
-
-    #[test]
-    fn messages_of_one_instant_have_separate_draws() {
-        let mut link = link(Network::default());
-        let (first, second) = (link.identify(5), link.identify(5));
-        assert_ne!(first, second);
-        assert_ne!(link.identify(6), first);
+    if delivery.throttled {
+        cx.effects.count(Effect::Throttled);
     }
-
-    #[test]
-    fn loss_does_not_change_the_latency_of_other_messages() {
-        let calm = Network { latency_min: 10, latency_max: 1_000, ..Network::default() };
-        let (mut calm, mut lossy) = (link(calm), link(Network { loss: 300_000, ..calm }));
-        let mut lost = 0;
-        for now in 0..1_000 {
-            let (a, b) = (calm.identify(now), lossy.identify(now));
-            match (calm.decide(a, now, 8), lossy.decide(b, now, 8)) {
-                (LinkDecision::Deliver(a), LinkDecision::Deliver(b)) => assert_eq!(a, b),
-                (_, LinkDecision::Lost) => lost += 1,
-                other => panic!("{other:?}"),
-            }
-        }
-        assert!((250..350).contains(&lost), "{lost}");
-    }
-
-    #[test]
-    fn damage_always_changes_the_bytes() {
-        for identity in 0..5_000 {
-            let mut bytes = vec![0xaa; 1 + identity as usize % 9];
-            let before = bytes.clone();
-            damage(KeyedDraws::of(3, identity), identity % 2 == 0, &mut bytes);
-            assert_ne!(bytes, before);
-        }
-    }
-
-    #[test]
-    fn a_throttled_link_queues() {
-        let mut link = link(Network { throttle: 1_000_000, ..Network::default() });
-        let at = |link: &mut Link| {
-            let draws = link.identify(0);
-            match link.decide(draws, 0, 1_000) {
-                LinkDecision::Disturbed(delivery) => delivery.at,
-                other => panic!("{other:?}"),
-            }
+    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+    let encoded = fate::IN_TRANSIT
+        | flag(delivery.held_back, fate::HELD_BACK)
+        | flag(delivery.corrupt, fate::CORRUPT)
+        | flag(delivery.copy != NEVER, fate::DUPLICATED)
+        | flag(delivery.copy != NEVER && delivery.corrupt_copy, fate::COPY_CORRUPT);
+    cx.trace.fate(encoded, delivery.at, delivery.copy);
+    let mut queue = |at: u64, is_copy: bool, is_corrupt: bool| {
+        let frame = if is_corrupt {
+            let mut damaged = cx.out.buffer();
+            damaged.extend_from_slice(&message.frame);
+            damage(draws, is_copy, &mut damaged);
+            damaged.freeze()
+        } else {
+            message.frame.clone()
         };
-        assert_eq!((at(&mut link), at(&mut link)), (1_000_000, 2_000_000));
+        let flags = flag(is_copy, MessageInTransit::COPY) | flag(is_corrupt, MessageInTransit::CHANGED);
+        cx.timeline.push(at, QueuedEvent::Deliver(MessageInTransit { frame, flags, ..message }));
+    };
+    queue(delivery.at, false, delivery.corrupt);
+    if delivery.copy != NEVER {
+        queue(delivery.copy, true, delivery.corrupt_copy);
     }
 }

@@ -13,23 +13,27 @@
 //! `execute.rs`. Failures and damage are decided in `failures.rs`.
 
 mod crash;
+mod devices;
 mod execute;
 mod failures;
 mod reads;
+mod submission;
 
-pub(crate) use reads::LongReads;
-
+use crate::QUEUE_DEPTH;
+use crate::context::{QueuedEvent, WorldContext};
 use crate::disk::Suspect;
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
-use crate::event::QueuedEvent;
+use crate::nodes::{Node, NodeTable};
 use crate::scene::{Scene, Violation};
-use crate::trace::encode::Carried;
+use crate::schedule::Disk;
 use crate::trace::tag;
-use crate::world::{QUEUE_DEPTH, World};
+use devices::NodeStorage;
+use reads::LongReads;
 use seedfast_boundary::nvm::Lowering;
 use seedfast_boundary::storage::Chain;
-use seedfast_boundary::{Completion, Durability, Failure, Input, OperationId, Range, Step};
+use seedfast_boundary::{Completion, Durability, Failure, OperationId, Range, Step};
+use submission::{Submission, SubmissionPhase};
 
 /// Effect of a queued storage event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,128 +50,97 @@ pub(crate) enum Milestone {
     Executed,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SubmissionPhase {
-    /// Writes are in flight, or no step has begun yet.
-    Writing,
-    Syncing,
-    /// The chain waits until no write of a former incarnation is in flight.
-    Draining,
-    Reporting,
-    Reading(Range),
-    /// The operations of a chain for NVM are in progress.
-    Executing,
+/// An operation whose completion is due.
+pub(crate) struct FinishedOperation {
+    pub(crate) node: usize,
+    pub(crate) op: OperationId,
+    pub(crate) result: Completion,
+    /// The hash of the bytes that were read, if there are any.
+    pub(crate) hash: u64,
 }
 
-/// An operation in flight. Its identifier is its position in the world's list, which is reused with another
-/// generation.
-#[derive(Debug)]
-pub(crate) struct Submission {
-    generation: u32,
-    live: bool,
-    node: u8,
-    device: u8,
-    op: OperationId,
-    chain: Chain,
-    durable: bool,
-    step: u16,
-    outstanding: u32,
-    /// The device's counter at the time of submission.
-    mark: u64,
-    /// The draws for the durations of its steps.
-    timing: KeyedDraws,
-    phase: SubmissionPhase,
-    /// Whether the process that submitted it is gone.
-    orphan: bool,
-    /// Whether a part of it vanished, so that it will never complete.
-    broken: bool,
-    /// The failure of one of its steps, after which no further step begins.
-    failed: Option<Failure>,
-    /// On NVM, the progress of the lowering.
-    lowering: Lowering,
-    /// On NVM, the write whose words are being stored.
-    open: Option<execute::OpenWrite>,
-    /// On NVM, whether one of its fences has taken effect.
-    fenced: bool,
-}
-
-impl Submission {
-    /// Whether a barrier of this chain has made earlier writes of it durable.
-    fn has_durable(&self) -> bool {
-        if self.fenced {
-            return true;
-        }
-        let begun = &self.chain[..usize::from(self.step).min(self.chain.len())];
-        let barrier = begun.iter().rposition(|step| matches!(step, Step::Barrier));
-        barrier.is_some_and(|barrier| begun[..barrier].iter().any(is_write))
-    }
-
-    /// Number of its writes that wait for an earlier step to finish.
-    fn waiting_writes(&self) -> usize {
-        self.chain.iter().skip(usize::from(self.step)).filter(|step| is_write(step)).count()
-    }
-}
-
-fn is_write(step: &Step) -> bool {
-    matches!(step, Step::Write { buffer, .. } if !buffer.is_empty())
+/// The devices of all nodes, and the operations in flight on them.
+#[derive(Default)]
+pub(crate) struct StorageModel {
+    nodes: Vec<NodeStorage>,
+    /// Number of `nodes` that this run uses; the others are kept to reuse their memory.
+    node_count: usize,
+    /// Behaviour of the devices on which no fault is active.
+    disk: Disk,
+    /// Bit `n` is set once damage has struck node `n`.
+    damaged: u64,
+    submissions: Vec<Submission>,
+    free_submissions: Vec<u32>,
+    long_reads: LongReads,
+    /// The pending steps of devices that hang, in order, each with its node.
+    hanging: Vec<(usize, QueuedEvent)>,
 }
 
 /// Parts of an operation that have their own draws, besides its steps.
 const REPORT: u64 = 1 << 32;
 const READ_MIX: u64 = 2 << 32;
 
-impl World {
+impl StorageModel {
     /// Submits a chain of a process.
     #[inline(never)]
     pub(crate) fn submit(
         &mut self,
-        n: usize,
+        sender: &Node,
         op: OperationId,
         device: usize,
         chain: Chain,
         durability: Durability,
+        cx: &mut WorldContext,
     ) {
-        self.trace.submit(op, device as u8, durability, &chain);
-        if let Some(s) = self.admit(n, op, device, chain) {
+        cx.trace.submit(op, device as u8, durability, &chain);
+        if let Some(s) = self.admit(sender, op, device, chain, cx) {
             self.submissions[s].durable = durability == Durability::Durable;
-            if self.is_nvm(s) { self.begin_execution(s) } else { self.advance(s) }
+            if self.is_nvm(s) { self.begin_execution(s, cx) } else { self.advance(s, cx) }
         }
     }
 
     /// Starts a read of a process.
     #[inline(never)]
-    pub(crate) fn read(&mut self, n: usize, op: OperationId, device: usize, range: Range) {
-        self.trace.read(op, device as u8, range.at, range.length);
+    pub(crate) fn read(
+        &mut self,
+        sender: &Node,
+        op: OperationId,
+        device: usize,
+        range: Range,
+        cx: &mut WorldContext,
+    ) {
+        let n = sender.number();
+        cx.trace.read(op, device as u8, range.at, range.length);
         let checked = match self.nodes[n].devices().get(device) {
             Some(device) => device.check_read(op, range),
             None => Ok(()),
         };
         if let Err(what) = checked {
-            return self.misuse(n, device, &what);
+            return misuse(n, device, &what, cx);
         }
-        if let Some(s) = self.admit(n, op, device, Chain::new()) {
+        if let Some(s) = self.admit(sender, op, device, Chain::new(), cx) {
             self.submissions[s].phase = SubmissionPhase::Reading(range);
-            let at = self.now + self.device_time(s, 0, false);
-            self.schedule(s, at, Milestone::Read);
+            let at = cx.now() + self.device_time(s, 0, false, cx);
+            self.schedule(s, at, Milestone::Read, cx);
         }
     }
 
-    #[cold]
-    fn misuse(&mut self, n: usize, device: usize, what: &str) {
-        self.violate(Violation {
-            invariant: "storage".into(),
-            what: format!("n{n} device {device}: {what}"),
-        });
-    }
-
-    fn admit(&mut self, n: usize, op: OperationId, device: usize, chain: Chain) -> Option<usize> {
+    fn admit(
+        &mut self,
+        sender: &Node,
+        op: OperationId,
+        device: usize,
+        chain: Chain,
+        cx: &mut WorldContext,
+    ) -> Option<usize> {
+        let n = sender.number();
         let node = &mut self.nodes[n];
         let Some(mark) = node.devices().get_mut(device).map(|device| device.mark()) else {
-            self.misuse(n, device, "there is no such device");
+            misuse(n, device, "there is no such device", cx);
             return None;
         };
-        if let Err(what) = node.check_name(op) {
-            self.misuse(n, device, &what);
+        if let Err(what) = sender.check_name(op, &node.in_flight) {
+            misuse(n, device, &what, cx);
             return None;
         }
         node.in_flight.push(op);
@@ -176,7 +149,7 @@ impl World {
                 "operation {} is one more than the {QUEUE_DEPTH} that may be in flight: wait for a `Completed` first",
                 op.number
             );
-            self.misuse(n, device, &what);
+            misuse(n, device, &what, cx);
             return None;
         }
         let s = self.free_submissions.pop().map_or(self.submissions.len(), |s| s as usize);
@@ -191,7 +164,7 @@ impl World {
             step: 0,
             outstanding: 0,
             mark,
-            timing: operation_draws(self.draw.key(Purpose::Disk, (n << 8 | device) as u64), op),
+            timing: operation_draws(cx.keys.key(Purpose::Disk, (n << 8 | device) as u64), op),
             phase: SubmissionPhase::Writing,
             orphan: false,
             broken: false,
@@ -207,7 +180,7 @@ impl World {
         Some(s)
     }
 
-    fn release(&mut self, s: usize) {
+    fn release(&mut self, s: usize, cx: &mut WorldContext) {
         let submission = &mut self.submissions[s];
         submission.live = false;
         if !submission.orphan {
@@ -217,50 +190,50 @@ impl World {
             }
         }
         let chain = core::mem::take(&mut submission.chain);
-        self.out.recycle_chain(chain);
+        cx.out.recycle_chain(chain);
         self.free_submissions.push(s as u32);
     }
 
     #[inline(always)]
-    fn schedule(&mut self, s: usize, at: u64, milestone: Milestone) {
+    fn schedule(&mut self, s: usize, at: u64, milestone: Milestone, cx: &mut WorldContext) {
         let generation = self.submissions[s].generation;
-        self.queue.push_with(at, || QueuedEvent::Storage { submission: s as u32, generation, milestone });
+        cx.timeline.push_with(at, || QueuedEvent::Storage { submission: s as u32, generation, milestone });
     }
 
     /// The draws for one part of an operation.
-    fn storage_draws(&self, s: usize, purpose: Purpose, part: u64) -> KeyedDraws {
+    fn storage_draws(&self, s: usize, purpose: Purpose, part: u64, cx: &WorldContext) -> KeyedDraws {
         let submission = &self.submissions[s];
         let entity = u64::from(submission.node) << 8 | u64::from(submission.device);
-        operation_draws(self.draw.key(purpose, entity), submission.op).part(part)
+        operation_draws(cx.keys.key(purpose, entity), submission.op).part(part)
     }
 
-    fn device_time(&mut self, s: usize, step: u16, sync: bool) -> u64 {
+    fn device_time(&mut self, s: usize, step: u16, sync: bool, cx: &mut WorldContext) -> u64 {
         let draws = self.submissions[s].timing.part(u64::from(step) << 1 | u64::from(sync));
-        let disk = &self.nodes[usize::from(self.submissions[s].node)].disk;
+        let disk = &self.nodes[usize::from(self.submissions[s].node)].condition.disk;
         let (low, high) =
             if sync { (disk.sync_min, disk.sync_max) } else { (disk.write_min, disk.write_max) };
         let mut time = draws.between(0, low, high);
         if disk.stall != 0 && draws.chance(1, disk.stall) {
-            self.effects.count(Effect::Stalled);
+            cx.effects.count(Effect::Stalled);
             time += draws.below(2, disk.stall_max) + 1;
         }
         time
     }
 
     /// Begins the next steps that the chain allows.
-    fn advance(&mut self, s: usize) {
+    fn advance(&mut self, s: usize, cx: &mut WorldContext) {
         loop {
             let submission = &mut self.submissions[s];
             if submission.outstanding > 0 {
                 return;
             }
             if submission.failed.is_some() {
-                return self.begin_report(s);
+                return self.begin_report(s, cx);
             }
             let (n, device) = (usize::from(submission.node), usize::from(submission.device));
             match submission.chain.get(usize::from(submission.step)) {
                 Some(Step::Write { .. }) => {
-                    if !self.launch_writes(s) {
+                    if !self.launch_writes(s, cx) {
                         return;
                     }
                 }
@@ -275,32 +248,32 @@ impl World {
                     let range = *range;
                     let op = submission.op;
                     if let Err(what) = self.nodes[n].devices[device].check_range("persists", op, range) {
-                        return self.misuse(n, device, &what);
+                        return misuse(n, device, &what, cx);
                     }
-                    return self.begin_sync(s);
+                    return self.begin_sync(s, cx);
                 }
-                Some(Step::Barrier) => return self.begin_sync(s),
-                None if submission.durable => return self.begin_sync(s),
-                None => return self.begin_report(s),
+                Some(Step::Barrier) => return self.begin_sync(s, cx),
+                None if submission.durable => return self.begin_sync(s, cx),
+                None => return self.begin_report(s, cx),
             }
         }
     }
 
-    fn begin_sync(&mut self, s: usize) {
+    fn begin_sync(&mut self, s: usize, cx: &mut WorldContext) {
         self.submissions[s].phase = SubmissionPhase::Syncing;
-        let at = self.now + self.device_time(s, self.submissions[s].step, true);
-        self.schedule(s, at, Milestone::Synced);
+        let at = cx.now() + self.device_time(s, self.submissions[s].step, true, cx);
+        self.schedule(s, at, Milestone::Synced, cx);
     }
 
-    fn begin_report(&mut self, s: usize) {
+    fn begin_report(&mut self, s: usize, cx: &mut WorldContext) {
         self.submissions[s].phase = SubmissionPhase::Reporting;
-        let most = self.nodes[usize::from(self.submissions[s].node)].disk.write_min;
+        let most = self.nodes[usize::from(self.submissions[s].node)].condition.disk.write_min;
         let delay = self.submissions[s].timing.part(REPORT).between(0, 0, most);
-        self.schedule(s, self.now + delay, Milestone::Reported);
+        self.schedule(s, cx.now() + delay, Milestone::Reported, cx);
     }
 
     /// Launches the writes up to the next step of another kind. Returns false if the process misused the device.
-    fn launch_writes(&mut self, s: usize) -> bool {
+    fn launch_writes(&mut self, s: usize, cx: &mut WorldContext) -> bool {
         let behind_durable = self.submissions[s].has_durable();
         loop {
             let submission = &mut self.submissions[s];
@@ -314,94 +287,89 @@ impl World {
                 device.launch(s as u32, submission.op, step, *at, buffer.clone(), behind_durable)
             });
             if let Err(what) = launched {
-                self.misuse(n, d, &what);
+                misuse(n, d, &what, cx);
                 return false;
             }
             submission.step += 1;
             submission.outstanding += 1;
-            let at = self.now + self.device_time(s, step, false);
-            self.schedule(s, at, Milestone::Landed(step));
+            let at = cx.now() + self.device_time(s, step, false, cx);
+            self.schedule(s, at, Milestone::Landed(step), cx);
         }
     }
 
-    #[inline(never)]
-    pub(crate) fn storage_event(
+    /// Handles a queued event of submission `s`. Returns the operation if its completion is due.
+    #[inline(always)]
+    pub(crate) fn on_event(
         &mut self,
         s: u32,
         generation: u32,
         milestone: Milestone,
-        scene: &mut dyn Scene,
-    ) {
+        scene: &dyn Scene,
+        processes: &NodeTable,
+        cx: &mut WorldContext,
+    ) -> Option<FinishedOperation> {
         let s = s as usize;
         let submission = &self.submissions[s];
         if !submission.live || submission.generation != generation {
-            return;
+            return None;
         }
         let n = usize::from(submission.node);
-        if self.nodes[n].hangs {
-            self.effects.count(Effect::Hung);
-            return self
-                .hanging
-                .push((n, QueuedEvent::Storage { submission: s as u32, generation, milestone }));
+        if self.hangs(n) {
+            cx.effects.count(Effect::Hung);
+            self.hanging.push((n, QueuedEvent::Storage { submission: s as u32, generation, milestone }));
+            return None;
         }
         match milestone {
-            Milestone::Landed(step) => self.landed(s, step),
-            Milestone::Synced => self.synced(s, scene),
-            Milestone::Executed => self.executed(s, scene),
-            Milestone::Reported => self.reported(s, scene),
-            Milestone::Read => self.read_now(s, scene),
+            Milestone::Landed(step) => self.landed(s, step, processes, cx),
+            Milestone::Synced => self.synced(s, scene, cx),
+            Milestone::Executed => self.executed(s, scene, cx),
+            Milestone::Reported => return Some(self.reported(s, cx)),
+            Milestone::Read => return self.read_now(s, cx),
         }
+        None
     }
 
-    /// Resumes the steps that were due while the devices of `n` hung.
-    pub(crate) fn resume_storage(&mut self, n: usize) {
-        for (_, event) in self.hanging.extract_if(.., |(node, _)| *node == n) {
-            self.queue.push(self.now, event);
-        }
-    }
-
-    fn landed(&mut self, s: usize, step: u16) {
+    fn landed(&mut self, s: usize, step: u16, processes: &NodeTable, cx: &mut WorldContext) {
         let submission = &self.submissions[s];
         let (n, d, op) = (usize::from(submission.node), usize::from(submission.device), submission.op);
-        if let Some((why, some)) = self.fails_to_write(s, step) {
+        if let Some((why, some)) = self.fails_to_write(s, step, cx) {
             self.fail(s, why);
             if !some {
                 self.submissions[s].outstanding -= 1;
-                return self.advance(s);
+                return self.advance(s, cx);
             }
         }
         let written = match submission_range(&self.submissions[s], step) {
             Some(range) if self.submissions[s].failed.is_none() => {
-                self.suspect(s, step, range).map(|(old, to)| (range, old, to))
+                self.suspect(s, step, range, cx).map(|(old, to)| (range, old, to))
             }
             _ => None,
         };
         let submission = &mut self.submissions[s];
-        let node = &mut self.nodes[n];
-        let device = &mut node.devices[d];
+        let device = &mut self.nodes[n].devices[d];
         let after = device.mark();
-        let Some(orphan) = device.land(s as u32, step, self.out.pool()) else { return };
+        let Some(orphan) = device.land(s as u32, step, cx.out.pool()) else { return };
         if let Some((range, old, to)) = written {
             let until = device.mark();
             device.suspects().push(Suspect { range, to, old, after, until });
         }
         submission.outstanding -= 1;
-        self.trace.storage(tag::WRITE_LANDED, self.now, n as u8, d as u8, op, step);
+        cx.trace.storage(tag::WRITE_LANDED, cx.now(), n as u8, d as u8, op, step);
         if !orphan {
-            self.advance(s);
+            self.advance(s, cx);
             return;
         }
-        if node.process.is_some() {
-            self.effects.count(Effect::LateLanding);
+        if processes[n].is_up() {
+            cx.effects.count(Effect::LateLanding);
         }
-        self.on_orphan_step(s);
+        self.on_orphan_step(s, cx);
         if self.nodes[n].devices[d].orphans() == 0 {
-            self.drained(n, d);
+            self.drained(n, d, cx);
         }
     }
 
     /// Completes or discards an operation of a crashed process after one of its steps.
-    fn on_orphan_step(&mut self, s: usize) {
+    fn on_orphan_step(&mut self, s: usize, cx: &mut WorldContext) {
         let submission = &self.submissions[s];
         if submission.outstanding > 0 || submission.phase == SubmissionPhase::Syncing {
             return;
@@ -410,11 +378,11 @@ impl World {
             && submission.failed.is_none()
             && !submission.durable
             && usize::from(submission.step) >= submission.chain.len();
-        if whole { self.begin_report(s) } else { self.release(s) }
+        if whole { self.begin_report(s, cx) } else { self.release(s, cx) }
     }
 
     /// Resumes the chains that waited until no write of a former incarnation was in flight on a device.
-    fn drained(&mut self, n: usize, d: usize) {
+    fn drained(&mut self, n: usize, d: usize, cx: &mut WorldContext) {
         for s in 0..self.submissions.len() {
             let submission = &mut self.submissions[s];
             if submission.live
@@ -423,27 +391,27 @@ impl World {
             {
                 submission.phase = SubmissionPhase::Writing;
                 submission.step += 1;
-                self.advance(s);
+                self.advance(s, cx);
             }
         }
     }
 
-    fn synced(&mut self, s: usize, scene: &dyn Scene) {
-        if self.fails_to_sync(s) {
+    fn synced(&mut self, s: usize, scene: &dyn Scene, cx: &mut WorldContext) {
+        if self.fails_to_sync(s, cx) {
             self.fail(s, Failure::Device);
             self.submissions[s].phase = SubmissionPhase::Writing;
-            return self.advance(s);
+            return self.advance(s, cx);
         }
         let submission = &mut self.submissions[s];
         let (n, d, op) = (usize::from(submission.node), usize::from(submission.device), submission.op);
         let step = submission.step;
         let device = &mut self.nodes[n].devices[d];
         match submission.chain.get(usize::from(step)) {
-            Some(Step::Persist(range)) => device.persist(*range, self.out.pool()),
-            _ => device.sync(submission.mark, op, step, self.out.pool()),
+            Some(Step::Persist(range)) => device.persist(*range, cx.out.pool()),
+            _ => device.sync(submission.mark, op, step, cx.out.pool()),
         }
-        self.trace.storage(tag::DURABLE, self.now, n as u8, d as u8, op, step);
-        self.apply_suspect_damage(n, d, scene);
+        cx.trace.storage(tag::DURABLE, cx.now(), n as u8, d as u8, op, step);
+        self.apply_suspect_damage(n, d, scene, cx);
         let submission = &mut self.submissions[s];
         submission.phase = SubmissionPhase::Writing;
         if usize::from(step) >= submission.chain.len() {
@@ -452,24 +420,21 @@ impl World {
         } else {
             submission.step += 1;
         }
-        if submission.orphan { self.on_orphan_step(s) } else { self.advance(s) }
+        if submission.orphan { self.on_orphan_step(s, cx) } else { self.advance(s, cx) }
     }
 
-    fn reported(&mut self, s: usize, scene: &mut dyn Scene) {
+    fn reported(&mut self, s: usize, cx: &mut WorldContext) -> FinishedOperation {
         let submission = &self.submissions[s];
         let (n, op) = (usize::from(submission.node), submission.op);
         let result = submission.failed.map_or(Completion::Done, Completion::Failed);
-        self.release(s);
-        self.completed(n, op, result, 0, scene);
+        self.release(s, cx);
+        FinishedOperation { node: n, op, result, hash: 0 }
     }
+}
 
-    /// Delivers a completion. `hash` is that of the bytes that were read, if there are any.
-    #[inline(never)]
-    fn completed(&mut self, n: usize, op: OperationId, result: Completion, hash: u64, scene: &mut dyn Scene) {
-        if self.nodes[n].process.is_some() {
-            self.arrive(n, Input::Completed { op, result }, Carried { id: hash, changed: false }, scene);
-        }
-    }
+#[cold]
+fn misuse(n: usize, device: usize, what: &str, cx: &mut WorldContext) {
+    cx.violate(Violation { invariant: "storage".into(), what: format!("n{n} device {device}: {what}") });
 }
 
 /// The range that the write in step `step` covers.

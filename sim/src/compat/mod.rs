@@ -24,7 +24,7 @@ impl World {
     #[doc(hidden)]
     #[deprecated = "`step` returns false when the run is over"]
     pub fn is_over(&self) -> bool {
-        self.over
+        self.has_ended()
     }
 }
 

@@ -5,13 +5,13 @@
 //! executed and the others never are; none lands later, and nothing is left to drain. A read in the meantime sees a
 //! drawn number of them executed.
 
-use super::{Milestone, SubmissionPhase};
+use super::{Milestone, StorageModel, SubmissionPhase, misuse};
+use crate::context::WorldContext;
 use crate::disk::Suspect;
 use crate::draw::Purpose;
 use crate::effects::Effect;
 use crate::scene::Scene;
 use crate::trace::tag;
-use crate::world::World;
 use seedfast_boundary::nvm::{Micro, WORD};
 use seedfast_boundary::{Durability, Media, Range, Step};
 
@@ -29,7 +29,7 @@ pub(super) struct OpenWrite {
 /// Part of an operation's draws that decides how many operations a read or a crash finds executed.
 const CUT: u64 = 3 << 32;
 
-impl World {
+impl StorageModel {
     pub(super) fn is_nvm(&self, s: usize) -> bool {
         let submission = &self.submissions[s];
         let device = &self.nodes[usize::from(submission.node)].devices[usize::from(submission.device)];
@@ -38,20 +38,20 @@ impl World {
 
     /// Starts a chain for NVM after it was admitted.
     #[inline(never)]
-    pub(super) fn begin_execution(&mut self, s: usize) {
+    pub(super) fn begin_execution(&mut self, s: usize, cx: &mut WorldContext) {
         if let Err(what) = self.check_chain(s) {
             let submission = &self.submissions[s];
-            return self.misuse(usize::from(submission.node), usize::from(submission.device), &what);
+            return misuse(usize::from(submission.node), usize::from(submission.device), &what, cx);
         }
         let submission = &mut self.submissions[s];
         submission.phase = SubmissionPhase::Executing;
         let syncs = submission.durable
             || submission.chain.iter().any(|step| matches!(step, Step::Barrier | Step::Persist(_)));
-        let mut at = self.now + self.device_time(s, 0, false);
+        let mut at = cx.now() + self.device_time(s, 0, false, cx);
         if syncs {
-            at += self.device_time(s, 0, true);
+            at += self.device_time(s, 0, true, cx);
         }
-        self.schedule(s, at, Milestone::Executed);
+        self.schedule(s, at, Milestone::Executed, cx);
     }
 
     /// Checks that every step lies on the device and is aligned, and that no write overlaps another one in flight.
@@ -103,11 +103,11 @@ impl World {
 
     /// Executes the rest of a submission.
     #[inline(never)]
-    pub(super) fn executed(&mut self, s: usize, scene: &mut dyn Scene) {
-        self.execute(s, u64::MAX);
+    pub(super) fn executed(&mut self, s: usize, scene: &dyn Scene, cx: &mut WorldContext) {
+        self.execute(s, u64::MAX, cx);
         let submission = &self.submissions[s];
-        self.apply_suspect_damage(usize::from(submission.node), usize::from(submission.device), scene);
-        self.begin_report(s);
+        self.apply_suspect_damage(usize::from(submission.node), usize::from(submission.device), scene, cx);
+        self.begin_report(s, cx);
     }
 
     /// Number of operations of a submission that are not executed yet.
@@ -126,15 +126,15 @@ impl World {
 
     /// Executes a drawn part of a submission in progress. Returns whether some operations were executed and some were
     /// not.
-    fn execute_some(&mut self, s: usize, occasion: u64) -> bool {
+    fn execute_some(&mut self, s: usize, occasion: u64, cx: &mut WorldContext) -> bool {
         let left = self.micros_left(s);
-        let done = self.storage_draws(s, Purpose::Orphan, CUT).below(occasion, left + 1);
-        self.execute(s, done);
+        let done = self.storage_draws(s, Purpose::Orphan, CUT, cx).below(occasion, left + 1);
+        self.execute(s, done, cx);
         0 < done && done < left
     }
 
     /// Executes a drawn part of each submission that is storing to a range that is being read.
-    pub(super) fn execute_meanwhile(&mut self, reader: usize, range: Range) {
+    pub(super) fn execute_meanwhile(&mut self, reader: usize, range: Range, cx: &mut WorldContext) {
         let (node, device) = (self.submissions[reader].node, self.submissions[reader].device);
         let meets = |step: &Step| {
             matches!(step, Step::Write { at, buffer }
@@ -148,13 +148,13 @@ impl World {
                 && other.chain.iter().any(meets)
             {
                 let occasion = u64::from(self.submissions[reader].op.number) + 1;
-                self.execute_some(s, occasion);
+                self.execute_some(s, occasion, cx);
             }
         }
     }
 
     /// Executes a drawn part of each submission in progress when the process on `n` is gone.
-    pub(super) fn cut_executions(&mut self, n: usize) {
+    pub(super) fn cut_executions(&mut self, n: usize, cx: &mut WorldContext) {
         for s in 0..self.submissions.len() {
             let submission = &self.submissions[s];
             if !submission.live
@@ -169,16 +169,16 @@ impl World {
                 // never all.
                 Some(tear) if tear.step == 0 => {
                     let words = tear.length / tear.unit;
-                    let draws = self.storage_draws(s, Purpose::Orphan, CUT);
-                    self.execute(s, words - 1 - draws.below(0, words.div_ceil(2)));
+                    let draws = self.storage_draws(s, Purpose::Orphan, CUT, cx);
+                    self.execute(s, words - 1 - draws.below(0, words.div_ceil(2)), cx);
                     true
                 }
-                _ => self.execute_some(s, 0),
+                _ => self.execute_some(s, 0, cx),
             };
             if cut {
-                self.effects.count(Effect::StoresCut);
+                cx.effects.count(Effect::StoresCut);
             }
-            self.close(s);
+            self.close(s, cx);
             // Steps that had not begun count as waiting.
             let submission = &mut self.submissions[s];
             let inside = submission.lowering.is_inside_write();
@@ -187,7 +187,7 @@ impl World {
     }
 
     /// Executes at most `most` operations of a submission.
-    fn execute(&mut self, s: usize, most: u64) {
+    fn execute(&mut self, s: usize, most: u64, cx: &mut WorldContext) {
         for _ in 0..most {
             let submission = &mut self.submissions[s];
             let (n, d) = (usize::from(submission.node), usize::from(submission.device));
@@ -196,13 +196,13 @@ impl World {
             let micro = submission.lowering.next(&submission.chain, durability, device.noted());
             let step = submission.lowering.step();
             if submission.open.as_ref().is_some_and(|open| open.step != step) {
-                self.close(s);
+                self.close(s, cx);
             }
             match micro {
                 None => return,
-                Some(Micro::Store { .. }) if self.submissions[s].open.is_none() => self.open(s, step),
+                Some(Micro::Store { .. }) if self.submissions[s].open.is_none() => self.open(s, step, cx),
                 Some(Micro::Store { .. } | Micro::Flush(_)) => {}
-                Some(Micro::Fence) => self.trace_fence(s, step),
+                Some(Micro::Fence) => self.trace_fence(s, step, cx),
             }
             let submission = &mut self.submissions[s];
             let device = &mut self.nodes[n].devices[d];
@@ -222,7 +222,7 @@ impl World {
 
     /// Records that a fence made the writes before the last barrier ahead of `step` durable, or those of the whole
     /// chain.
-    fn trace_fence(&mut self, s: usize, step: usize) {
+    fn trace_fence(&mut self, s: usize, step: usize, cx: &mut WorldContext) {
         let submission = &mut self.submissions[s];
         submission.fenced = true;
         let before = &submission.chain[..step.min(submission.chain.len())];
@@ -230,30 +230,30 @@ impl World {
         let ends = step >= submission.chain.len() && submission.durable;
         let step = if ends { submission.chain.len() } else { barrier.unwrap_or_default() };
         let (n, d, op) = (submission.node, submission.device, submission.op);
-        self.trace.storage(tag::DURABLE, self.now, n, d, op, step as u16);
+        cx.trace.storage(tag::DURABLE, cx.now(), n, d, op, step as u16);
     }
 
     /// Opens a write before its first word is stored.
-    fn open(&mut self, s: usize, step: usize) {
+    fn open(&mut self, s: usize, step: usize, cx: &WorldContext) {
         let submission = &self.submissions[s];
         let Some(Step::Write { at, buffer }) = submission.chain.get(step) else { return };
         let range = Range { at: *at, length: buffer.len() as u64 };
         let (n, d, op, fenced) =
             (usize::from(submission.node), usize::from(submission.device), submission.op, submission.fenced);
-        let suspect = self.suspect(s, step as u16, range);
+        let suspect = self.suspect(s, step as u16, range, cx);
         let words = (range.length / WORD) as u32;
         let write = self.nodes[n].devices[d].open_write(op, step as u16, range.at, words, fenced);
         self.submissions[s].open = Some(OpenWrite { step, write, range, suspect });
     }
 
     /// Closes the open write, if there is one; no more of its words are stored.
-    fn close(&mut self, s: usize) {
+    fn close(&mut self, s: usize, cx: &mut WorldContext) {
         let submission = &mut self.submissions[s];
         let Some(open) = submission.open.take() else { return };
         let (n, d, op) = (submission.node, submission.device, submission.op);
         let device = &mut self.nodes[usize::from(n)].devices[usize::from(d)];
         if device.close_write(open.write) {
-            self.trace.storage(tag::WRITE_LANDED, self.now, n, d, op, open.step as u16);
+            cx.trace.storage(tag::WRITE_LANDED, cx.now(), n, d, op, open.step as u16);
             device.repair(open.range);
             if let Some((old, to)) = open.suspect {
                 let until = device.mark();

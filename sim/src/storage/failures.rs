@@ -1,11 +1,12 @@
 //! Failures of and damage to devices, and the atlas that limits where damage may strike.
 
+use super::StorageModel;
+use crate::context::WorldContext;
 use crate::disk::{ArmedFault, SuspectState, SyncFate};
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
 use crate::scene::{Damage, DamageKind, Scene};
-use crate::schedule::{Atlas, Fault, Loss, Place};
-use crate::world::World;
+use crate::schedule::{Atlas, Fault, Place};
 use seedfast_boundary::{DeviceId, Failure, Geometry, NodeId, Range, Step};
 
 /// Numbers of the draws for a step of an operation.
@@ -28,14 +29,19 @@ const READ: u64 = 6 << 32;
 /// Number of drawn places that are tried before the damage is skipped.
 const TRIES: u64 = 16;
 
-impl World {
+impl StorageModel {
     /// Whether the write in step `step`, which is about to land, fails. The second value is true if a part of it
     /// still lands; the write's buffer then holds that part.
-    pub(super) fn fails_to_write(&mut self, s: usize, step: u16) -> Option<(Failure, bool)> {
+    pub(super) fn fails_to_write(
+        &mut self,
+        s: usize,
+        step: u16,
+        cx: &mut WorldContext,
+    ) -> Option<(Failure, bool)> {
         let submission = &self.submissions[s];
         let (n, d) = (usize::from(submission.node), usize::from(submission.device));
         let node = &mut self.nodes[n];
-        let (disk, full) = (node.disk, node.full & 1 << d != 0);
+        let (disk, full) = (node.condition.disk, node.condition.full & 1 << d != 0);
         let device = &mut node.devices[d];
         if submission.orphan || !device.is_disk() {
             return None;
@@ -44,16 +50,16 @@ impl World {
         if !is_armed && !full && disk.write_error == 0 && disk.no_space == 0 {
             return None;
         }
-        let draws = self.storage_draws(s, Purpose::Damage, u64::from(step));
+        let draws = self.storage_draws(s, Purpose::Damage, u64::from(step), cx);
         let units = draws.part(draw::UNITS);
         if is_armed || draws.chance(draw::FAILS, disk.write_error) {
-            self.effects.count(Effect::WriteError);
+            cx.effects.count(Effect::WriteError);
             let some = draws.bits(draw::SHARE) & 1 == 0;
             let device = &mut self.nodes[n].devices[d];
             let landed = device.fail_in_flight(s as u32, step, |unit| some && units.bits(unit) & 1 == 0);
             return Some((Failure::Media, landed));
         }
-        let full_draws = self.storage_draws(s, Purpose::Damage, FULL);
+        let full_draws = self.storage_draws(s, Purpose::Damage, FULL, cx);
         if !full && !full_draws.chance(draw::NO_SPACE, disk.no_space) {
             return None;
         }
@@ -66,7 +72,7 @@ impl World {
         if before < first {
             return None;
         }
-        self.effects.count(Effect::DiskFull);
+        cx.effects.count(Effect::DiskFull);
         let fits =
             if before == first && draws.bits(draw::SHARE) & 1 == 0 { draws.below(draw::FAILS, 4) } else { 0 };
         let device = &mut self.nodes[n].devices[d];
@@ -75,7 +81,7 @@ impl World {
     }
 
     /// Whether the barrier at a submission's step fails. If so, the effects of a failed barrier are applied.
-    pub(super) fn fails_to_sync(&mut self, s: usize) -> bool {
+    pub(super) fn fails_to_sync(&mut self, s: usize, cx: &mut WorldContext) -> bool {
         let submission = &self.submissions[s];
         let (n, d, step, op, mark) = (
             usize::from(submission.node),
@@ -85,7 +91,7 @@ impl World {
             submission.mark,
         );
         let node = &mut self.nodes[n];
-        let often = node.disk.sync_failure;
+        let often = node.condition.disk.sync_failure;
         let device = &mut node.devices[d];
         if submission.orphan || !device.is_disk() {
             return false;
@@ -94,11 +100,11 @@ impl World {
         if !is_armed && often == 0 {
             return false;
         }
-        let draws = self.storage_draws(s, Purpose::Damage, SYNC | u64::from(step));
+        let draws = self.storage_draws(s, Purpose::Damage, SYNC | u64::from(step), cx);
         if !is_armed && !draws.chance(draw::FAILS, often) {
             return false;
         }
-        self.effects.count(Effect::FailedSync);
+        cx.effects.count(Effect::FailedSync);
         let range = match self.submissions[s].chain.get(usize::from(step)) {
             Some(Step::Persist(range)) => Some(*range),
             _ => None,
@@ -113,24 +119,24 @@ impl World {
             Some(range) => write.at < range.at + range.length && range.at < write.end,
             None => write.completed < mark || (write.op == op && write.step < step),
         };
-        self.nodes[n].devices[d].fail_sync(covers, fate, self.out.pool());
+        self.nodes[n].devices[d].fail_sync(covers, fate, cx.out.pool());
         true
     }
 
     /// Whether a read of a range fails. If not, the causes of wrong data in the range are counted.
-    pub(super) fn fails_to_read(&mut self, s: usize, range: Range) -> bool {
+    pub(super) fn fails_to_read(&mut self, s: usize, range: Range, cx: &mut WorldContext) -> bool {
         let submission = &self.submissions[s];
         let node = &self.nodes[usize::from(submission.node)];
-        let (device, often) = (&node.devices[usize::from(submission.device)], node.disk.read_error);
-        let mut fails = !device.is_readable(range, self.now);
+        let (device, often) = (&node.devices[usize::from(submission.device)], node.condition.disk.read_error);
+        let mut fails = !device.is_readable(range, cx.now());
         if !fails && often != 0 {
-            fails = self.storage_draws(s, Purpose::Damage, READ).chance(draw::FAILS, often);
+            fails = self.storage_draws(s, Purpose::Damage, READ, cx).chance(draw::FAILS, often);
         }
         if fails {
-            self.effects.count(Effect::ReadError);
+            cx.effects.count(Effect::ReadError);
         } else {
             for wrong in device.corruptions_in(range) {
-                self.effects.count(wrong);
+                cx.effects.count(wrong);
             }
         }
         fails
@@ -138,10 +144,16 @@ impl World {
 
     /// Decides whether a write about to be executed will turn out to be lost or misdirected. If so, returns the
     /// contents that it replaces and where it goes instead.
-    pub(super) fn suspect(&mut self, s: usize, step: u16, range: Range) -> Option<(Vec<u8>, Option<u64>)> {
+    pub(super) fn suspect(
+        &mut self,
+        s: usize,
+        step: u16,
+        range: Range,
+        cx: &WorldContext,
+    ) -> Option<(Vec<u8>, Option<u64>)> {
         let submission = &self.submissions[s];
         let node = &mut self.nodes[usize::from(submission.node)];
-        let disk = node.disk;
+        let disk = node.condition.disk;
         let device = &mut node.devices[usize::from(submission.device)];
         if submission.orphan || range.length == 0 {
             return None;
@@ -152,7 +164,7 @@ impl World {
             return None;
         }
         let (n, d) = (usize::from(submission.node), usize::from(submission.device));
-        let draws = self.storage_draws(s, Purpose::Damage, u64::from(step));
+        let draws = self.storage_draws(s, Purpose::Damage, u64::from(step), cx);
         let device = &self.nodes[n].devices[d];
         if lose || (!misdirect && draws.chance(draw::LOST, disk.lost_write)) {
             return Some((device.read_visible(range), None));
@@ -165,7 +177,13 @@ impl World {
     }
 
     /// Makes the damage of suspects strike where that is now possible, after something became durable.
-    pub(super) fn apply_suspect_damage(&mut self, n: usize, d: usize, scene: &dyn Scene) {
+    pub(super) fn apply_suspect_damage(
+        &mut self,
+        n: usize,
+        d: usize,
+        scene: &dyn Scene,
+        cx: &mut WorldContext,
+    ) {
         if self.nodes[n].devices[d].suspects().is_empty() {
             return;
         }
@@ -189,12 +207,12 @@ impl World {
             }
             if allowed {
                 self.nodes[n].devices[d].apply_damage(suspect);
-                self.damages_node(n);
+                self.damages_node(n, cx);
                 return false;
             }
             // If nothing later is durable yet, the damage may be allowed once something is.
             if later {
-                self.effects.count(Effect::DamageSpared);
+                cx.effects.count(Effect::DamageSpared);
             }
             !later
         });
@@ -203,9 +221,9 @@ impl World {
         *device.suspects() = suspects;
     }
 
-    fn damages_node(&mut self, n: usize) {
+    fn damages_node(&mut self, n: usize, cx: &mut WorldContext) {
         self.damaged |= 1 << n;
-        self.effects.count(Effect::Damaged);
+        cx.effects.count(Effect::Damaged);
     }
 
     /// Whether the atlas allows damage to a node at all.
@@ -234,25 +252,24 @@ impl World {
     }
 
     /// Makes a fault of a device strike.
-    pub(crate) fn inject_device_fault(&mut self, n: usize, fault: &Fault, scene: &mut dyn Scene) {
+    pub(crate) fn inject_fault(&mut self, n: usize, fault: &Fault, scene: &dyn Scene, cx: &mut WorldContext) {
         let armed = match fault {
             Fault::FailSync { device, .. } => (ArmedFault::FailSync, *device),
             Fault::FailWrite { device, .. } => (ArmedFault::FailWrite, *device),
             Fault::LoseWrite { device, .. } => (ArmedFault::LoseWrite, *device),
             Fault::Misdirect { device, .. } => (ArmedFault::Misdirect, *device),
             Fault::Unreadable { device, place, lasts, .. } => {
-                return self.make_unreadable(n, usize::from(*device), *place, *lasts, scene);
+                return self.make_unreadable(n, usize::from(*device), *place, *lasts, scene, cx);
             }
             Fault::Rot { device, place, bits, .. } => {
                 if let Some((range, draws)) =
-                    self.find_place(n, usize::from(*device), *place, DamageKind::Rotten, false, scene)
+                    self.find_place((n, usize::from(*device)), *place, DamageKind::Rotten, false, scene, cx)
                 {
                     self.nodes[n].devices[usize::from(*device)].rot(range, *bits, draws);
-                    self.damages_node(n);
+                    self.damages_node(n, cx);
                 }
                 return;
             }
-            Fault::LoseDevices { restart_after, .. } => return self.lose_devices(n, *restart_after, scene),
             _ => return,
         };
         if let Some(device) = self.nodes[n].devices().get_mut(usize::from(armed.1)) {
@@ -266,34 +283,36 @@ impl World {
         d: usize,
         place: Place,
         lasts: Option<u64>,
-        scene: &mut dyn Scene,
+        scene: &dyn Scene,
+        cx: &mut WorldContext,
     ) {
         let transient = lasts.is_some();
-        let Some((range, _)) = self.find_place(n, d, place, DamageKind::Unreadable, transient, scene) else {
+        let Some((range, _)) = self.find_place((n, d), place, DamageKind::Unreadable, transient, scene, cx)
+        else {
             return;
         };
-        let until = lasts.map_or(u64::MAX, |lasts| self.now.saturating_add(lasts));
+        let until = lasts.map_or(u64::MAX, |lasts| cx.now().saturating_add(lasts));
         self.nodes[n].devices[d].mark_unreadable(range, until);
         if lasts.is_none() {
-            self.damages_node(n);
+            self.damages_node(n, cx);
         }
     }
 
     /// Chooses the blocks that damage strikes, if there are any and the atlas allows it.
     fn find_place(
-        &mut self,
-        n: usize,
-        d: usize,
+        &self,
+        (n, d): (usize, usize),
         place: Place,
         kind: DamageKind,
         transient: bool,
         scene: &dyn Scene,
+        cx: &mut WorldContext,
     ) -> Option<(Range, KeyedDraws)> {
         if d >= self.nodes[n].device_count {
             return None;
         }
         let draws =
-            KeyedDraws::of(self.draw.key(Purpose::Damage, (n << 8 | d) as u64), self.now).part(kind as u64);
+            KeyedDraws::of(cx.keys.key(Purpose::Damage, (n << 8 | d) as u64), cx.now()).part(kind as u64);
         let device = &self.nodes[n].devices[d];
         let mut spared = false;
         for attempt in 0..TRIES {
@@ -315,25 +334,30 @@ impl World {
             }
         }
         if spared {
-            self.effects.count(Effect::DamageSpared);
+            cx.effects.count(Effect::DamageSpared);
         }
         None
     }
 
-    fn lose_devices(&mut self, n: usize, restart_after: Option<u64>, scene: &mut dyn Scene) {
+    /// Whether the atlas allows the loss of all devices of `n`. A refusal is counted.
+    pub(crate) fn may_lose_devices(&self, n: usize, scene: &dyn Scene, cx: &mut WorldContext) -> bool {
         for d in 0..self.nodes[n].device_count {
             let range = Range { at: 0, length: self.nodes[n].devices[d].geometry().capacity };
             if !self.atlas_allows(n, d, DamageKind::DeviceLost, range, false, scene) {
-                self.effects.count(Effect::DamageSpared);
-                return;
+                cx.effects.count(Effect::DamageSpared);
+                return false;
             }
         }
-        self.crash(n, Loss::Power, restart_after, 0, scene);
+        true
+    }
+
+    /// Replaces the devices of `n`, which has lost its power, by those that the scene provides.
+    pub(crate) fn replace_devices(&mut self, n: usize, scene: &mut dyn Scene, cx: &mut WorldContext) {
         let lost: Vec<Geometry> = self.nodes[n].devices().iter().map(|device| device.geometry()).collect();
         let devices = scene.replacement_devices(NodeId(n as u8), &lost);
         self.nodes[n].install_devices(&devices);
         self.damaged |= 1 << n;
-        self.effects.count(Effect::DeviceLost);
+        cx.effects.count(Effect::DeviceLost);
     }
 
     /// Marks an operation as failed; the failure is reported as soon as none of its writes is in flight.

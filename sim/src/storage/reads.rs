@@ -3,10 +3,9 @@
 //! Every start of a replica reads its whole journal, most of which was never written. Clearing and hashing these bytes
 //! each time, in memory that the allocator has just returned to the kernel, took a fifth of a campaign's time.
 
-use super::{READ_MIX, SubmissionPhase};
+use super::{FinishedOperation, READ_MIX, StorageModel, SubmissionPhase};
+use crate::context::WorldContext;
 use crate::disk::DeviceModel;
-use crate::scene::Scene;
-use crate::world::World;
 use seedfast_boundary::{Buffer, Completion, Failure, Range};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -20,7 +19,7 @@ const MOST_HASHES: usize = 4096;
 
 /// Memory for long reads. It is kept from one run to the next, and affects none.
 #[derive(Default)]
-pub(crate) struct LongReads {
+pub(super) struct LongReads {
     /// The buffers of the last reads, which processes may still hold, and the parts of each that are not zero.
     lent: Vec<(Buffer, Vec<core::ops::Range<usize>>)>,
     /// The hashes of zeros, by their number.
@@ -59,32 +58,37 @@ impl LongReads {
     }
 }
 
-impl World {
-    /// Carries out a read and delivers its result.
+impl StorageModel {
+    /// Carries out a read and returns its result.
     #[inline(never)]
-    pub(super) fn read_now(&mut self, s: usize, scene: &mut dyn Scene) {
+    pub(super) fn read_now(&mut self, s: usize, cx: &mut WorldContext) -> Option<FinishedOperation> {
         let submission = &self.submissions[s];
-        let SubmissionPhase::Reading(range) = submission.phase else { return };
+        let SubmissionPhase::Reading(range) = submission.phase else { return None };
         let (n, op) = (usize::from(submission.node), submission.op);
         if self.is_nvm(s) {
-            self.execute_meanwhile(s, range);
+            self.execute_meanwhile(s, range, cx);
         }
-        if self.fails_to_read(s, range) {
-            self.release(s);
-            return self.completed(n, op, Completion::Failed(Failure::Media), 0, scene);
+        if self.fails_to_read(s, range, cx) {
+            self.release(s, cx);
+            return Some(FinishedOperation {
+                node: n,
+                op,
+                result: Completion::Failed(Failure::Media),
+                hash: 0,
+            });
         }
         let draws = self.submissions[s].timing.part(READ_MIX);
         let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
         let landed = |unit| draws.bits(unit) & 1 == 0;
         let (hash, bytes) = if range.length <= LONG {
-            let mut bytes = self.out.buffer();
+            let mut bytes = cx.out.buffer();
             bytes.resize(range.length as usize, 0);
             device.read(range, landed, |at, part| bytes[at..][..part.len()].copy_from_slice(part));
             (XxHash3_64::oneshot(&bytes), bytes.freeze())
         } else {
             self.long_reads.read(device, range, landed)
         };
-        self.release(s);
-        self.completed(n, op, Completion::Data(bytes), hash, scene);
+        self.release(s, cx);
+        Some(FinishedOperation { node: n, op, result: Completion::Data(bytes), hash })
     }
 }

@@ -1,14 +1,15 @@
 //! How the outputs of a turn take effect: in order, and only those before a crash that cuts the turn.
 
+use super::World;
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
-use crate::node::{PendingCrash, Tear};
-use crate::scene::{Devices, Scene, Seen, Violation};
+use crate::nodes::PendingCrash;
+use crate::rdma::RdmaEnds;
+use crate::scene::{Scene, Seen, Violation};
 use crate::schedule::{Cut, Loss};
 use crate::timers::NEVER;
-use crate::world::World;
 use core::mem::take;
-use seedfast_boundary::{Buffer, Durability, Incarnation, Instant, NodeId, ObservationKind, Output, Step};
+use seedfast_boundary::{Buffer, Incarnation, Instant, NodeId, ObservationKind, Output, Step};
 
 /// Delay from a halt to the restart of a process whose incarnation was running when faults ended, in nanoseconds.
 const RESTARTED: u64 = 1_000_000;
@@ -25,8 +26,8 @@ fn is_effect(output: &Output) -> bool {
 impl World {
     /// Carries out the outputs of one turn, or only those before the crash that cuts it.
     #[inline(always)]
-    pub(crate) fn execute_outputs(&mut self, n: usize, scene: &mut dyn Scene) {
-        if self.nodes[n].pending_crash.is_some() {
+    pub(super) fn execute_outputs(&mut self, n: usize, scene: &mut dyn Scene) {
+        if self.nodes[n].pending_crash().is_some() {
             self.execute_until_crash(n, scene);
         } else {
             self.execute_all(n, scene);
@@ -38,18 +39,16 @@ impl World {
     fn execute_all(&mut self, n: usize, scene: &mut dyn Scene) -> bool {
         // Outputs are large, so they stay in the list, and only their buffers are moved out.
         let mut index = 0;
-        while let Some(output) = self.out.outputs_mut().get_mut(index) {
+        while let Some(output) = self.cx.out.outputs_mut().get_mut(index) {
             index += 1;
             match *output {
                 Output::Send { to, kind, group, ref mut frame } => {
                     let frame = take(frame);
-                    self.send(n, to, kind, group, frame);
+                    self.nodes[n].mark_sent();
+                    self.network.send(n, to, kind, group, frame, &mut self.cx);
                 }
                 Output::Timer { id, at } => {
-                    let due = at.map_or(NEVER, Instant::as_nanos);
-                    self.trace.set_timer(id.0, due);
-                    let slot = self.nodes[n].timers.set(id.0, due);
-                    self.arm(n, slot, due);
+                    self.nodes[n].set_timer(id, at.map_or(NEVER, Instant::as_nanos), &mut self.cx);
                 }
                 Output::Observe { kind, ref mut bytes } => {
                     let bytes = take(bytes);
@@ -57,53 +56,60 @@ impl World {
                 }
                 Output::Submit { op, device, ref mut chain, durability } => {
                     let chain = take(chain);
-                    self.submit(n, op, usize::from(device.0), chain, durability);
+                    self.storage.submit(&self.nodes[n], op, device.0.into(), chain, durability, &mut self.cx);
                 }
-                Output::Read { op, device, range } => self.read(n, op, usize::from(device.0), range),
+                Output::Read { op, device, range } => {
+                    self.storage.read(&self.nodes[n], op, device.0.into(), range, &mut self.cx);
+                }
                 Output::Respond { connection, ref mut bytes } => {
                     let bytes = take(bytes);
-                    self.respond(n, connection, bytes);
+                    let node = &mut self.nodes[n];
+                    node.mark_sent();
+                    self.clients.respond(node, connection, bytes, &mut self.network, &mut self.cx);
                 }
                 Output::RemoteWrite { .. } | Output::Grant { .. } | Output::Revoke { .. } => {
                     let output = output.clone();
-                    self.one_sided(n, output);
+                    let World { rdma, nodes, network, storage, cx, .. } = self;
+                    rdma.execute(n, output, &mut RdmaEnds { nodes, network, storage }, cx);
                 }
                 // In this world every node can reach every other one, whatever its address.
-                Output::Peer { node, ref address } => self.trace.peer(node.0, address.as_deref()),
+                Output::Peer { node, ref address } => self.cx.trace.peer(node.0, address.as_deref()),
                 Output::Halt { ref why } => {
-                    self.trace.halt(why);
+                    self.cx.trace.halt(why);
                     self.halt(n, scene);
                     return false;
                 }
             }
         }
-        self.out.outputs_mut().clear();
+        self.cx.out.outputs_mut().clear();
         true
     }
 
     /// Ends a process that has halted itself. Its later outputs have no effect.
     #[cold]
     fn halt(&mut self, n: usize, scene: &mut dyn Scene) {
-        self.out.outputs_mut().clear();
-        self.effects.count(Effect::Halted);
+        self.cx.out.outputs_mut().clear();
+        self.cx.effects.count(Effect::Halted);
         // An incarnation that was running when faults ended halted because of an earlier error. That error is over, so
         // the process is restarted, as an operator would do.
-        let over = self.nodes[n].incarnation_at_heal == Some(self.nodes[n].incarnation);
-        self.crash(n, Loss::Process, over.then_some(RESTARTED).or(self.restart_halted_after), 0, scene);
+        let over = self.nodes[n].predates_heal();
+        self.crash(n, Loss::Process, over.then_some(RESTARTED).or(self.rules.restart_halted_after), 0, scene);
     }
 
     /// Carries out the outputs of a node that is to crash in its next suitable turn.
     #[cold]
     fn execute_until_crash(&mut self, n: usize, scene: &mut dyn Scene) {
-        let total = self.out.outputs().len();
-        let crash =
-            self.nodes[n].pending_crash.and_then(|crash| Some((crash, self.outputs_before(n, crash)?)));
-        self.out.outputs_mut().truncate(crash.map_or(total, |(_, kept)| kept));
+        let total = self.cx.out.outputs().len();
+        let crash = self.nodes[n]
+            .pending_crash()
+            .copied()
+            .and_then(|crash| Some((crash, self.outputs_before(n, crash)?)));
+        self.cx.out.outputs_mut().truncate(crash.map_or(total, |(_, kept)| kept));
         if self.execute_all(n, scene)
             && let Some((crash, kept)) = crash
         {
             if kept < total {
-                self.effects.count(Effect::OutputsCut);
+                self.cx.effects.count(Effect::OutputsCut);
             }
             self.crash(n, crash.loss, crash.restart_after, (total - kept) as u32, scene);
         }
@@ -111,19 +117,14 @@ impl World {
 
     /// Returns how many outputs of this turn precede the crash, or `None` if the turn does not suit it.
     fn outputs_before(&mut self, n: usize, crash: PendingCrash) -> Option<usize> {
-        let outputs = self.out.outputs();
+        let outputs = self.cx.out.outputs();
         // An observation is not an effect: it is kept or dropped together with the next effect after it.
         let effects = || outputs.iter().enumerate().filter(|(_, output)| is_effect(output));
         let count = effects().count();
         let after = match crash.cut {
             Cut::AfterOutput(after) => Some(usize::from(after)).filter(|after| *after < count)?,
             Cut::AfterWrite => effects().position(|(_, output)| submits_a_write(output))? + 1,
-            Cut::Tear => {
-                let mut tears = effects().map(|(_, output)| self.tearable(n, output)).enumerate();
-                let (index, tear) = tears.find(|(_, tear)| tear.is_some())?;
-                self.nodes[n].tear = tear;
-                index + 1
-            }
+            Cut::Tear => effects().position(|(_, output)| self.storage.prepare_tear(n, output))? + 1,
             Cut::Drawn | Cut::Now => (count > 0).then(|| self.draw_cut(n, count))?,
         };
         if after == count {
@@ -132,67 +133,40 @@ impl World {
         Some(effects().take(after).last().map_or(0, |(index, _)| index + 1))
     }
 
-    /// Finds what a crash can tear in an output: the first write in a durable chain that is longer than an atomic
-    /// unit.
-    fn tearable(&self, n: usize, output: &Output) -> Option<Tear> {
-        let Output::Submit { op, device, chain, durability: Durability::Durable } = output else {
-            return None;
-        };
-        let unit = self.nodes[n].devices.get(usize::from(device.0))?.geometry().atomic;
-        chain.iter().zip(0..).find_map(|(step, number)| match step {
-            Step::Write { at, buffer } if buffer.len() as u64 > u64::from(unit) => {
-                let (unit, length) = (unit.into(), buffer.len() as u64);
-                Some(Tear { op: *op, step: number, unit, at: *at, length })
-            }
-            _ => None,
-        })
-    }
-
     /// Draws after how many of `total` effects the crash happens. The draw is keyed by the node's incarnation.
     fn draw_cut(&self, n: usize, total: usize) -> usize {
-        let key = self.draw.key(Purpose::Cut, n as u64);
-        KeyedDraws::of(key, u64::from(self.nodes[n].incarnation)).below(0, total as u64 + 1) as usize
+        let key = self.cx.keys.key(Purpose::Cut, n as u64);
+        KeyedDraws::of(key, u64::from(self.nodes[n].incarnation())).below(0, total as u64 + 1) as usize
     }
 
     #[inline(never)]
     fn observe(&mut self, n: usize, kind: ObservationKind, bytes: Buffer, scene: &mut dyn Scene) {
-        self.trace.observe(kind, &bytes);
+        self.cx.trace.observe(kind, &bytes);
         if kind == ObservationKind::PROBE {
-            self.count_probe(&bytes);
+            self.cx.status.count_probe(&bytes);
         } else if kind == ObservationKind::CONTRACT {
             self.contract_broken(n, &bytes);
         } else {
             let seen = Seen {
-                at: Instant::from_nanos(self.now),
+                at: self.cx.instant(),
                 node: NodeId(n as u8),
-                incarnation: Incarnation(self.nodes[n].incarnation),
+                incarnation: Incarnation(self.nodes[n].incarnation()),
                 kind,
                 bytes: &bytes,
-                devices: Devices { all: &self.nodes[n].devices, part: None },
+                devices: self.storage.view(n),
             };
-            self.moved = true;
+            self.cx.status.scene_changed();
             if let Err(violation) = scene.observe(seen) {
-                self.violate(violation);
+                self.cx.violate(violation);
             }
         }
-        self.out.pool().recycle(bytes);
-    }
-
-    #[cold]
-    fn count_probe(&mut self, name: &[u8]) {
-        let name = String::from_utf8_lossy(name);
-        match self.probes.get_mut(&*name) {
-            Some(count) => *count += 1,
-            None => {
-                self.probes.insert(name.into_owned(), 1);
-            }
-        }
+        self.cx.out.pool().recycle(bytes);
     }
 
     #[cold]
     fn contract_broken(&mut self, n: usize, text: &[u8]) {
         let text = String::from_utf8_lossy(text);
         let invariant = text.split([' ', ':']).next().unwrap_or_default().to_string();
-        self.violate(Violation { invariant, what: format!("n{n}: {text}") });
+        self.cx.violate(Violation { invariant, what: format!("n{n}: {text}") });
     }
 }

@@ -1,10 +1,10 @@
 //! One run from its plan to its results, in this process or elsewhere.
 
+use super::World;
 use crate::outcome::Outcome;
 use crate::scene::{Plan, Scene};
 use crate::schedule::Schedule;
 use crate::trace::TraceSink;
-use crate::world::World;
 use seedfast_boundary::Instant;
 
 /// What to run, and which results are wanted beside the outcome.
@@ -99,14 +99,14 @@ impl World {
                 Some(at) => self.run_until(at, scene, trace),
                 None => while self.step(scene, trace) {},
             }
-            is_cut = until.is_some() && !self.over;
+            is_cut = until.is_some() && !self.has_ended();
             if !is_cut {
-                held_until_end = self.broken.is_none();
+                held_until_end = self.broken().is_none();
                 self.judge(scene);
             }
         });
         if let Err(panic) = ran {
-            self.panicked(&panic);
+            self.cx.violate(self.cx.status.violation_of(&panic));
         }
         let outcome = self.stop(scene, trace);
         let is_judged_at_end = held_until_end && outcome.broken.is_some();

@@ -1,0 +1,70 @@
+//! What every part of the world works with: time, draws, buffers, and the records of the run.
+
+mod event;
+mod queue;
+mod status;
+mod timeline;
+
+pub(crate) use event::{MessageInTransit, QueuedEvent, StreamPayload};
+
+use crate::draw::SeedKeys;
+use crate::effects::EffectCounters;
+use crate::outcome::Broken;
+use crate::scene::Violation;
+use crate::trace::encode::Trace;
+use seedfast_boundary::{Instant, Outbox};
+use status::RunStatus;
+use timeline::Timeline;
+
+/// The services that the world lends to a part for one call. Each of them keeps its own invariants.
+pub(crate) struct WorldContext {
+    pub(crate) timeline: Timeline,
+    pub(crate) keys: SeedKeys,
+    pub(crate) trace: Trace,
+    pub(crate) effects: EffectCounters,
+    pub(crate) status: RunStatus,
+    /// The outputs of the current turn, and the pool of all buffers.
+    pub(crate) out: Outbox,
+}
+
+impl WorldContext {
+    pub(crate) fn new() -> Self {
+        WorldContext {
+            timeline: Timeline::new(),
+            keys: SeedKeys::new(0),
+            trace: Trace::new(),
+            effects: EffectCounters::new(),
+            status: RunStatus::default(),
+            out: Outbox::new(true),
+        }
+    }
+
+    /// Discards the last run, and begins the time and the trace of one that ends at true time `end`.
+    pub(crate) fn reset(&mut self, seed: u64, nodes: u8, clients: u8, end: u64) {
+        self.timeline.reset(end);
+        self.keys = SeedKeys::new(seed);
+        self.trace.begin(seed, nodes, clients, end);
+        self.effects = EffectCounters::new();
+        self.status = RunStatus::default();
+        // A panic can have left outputs behind.
+        self.out.outputs_mut().clear();
+    }
+
+    /// True time, in nanoseconds.
+    #[inline(always)]
+    pub(crate) fn now(&self) -> u64 {
+        self.timeline.now()
+    }
+
+    /// True time, as the scene receives it.
+    #[inline(always)]
+    pub(crate) fn instant(&self) -> Instant {
+        Instant::from_nanos(self.now())
+    }
+
+    /// Ends the run with a violation; only the first one is kept.
+    #[cold]
+    pub(crate) fn violate(&mut self, violation: Violation) {
+        self.status.fail(Broken { violation, at: self.now(), event: self.trace.records() });
+    }
+}

@@ -1,0 +1,64 @@
+//! The nodes of a run: their processes, clocks, timers and waiting inputs.
+
+mod burst;
+mod clock;
+mod node;
+
+pub use clock::WALL_EPOCH;
+pub(crate) use node::{NextTurn, Node, PendingCrash};
+
+use crate::draw::{Purpose, SeedKeys};
+use crate::schedule::Schedule;
+use core::ops::{Index, IndexMut};
+
+/// The nodes, by their numbers.
+#[derive(Default)]
+pub(crate) struct NodeTable {
+    nodes: Vec<Node>,
+    /// Number of `nodes` that this run uses; the others are kept to reuse their memory.
+    count: usize,
+}
+
+impl NodeTable {
+    /// Discards the processes of the last run, and leaves no node.
+    pub(crate) fn clear(&mut self) {
+        self.nodes.iter_mut().for_each(Node::end_incarnation);
+        self.count = 0;
+    }
+
+    /// Creates the nodes of a schedule, on which no process runs yet.
+    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
+        self.count = usize::from(schedule.nodes);
+        self.nodes.resize_with(self.nodes.len().max(self.count), Node::default);
+        for (n, node) in self.nodes[..self.count].iter_mut().enumerate() {
+            let clock = schedule.clocks.get(n).copied().unwrap_or_default();
+            node.reset(n as u8, clock, keys.key(Purpose::Burst, n as u64));
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The node with this number, if the run has one.
+    pub(crate) fn get(&self, n: usize) -> Option<&Node> {
+        self.nodes[..self.count].get(n)
+    }
+}
+
+impl Index<usize> for NodeTable {
+    type Output = Node;
+
+    #[inline(always)]
+    fn index(&self, n: usize) -> &Node {
+        &self.nodes[n]
+    }
+}
+
+impl IndexMut<usize> for NodeTable {
+    #[inline(always)]
+    fn index_mut(&mut self, n: usize) -> &mut Node {
+        &mut self.nodes[n]
+    }
+}

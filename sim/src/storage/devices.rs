@@ -1,0 +1,112 @@
+//! The devices of each node, and the faults that last on them.
+
+use super::StorageModel;
+use super::crash::Tear;
+use crate::context::WorldContext;
+use crate::disk::DeviceModel;
+use crate::faults::{DeviceCondition, FaultTable};
+use crate::scene::{Devices, Formatted, Scene};
+use crate::schedule::Schedule;
+use seedfast_boundary::{NodeId, OperationId};
+
+/// The storage of one node.
+#[derive(Default)]
+pub(super) struct NodeStorage {
+    pub(super) devices: Vec<DeviceModel>,
+    /// Number of `devices` that the node has; the others are kept to reuse their memory.
+    pub(super) device_count: usize,
+    pub(super) condition: DeviceCondition,
+    /// Operations of the running incarnation that are in flight, in no particular order.
+    pub(super) in_flight: Vec<OperationId>,
+    /// The write that the crash happening now tears.
+    pub(super) tear: Option<Tear>,
+}
+
+impl NodeStorage {
+    /// Replaces the node's devices by freshly formatted ones.
+    pub(super) fn install_devices(&mut self, devices: &Formatted) {
+        self.device_count = devices.len();
+        self.devices.resize_with(self.devices.len().max(devices.len()), Default::default);
+        for (device, (geometry, contents)) in self.devices.iter_mut().zip(devices) {
+            device.format(*geometry, contents);
+        }
+    }
+
+    #[inline]
+    pub(super) fn devices(&mut self) -> &mut [DeviceModel] {
+        &mut self.devices[..self.device_count]
+    }
+}
+
+impl StorageModel {
+    /// Discards the operations and the damage of the last run.
+    pub(crate) fn clear(&mut self) {
+        self.submissions.clear();
+        self.free_submissions.clear();
+        self.hanging.clear();
+        (self.node_count, self.damaged) = (0, 0);
+    }
+
+    /// Gives each node of a schedule the devices that the scene formats for it.
+    pub(crate) fn configure(&mut self, schedule: &Schedule, scene: &mut dyn Scene) {
+        (self.node_count, self.disk) = (usize::from(schedule.nodes), schedule.disk);
+        self.nodes.resize_with(self.nodes.len().max(self.node_count), NodeStorage::default);
+        for (n, node) in self.nodes[..self.node_count].iter_mut().enumerate() {
+            node.condition = DeviceCondition { disk: self.disk, ..DeviceCondition::default() };
+            node.in_flight.clear();
+            node.tear = None;
+            node.install_devices(&scene.devices(NodeId(n as u8)));
+        }
+    }
+
+    pub(crate) fn devices(&self, n: usize) -> &[DeviceModel] {
+        let node = &self.nodes[n];
+        &node.devices[..node.device_count]
+    }
+
+    /// The devices of a node as the scene sees them.
+    #[inline]
+    pub(crate) fn view(&self, n: usize) -> Devices<'_> {
+        Devices { all: &self.nodes[n].devices, part: None }
+    }
+
+    /// A device for the stores of a network card, which belong to no submission.
+    pub(crate) fn memory(&mut self, n: usize, device: usize) -> &mut DeviceModel {
+        &mut self.nodes[n].devices[device]
+    }
+
+    /// The operations of the incarnation on `n` that are in flight.
+    pub(crate) fn in_flight(&self, n: usize) -> &[OperationId] {
+        &self.nodes[n].in_flight
+    }
+
+    #[inline]
+    pub(crate) fn hangs(&self, n: usize) -> bool {
+        self.nodes[n].condition.hangs
+    }
+
+    /// Records that the process receives a completion: barriers submitted from now on cover the operation's writes.
+    #[inline]
+    pub(crate) fn acknowledge(&mut self, n: usize, op: OperationId) {
+        self.nodes[n].devices().iter_mut().for_each(|device| device.complete(op));
+    }
+
+    /// Makes the devices of `n` behave as the active faults require. Unless they hang, the steps that were due while
+    /// they did are resumed.
+    pub(crate) fn apply_faults(&mut self, n: usize, faults: &FaultTable, cx: &mut WorldContext) {
+        self.nodes[n].condition = faults.device_condition(n, self.disk);
+        if !self.hangs(n) {
+            for (_, event) in self.hanging.extract_if(.., |(node, _)| *node == n) {
+                cx.timeline.push(cx.now(), event);
+            }
+        }
+    }
+
+    /// Ends transient errors, and drawn ones from the next [`apply_faults`](Self::apply_faults) on.
+    pub(crate) fn heal(&mut self) {
+        self.disk = self.disk.sound();
+        for node in &mut self.nodes[..self.node_count] {
+            node.devices().iter_mut().for_each(DeviceModel::end_transient_errors);
+        }
+    }
+}

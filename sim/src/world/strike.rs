@@ -1,0 +1,193 @@
+//! Passes each fault to the parts that it strikes. `docs/simulating/faults.md` states the model of each fault for users.
+
+use super::World;
+use crate::context::QueuedEvent;
+use crate::nodes::PendingCrash;
+use crate::scene::Scene;
+use crate::schedule::{Cut, Fault, Impairment, Loss, Target};
+use seedfast_boundary::{Buffer, Incarnation, NodeId};
+
+impl World {
+    fn resolve_target(&self, target: Target, scene: &dyn Scene) -> usize {
+        let node = match target {
+            Target::Node(node) => node,
+            Target::Focus => scene.focus().unwrap_or_default().0,
+        };
+        if usize::from(node) < self.nodes.count() { usize::from(node) } else { 0 }
+    }
+
+    /// Makes a fault strike.
+    #[cold]
+    pub(super) fn inject_fault(&mut self, number: u32, scene: &mut dyn Scene) {
+        let fault = self.faults.get(number).clone();
+        let target = fault.target().map(|target| self.resolve_target(target, scene));
+        self.cx.trace.fault(self.cx.now(), number, target.map_or(255, |n| n as u8), &fault.to_string());
+        let n = target.unwrap_or_default();
+        match &fault {
+            &Fault::Crash { loss, cut, restart_after, .. } => {
+                if cut != Cut::Now && self.nodes[n].is_up() {
+                    self.nodes[n].crash_in_next_turn(PendingCrash { cut, loss, restart_after });
+                } else {
+                    self.crash(n, loss, restart_after, 0, scene);
+                }
+            }
+            Fault::Restart { node } => self.start(usize::from(*node), scene),
+            Fault::Drift { drift, .. } => self.nodes[n].drift_clocks(*drift, &mut self.cx),
+            Fault::Step { by, .. } => self.nodes[n].step_wall_clock(*by),
+            Fault::Control { command, .. } => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
+            Fault::Heal => self.heal(scene),
+            Fault::Impair { how, .. } => self.impair(number, n, *how, fault, scene),
+            Fault::Pause { .. }
+            | Fault::Slow { .. }
+            | Fault::Partition { .. }
+            | Fault::Isolate { .. }
+            | Fault::Sever { .. }
+            | Fault::Flap { .. }
+            | Fault::Clog { .. }
+            | Fault::Degrade { .. }
+            | Fault::Starve { .. }
+            | Fault::Freeze { .. }
+            | Fault::DiskDegrade { .. }
+            | Fault::DiskFull { .. } => self.begin(number, n, fault),
+            Fault::FailSync { .. }
+            | Fault::FailWrite { .. }
+            | Fault::LoseWrite { .. }
+            | Fault::Misdirect { .. }
+            | Fault::Unreadable { .. }
+            | Fault::Rot { .. } => self.storage.inject_fault(n, &fault, scene, &mut self.cx),
+            Fault::LoseDevices { restart_after, .. } => {
+                if self.storage.may_lose_devices(n, scene, &mut self.cx) {
+                    self.crash(n, Loss::Power, *restart_after, 0, scene);
+                    self.storage.replace_devices(n, scene, &mut self.cx);
+                }
+            }
+        }
+    }
+
+    /// Begins a fault that lasts.
+    fn begin(&mut self, number: u32, target: usize, fault: Fault) {
+        match fault {
+            Fault::Pause { sampled: true, .. } => self.nodes[target].sample_before_pause(self.cx.now()),
+            Fault::Freeze { .. } => self.nodes[target].mark_frozen(),
+            _ => {}
+        }
+        let touched = Touched::by(&fault);
+        self.faults.begin(number, target, fault, &mut self.cx);
+        self.recompute(touched, target);
+    }
+
+    /// Ends a fault that lasted, unless it was replaced or healed before.
+    #[cold]
+    pub(super) fn fault_ends(&mut self, number: u32, scene: &mut dyn Scene) {
+        let Some((target, fault)) = self.faults.end(number, &mut self.cx) else { return };
+        self.recompute(Touched::by(&fault), target);
+        if let Fault::Impair { how, .. } = fault {
+            self.impairment_ends(target, how, scene);
+        }
+        self.serve(target, scene);
+    }
+
+    /// Begins the impairment of a node, while the other nodes continue without it.
+    fn impair(&mut self, number: u32, n: usize, how: Impairment, fault: Fault, scene: &mut dyn Scene) {
+        self.begin(number, n, fault);
+        scene.impaired(self.cx.instant(), NodeId(n as u8), true);
+        if how == Impairment::Down {
+            self.crash(n, Loss::Process, None, 0, scene);
+        }
+    }
+
+    fn impairment_ends(&mut self, n: usize, how: Impairment, scene: &mut dyn Scene) {
+        if !self.faults.is_impaired(n) {
+            scene.impaired(self.cx.instant(), NodeId(n as u8), false);
+        }
+        if how == Impairment::Down {
+            self.start(n, scene);
+        }
+    }
+
+    /// Ends all faults except impairments, which outlast the heal.
+    fn heal(&mut self, scene: &mut dyn Scene) {
+        self.faults.heal();
+        self.network.heal();
+        self.rdma.heal();
+        self.storage.heal();
+        self.recompute(Touched::Links, 0);
+        for n in 0..self.nodes.count() {
+            self.recompute(Touched::Node, n);
+            self.nodes[n].heal(&mut self.cx);
+        }
+        scene.healed(self.cx.instant());
+        self.cx.status.scene_changed();
+        for n in 0..self.nodes.count() {
+            self.start(n, scene);
+            self.serve(n, scene);
+        }
+    }
+
+    /// Crashes a node now. On a node that is already down only a loss of power has an effect, namely on its caches.
+    pub(super) fn crash(
+        &mut self,
+        n: usize,
+        loss: Loss,
+        restart_after: Option<u64>,
+        dropped: u32,
+        scene: &mut dyn Scene,
+    ) {
+        let (node, cx) = (&mut self.nodes[n], &mut self.cx);
+        let (was_up, incarnation) = (node.is_up(), node.incarnation());
+        if was_up {
+            node.record_crash(loss, dropped, cx);
+            self.clients.break_connections(n, incarnation, &mut self.network, cx);
+            node.end_incarnation();
+        }
+        match loss {
+            Loss::Process if was_up => self.storage.lose_process(n, cx),
+            Loss::Process => {}
+            Loss::Power => {
+                self.storage.lose_power(n, incarnation, cx);
+                scene.power_lost(NodeId(n as u8));
+            }
+        }
+        if was_up {
+            scene.lifecycle(cx.instant(), NodeId(n as u8), Incarnation(incarnation), false);
+            cx.status.scene_changed();
+        }
+        if let Some(after) = restart_after {
+            cx.timeline
+                .push(cx.now().saturating_add(after), QueuedEvent::Restart { node: n as u8, incarnation });
+        }
+    }
+
+    /// Brings the links, node `n` or both into the condition that follows from the active faults.
+    fn recompute(&mut self, touched: Touched, n: usize) {
+        if touched != Touched::Node {
+            self.network.apply_faults(&self.faults, &mut self.cx);
+        }
+        if touched != Touched::Links {
+            self.nodes[n].set_condition(&self.faults.node_condition(n), &mut self.cx);
+            self.storage.apply_faults(n, &self.faults, &mut self.cx);
+        }
+    }
+}
+
+/// What has to be recomputed when a fault begins or ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Touched {
+    Links,
+    Node,
+    Both,
+}
+
+impl Touched {
+    fn by(fault: &Fault) -> Self {
+        match fault {
+            Fault::Pause { .. }
+            | Fault::Slow { .. }
+            | Fault::Freeze { .. }
+            | Fault::DiskDegrade { .. }
+            | Fault::DiskFull { .. } => Touched::Node,
+            Fault::Impair { .. } => Touched::Both,
+            _ => Touched::Links,
+        }
+    }
+}

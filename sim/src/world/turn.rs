@@ -1,0 +1,160 @@
+//! Turns: how an input reaches a process. Its outputs take effect in `outputs.rs`.
+//!
+//! For each input the node's clocks are read, the process takes its turn, and the outputs are carried out in order.
+//! [`Input::EndOfBurst`] follows when `nodes/burst.rs` decides. A node that is paused or busy with a slow turn takes no
+//! input; arriving inputs are queued in order.
+//!
+//! What can never happen: a turn of a crashed process; an output after the crash that cut its turn; a timer of a
+//! former incarnation, or one that was moved or cancelled after it became due; a turn within a turn.
+
+use super::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
+use crate::nodes::{NextTurn, Node};
+use crate::scene::{Scene, Violation};
+use crate::trace::encode::Carried;
+use seedfast_boundary::{Buffer, ConnectionId, ControlCommand, Input, NodeId, Start};
+
+impl World {
+    /// Starts a new incarnation of `n`. Does nothing if a process is running or if the node is kept down.
+    #[cold]
+    pub(super) fn start(&mut self, n: usize, scene: &mut dyn Scene) {
+        if !self.nodes[n].may_start() {
+            return;
+        }
+        let id = NodeId(n as u8);
+        self.cx.status.attribute_panics(Some(id.0));
+        let process = scene.process(id);
+        self.cx.status.attribute_panics(None);
+        let incarnation = self.nodes[n].begin_incarnation(process);
+        let start = Start {
+            incarnation,
+            entropy: self.cx.keys.entropy(id.0, incarnation.0),
+            cluster: CLUSTER,
+            node: id,
+            devices: self.storage.devices(n).iter().map(|device| device.geometry()).collect(),
+            queue_depth: QUEUE_DEPTH,
+            frame_limit: self.network.frame_limit(),
+        };
+        scene.lifecycle(self.cx.instant(), id, incarnation, true);
+        self.cx.status.scene_changed();
+        self.arrive(n, Input::Start(start), Carried::default(), scene);
+    }
+
+    /// Restarts the node after the crash of this incarnation, unless a later incarnation has started since.
+    pub(super) fn restart(&mut self, n: usize, incarnation: u32, scene: &mut dyn Scene) {
+        if self.nodes[n].incarnation() == incarnation {
+            self.start(n, scene);
+        }
+    }
+
+    /// Delivers an operator's command to a node.
+    pub(crate) fn command(&mut self, n: usize, bytes: Buffer, scene: &mut dyn Scene) {
+        if self.nodes.get(n).is_some_and(Node::is_up) {
+            let command = ControlCommand { connection: ConnectionId(0), bytes };
+            self.arrive(n, Input::Control(command), Carried::default(), scene);
+        }
+    }
+
+    /// Delivers an input to a running process.
+    #[inline(always)]
+    pub(super) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
+        let node = &mut self.nodes[n];
+        if node.must_queue() {
+            return node.enqueue(input, carried, &mut self.cx);
+        }
+        self.take(n, input, carried, scene);
+        self.serve(n, scene);
+    }
+
+    /// Runs turns until the node is blocked or has no more input.
+    #[inline(never)]
+    pub(super) fn serve(&mut self, n: usize, scene: &mut dyn Scene) {
+        while !self.cx.status.is_over() {
+            match self.nodes[n].next_turn() {
+                None => return,
+                Some(NextTurn::Queued) => self.run_queued_input(n, scene),
+                Some(NextTurn::EndOfBurst) => {
+                    self.turn(n, Input::EndOfBurst, Carried::default(), scene);
+                    // Most calls end here, and need not go through the other conditions again.
+                    if !self.nodes[n].has_queued() {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    #[cold]
+    fn run_queued_input(&mut self, n: usize, scene: &mut dyn Scene) {
+        if let Some((input, carried)) = self.nodes[n].dequeue() {
+            self.take(n, input, carried, scene);
+        }
+    }
+
+    /// Runs the turn of one input of a burst.
+    #[inline(always)]
+    fn take(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
+        self.nodes[n].extend_burst(&self.rules.turns, &mut self.cx);
+        let bytes = input.bytes();
+        self.turn(n, input, carried, scene);
+        self.cx.out.pool().recycle(bytes);
+    }
+
+    /// Ends an open burst.
+    pub(super) fn burst_end(&mut self, n: usize, burst: u32, scene: &mut dyn Scene) {
+        if self.nodes[n].expire_burst(burst) {
+            self.serve(n, scene);
+        }
+    }
+
+    /// Runs one turn. Each caller has its own copy of this function, in which the kind of the input is known.
+    #[inline(always)]
+    fn turn(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
+        if !self.cx.timeline.admit_turn() {
+            return self.livelock(n);
+        }
+        let node = &mut self.nodes[n];
+        if let Input::Completed { op, .. } = input
+            && node.is_up()
+        {
+            self.storage.acknowledge(n, op);
+        }
+        if !node.turn(input, carried, self.rules.halt_on_panic, &mut self.cx) {
+            return;
+        }
+        if !self.cx.out.outputs().is_empty() {
+            self.execute_outputs(n, scene);
+        }
+        if self.rules.checks_every_turn {
+            self.check_turn(n, scene);
+        }
+    }
+
+    #[cold]
+    fn livelock(&mut self, n: usize) {
+        let what =
+            format!("n{n} and its peers took more than {TURNS_PER_INSTANT} turns while no time passed");
+        self.cx.violate(Violation { invariant: "livelock".into(), what });
+    }
+
+    #[inline(never)]
+    fn check_turn(&mut self, n: usize, scene: &mut dyn Scene) {
+        if let Some(process) = self.nodes[n].process()
+            && let Err(violation) = scene.after_turn(NodeId(n as u8), process)
+        {
+            self.cx.violate(violation);
+        }
+    }
+
+    /// Carries out the outputs of a slow turn.
+    #[cold]
+    pub(super) fn slow_turn_end(&mut self, n: usize, incarnation: u32, scene: &mut dyn Scene) {
+        if !self.nodes[n].end_slow_turn(incarnation, &mut self.cx) {
+            return;
+        }
+        self.execute_outputs(n, scene);
+        if self.rules.checks_every_turn {
+            self.check_turn(n, scene);
+        }
+        self.serve(n, scene);
+    }
+}
