@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn a_file_is_replaced_atomically_and_no_temporary_file_remains() {
-        let directory = std::env::temp_dir().join(format!("seedfast-files-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let directory = temporary.path().join("new");
         prepare_directory(&directory).expect("the temporary directory can be written");
         let path = directory.join("a.repro");
         write(&path, b"first").expect("a writable directory");
@@ -111,7 +112,6 @@ mod tests {
         assert!(prepare_directory(&under_a_file).is_err());
         assert!(write(&under_a_file.join("b.repro"), b"x").is_err());
         assert!(write(&directory, b"x").unwrap_err().to_string().contains("is a directory"));
-        fs::remove_dir_all(&directory).expect("the test created it");
     }
 
     #[test]

@@ -120,8 +120,8 @@ fn main() -> ExitCode {
     if std::env::args().any(|argument| argument == "--list") {
         return ExitCode::SUCCESS;
     }
-    let directory = std::env::temp_dir().join(format!("seedfast-interrupt-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
+    let temporary = tempfile::tempdir().expect("a temporary directory");
+    let directory = temporary.path().to_owned();
 
     // A scheduler signals the process, and a terminal its whole group.
     for (signal, group, code) in [("TERM", "", 143), ("INT", "-", 130)] {
@@ -159,6 +159,5 @@ fn main() -> ExitCode {
     let saved = std::fs::read_to_string(directory.join("picky/campaign.json")).expect("it was saved");
     assert!(saved.contains("seed 4: it panicked when it created its scene: no scene"), "{saved}");
 
-    std::fs::remove_dir_all(&directory).expect("the test created it");
     ExitCode::SUCCESS
 }

@@ -315,18 +315,16 @@ mod tests {
     use seedfast_core::storage::{Durability, Step};
     use std::io::Read;
 
-    fn mapped(name: &str) -> (std::path::PathBuf, File, Mapping) {
-        let path = std::env::temp_dir().join(format!("seedfast-{name}-{}", std::process::id()));
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(&path);
-        let file = file.expect("a temporary file");
+    fn mapped() -> (File, Mapping) {
+        let file = tempfile::tempfile().expect("a temporary file");
         file.set_len(4 * PAGE).expect("room for it");
         let mapping = Mapping::new(&file, 4 * PAGE, "test").expect("it can be mapped");
-        (path, file, mapping)
+        (file, mapping)
     }
 
     #[test]
     fn a_durable_append_takes_one_fence_and_its_bytes_are_in_the_file() {
-        let (path, mut file, mut mapping) = mapped("append");
+        let (mut file, mut mapping) = mapped();
         let bytes: Vec<u8> = (0..200).map(|n| n as u8).collect();
         let chain = [Step::Write { at: 4096 - 64, buffer: Buffer::copy_from(&bytes) }];
         run(&chain, Durability::Durable, &mut DirtyLines::default(), &mut mapping);
@@ -335,15 +333,13 @@ mod tests {
         let mut whole = Vec::new();
         file.read_to_end(&mut whole).expect("it can be read");
         assert_eq!(whole[4096 - 64..][..200], bytes);
-        drop(mapping);
-        std::fs::remove_file(path).expect("it was ours");
     }
 
     #[test]
     fn lines_are_written_back_by_the_instruction_of_this_processor() {
         // Stores in the page cache are not durable by this, but the instructions are the same, on memory that is
         // really mapped.
-        let (path, _file, mut mapping) = mapped("lines");
+        let (_file, mut mapping) = mapped();
         let Some(instruction) = Instruction::of_this_processor() else {
             return seedfast_testkit::skip::leave_out(
                 "this processor has no instruction that writes a line back",
@@ -357,15 +353,12 @@ mod tests {
         run(&chain, Durability::Durable, &mut DirtyLines::default(), &mut mapping);
         assert_eq!(mapping.operations(), Operations { stores: 32, lines: 8, fences: 1 });
         assert_eq!(mapping.means(), WriteStrategy::Lines(instruction.name()));
-        drop(mapping);
-        std::fs::remove_file(path).expect("it was ours");
     }
 
     #[test]
     #[should_panic(expected = "of a mapping")]
     fn a_store_beyond_the_end_is_a_bug() {
-        let (path, _file, mut mapping) = mapped("beyond");
-        std::fs::remove_file(path).expect("it was ours");
+        let (_file, mut mapping) = mapped();
         mapping.store_u64(4 * PAGE, 1);
     }
 }

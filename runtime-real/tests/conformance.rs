@@ -10,7 +10,6 @@ use seedfast_core::runtime::Runtime;
 use seedfast_core::time::Duration;
 use seedfast_runtime_real::device::create;
 use seedfast_runtime_real::{Options, RealRuntime, run};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -22,7 +21,6 @@ struct Loopback {
     prefix: &'static str,
     /// What takes the place of the loopback address.
     host: String,
-    cases: u32,
     name: &'static str,
 }
 
@@ -101,12 +99,10 @@ impl Host for Loopback {
     type Runtime = RealRuntime;
 
     fn run(&mut self, case: &Case<RealRuntime>) -> CaseResult {
-        self.cases += 1;
         let began = std::time::Instant::now();
-        let name = format!("seedfast-{}-{}-{}", self.name, std::process::id(), self.cases);
-        let directory: PathBuf = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&directory).expect("a temporary directory");
-        let sites = self.site(&directory, case);
+        let directory = tempfile::TempDir::with_prefix(format!("seedfast-{}-", self.name));
+        let directory = directory.expect("a temporary directory");
+        let sites = self.site(directory.path(), case);
         let running = Arc::new(AtomicUsize::new(case.roles.len()));
         let (sender, receiver) = channel();
         for (role, site) in case.roles.iter().cloned().zip(sites) {
@@ -132,14 +128,13 @@ impl Host for Loopback {
                 Err(RecvTimeoutError::Timeout) => return verdict.and(Err("it did not end in time".into())),
             }
         }
-        let _ = std::fs::remove_dir_all(directory);
         println!("{}: {verdict:?} after {:.1?}", case.name, began.elapsed());
         verdict
     }
 }
 
 fn conform(name: &'static str, options: Options, prefix: &'static str) {
-    conform_on(Loopback { options, prefix, host: LOOPBACK.into(), cases: 0, name });
+    conform_on(Loopback { options, prefix, host: LOOPBACK.into(), name });
 }
 
 fn conform_on(mut host: Loopback) {
@@ -187,14 +182,13 @@ fn every_case_holds_over_rdma() {
     let address = std::env::var("SEEDFAST_RDMA_ADDRESS").expect("it names the IP address of an RDMA device");
     // The buffers of TCP are not used, and an emulated processor takes long to prepare them for each case.
     let options = Options::new().receive_buffers(1).blocks(4);
-    conform_on(Loopback { options, prefix: "", host: format!("rdma:{address}"), cases: 0, name: "rdma" });
+    conform_on(Loopback { options, prefix: "", host: format!("rdma:{address}"), name: "rdma" });
 }
 
 #[test]
 #[ignore = "part of the other tests; `cargo xtask guest` runs it on media that this machine lacks"]
 fn the_cases_of_devices_hold() {
     let prefix = if std::env::var_os("SEEDFAST_NVM").is_some() { "nvm:" } else { "" };
-    let mut host =
-        Loopback { options: Options::new(), prefix, host: LOOPBACK.into(), cases: 0, name: "devices" };
+    let mut host = Loopback { options: Options::new(), prefix, host: LOOPBACK.into(), name: "devices" };
     device_cases().iter().for_each(|case| assert_eq!(host.run(case), Ok(()), "{}", case.name));
 }

@@ -1,10 +1,10 @@
 //! Errors that end the program: one sentence, and an exit code for scripts.
 
-use std::fmt;
 use std::process::ExitCode;
 
 /// The reason why the program terminates, and its exit code.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{sentence}")]
 pub(crate) struct ExitError {
     code: u8,
     sentence: String,
@@ -31,11 +31,5 @@ impl ExitError {
     /// Returns the exit code.
     pub(crate) fn code(&self) -> ExitCode {
         ExitCode::from(self.code)
-    }
-}
-
-impl fmt::Display for ExitError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
     }
 }

@@ -228,7 +228,8 @@ mod tests {
     #[test]
     fn of_two_processes_that_format_a_directory_the_second_fails() {
         seedfast_testkit::needs_io_uring!();
-        let directory = std::env::temp_dir().join(format!("seedfast-format-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let directory = temporary.path().join("data");
         let members = "1=a:1,2=b:1".parse().expect("it is well written");
         let identity = |node| DirectoryIdentity::founder(NodeId(node), &members, None, SMALLEST, 1, None);
         let second = |directory: &Path, why: &str| {

@@ -28,7 +28,7 @@ use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{ClusterId, GroupId, NodeId, Range};
 use seedfast_kv::slot_map::SlotMap;
-use std::fmt::{self, Write};
+use std::fmt::Write;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -85,36 +85,18 @@ pub(crate) struct DirectoryIdentity {
 }
 
 /// The reason why a text cannot be used as an identity. It is displayed after the name of the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnusableIdentity {
     /// The text begins with something else.
+    #[error("is not an identity file of seedfast-kv: check the directory")]
     Other,
+    #[error("is damaged: put back the whole file, or replace this replica")]
     Damaged,
+    #[error("has format {0} and this program reads up to {NEWEST_VERSION}: start a newer program")]
     Newer(u32),
     /// The text matches its checksum, and has fields or values that this program does not know.
+    #[error("is intact and has a format that this program does not know: start a newer program")]
     Unknown,
-}
-
-impl fmt::Display for UnusableIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            UnusableIdentity::Other => {
-                f.write_str("is not an identity file of seedfast-kv: check the directory")
-            }
-            UnusableIdentity::Damaged => {
-                f.write_str("is damaged: put back the whole file, or replace this replica")
-            }
-            UnusableIdentity::Newer(format) => {
-                write!(
-                    f,
-                    "has format {format} and this program reads up to {NEWEST_VERSION}: start a newer program"
-                )
-            }
-            UnusableIdentity::Unknown => f.write_str(
-                "is intact and has a format that this program does not know: start a newer program",
-            ),
-        }
-    }
 }
 
 /// Returns the path of the journal in a data directory.

@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn an_incomplete_file_is_created_again_and_a_complete_one_is_kept() {
-        let data = std::env::temp_dir().join(format!("seedfast-peers-{}", std::process::id()));
-        fs::create_dir_all(&data).expect("a temporary directory");
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let data = temporary.path().to_owned();
         let file = data.join(FILE);
         for incomplete in [0, REGISTRY as usize - 1] {
             fs::write(&file, vec![1; incomplete]).expect("a file in it");
@@ -141,6 +141,5 @@ mod tests {
         fs::write(&file, &complete).expect("a file in it");
         assert!(record(&data).is_ok());
         assert_eq!(fs::read(&file).expect("it was kept"), complete);
-        let _ = fs::remove_dir_all(data);
     }
 }

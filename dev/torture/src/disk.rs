@@ -195,14 +195,14 @@ mod tests {
     #[test]
     fn a_sparse_copy_has_the_same_contents_and_uses_less_space() {
         use std::os::unix::fs::MetadataExt;
-        let path = std::env::temp_dir().join(format!("hollow-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let path = temporary.path().join("hollow");
         let mut bytes = vec![0; 1 << 20];
         bytes[5000] = 7;
         bytes.push(9);
         fs::write(&path, &bytes).expect("it can be written");
         make_sparse(&path).expect("it can be replaced");
         let (read, room) = (fs::read(&path), fs::metadata(&path).map(|found| found.blocks() * 512));
-        fs::remove_file(&path).expect("it exists");
         assert!(read.expect("it can be read") == bytes);
         assert!(room.expect("it exists") < 1 << 18);
     }

@@ -453,7 +453,8 @@ mod tests {
         recorder.input(Now::default(), &Input::Start(start));
         recorder.input(Now::default(), &Input::EndOfBurst);
         drop(recorder);
-        let path = std::env::temp_dir().join(format!("seedfast-stuck-{}.rec", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let path = temporary.path().join("stuck.rec");
         std::fs::write(&path, &shelf.take()[0]).expect("a writable directory");
         let shown = |turn| stuck(&path, turn, std::time::Duration::from_secs(60), Paint(false));
         for (turn, line, end) in [
@@ -468,6 +469,5 @@ mod tests {
             assert!(text.contains(line) && text.contains(end) && text.contains("of cluster"), "{text}");
         }
         assert!(shown(0).contains("no turn has begun"), "{}", shown(0));
-        std::fs::remove_file(&path).expect("the test created it");
     }
 }

@@ -280,14 +280,13 @@ pub(crate) fn seedfast_over(scenarios: &[&'static dyn Scenario], arguments: &[&s
 }
 
 /// A temporary directory for one test, which is removed at the end.
-pub(crate) struct Scratch(pub(crate) PathBuf);
+pub(crate) struct Scratch(pub(crate) PathBuf, tempfile::TempDir);
 
 impl Scratch {
     pub(crate) fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("seedfast-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).expect("the temporary directory can be written");
-        Scratch(path)
+        let directory =
+            tempfile::TempDir::with_prefix(format!("seedfast-{name}-")).expect("a temporary directory");
+        Scratch(directory.path().into(), directory)
     }
 
     pub(crate) fn file(&self, name: &str) -> String {
@@ -312,12 +311,6 @@ impl Scratch {
             .collect();
         names.sort();
         names
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 

@@ -58,11 +58,12 @@ fn detect(disk: &Path) -> Forced {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::{create_dir_all, remove_dir_all, write};
+    use std::fs::{create_dir_all, write};
 
     #[test]
     fn forced_access_and_no_cache_are_read_from_the_disk_or_from_that_of_its_partition() {
-        let root = std::env::temp_dir().join(format!("seedfast-forced-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let root = temporary.path().to_owned();
         let answers = [
             ("0\n", "write back\n", Forced::No),
             ("1\n", "write back\n", Forced::Yes),
@@ -77,19 +78,18 @@ mod tests {
             assert_eq!((detect(&disk), detect(&disk.join("partition"))), (can, can), "{fua}{cache}");
         }
         assert_eq!(detect(&root.join("no disk")), Forced::Unknown);
-        let _ = remove_dir_all(root);
     }
 
     #[test]
     fn the_logical_block_size_is_read_from_the_disk_or_from_that_of_its_partition() {
-        let root = std::env::temp_dir().join(format!("seedfast-block-size-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let root = temporary.path().to_owned();
         create_dir_all(root.join("queue")).expect("a temporary directory");
         create_dir_all(root.join("partition")).expect("a temporary directory");
         assert_eq!(block_size(&root), None);
         write(root.join("queue/logical_block_size"), "512\n").expect("a file in it");
         assert_eq!((block_size(&root), block_size(&root.join("partition"))), (Some(512), Some(512)));
         assert_eq!(block_size(&root.join("no disk")), None);
-        let _ = remove_dir_all(root);
     }
 
     #[test]

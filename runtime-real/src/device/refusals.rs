@@ -13,7 +13,6 @@ use seedfast_core::input::Input;
 use seedfast_core::runtime::{Device, Runtime};
 use seedfast_core::storage::{Completion, Durability, Failure, Range, Step};
 use std::future::poll_fn;
-use std::path::PathBuf;
 
 /// The kind of request that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,22 +97,13 @@ impl Failing {
     }
 }
 
-/// A file that is removed when the test ends.
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
-}
-
 /// Runs `story` on a new device, once with direct writes and once through the page cache.
-fn play(name: &str, options: &Options, story: impl AsyncFn(Failing) + Copy + 'static) {
+fn play(options: &Options, story: impl AsyncFn(Failing) + Copy + 'static) {
     for direct in [true, false] {
-        let path = format!("seedfast-{name}-{direct}-{}", std::process::id());
-        let file = Temporary(std::env::temp_dir().join(path));
-        create(&file.0, 1 << 20).expect("room for a device");
-        let device = file.0.display().to_string();
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = directory.path().join("device");
+        create(&file, 1 << 20).expect("room for a device");
+        let device = file.display().to_string();
         run(options.clone().direct(direct), move |runtime| async move {
             story(Failing(runtime.device(&device).await.expect("it was just made"))).await;
         })
@@ -124,7 +114,7 @@ fn play(name: &str, options: &Options, story: impl AsyncFn(Failing) + Copy + 'st
 #[test]
 fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
     seedfast_testkit::needs_io_uring!();
-    play("refused-write", &Options::new().write_through(false), async |mut device| {
+    play(&Options::new().write_through(false), async |mut device| {
         for writes in [1, 2] {
             device.refuse(FailingRequest::Write, libc::EIO);
             assert_eq!(device.append(writes).await, Completion::Failed(Failure::Media));
@@ -140,7 +130,7 @@ fn after_a_failed_sync_every_later_durable_write_fails() {
     seedfast_testkit::needs_io_uring!();
     for writes in [1, 2] {
         for error in [libc::EIO, libc::ENOSPC, libc::EDQUOT] {
-            play("refused-sync", &Options::new().write_through(false), async move |mut device| {
+            play(&Options::new().write_through(false), async move |mut device| {
                 assert_eq!(device.append(writes).await, Completion::Done);
                 device.refuse(FailingRequest::Sync, error);
                 assert_eq!(device.append(writes).await, Completion::Failed(Failure::Device));
@@ -159,7 +149,7 @@ fn after_a_failed_sync_every_later_durable_write_fails() {
 #[test]
 fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
     seedfast_testkit::needs_io_uring!();
-    play("refused-through", &Options::new().write_through(true), async |mut device| {
+    play(&Options::new().write_through(true), async |mut device| {
         device.refuse(FailingRequest::Write, libc::EIO);
         for writes in [1, 1, 2] {
             assert_eq!(device.append(writes).await, Completion::Failed(Failure::Device));
@@ -171,7 +161,7 @@ fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
 fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
     seedfast_testkit::needs_io_uring!();
     for options in [Options::new().write_through(true), Options::new().write_quicker()] {
-        play("alone", &options, async |mut device| {
+        play(&options, async |mut device| {
             assert_eq!(device.append(1).await, Completion::Done);
             assert_eq!(device.asked(), [Synced::Through]);
             assert_eq!(device.write().await, Completion::Done);
@@ -189,7 +179,7 @@ fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
 #[test]
 fn both_methods_are_used_when_they_are_measured() {
     seedfast_testkit::needs_io_uring!();
-    play("timed", &Options::new().write_quicker(), async |mut device| {
+    play(&Options::new().write_quicker(), async |mut device| {
         for _ in 0..50 {
             assert_eq!(device.append(1).await, Completion::Done);
         }
@@ -201,7 +191,7 @@ fn both_methods_are_used_when_they_are_measured() {
 #[test]
 fn interrupted_requests_are_repeated_without_an_error() {
     seedfast_testkit::needs_io_uring!();
-    play("interrupted", &Options::new(), async |mut device| {
+    play(&Options::new(), async |mut device| {
         for error in [libc::EINTR, libc::EAGAIN, libc::ECANCELED] {
             device.refuse(FailingRequest::Write, error);
             assert_eq!(device.append(1).await, Completion::Done);
@@ -214,7 +204,7 @@ fn interrupted_requests_are_repeated_without_an_error() {
 #[test]
 fn a_read_error_of_the_medium_is_reported_and_the_next_read_may_succeed() {
     seedfast_testkit::needs_io_uring!();
-    play("refused-read", &Options::new(), async |mut device| {
+    play(&Options::new(), async |mut device| {
         for (error, failure) in [(libc::EIO, Failure::Media), (libc::EBADF, Failure::Device)] {
             device.refuse(FailingRequest::Read, error);
             assert_eq!(device.read().await, Completion::Failed(failure));

@@ -28,12 +28,13 @@ pub(crate) fn free_addresses(count: usize) -> Vec<String> {
 }
 
 /// A file that is removed when the test ends.
-pub(crate) struct Temporary(pub(crate) PathBuf);
+pub(crate) struct Temporary(pub(crate) PathBuf, tempfile::TempDir);
 
 impl Temporary {
     /// A path without a file.
     pub(crate) fn path(name: &str) -> Self {
-        Temporary(std::env::temp_dir().join(format!("seedfast-{name}-{}", std::process::id())))
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        Temporary(directory.path().join(name), directory)
     }
 
     /// A device of `capacity` bytes.
@@ -45,12 +46,6 @@ impl Temporary {
 
     pub(crate) fn name(&self) -> String {
         self.0.display().to_string()
-    }
-}
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
     }
 }
 

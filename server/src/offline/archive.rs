@@ -6,7 +6,6 @@ use super::medium::JournalSource;
 use crate::identity::{self, DirectoryIdentity, UnusableIdentity};
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::hash::Hasher as _;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -26,53 +25,25 @@ const TEXT: u64 = 64 << 10;
 const SEED: u64 = u64::from_le_bytes(*MAGIC);
 
 /// The reason why a file cannot be used as a backup.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Unusable {
+    #[error("{0}: {1}")]
     Io(PathBuf, io::Error),
     /// The file begins with something else.
+    #[error("{0} is not a backup of seedfast-kv")]
     NoBackup(PathBuf),
-    /// The backup was interrupted while it was written.
+    #[error("{0}: the backup was interrupted while it was written: create it again")]
     Unfinished(PathBuf),
+    #[error("{0} has format version {1} and this program reads up to {VERSION}: use a newer program")]
     Newer(PathBuf, u32),
     /// The data directory that was saved has an unknown format.
+    #[error("the data directory in {0} {1}")]
     Directory(PathBuf, UnusableIdentity),
     /// The header, the identity, or the part at this offset of the file is damaged.
+    #[error("{0} is damaged at byte {1}: take another copy of it, or the backup of another replica")]
     Damaged(PathBuf, u64),
-    Short {
-        path: PathBuf,
-        has: u64,
-        takes: u64,
-    },
-}
-
-impl fmt::Display for Unusable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unusable::Io(path, why) => write!(f, "{}: {why}", path.display()),
-            Unusable::NoBackup(path) => write!(f, "{} is not a backup of seedfast-kv", path.display()),
-            Unusable::Unfinished(path) => write!(
-                f,
-                "{}: the backup was interrupted while it was written: create it again",
-                path.display()
-            ),
-            Unusable::Newer(path, version) => write!(
-                f,
-                "{} has format version {version} and this program reads up to {VERSION}: use a newer program",
-                path.display()
-            ),
-            Unusable::Directory(path, why) => write!(f, "the data directory in {} {why}", path.display()),
-            Unusable::Damaged(path, at) => write!(
-                f,
-                "{} is damaged at byte {at}: take another copy of it, or the backup of another replica",
-                path.display()
-            ),
-            Unusable::Short { path, has, takes } => write!(
-                f,
-                "{} has {has} bytes and the backup takes {takes}: copy the complete file",
-                path.display()
-            ),
-        }
-    }
+    #[error("{path} has {has} bytes and the backup takes {takes}: copy the complete file")]
+    Short { path: PathBuf, has: u64, takes: u64 },
 }
 
 impl Unusable {

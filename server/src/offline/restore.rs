@@ -26,6 +26,7 @@ use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range, Step};
 use std::fs::OpenOptions;
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Number of bytes at which a group of records is committed.
 const GROUP: usize = 256 << 10;
@@ -335,23 +336,9 @@ fn times(archives: &[Archive]) -> String {
 
 /// Formats seconds since 1970 as a date and time in UTC.
 fn utc(seconds: u64) -> String {
-    let (mut days, of_day) = (seconds / 86_400, seconds % 86_400);
-    let is_leap =
-        |year: u64| year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    let mut year = 1970;
-    while days >= 365 + u64::from(is_leap(year)) {
-        days -= 365 + u64::from(is_leap(year));
-        year += 1;
-    }
-    let mut month = 1;
-    for length in [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31] {
-        if days < length {
-            break;
-        }
-        (days, month) = (days - length, month + 1);
-    }
-    let (hours, minutes, rest) = (of_day / 3600, of_day / 60 % 60, of_day % 60);
-    format!("{year}-{month:02}-{:02}T{hours:02}:{minutes:02}:{rest:02}Z", days + 1)
+    // The format ends with the year 9999, and a backup may state any time.
+    const LATEST: u64 = 253_402_300_799;
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds.min(LATEST))).to_string()
 }
 
 #[cfg(test)]
@@ -366,6 +353,7 @@ mod tests {
             (951_782_400, "2000-02-29T00:00:00Z"),
             (1_735_689_599, "2024-12-31T23:59:59Z"),
             (1_735_689_600, "2025-01-01T00:00:00Z"),
+            (u64::MAX, "9999-12-31T23:59:59Z"),
         ] {
             assert_eq!(utc(seconds), date);
         }

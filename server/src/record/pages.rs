@@ -108,8 +108,9 @@ mod tests {
 
     /// Appends blocks of many lengths, each with the space in front that `place` returns, and checks the contents of
     /// the file.
-    fn grow(name: &str, direct: impl Fn(&PathBuf) -> Option<File>, place: impl Fn(&[u8], u64) -> usize) {
-        let path = std::env::temp_dir().join(format!("seedfast-pages-{name}-{}", std::process::id()));
+    fn grow(direct: impl Fn(&PathBuf) -> Option<File>, place: impl Fn(&[u8], u64) -> usize) {
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let path = temporary.path().join("pages");
         let file = File::create(&path).expect("a file");
         let mut pages = Pages::new(file, direct(&path));
         let (mut expected, mut block) = (Vec::new(), Vec::with_capacity(32 << 10));
@@ -130,16 +131,15 @@ mod tests {
         }
         pages.end().expect("it ends");
         assert!(std::fs::read(&path).expect("it is there") == expected);
-        std::fs::remove_file(path).expect("it is there");
     }
 
     #[test]
     fn blocks_follow_each_other_without_gaps_however_long_they_are() {
         let direct = |path: &PathBuf| File::options().write(true).open(path).ok();
-        grow("placed", direct, front);
-        grow("elsewhere", direct, |_, length| length as usize % 11);
-        grow("plain", |_| None, |_, _| 0);
-        grow("past", |path| seedfast_runtime_real::device::open_uncached(path), front);
+        grow(direct, front);
+        grow(direct, |_, length| length as usize % 11);
+        grow(|_| None, |_, _| 0);
+        grow(|path| seedfast_runtime_real::device::open_uncached(path), front);
     }
 
     #[test]
@@ -147,7 +147,8 @@ mod tests {
         // This file accepts only a number, and rejects other writes with the same error as a device that needs another
         // alignment.
         let open = |path: &str| File::options().write(true).open(path).ok();
-        let path = std::env::temp_dir().join(format!("seedfast-pages-refused-{}", std::process::id()));
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let path = temporary.path().join("pages");
         let file = File::create(&path).expect("a file");
         let mut pages = Pages::new(file, open(&path.display().to_string()));
         pages.append(&mut vec![b' '; 5000], 0).expect("it is written");
@@ -159,6 +160,5 @@ mod tests {
         pages.end().expect("it ends");
         let there = String::from_utf8(std::fs::read(&path).expect("it is there")).expect("text");
         assert!(there.len() == 5015 && there.ends_with(" one, two, three"), "{} bytes", there.len());
-        std::fs::remove_file(path).expect("it is there");
     }
 }

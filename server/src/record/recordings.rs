@@ -103,8 +103,8 @@ mod tests {
 
     #[test]
     fn the_oldest_recordings_are_removed_first_and_no_more_than_necessary() {
-        let directory = std::env::temp_dir().join(format!("seedfast-recordings-{}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let directory = temporary.path().to_owned();
         let put = |name: &str| fs::write(directory.join(name), [0; 100]).unwrap();
         let names = ["n1-000009.rec", "n1-000010.rec", "n1-000008.rec", "n2-000001.rec", "notes", "n1-x.rec"];
         names.into_iter().for_each(put);
@@ -126,6 +126,5 @@ mod tests {
         assert_eq!(left(), "n1-000009.rec n1-000010.rec n1-000011.rec n1-x.rec n2-000001.rec notes");
         recordings.make_room(400).unwrap();
         assert_eq!(left(), "n1-000011.rec n1-x.rec n2-000001.rec notes");
-        fs::remove_dir_all(&directory).unwrap();
     }
 }
