@@ -12,7 +12,7 @@
 //! - `remote`, `member`: commands for a running cluster; `roster`: its members and its status document;
 //!   `unfinished`: changes that only some groups have made; `advice`: the commands that repair a lost directory;
 //!   `blank`: directories that hold nothing yet
-//! - `local`: a whole cluster on this machine, for trying out
+//! - `local`: a whole cluster on this machine, for trying out; `launcher`: the same for tests and tools
 
 /// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
 /// what the command has done.
@@ -34,6 +34,8 @@ mod ending;
 mod exit_error;
 mod format;
 mod identity;
+#[doc(hidden)]
+pub mod launcher;
 mod listeners;
 mod local;
 mod log;

@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, ClusterMember};
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::{DirectoryIdentity, FILE};
+use crate::launcher::ChildProcess;
 use crate::log::{LogLevel, word};
 use crate::machine::ServedMachine;
 use crate::size;
@@ -14,11 +15,11 @@ use seedfast_core::runtime::{Error, Runtime};
 use seedfast_core::{Duration, NodeId};
 use seedfast_runtime_real::{Options, RealRuntime};
 use std::fs;
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use tempfile::TempDir;
 
 /// Distance from the ports for clients up to the ports for replicas.
 const PEERS_ABOVE: u16 = 10_000;
@@ -33,33 +34,8 @@ const UNABLE: i32 = 2;
 /// Maximum time for the replicas to terminate by themselves.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A directory that is removed on drop if it is temporary.
-struct Directory {
-    path: PathBuf,
-    temporary: bool,
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        if self.temporary {
-            let _ = fs::remove_dir_all(&self.path);
-        }
-    }
-}
-
 /// The running child processes, which are killed on drop, and the exit statuses of the others.
-struct Children(Vec<(NodeId, Option<Child>)>, Vec<ExitStatus>);
-
-impl Drop for Children {
-    fn drop(&mut self) {
-        for (_, child) in &mut self.0 {
-            if let Some(child) = child {
-                let _ = child.kill();
-                let _ = child.wait();
-            }
-        }
-    }
-}
+struct Children(Vec<(NodeId, Option<ChildProcess>)>, Vec<ExitStatus>);
 
 /// Runs a cluster until this process is asked to terminate.
 ///
@@ -80,23 +56,26 @@ async fn begin(runtime: RealRuntime, options: cli::Local, machine: ServedMachine
         return asked.map_err(|why| ExitError::usage(why.to_string()));
     }
     let cluster = cluster(options)?;
+    let temporary_data;
     let directory = match &options.data {
-        Some(path) => Directory { path: path.clone(), temporary: false },
-        None => temporary()?,
+        Some(path) => path,
+        None => {
+            temporary_data = temporary()?;
+            temporary_data.path()
+        }
     };
-    if !exists(&cluster, options, machine, &directory.path)? {
-        found(&cluster, options, machine, &directory.path)?;
+    if !exists(&cluster, options, machine, directory)? {
+        found(&cluster, options, machine, directory)?;
     }
     let program = std::env::current_exe().map_err(|why| {
         ExitError::usage(format!("this program cannot find its own file to start replicas: {why}"))
     })?;
     let mut children = Children(Vec::new(), Vec::new());
     for replica in &cluster.replicas {
-        let child =
-            spawn(&program, options, machine, &cluster, replica, &data(&directory.path, replica.node))?;
-        children.0.push((replica.node, Some(child)));
+        let child = spawn(&program, options, machine, &cluster, replica, &data(directory, replica.node))?;
+        children.0.push((replica.node, Some(child.into())));
     }
-    print_addresses(&cluster, machine, &directory, &children);
+    print_addresses(&cluster, options, machine, directory, &children);
     watch(&runtime, asked, &mut children).await
 }
 
@@ -198,17 +177,12 @@ fn data(directory: &Path, node: NodeId) -> PathBuf {
     directory.join(format!("replica-{}", node.0))
 }
 
-fn temporary() -> Result<Directory, ExitError> {
-    // An earlier process with the same number may have been killed, as in a container that was restarted.
-    for number in 0.. {
-        let path = std::env::temp_dir().join(format!("seedfast-kv-{}-{number}", std::process::id()));
-        match fs::create_dir(&path) {
-            Ok(()) => return Ok(Directory { path, temporary: true }),
-            Err(why) if why.kind() == io::ErrorKind::AlreadyExists => {}
-            Err(why) => return Err(ExitError::usage(format!("{} cannot be created: {why}", path.display()))),
-        }
-    }
-    unreachable!("some number is free")
+fn temporary() -> Result<TempDir, ExitError> {
+    TempDir::with_prefix("seedfast-kv-").map_err(|why| {
+        ExitError::usage(format!(
+            "a temporary directory cannot be created: {why}; set TMPDIR, or give --data"
+        ))
+    })
 }
 
 fn native(replica: &ClusterMember) -> String {
@@ -237,14 +211,20 @@ fn spawn(
         .map_err(|why| ExitError::usage(format!("replica {id} cannot be started: {why}")))
 }
 
-fn print_addresses(cluster: &Cluster, machine: &ServedMachine, directory: &Directory, children: &Children) {
+fn print_addresses(
+    cluster: &Cluster,
+    options: &cli::Local,
+    machine: &ServedMachine,
+    directory: &Path,
+    children: &Children,
+) {
     for (replica, (_, child)) in cluster.replicas.iter().zip(&children.0) {
-        let process = child.as_ref().map_or(0, Child::id);
+        let process = child.as_ref().map_or(0, |child| child.id());
         print_line!(
             "replica {}: {} (process {process}, data {})",
             replica.node.0,
             replica.clients,
-            data(&directory.path, replica.node).display()
+            data(directory, replica.node).display()
         );
     }
     if machine.name.is_some() {
@@ -254,7 +234,7 @@ fn print_addresses(cluster: &Cluster, machine: &ServedMachine, directory: &Direc
     } else if let Some(first) = cluster.replicas.first() {
         print_line!("connect with: redis-cli -c -p {}", first.clients.port);
     }
-    let fate = if directory.temporary { "and removes its data" } else { "and keeps its data" };
+    let fate = if options.data.is_none() { "and removes its data" } else { "and keeps its data" };
     print_line!("Ctrl-C ends it {fate}");
 }
 

@@ -1,15 +1,13 @@
 //! Requests of the operator's tools to a running cluster, and the commands `leader move`, `upgrade` and `status`.
 
-use crate::access::{Access, BlockingStream};
+use crate::access::{Access, RespConnection};
 use crate::admin::{IN_DOUBT, NOT_LEADER};
 use crate::cli::{AnyReplica, LeaderCommand};
 use crate::exit_error::ExitError;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::unfinished::{self, ChangeRequest};
 use seedfast_core::groups::MAX_GROUPS;
-use seedfast_kv::resp::answer::{RespValue, take};
-use seedfast_kv::resp::ask;
-use std::io::{self, Read};
+use seedfast_kv::resp::answer::RespValue;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -203,35 +201,20 @@ pub(crate) fn not_a_replica(address: &str) -> ExitError {
 fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue, ExitError> {
     let access =
         Access::from_files(at.tls_ca.as_deref(), at.password_file.as_deref()).map_err(ExitError::usage)?;
-    let reply = access.connect(address, TIMEOUT).and_then(|mut stream| {
+    let reply = access.connect(address, TIMEOUT).and_then(|stream| {
+        let mut connection = RespConnection::new(stream);
+        let mut exchange = |words: &[&[u8]]| connection.send(words).and_then(|()| connection.receive());
         // If the password is wrong, the reply to the request shows that too.
         for password in access.spellings() {
-            if !matches!(exchange(&mut stream, &[b"AUTH", password.as_bytes()])?, RespValue::Error(_)) {
+            if !matches!(exchange(&[b"AUTH", password.as_bytes()])?, RespValue::Error(_)) {
                 break;
             }
         }
-        exchange(&mut stream, words)
+        exchange(words)
     });
     reply.map_err(|why| {
         ExitError::usage(format!(
             "{address} {NO_REPLY} ({why}): check that it is the client address of a running replica, and --tls-ca"
         ))
     })
-}
-
-fn exchange(stream: &mut BlockingStream, words: &[&[u8]]) -> io::Result<RespValue> {
-    let mut bytes = Vec::new();
-    ask::words(words, &mut bytes);
-    stream.send(&bytes)?;
-    bytes.clear();
-    loop {
-        let mut piece = [0; 512];
-        match stream.read(&mut piece)? {
-            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            length => bytes.extend_from_slice(&piece[..length]),
-        }
-        if let Some(reply) = take(&mut bytes).map_err(|_| io::ErrorKind::InvalidData)? {
-            return Ok(reply);
-        }
-    }
 }

@@ -4,6 +4,7 @@
 mod common;
 
 use common::{Cluster, Resp, ended, signal, until, wait_until};
+use seedfast_server::launcher::ChildProcess;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -70,6 +71,7 @@ fn a_replica_terminates_on_sigint_and_at_the_end_of_its_standard_input() {
         .stdin(std::process::Stdio::piped())
         .stderr(std::process::Stdio::null())
         .spawn()
+        .map(ChildProcess::from)
         .expect("the program starts");
     until("a leader", || {
         common::ask(node.clients, &["SET", "key", "value"]).ok().filter(|reply| reply == "OK")
@@ -85,7 +87,7 @@ fn a_replica_that_was_started_with_nohup_continues_after_sighup() {
     shell.args(["-c", "trap '' HUP && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_seedfast-kv")]);
     shell.args(["serve", "--id", "1", "--cluster", &cluster.list, "--data", &cluster.nodes[0].data]);
     let child = shell.stderr(std::process::Stdio::null()).spawn().expect("a shell");
-    cluster.nodes[0].child = Some(child);
+    cluster.nodes[0].child = Some(child.into());
     cluster.leader();
     signal(cluster.nodes[0].child.as_ref().expect("it runs"), "HUP");
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");

@@ -3,17 +3,18 @@
 mod common;
 
 use common::{Temporary, ask, ended, signal, until, wait_until};
+use seedfast_server::launcher::ChildProcess;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// A running `local`, its output so far, and the port of its first replica.
 struct Local {
-    child: Child,
+    child: ChildProcess,
     output: Arc<Mutex<String>>,
     port: u16,
 }
@@ -51,7 +52,7 @@ impl Local {
                 output.push('\n');
             }
         });
-        Local { child, output, port }
+        Local { child: child.into(), output, port }
     }
 
     #[track_caller]
@@ -72,13 +73,6 @@ impl Local {
             .expect("the line has a process ID");
         let (_, rest) = line.split_once("(process ").expect("the line has a process ID");
         rest.split(',').next().expect("a number").into()
-    }
-}
-
-impl Drop for Local {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -125,8 +119,7 @@ fn replicas_end_with_their_parent_process_and_requested_data_is_kept() {
     let mut local = Local::start(port(), &["--data", &data], &temporary.0);
     local.answers(&["SET", "key", "value"], "OK");
     let processes: Vec<String> = (1..=3).map(|number| local.process(number)).collect();
-    local.child.kill().expect("it is a child process");
-    local.child.wait().expect("it is a child process");
+    local.child.crash().expect("it is a child process");
     wait_until("the end of the replicas", || processes.iter().all(|process| !runs(process)));
     let again = Local::start(port(), &["--data", &data], &temporary.0);
     again.answers(&["GET", "key"], "value");

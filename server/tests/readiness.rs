@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Cluster, Node, ask, free_ports, get, signal, until};
+use common::{Cluster, ask, free_ports, get, new_node, signal, until};
 
 /// Returns the body of the response to `/readyz`: `ready`, or the reason why the replica is not.
 fn readiness(cluster: &Cluster, index: usize) -> Option<String> {
@@ -96,7 +96,7 @@ fn a_new_replica_is_ready_from_its_promotion_to_its_removal() {
     let mut cluster = Cluster::start(1);
     cluster.list.clear();
     write(&cluster, 0..10, 100_000);
-    let (node, entry) = Node::new(2, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(2, &free_ports(4), &cluster.directory);
     cluster.succeed(&["member", "add", &entry, "--data", &node.data]);
     cluster.nodes.push(node);
     cluster.kill(0);

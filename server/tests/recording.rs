@@ -5,6 +5,7 @@ mod common;
 use common::{Cluster, Resp, ask, ended, run, signal, until, wait_until};
 use seedfast_core::recording::{RecordingEnd, RecordingEntry, RecordingReader, Replay};
 use seedfast_kv::recorded;
+use seedfast_server::launcher::ChildProcess;
 use std::fs;
 use std::path::PathBuf;
 use std::thread;
@@ -167,8 +168,8 @@ fn a_replica_that_is_restarting_itself_terminates_on_request() {
 
 #[test]
 fn only_a_replica_that_restarted_itself_runs_without_its_recording() {
-    let mut cluster = Cluster::formatted(1);
-    let (node, file) = (&mut cluster.nodes[0], cluster.directory.path("file"));
+    let cluster = Cluster::formatted(1);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path("file"));
     fs::write(&file, "no directory").expect("there is room");
     let args = ["serve", "--id", "1", "--cluster", &cluster.list, "--data", &node.data, "--record", &file];
     let refused = run(&args).ended(2).error;
@@ -181,7 +182,7 @@ fn only_a_replica_that_restarted_itself_runs_without_its_recording() {
         .stderr(std::process::Stdio::piped())
         .spawn()
         .expect("the program starts");
-    let child = node.child.insert(child);
+    let child = &mut ChildProcess::from(child);
     until("a reply", || ask(node.clients, &["SET", "key", "value"]).ok().filter(|reply| reply == "OK"));
     signal(child, "TERM");
     assert_eq!(ended(child), Some(0));

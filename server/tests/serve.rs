@@ -219,7 +219,7 @@ fn clients_leave_file_descriptors_for_the_other_replicas() {
     shell.args(["--metrics", &format!("127.0.0.1:{}", cluster.nodes[0].metrics)]);
     let child = shell.stderr(log).spawn().expect("a shell");
     let descriptors = std::path::PathBuf::from(format!("/proc/{}/fd", child.id()));
-    cluster.nodes[0].child = Some(child);
+    cluster.nodes[0].child = Some(child.into());
     cluster.leader();
     let connect = |_| Resp::connect(cluster.nodes[0].clients).expect("it runs");
     let mut clients: Vec<Resp> = (0..250).map(connect).collect();

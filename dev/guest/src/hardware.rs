@@ -6,7 +6,7 @@ use crate::machine::{Guest, GuestSetup};
 use crate::nbd::ServedDisk;
 use crate::packages::entry;
 use crate::replicas::{REPLICAS, ReplicaInfo};
-use crate::writers::{GuestWriters, RoamingClient};
+use crate::writers::{GuestClient, GuestWriters};
 use crate::{GuestResult, require};
 use seedfast_torture::TortureResult;
 use std::path::Path;
@@ -125,7 +125,7 @@ fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
     await_only_rdma(guest)?;
     let written = survive_a_kill(guest, |_| "--rdma require".into())?;
     await_only_rdma(guest)?;
-    let (idle, mut client) = (guest.check_equal()?, RoamingClient::new(guest));
+    let (idle, mut client) = (guest.check_equal()?, GuestClient::new(guest));
     let leader = idle.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0) + 1;
     let (began, before) = (Instant::now(), ReplicaInfo::of(guest, leader));
     for _ in 0..COUNTED {
@@ -153,7 +153,7 @@ fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
 
 /// Makes short writes one after another. Returns the leader's index, and how a field of a replica grew for each write.
 fn count_writes(guest: &mut Guest) -> GuestResult<(usize, impl Fn(usize, &str) -> f64 + use<>)> {
-    let (before, mut client) = (guest.check_equal()?, RoamingClient::new(guest));
+    let (before, mut client) = (guest.check_equal()?, GuestClient::new(guest));
     for _ in 0..COUNTED / 2 {
         guest.eventually("a write is acknowledged", |_| Ok(client.ask(&[b"INCR", b"counted"]).ok()))?;
     }

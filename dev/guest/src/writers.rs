@@ -8,11 +8,10 @@ use crate::replicas::ATTEMPT;
 use crate::{GuestResult, GuestStop, require};
 use seedfast_core::random::mix;
 use seedfast_kv::resp::answer::RespValue;
-use seedfast_torture::RespConnection;
+use seedfast_server::launcher::{RoamingClient, Unanswered};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
-use std::time::{Duration, Instant};
 
 const WRITERS: usize = 4;
 const LENGTHS: [usize; 8] = [20, 100, 100, 600, 4 << 10, 5_000, 64 << 10, 250 << 10];
@@ -28,46 +27,22 @@ fn number_of(value: &[u8]) -> u64 {
     value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
-/// Why a command has no reply.
-#[derive(PartialEq, Eq)]
-pub(crate) enum Unanswered {
-    Refused,
-    InDoubt,
-}
+/// A client of the replicas in a guest, for which every error reply is a refusal.
+pub(crate) struct GuestClient(RoamingClient);
 
-/// A connection that moves on to the next replica after every failure.
-pub(crate) struct RoamingClient {
-    ports: [u16; PORTS],
-    at: usize,
-    connection: Option<RespConnection>,
-}
-
-impl RoamingClient {
+impl GuestClient {
     pub(crate) fn new(guest: &Guest) -> Self {
-        RoamingClient { ports: guest.ports, at: 0, connection: None }
+        let mut client = RoamingClient::new(guest.ports.into(), ATTEMPT);
+        // QEMU accepts a connection before the guest does.
+        client.pings = true;
+        GuestClient(client)
     }
 
     pub(crate) fn ask(&mut self, words: &[&[u8]]) -> Result<RespValue, Unanswered> {
-        let deadline = Instant::now() + ATTEMPT;
-        // QEMU accepts a connection before the guest does. Without the ping, every replica that is down would leave a
-        // command in doubt.
-        let open = || {
-            let mut connection = RespConnection::open(self.ports[self.at], deadline).ok()?;
-            connection.words(&[b"PING"], deadline).ok().map(|_| connection)
-        };
-        let failure =
-            match self.connection.take().or_else(open).map(|mut one| (one.words(words, deadline), one)) {
-                None => Unanswered::Refused,
-                Some((Ok(RespValue::Error(text)), _)) if !text.starts_with("UNKNOWN") => Unanswered::Refused,
-                Some((Ok(RespValue::Error(_)) | Err(_), _)) => Unanswered::InDoubt,
-                Some((Ok(reply), connection)) => {
-                    self.connection = Some(connection);
-                    return Ok(reply);
-                }
-            };
-        self.at = (self.at + 1) % PORTS;
-        thread::sleep(Duration::from_millis(25));
-        Err(failure)
+        match self.0.ask(words)? {
+            RespValue::Error(_) => self.0.move_on(Unanswered::Refused),
+            reply => Ok(reply),
+        }
     }
 
     /// Repeats a command until it has a reply.
@@ -96,7 +71,7 @@ impl WriterLedger {
     }
 
     /// Makes one write. Returns whether it was acknowledged.
-    fn write(&mut self, client: &mut RoamingClient) -> bool {
+    fn write(&mut self, client: &mut GuestClient) -> bool {
         self.sent += 1;
         let (number, [string, list]) = (self.sent, self.keys());
         let reply = match number % 2 {
@@ -125,7 +100,7 @@ impl WriterLedger {
         })
     }
 
-    fn check(&mut self, guest: &mut Guest, client: &mut RoamingClient) -> GuestResult {
+    fn check(&mut self, guest: &mut Guest, client: &mut GuestClient) -> GuestResult {
         let bytes = |reply| if let RespValue::Bytes(bytes) = reply { Some(bytes) } else { None };
         let [key, list_key] = self.keys();
         let string = bytes(client.insist(guest, &[b"GET", key.as_bytes()])?);
@@ -156,7 +131,7 @@ impl GuestWriters {
     /// Creates writers for a cluster that others have written to. Their strings are removed, because a writer that is
     /// refused all the time expects to find none.
     pub(crate) fn after_others(guest: &mut Guest) -> GuestResult<Self> {
-        let (writers, mut client) = (Self::new(), RoamingClient::new(guest));
+        let (writers, mut client) = (Self::new(), GuestClient::new(guest));
         for ledger in &writers.ledgers {
             client.insist(guest, &[b"DEL", ledger.keys()[0].as_bytes()])?;
         }
@@ -174,7 +149,7 @@ impl GuestWriters {
         let enough = acknowledged.load(Relaxed) + first;
         thread::scope(|scope| {
             for ledger in &mut self.ledgers {
-                let mut client = RoamingClient::new(guest);
+                let mut client = GuestClient::new(guest);
                 scope.spawn(move || {
                     while !stops.load(Relaxed) {
                         acknowledged.fetch_add(ledger.write(&mut client).into(), Relaxed);
@@ -196,7 +171,7 @@ impl GuestWriters {
 
     /// Checks that the cluster has every acknowledged write.
     pub(crate) fn check(&mut self, guest: &mut Guest) -> GuestResult {
-        let mut client = RoamingClient::new(guest);
+        let mut client = GuestClient::new(guest);
         self.ledgers.iter_mut().try_for_each(|ledger| ledger.check(guest, &mut client))
     }
 }

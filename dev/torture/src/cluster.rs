@@ -7,17 +7,16 @@ use super::disk::{DiskFaultGuard, FileSystem, make_sparse};
 use super::link::{Proxy, ProxyRule};
 use super::settings::TortureSettings;
 use crate::{TortureError, TortureResult, cannot, failed, shell};
-use std::fs::{self, OpenOptions};
+use seedfast_server::launcher::{ChildProcess, LoopbackReplica, PATIENCE, PortPool, loopback, signal};
+use std::fs;
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// Timeout for everything that must happen. What takes longer counts as a failure.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = PATIENCE;
 /// Maximum number of attempts to start a replica while a resource of its previous process is still in use.
 const STARTS: u32 = 5;
 /// SIGKILL, which a process cannot handle.
@@ -35,13 +34,10 @@ pub(crate) struct ReplicaPorts {
 }
 
 struct ReplicaProcess {
-    replica: ReplicaPorts,
-    peers: u16,
-    data: PathBuf,
+    replica: LoopbackReplica,
     /// The list of replicas as this one gets it: it reaches the others through its own links. It is empty if
     /// the replica takes the list from its data directory.
     list: String,
-    child: Option<Child>,
     /// The build that runs next, and the one after it.
     builds: [PathBuf; 2],
     stopped: bool,
@@ -99,17 +95,9 @@ pub(crate) struct TortureCluster {
     pub(crate) counts: FaultCounts,
 }
 
-/// Binds an unused port of the loopback interface. The port is below the range from which the kernel chooses ports for
-/// outgoing connections, because one of those could take it while the replica is down.
-fn listener() -> TortureResult<TcpListener> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..10_000 {
-        let number = std::process::id().wrapping_mul(97).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        if let Ok(listener) = TcpListener::bind(("127.0.0.1", 11_000 + (number % 10_000) as u16)) {
-            return Ok(listener);
-        }
-    }
-    cannot("no port of the loopback interface is free")
+/// Converts an error of the launcher, which names its subject.
+fn launch(why: std::io::Error) -> TortureError {
+    TortureError::Cannot(why.to_string())
 }
 
 fn io(what: &Path) -> impl Fn(std::io::Error) -> TortureError + '_ {
@@ -139,48 +127,39 @@ impl TortureCluster {
                 }
             }
         }
-        let mut disks = disks.into_iter();
         // All ports stay bound until all have been found, so that none is chosen twice.
-        let held: Vec<TcpListener> = (0..count * 3).map(|_| listener()).collect::<TortureResult<_>>()?;
+        let listener = || PortPool::TOOLS.listener().map_err(launch);
+        let held: Vec<TcpListener> =
+            (0..count * LoopbackReplica::PORTS).map(|_| listener()).collect::<TortureResult<_>>()?;
         let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
         let ports: Vec<u16> = held.iter().map(port).collect::<Result<_, _>>().map_err(io(&data))?;
+        let replica = |(index, ports): (usize, &[u16])| {
+            let parent = disks.get(index).map_or(&*data, FileSystem::path);
+            LoopbackReplica::new(index as u8 + 1, ports, &parent.join(format!("replica-{}", index + 1)))
+        };
+        let replicas: Vec<_> = ports.chunks(LoopbackReplica::PORTS).enumerate().map(replica).collect();
         let open = |from: usize, to: usize| -> TortureResult<Option<Proxy>> {
             match from == to || !setup.observed {
                 true => Ok(None),
-                false => Proxy::open(listener()?, ports[to * 3]).map(Some).map_err(io(&data)),
+                false => Proxy::open(listener()?, replicas[to].peers).map(Some).map_err(io(&data)),
             }
         };
         let links: Vec<Vec<Option<Proxy>>> = (0..count)
             .map(|from| (0..count).map(|to| open(from, to)).collect())
             .collect::<TortureResult<_>>()?;
-        let mut node = |from: usize| {
-            let disk = disks.next();
-            let entry = |to: usize| {
-                let peers = links[from][to].as_ref().map_or(ports[to * 3], Proxy::port);
-                format!("{}=127.0.0.1:{peers}/{}", to + 1, ports[to * 3 + 1])
-            };
-            let list: Vec<String> = (0..count).map(entry).collect();
-            let name = format!("replica-{}", from + 1);
-            let mut builds = [binary, settings.other_binary.as_deref().unwrap_or(binary)].map(PathBuf::from);
-            builds.rotate_left(from % 2);
-            ReplicaProcess {
-                builds,
-                replica: ReplicaPorts {
-                    id: from as u8 + 1,
-                    resp: ports[from * 3 + 1],
-                    native: ports[from * 3 + 2],
-                },
-                peers: ports[from * 3],
-                data: disk.as_ref().map_or(&*data, FileSystem::path).join(name),
-                list: list.join(","),
-                child: None,
-                stopped: false,
-                starts: 0,
-                disk,
-                frozen: None,
-            }
+        let entry = |(to, link): (&LoopbackReplica, &Option<Proxy>)| {
+            to.entry_through(link.as_ref().map_or(to.peers, Proxy::port))
         };
-        let nodes = (0..count).map(&mut node).collect();
+        let lists: Vec<Vec<String>> =
+            links.iter().map(|links| replicas.iter().zip(links).map(entry).collect()).collect();
+        let mut disks = disks.into_iter();
+        let node = |(index, replica): (usize, LoopbackReplica)| {
+            let mut builds = [binary, settings.other_binary.as_deref().unwrap_or(binary)].map(PathBuf::from);
+            builds.rotate_left(index % 2);
+            let (list, disk) = (lists[index].join(","), disks.next());
+            ReplicaProcess { replica, list, builds, stopped: false, starts: 0, disk, frozen: None }
+        };
+        let nodes = replicas.into_iter().enumerate().map(node).collect();
         let cluster = TortureCluster {
             recorded: setup.observed,
             leases: settings.leases,
@@ -193,17 +172,11 @@ impl TortureCluster {
             counts: FaultCounts::default(),
         };
         drop(held);
-        for node in &cluster.nodes {
-            let (id, size) = (node.replica.id.to_string(), format!("{}KiB", setup.journal >> 10));
-            let mut format = cluster.program();
-            format
-                .args(["format", "--id", &id, "--cluster", &node.list])
-                .args(["--name", "torture", "--size", &size]);
-            format.args(settings.other_binary.iter().flat_map(|_| ["--compatible", "1"]));
-            if node.replica.id == 1 && setup.mapped {
-                format.arg("--nvm");
-            }
-            shell::text(format.arg("--data").arg(&node.data)).or_else(|why| cannot(why.to_string()))?;
+        for ReplicaProcess { replica, list, .. } in &cluster.nodes {
+            let (size, mut flags) = (format!("{}KiB", setup.journal >> 10), vec!["--name", "torture"]);
+            flags.extend(settings.other_binary.iter().flat_map(|_| ["--compatible", "1"]));
+            flags.extend((replica.id == 1 && setup.mapped).then_some("--nvm"));
+            replica.format(cluster.program(), list, &size, &flags).map_err(launch)?;
         }
         if cluster.small_disk().is_some() {
             let journal = cluster.journal(count - 1);
@@ -225,12 +198,13 @@ impl TortureCluster {
 
     /// Returns the addresses of the replicas.
     pub(crate) fn replicas(&self) -> Vec<ReplicaPorts> {
-        self.nodes.iter().map(|node| node.replica.clone()).collect()
+        let ports = |of: &LoopbackReplica| ReplicaPorts { id: of.id, resp: of.clients, native: of.native };
+        self.nodes.iter().map(|node| ports(&node.replica)).collect()
     }
 
     /// Returns the path of a replica's journal.
     pub(crate) fn journal(&self, index: usize) -> PathBuf {
-        self.nodes[index].data.join("journal")
+        Path::new(&self.nodes[index].replica.data).join("journal")
     }
 
     /// The kind of the last replica's file system, which can be filled; `None` if it has no file system of its own.
@@ -260,9 +234,7 @@ impl TortureCluster {
     /// The largest resident memory of any replica in MiB, and that replica's index.
     pub(crate) fn memory(&self) -> (u64, usize) {
         let of = |(index, node): (usize, &ReplicaProcess)| {
-            let status = fs::read_to_string(format!("/proc/{}/status", node.child.as_ref()?.id())).ok()?;
-            let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-            Some((line.trim().split(' ').next()?.parse::<u64>().ok()? >> 10, index))
+            Some((node.replica.child.as_ref()?.resident_kib()? >> 10, index))
         };
         self.nodes.iter().enumerate().filter_map(of).max().unwrap_or_default()
     }
@@ -273,34 +245,25 @@ impl TortureCluster {
 
     /// Starts a replica that is not running.
     pub(crate) fn start(&mut self, index: usize) -> TortureResult {
-        if self.nodes[index].child.is_some() {
+        if self.nodes[index].replica.child.is_some() {
             return Ok(());
         }
-        let path = self.log(index);
-        let log = OpenOptions::new().create(true).append(true).open(&path).map_err(io(&path))?;
-        let node = &mut self.nodes[index];
-        let mut serve = Command::new(&node.builds[0]);
+        let (log, node) = (self.log(index), &mut self.nodes[index]);
+        let mut serve = node.replica.serve_command(Command::new(&node.builds[0]), &node.list);
         node.builds.reverse();
-        let (id, native) = (node.replica.id.to_string(), format!("127.0.0.1:{}", node.replica.native));
-        let peers = format!("127.0.0.1:{}", node.peers);
-        serve.args(["serve", "--id", &id]);
         // The ports that further groups would use belong to other replicas.
         if self.groups == 1 {
-            serve.args(["--native", &native]);
-        }
-        if !node.list.is_empty() {
-            serve.args(["--cluster", &node.list]);
+            serve.args(["--native", &loopback(node.replica.native)]);
         }
         if self.leases {
             serve.args(["--clock-drift", "10000"]);
         }
-        serve.args(["--listen-peers", &peers, "--with-parent"]).arg("--data").arg(&node.data);
+        serve.args(["--listen-peers", &loopback(node.replica.peers), "--with-parent"]);
         if self.recorded {
             serve.args(["--record-limit", "256MiB", "--record"]).arg(self.out.join("recordings"));
         }
         // The replica ends when its standard input is closed, which happens when this process ends.
-        serve.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        node.child = Some(serve.spawn().map_err(io(&self.binary))?);
+        node.replica.child = Some(ChildProcess::spawn(serve.stdin(Stdio::piped()), &log).map_err(launch)?);
         node.starts += 1;
         Ok(())
     }
@@ -313,10 +276,8 @@ impl TortureCluster {
         // A process that waits for a frozen file system cannot be killed: thaw it first.
         node.frozen = None;
         let starts = std::mem::take(&mut node.starts);
-        let Some(mut child) = node.child.take() else { return Ok(()) };
-        // This fails only if the process has already ended.
-        let _ = child.kill();
-        let status = child.wait().map_err(io(&self.binary))?;
+        let Some(mut child) = node.replica.child.take() else { return Ok(()) };
+        let status = child.crash().map_err(io(&self.binary))?;
         if status.signal() == Some(KILLED) {
             self.counts.kills += 1;
             return Ok(());
@@ -335,9 +296,8 @@ impl TortureCluster {
 
     /// Sends a signal by its name. Returns whether there was a process.
     fn signal(&self, index: usize, name: &str) -> TortureResult<bool> {
-        let Some(child) = &self.nodes[index].child else { return Ok(false) };
-        shell::text(Command::new("kill").args([&format!("-{name}"), &child.id().to_string()]))?;
-        Ok(true)
+        let Some(child) = &self.nodes[index].replica.child else { return Ok(false) };
+        signal(child, name).map(|()| true).or_else(|why| failed(why.to_string()))
     }
 
     /// Sets the rule of one link.
@@ -387,9 +347,9 @@ impl TortureCluster {
     pub(crate) fn ended(&mut self) -> TortureResult {
         for index in 0..self.len() {
             let node = &mut self.nodes[index];
-            let Some(child) = &mut node.child else { continue };
+            let Some(child) = &mut node.replica.child else { continue };
             let Ok(Some(status)) = child.try_wait() else { continue };
-            node.child = None;
+            node.replica.child = None;
             let starts = node.starts;
             if self.judge(index, status, starts)? {
                 self.start(index)?;
@@ -421,23 +381,17 @@ impl TortureCluster {
         }
         let until = Instant::now() + TIMEOUT;
         for index in 0..self.len() {
-            let Some(mut child) = self.nodes[index].child.take() else { continue };
-            let status = loop {
-                match child.try_wait() {
-                    Ok(Some(status)) => break status,
-                    Ok(None) if Instant::now() < until => thread::sleep(Duration::from_millis(20)),
-                    _ => {
-                        self.nodes[index].child = Some(child);
-                        return failed(format!("replica {} did not exit in time after SIGTERM", index + 1));
-                    }
-                }
+            let Some(mut child) = self.nodes[index].replica.child.take() else { continue };
+            let Some(status) = child.wait_for(until.saturating_duration_since(Instant::now())) else {
+                self.nodes[index].replica.child = Some(child);
+                return failed(format!("replica {} did not exit in time after SIGTERM", index + 1));
             };
             if !status.success() {
                 return failed(format!("replica {} exited with {status} after SIGTERM", index + 1));
             }
         }
         for (index, node) in self.nodes.iter().enumerate() {
-            let verified = shell::output(self.program().arg("verify").arg(&node.data))?;
+            let verified = shell::output(self.program().arg("verify").arg(&node.replica.data))?;
             if !verified.status.success() {
                 let output = String::from_utf8_lossy(&verified.stdout);
                 return failed(format!("the journal of replica {} is invalid: {}", index + 1, output.trim()));

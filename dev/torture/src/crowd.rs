@@ -1,8 +1,8 @@
 //! Clients that exhaust a server's resources: they request large values and read no response, send incomplete requests,
 //! fill the store with tiny entries, or make the server store large replies for their sessions.
 
+use super::RespConnection;
 use super::cluster::{ReplicaPorts, TIMEOUT};
-use super::resp::RespConnection;
 use seedfast_core::SessionId;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_kv::Command;

@@ -2,8 +2,8 @@
 //! as by a supervisor, a deployment or a second failure: at the same time, or later, when the election has begun.
 //! With `--planned` nothing is killed, and the leader is asked to hand over.
 
+use super::RespConnection;
 use super::cluster::{ClusterSetup, TIMEOUT, TortureCluster};
-use super::resp::RespConnection;
 use super::settings::TortureSettings;
 use super::stall::StallProbe;
 use super::watch;

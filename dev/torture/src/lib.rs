@@ -39,31 +39,23 @@ mod writer;
 
 pub use failover::run as failover;
 pub use members::run as members;
-pub use resp::RespConnection;
+pub use seedfast_server::access::RespConnection;
 pub use settings::{Extent, TortureSettings};
 pub use trial::run as self_test;
 
 use seedfast_scenarios::replicated::{Replicated, TestedMachine};
-use std::fmt;
 use std::path::Path;
 
 /// The reason why a torture did not pass.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum TortureError {
     /// A check found a violation.
+    #[error("{0}")]
     Failed(String),
     /// The torture could not be run, because of its settings or of this machine.
+    #[error("{0}")]
     Cannot(String),
 }
-
-impl fmt::Display for TortureError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (TortureError::Failed(why) | TortureError::Cannot(why)) = self;
-        f.write_str(why)
-    }
-}
-
-impl std::error::Error for TortureError {}
 
 /// The result of a torture.
 pub type TortureResult<T = ()> = Result<T, TortureError>;

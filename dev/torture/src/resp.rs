@@ -4,13 +4,12 @@
 use super::client::{OperationOutcome, encode};
 use super::cluster::ReplicaPorts;
 use seedfast_core::random::Random;
-use seedfast_kv::resp::answer::{RespValue, take};
+use seedfast_kv::resp::answer::RespValue;
 use seedfast_kv::resp::ask;
 use seedfast_kv::{Command, Reply, reply};
 use seedfast_scenarios::client::operations::{PlannedOperation, ReadMode};
-use seedfast_server::access::BlockingStream;
-use std::io::{self, Read};
-use std::net::TcpStream;
+use seedfast_server::access::RespConnection;
+use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,60 +17,6 @@ use std::time::{Duration, Instant};
 const ATTEMPT_MILLIS: (u64, u64) = (200, 2_000);
 /// Maximum pause before a request is sent again.
 const PAUSE_MILLIS: u64 = 40;
-
-/// A connection, with the received bytes that have not been decoded yet.
-pub struct RespConnection {
-    stream: BlockingStream,
-    received: Vec<u8>,
-}
-
-// Released programs may rely on these. The stream is never one with TLS, which lacks them.
-impl std::panic::UnwindSafe for RespConnection {}
-impl std::panic::RefUnwindSafe for RespConnection {}
-
-impl RespConnection {
-    /// Connects to a port of the loopback interface.
-    ///
-    /// # Errors
-    /// No process listens there, or the time is over.
-    pub fn open(port: u16, deadline: Instant) -> io::Result<Self> {
-        let stream = TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), left(deadline)?)?;
-        stream.set_nodelay(true)?;
-        Ok(RespConnection { stream: BlockingStream::Plain(stream), received: Vec::new() })
-    }
-
-    /// Sends a request and waits for its response.
-    ///
-    /// # Errors
-    /// `InvalidData` if the response is invalid; otherwise the connection is lost, or the time is over.
-    pub fn ask(&mut self, request: &[u8], deadline: Instant) -> io::Result<RespValue> {
-        self.stream.socket().set_write_timeout(Some(left(deadline)?))?;
-        self.stream.send(request)?;
-        let mut bytes = vec![0; 16 << 10];
-        loop {
-            match take(&mut self.received) {
-                Ok(Some(answer)) => return Ok(answer),
-                Ok(None) => {}
-                Err(_) => return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is invalid")),
-            }
-            self.stream.socket().set_read_timeout(Some(left(deadline)?))?;
-            match self.stream.read(&mut bytes)? {
-                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                count => self.received.extend_from_slice(&bytes[..count]),
-            }
-        }
-    }
-
-    /// Sends a request that consists of these words, and waits for its response.
-    ///
-    /// # Errors
-    /// As [`RespConnection::ask`].
-    pub fn words(&mut self, words: &[&[u8]], deadline: Instant) -> io::Result<RespValue> {
-        let mut request = Vec::new();
-        ask::words(words, &mut request);
-        self.ask(&request, deadline)
-    }
-}
 
 /// Sends a subcommand of `SEEDFAST`, and waits for at most `within`, whatever the outcome.
 pub(crate) fn trigger(replica: &ReplicaPorts, subcommand: &[u8], within: Duration) {
@@ -207,10 +152,4 @@ fn convert(answer: RespValue, is_set: bool) -> OperationOutcome {
         other => return OperationOutcome::InvalidResponse(format!("{other:?} is not a valid reply")),
     }
     OperationOutcome::Reply(payload)
-}
-
-/// The time left until `deadline`, or the error `TimedOut` if it has passed.
-fn left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
 }

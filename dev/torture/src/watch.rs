@@ -1,8 +1,8 @@
 //! Polls every replica: whether it leads, which slots it has applied, and the digest of its state.
 
+use super::RespConnection;
 use super::client::ClientContext;
 use super::cluster::ReplicaPorts;
-use super::resp::RespConnection;
 use seedfast_kv::resp::answer::RespValue;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -2,8 +2,8 @@
 //! acknowledged value is still there.
 
 use super::cluster::ReplicaPorts;
-use super::resp::RespConnection;
 use seedfast_kv::resp::answer::RespValue;
+use seedfast_server::launcher::{RoamingClient, Unanswered};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 
 /// Timeout of one request.
 const ATTEMPT: Duration = Duration::from_secs(2);
-/// Delay before a request is retried. Client libraries wait as well: with less, fifty clients that repeat large values
-/// would take the processors that the replicas need to start.
+/// The interval at which a paused writer checks whether to continue.
 const PAUSE: Duration = Duration::from_millis(25);
 
 /// The writers' shared counters and controls, with the longest time in which no write was acknowledged.
@@ -93,17 +92,10 @@ impl Writers {
         });
         let ports: Vec<u16> = replicas.iter().map(|replica| replica.resp).collect();
         let thread = |number: usize| {
-            let (meter, at) = (meter.clone(), number % ports.len());
+            let (meter, mut client) = (meter.clone(), RoamingClient::new(ports.clone(), ATTEMPT));
+            client.at = number % ports.len();
             let key = format!("writer-{number}").into_bytes();
-            let mut writer = LoadWriter {
-                ports: ports.clone(),
-                at,
-                connection: None,
-                key,
-                sent: 0,
-                long: false,
-                possible: BTreeSet::from([0]),
-            };
+            let mut writer = LoadWriter { client, key, sent: 0, long: false, possible: BTreeSet::from([0]) };
             thread::spawn(move || writer.work(&meter))
         };
         let threads = (0..count).map(thread).collect();
@@ -119,9 +111,7 @@ impl Writers {
 }
 
 struct LoadWriter {
-    ports: Vec<u16>,
-    at: usize,
-    connection: Option<RespConnection>,
+    client: RoamingClient,
     key: Vec<u8>,
     sent: u64,
     /// Whether the key may hold a long value.
@@ -129,14 +119,6 @@ struct LoadWriter {
     /// The numbers of the values that the key may hold: the last acknowledged one, and those in doubt since. 0 is no
     /// value.
     possible: BTreeSet<u64>,
-}
-
-/// How a request ended.
-enum WriteOutcome {
-    Answer(RespValue),
-    /// It was not executed and never will be.
-    Refused,
-    Doubt,
 }
 
 impl LoadWriter {
@@ -169,16 +151,15 @@ impl LoadWriter {
         let mut value = format!("{}.", self.sent).into_bytes();
         value.resize(bytes.max(value.len()), b'.');
         self.long |= bytes > 0;
-        let key = self.key.clone();
-        match self.ask(&[b"SET", &key, &value], meter) {
-            WriteOutcome::Answer(RespValue::Line(_)) => {
+        match self.client.ask(&[b"SET", &self.key, &value]) {
+            Ok(RespValue::Line(_)) => {
                 self.possible = BTreeSet::from([self.sent]);
                 self.long = bytes > 0;
                 meter.success();
             }
-            WriteOutcome::Answer(other) => self.wrong(meter, &format!("the response to a SET was {other:?}")),
-            WriteOutcome::Refused => {}
-            WriteOutcome::Doubt => {
+            Ok(other) => self.wrong(meter, &format!("the response to a SET was {other:?}")),
+            Err(Unanswered::Refused) => {}
+            Err(_) => {
                 self.possible.insert(self.sent);
                 return false;
             }
@@ -188,10 +169,9 @@ impl LoadWriter {
 
     /// Reads the key and checks its value. Returns whether there was a response.
     fn check(&mut self, meter: &WriteMeter) -> bool {
-        let key = self.key.clone();
-        let found = match self.ask(&[b"GET", &key], meter) {
-            WriteOutcome::Answer(RespValue::Null) => 0,
-            WriteOutcome::Answer(RespValue::Bytes(value)) => {
+        let found = match self.client.ask(&[b"GET", &self.key]) {
+            Ok(RespValue::Null) => 0,
+            Ok(RespValue::Bytes(value)) => {
                 let digits = value.split(|byte| *byte == b'.').next().unwrap_or_default();
                 String::from_utf8_lossy(digits).parse().unwrap_or(u64::MAX)
             }
@@ -207,61 +187,5 @@ impl LoadWriter {
         let key = String::from_utf8_lossy(&self.key);
         let mut wrong = meter.wrong.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         wrong.get_or_insert_with(|| format!("an acknowledged write was lost: {key}: {what}"));
-    }
-
-    fn ask(&mut self, words: &[&[u8]], meter: &WriteMeter) -> WriteOutcome {
-        let deadline = Instant::now() + ATTEMPT;
-        if self.connection.is_none() {
-            self.connection = RespConnection::open(self.ports[self.at], deadline).ok();
-        }
-        let Some(connection) = &mut self.connection else {
-            self.next_replica();
-            return WriteOutcome::Refused;
-        };
-        match connection.words(words, deadline) {
-            Ok(RespValue::Error(text)) => self.refused(&text, meter),
-            Ok(answer) => WriteOutcome::Answer(answer),
-            Err(_) => {
-                self.next_replica();
-                WriteOutcome::Doubt
-            }
-        }
-    }
-
-    /// Switches to the next replica.
-    fn next_replica(&mut self) {
-        self.connection = None;
-        self.at = (self.at + 1) % self.ports.len();
-        thread::sleep(PAUSE);
-    }
-
-    fn refused(&mut self, text: &str, meter: &WriteMeter) -> WriteOutcome {
-        match text.split(' ').next().unwrap_or_default() {
-            "MOVED" => {
-                let port = text.rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
-                let at = self.ports.iter().position(|known| Some(*known) == port).unwrap_or(self.at);
-                if at != self.at {
-                    (self.at, self.connection) = (at, None);
-                }
-                // A redirection is followed at once, unless replicas have been naming a leader that does not serve.
-                if meter.idle() > PAUSE {
-                    thread::sleep(PAUSE);
-                }
-                WriteOutcome::Refused
-            }
-            "CLUSTERDOWN" => {
-                self.next_replica();
-                WriteOutcome::Refused
-            }
-            "BUSY" | "OOM" => {
-                thread::sleep(PAUSE);
-                WriteOutcome::Refused
-            }
-            "UNKNOWN" => {
-                self.next_replica();
-                WriteOutcome::Doubt
-            }
-            _ => WriteOutcome::Answer(RespValue::Error(text.to_owned())),
-        }
     }
 }

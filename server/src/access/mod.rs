@@ -3,6 +3,7 @@
 
 mod passwords;
 mod pem;
+mod resp;
 mod text;
 mod uninterrupted;
 
@@ -10,6 +11,7 @@ pub(crate) use passwords::PasswordFile;
 pub use passwords::read_passwords;
 pub(crate) use pem::read_key;
 pub use pem::{read_authorities, read_certificates};
+pub use resp::RespConnection;
 pub(crate) use text::read_bytes;
 
 use crate::security::SecureStream;

@@ -21,13 +21,13 @@ use seedfast_kv::slot_map::SlotMap;
 use seedfast_kv::{Command, Store, resp};
 use seedfast_runtime_real::device::create;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
+use seedfast_server::launcher::PortPool;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region};
 use std::future::poll_fn;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
+use std::net::TcpStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 const NODES: u8 = 3;
@@ -39,25 +39,6 @@ const SIZE: u64 = 8 << 20;
 const LOG: journal::Options = journal::Options { copy: 4096, area: 1 << 20, segment: 256 << 10, segments: 4 };
 /// Maximum size of a batch in bytes, which fits into a segment.
 const BATCH: u32 = 64 << 10;
-
-/// Returns ports of loopback that were free a moment ago.
-fn free_ports(count: usize) -> Vec<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let start = std::process::id().wrapping_mul(31);
-    let ports = std::iter::repeat_with(|| {
-        10_000 + (start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 10_000) as u16
-    });
-    ports.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect()
-}
-
-/// A file that is removed when the test ends.
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
-}
 
 /// The configuration of one replica.
 #[derive(Clone)]
@@ -223,28 +204,26 @@ fn leader(protocol: Protocol, client_ports: &[u16]) -> u16 {
 /// Returns the number of allocations of all threads while every client sends `rounds` commands, after a warm-up of the
 /// same length. The program's allocator must be [`INSTRUMENTED_SYSTEM`].
 pub(crate) fn cost(protocol: Protocol, clients: usize, rounds: usize) -> usize {
-    let ports = free_ports(3 * usize::from(NODES));
+    let ports = PortPool::TESTS.free_ports(3 * usize::from(NODES)).expect("free ports");
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let ports: Vec<&[u16]> = ports.chunks(NODES.into()).collect();
     let (peers, client_ports, natives) = (ports[0], ports[1], ports[2]);
     let ends = Arc::new(AtomicBool::new(false));
     let nodes: Vec<_> = (0..NODES)
         .map(|index| {
-            let name =
-                format!("seedfast-allocations-{}-{}", std::process::id(), client_ports[usize::from(index)]);
-            let file = Temporary(std::env::temp_dir().join(name));
-            create(&file.0, SIZE).expect("room for a device");
+            let file = directory.path().join(index.to_string());
+            create(&file, SIZE).expect("room for a device");
             let plan = Plan {
                 node: NodeId(index),
                 peers: peers.to_vec(),
                 clients: client_ports.to_vec(),
                 natives: natives.to_vec(),
-                device: file.0.display().to_string(),
+                device: file.display().to_string(),
                 ends: ends.clone(),
             };
             thread::spawn(move || {
                 let run = seedfast_runtime_real::run(Options::new(), move |runtime| replica(runtime, plan));
                 run.expect("io_uring");
-                drop(file);
             })
         })
         .collect();

@@ -1,7 +1,9 @@
 //! Commands that are repeated, raced or mistyped cost neither the majority nor the data.
 
 use super::{add, advised, refused, wait_for_list, wait_for_voters};
-use crate::common::{Cluster, Node, ask, assert_contains, command, contents, free_ports, run, signal, until};
+use crate::common::{
+    Cluster, Node, ask, assert_contains, command, contents, free_ports, new_node, run, signal, until,
+};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -53,7 +55,7 @@ fn a_replacement_directory_is_listed_as_one_that_never_votes_and_counts_in_no_ma
         (cluster.list.split(',').nth(1).unwrap().replacen('2', "4", 1), cluster.directory.path("4"));
     refused(&cluster, &["member", "replace", "2", &entry, "--data", &data], "no majority runs without it");
 
-    let (node, entry) = Node::new(4, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(4, &free_ports(4), &cluster.directory);
     cluster.succeed(&["member", "replace", "3", &entry, "--data", &node.data]);
     cluster.nodes.push(node);
     cluster.list.clear();
@@ -90,8 +92,9 @@ fn of_two_operators_with_one_id_only_one_gets_a_directory() {
     cluster.list.clear();
     let server = format!("127.0.0.1:{}", cluster.nodes[cluster.leader()].clients);
     let mut rivals = ["a", "b"].map(|name| {
-        let (node, entry) = Node::new(4, &free_ports(4), &cluster.directory);
-        (Node { data: cluster.directory.path(name), ..node }, entry)
+        let (mut node, entry) = new_node(4, &free_ports(4), &cluster.directory);
+        node.data = cluster.directory.path(name);
+        (node, entry)
     });
     let request = |(node, entry): &(Node, String)| {
         run(&["member", "add", entry, "--data", &node.data, "--server", &server])
@@ -132,7 +135,7 @@ fn removed_founders_that_are_formatted_again_never_serve() {
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
     let list = std::mem::take(&mut cluster.list);
     for (old, voters) in [(1, [2, 3, 4]), (2, [3, 4, 5]), (3, [4, 5, 6])] {
-        let (node, entry) = Node::new(old + 3, &free_ports(4), &cluster.directory);
+        let (node, entry) = new_node(old + 3, &free_ports(4), &cluster.directory);
         cluster.succeed(&["member", "replace", &old.to_string(), &entry, "--data", &node.data]);
         cluster.nodes.push(node);
         cluster.serve(usize::from(old) + 2);
@@ -211,7 +214,7 @@ fn the_directory_of_a_member_or_of_another_cluster_is_never_used_for_a_new_repli
     let leader = cluster.leader();
     cluster.kill(leader);
     let (entry, id) =
-        (Node::new(4, &free_ports(4), &cluster.directory).1, cluster.nodes[leader].id.to_string());
+        (new_node(4, &free_ports(4), &cluster.directory).1, cluster.nodes[leader].id.to_string());
     for data in [&cluster.nodes[leader].data, &other.nodes[0].data] {
         let before = contents(Path::new(data));
         refused(&cluster, &["member", "replace", &id, &entry, "--data", data], "already a data directory")
@@ -224,7 +227,7 @@ fn the_directory_of_a_member_or_of_another_cluster_is_never_used_for_a_new_repli
 #[test]
 fn a_learner_is_added_and_removed_again_and_again_with_one_directory() {
     let cluster = Cluster::start(1);
-    let (node, entry) = Node::new(2, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(2, &free_ports(4), &cluster.directory);
     for id in (2..12).map(|id| id.to_string()) {
         cluster.tool(&["member", "add", &entry.replacen('2', &id, 1), "--data", &node.data]).ended(0);
         cluster.tool(&["member", "remove", &id]).ended(0);

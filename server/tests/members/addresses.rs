@@ -1,7 +1,7 @@
 //! Replicas that move, and addresses that are mistyped.
 
 use super::{refused, wait_for_list, wait_for_voters};
-use crate::common::{Cluster, Node, ask, assert_contains, free_ports, run, until};
+use crate::common::{Cluster, ask, assert_contains, free_ports, new_node, run, until};
 use std::fs;
 
 #[test]
@@ -37,7 +37,7 @@ fn a_replica_that_moves_with_its_disk_votes_before_any_other_one_has_its_address
 fn a_learner_with_a_mistyped_peer_address_is_not_connected_until_it_is_corrected() {
     let (mut cluster, ports) = (Cluster::start(1), free_ports(5));
     cluster.list.clear();
-    let (node, right) = Node::new(2, &ports, &cluster.directory);
+    let (node, right) = new_node(2, &ports, &cluster.directory);
     let wrong = format!("2=127.0.0.1:{}/{}", ports[4], ports[1]);
     cluster.succeed(&["member", "add", &wrong, "--data", &node.data]);
     let data = node.data.clone();
@@ -62,7 +62,7 @@ fn a_learner_with_a_mistyped_peer_address_is_not_connected_until_it_is_corrected
 fn the_tools_find_a_leader_with_a_mistyped_client_address_and_send_nothing_to_the_cluster_there() {
     let (mut cluster, other, ports) = (Cluster::start(1), Cluster::start(1), free_ports(4));
     cluster.list.clear();
-    let (node, _) = Node::new(2, &ports, &cluster.directory);
+    let (node, _) = new_node(2, &ports, &cluster.directory);
     let wrong = format!("2=127.0.0.1:{}/{}", ports[0], other.nodes[other.leader()].clients);
     cluster.succeed(&["member", "add", &wrong, "--data", &node.data]);
     cluster.nodes.push(node);
@@ -86,7 +86,7 @@ fn the_tools_find_a_leader_with_a_mistyped_client_address_and_send_nothing_to_th
 fn an_address_that_cannot_work_is_refused_and_the_corrected_command_succeeds() {
     let cluster = Cluster::start(2);
     let (ports, taken) = (free_ports(4), cluster.nodes[1].clients);
-    let (node, entry) = Node::new(3, &ports, &cluster.directory);
+    let (node, entry) = new_node(3, &ports, &cluster.directory);
     for (wrong, sentence) in [
         (format!("3=127.0.0.1:{}/{taken}", ports[0]), "replica 2 has this address"),
         (format!("3=localhost:{taken}/{}", ports[1]), "replica 2 has this address"),

@@ -6,7 +6,7 @@ mod addresses;
 mod common;
 mod unfinished;
 
-use common::{Cluster, Node, Outcome, Resp, ask, command, free_ports, run, until};
+use common::{Cluster, Outcome, Resp, ask, command, free_ports, new_node, run, until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
@@ -50,7 +50,7 @@ fn advised(text: &str) -> Vec<&str> {
 
 /// Adds a replica with new addresses, without starting it, and returns its entry.
 fn add(cluster: &mut Cluster, id: u8) -> String {
-    let (node, entry) = Node::new(id, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(id, &free_ports(4), &cluster.directory);
     cluster.succeed(&["member", "add", &entry, "--data", &node.data]);
     cluster.nodes.push(node);
     entry

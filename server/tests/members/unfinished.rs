@@ -1,6 +1,6 @@
 //! Changes that only some of the groups have made.
 
-use crate::common::{Cluster, Node, ask, assert_contains, free_ports, run, until};
+use crate::common::{Cluster, ask, assert_contains, free_ports, new_node, run, until};
 use serde_json::{Value, json};
 use std::fs;
 
@@ -42,7 +42,7 @@ fn a_removal_from_one_group_is_shown_and_has_to_be_finished_before_another_chang
     until("the status", || {
         unfinished().filter(|found| *found == json!([{"change": "remove", "id": 3, "groups": [2, 3]}]))
     });
-    let (node, entry) = Node::new(4, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(4, &free_ports(4), &cluster.directory);
     for words in
         [&["member", "remove", "2"][..], &["member", "add", &entry, "--data", &node.data], &["upgrade"]]
     {
@@ -58,7 +58,7 @@ fn an_interrupted_addition_cannot_be_served_and_is_finished_by_its_repetition() 
     let mut cluster = Cluster::formatted_with(1, &["--groups", "3"]);
     cluster.list.clear();
     cluster.serve_all();
-    let (node, entry) = Node::new(2, &free_ports(4), &cluster.directory);
+    let (node, entry) = new_node(2, &free_ports(4), &cluster.directory);
     let add = ["member", "add", &entry, "--data", &node.data];
     // Another cluster with the same ID supplies the directory that a command leaves if it is killed after the first group.
     tool(&cluster, &add, "start it with");

@@ -1,6 +1,6 @@
 //! The data directories and backups that each release has written (`fixtures/`).
 
-use crate::common::{Cluster, Node, ask, command, contents, free_ports, wait_until};
+use crate::common::{Cluster, Node, ask, command, contents, free_ports, new_node, wait_until};
 use seedfast_core::client::{Response, Status};
 use seedfast_kv::resp::answer::{RespValue, take};
 use seedfast_kv::resp::ask::words;
@@ -21,7 +21,7 @@ fn unpack(case: &Fixture) -> Cluster {
     let mut cluster = Cluster::unformatted(0);
     case.unpack(&cluster.directory.0);
     for id in 0..case.parts().len() as u8 {
-        let (node, entry) = Node::new(id, &free_ports(4), &cluster.directory);
+        let (node, entry) = new_node(id, &free_ports(4), &cluster.directory);
         cluster.nodes.push(node);
         cluster.more.extend(["--peer".into(), entry]);
     }
@@ -156,7 +156,7 @@ fn a_cluster_of_every_release_takes_new_members_and_is_backed_up_and_restored() 
         let mut cluster = unpack(&case);
         cluster.serve_all();
         cluster.succeed(&["upgrade"]);
-        let (node, entry) = Node::new(3, &free_ports(4), &cluster.directory);
+        let (node, entry) = new_node(3, &free_ports(4), &cluster.directory);
         let data = node.data.clone();
         cluster.succeed(&["member", "replace", "2", &entry, "--data", &data]);
         cluster.nodes.push(node);

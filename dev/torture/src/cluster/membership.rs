@@ -1,39 +1,28 @@
 //! Changes of the members of a cluster without proxies, with the commands that an operator uses.
 
 use super::{TIMEOUT, TortureCluster, io};
-use crate::{TortureResult, failed, shell};
+use crate::{TortureResult, failed};
+use seedfast_server::launcher::loopback;
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 impl TortureCluster {
-    fn entry(&self, index: usize) -> String {
-        let node = &self.nodes[index];
-        format!("{}=127.0.0.1:{}/{}", node.replica.id, node.peers, node.replica.resp)
-    }
-
     /// Kills a replica and deletes its data directory.
     pub(crate) fn destroy(&mut self, index: usize) -> TortureResult {
         self.kill(index)?;
         let node = &mut self.nodes[index];
         node.list.clear();
-        fs::remove_dir_all(&node.data).map_err(io(&node.data))
+        fs::remove_dir_all(&node.replica.data).map_err(io(Path::new(&node.replica.data)))
     }
 
     /// Begins again with a cluster whose only member is the first replica.
     pub(crate) fn start_alone(&mut self, journal: u64) -> TortureResult {
         (0..self.len()).try_for_each(|index| self.destroy(index))?;
-        let mut format = self.program();
-        format.args([
-            "format",
-            "--id",
-            "1",
-            "--cluster",
-            &self.entry(0),
-            "--size",
-            &format!("{}KiB", journal >> 10),
-        ]);
-        format.args(["--groups", &self.groups.to_string()]);
-        shell::text(format.arg("--data").arg(&self.nodes[0].data))?;
+        let (first, size) = (&self.nodes[0].replica, format!("{}KiB", journal >> 10));
+        let formatted =
+            first.format(self.program(), &first.entry(), &size, &["--groups", &self.groups.to_string()]);
+        formatted.or_else(|why| failed(why.to_string()))?;
         self.start(0)
     }
 
@@ -43,7 +32,7 @@ impl TortureCluster {
         let id = &mut self.nodes[index].replica.id;
         let old = new_id.map(|new| std::mem::replace(id, new).to_string());
         let verb = old.as_ref().map_or(vec!["member", "add"], |old| vec!["member", "replace", old]);
-        let (entry, data) = (self.entry(index), self.nodes[index].data.display().to_string());
+        let (entry, data) = (self.nodes[index].replica.entry(), self.nodes[index].replica.data.clone());
         self.until(&[&verb[..], &[&entry, "--data", &data]].concat(), |_| true)?;
         self.start(index)
     }
@@ -81,8 +70,8 @@ impl TortureCluster {
         let (until, mut last) = (Instant::now() + TIMEOUT, Vec::new());
         while Instant::now() < until {
             self.ended()?;
-            for node in self.nodes.iter().filter(|node| node.child.is_some()) {
-                let server = format!("127.0.0.1:{}", node.replica.resp);
+            for node in self.nodes.iter().filter(|node| node.replica.child.is_some()) {
+                let server = loopback(node.replica.clients);
                 let output = self
                     .program()
                     .args(words)

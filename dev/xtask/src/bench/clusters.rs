@@ -2,64 +2,29 @@
 //! dropped.
 
 use super::service::Programs;
-use crate::{TaskResult, cannot, failed, shell};
+use crate::{TaskError, TaskResult, failed, shell};
+use seedfast_server::access::Access;
+use seedfast_server::launcher::{
+    ChildProcess, LoopbackCluster, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll,
+};
 use serde_json::Value;
-use std::fs::File;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::io;
+use std::path::Path;
+use std::process::Command;
 
-/// The first port that is used: this server's ports for clients and for peers, then those of etcd.
-const PORTS: u16 = 27100;
+/// The first port of etcd: those for clients and for peers are ten apart.
+const PORTS: u16 = 27120;
 const NODES: u16 = 3;
 /// Size of each journal.
 const SIZE: &str = "1GiB";
-/// Maximum time until a cluster has a leader.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Processes that are killed when this value is dropped.
-#[derive(Default)]
-pub(super) struct BenchProcesses(pub(super) Vec<Child>);
-
-impl Drop for BenchProcesses {
-    fn drop(&mut self) {
-        for child in &mut self.0 {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-}
-
-/// Repeats a request until there is a response.
-fn retry<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> TaskResult<T> {
-    let start = Instant::now();
-    while start.elapsed() < TIMEOUT {
-        if let Some(answer) = ask() {
-            return Ok(answer);
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    failed(format!("{what} has elected no leader in {TIMEOUT:?}"))
-}
-
-pub(super) fn start(command: &mut Command, log: &Path) -> TaskResult<Child> {
-    let file = File::create(log).map_err(|why| crate::TaskError::Cannot(why.to_string()))?;
-    match command.stdout(Stdio::null()).stderr(file).spawn() {
-        Ok(child) => Ok(child),
-        Err(why) => cannot(format!("`{}` cannot be started: {why}", shell::line(command))),
-    }
+/// Converts an error of the launcher, which names its subject.
+pub(super) fn failure(why: io::Error) -> TaskError {
+    TaskError::Failed(why.to_string())
 }
 
 /// Three replicas of this server.
-pub(super) struct Kv {
-    server: PathBuf,
-    place: PathBuf,
-    running: BenchProcesses,
-    /// The file with the authority of the replicas' certificates, while they require TLS of clients.
-    pub(super) authority: Option<String>,
-}
+pub(super) struct Kv(LoopbackCluster);
 
 /// The commands that a cluster has executed, and the resources that it has used.
 #[derive(Clone, Copy)]
@@ -82,91 +47,72 @@ impl Spent {
     }
 }
 
-fn clients(node: u16) -> String {
-    format!("127.0.0.1:{}", PORTS + node)
-}
-
-fn cluster() -> String {
-    let replica = |node: u16| format!("{node}=127.0.0.1:{}/{}", PORTS + 10 + node, PORTS + node);
-    (1..=NODES).map(replica).collect::<Vec<_>>().join(",")
-}
-
 impl Kv {
     /// Creates the data directories in `place`.
     pub(super) fn format(programs: &Programs, place: &Path) -> TaskResult<Self> {
-        for node in 1..=NODES {
-            let mut format = shell::command(&programs.server);
-            format.args(["format", "--id", &node.to_string(), "--cluster", &cluster(), "--size", SIZE]);
-            shell::text(format.arg("--data").arg(place.join(format!("kv-{node}"))))?;
-        }
-        let running = BenchProcesses::default();
-        Ok(Kv { server: programs.server.clone(), place: place.into(), running, authority: None })
+        let cluster =
+            LoopbackCluster::new(&programs.server, place, PortPool::TOOLS, 1..=3).map_err(failure)?;
+        cluster.format_all(SIZE, &[]).map(|()| Kv(cluster)).map_err(failure)
+    }
+
+    /// Sets the authority of the replicas' certificates, while they require TLS of clients.
+    pub(super) fn trust(&mut self, authority: Option<&Path>) -> TaskResult {
+        self.0.access = Access::from_files(authority, None).map_err(TaskError::Cannot)?;
+        Ok(())
     }
 
     /// Starts the replicas with these additional options, and waits for a leader.
     pub(super) fn start(&mut self, options: &[&str]) -> TaskResult {
-        for node in 1..=NODES {
-            let mut serve = shell::command(&self.server);
-            serve.args(["serve", "--id", &node.to_string(), "--cluster", &cluster()]).args(options);
-            serve.arg("--data").arg(self.place.join(format!("kv-{node}")));
-            self.running.0.push(start(&mut serve, &self.place.join(format!("kv-{node}.log")))?);
-        }
+        (0..NODES.into()).try_for_each(|index| self.0.serve(index, options)).map_err(failure)?;
         self.leader().map(drop)
     }
 
     /// Stops the replicas.
     pub(super) fn stop(&mut self) {
-        self.running = BenchProcesses::default();
+        self.0.nodes.iter_mut().for_each(|node| node.child = None);
     }
 
-    /// Returns the address at which the leader serves clients.
+    /// Waits until the `INFO` of a replica contains `field`, and returns the address at which that one serves clients.
+    fn reporting(&self, field: &str) -> TaskResult<String> {
+        let found =
+            self.0.wait(field, || (0..NODES.into()).find(|index| self.0.info(*index).contains(field)));
+        found.map(|index| loopback(self.0.nodes[index].clients)).map_err(failure)
+    }
+
+    /// Returns the address of the leader.
     pub(super) fn leader(&self) -> TaskResult<String> {
-        let info = |to: &str| match &self.authority {
-            Some(authority) => info_over_tls(to, authority),
-            None => info(to),
-        };
-        retry("the cluster", || {
-            (1..=NODES).map(clients).find(|to| info(to).is_some_and(|info| info.contains("role:master")))
-        })
+        self.reporting("role:master")
     }
 
     /// Returns the address of a replica that follows a leader.
     pub(super) fn follower(&self) -> TaskResult<String> {
-        retry("the cluster", || {
-            (1..=NODES)
-                .map(clients)
-                .find(|to| info(to).is_some_and(|info| info.contains("master_link_status:up")))
-        })
+        self.reporting("master_link_status:up")
+    }
+
+    /// Returns a number in the `INFO` of the replica at `address`.
+    pub(super) fn counter(&self, address: &str, name: &str) -> Option<f64> {
+        let info = self.0.info(self.0.nodes.iter().position(|node| loopback(node.clients) == address)?);
+        info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse().ok())
+    }
+
+    fn processes(&self) -> impl Iterator<Item = &ChildProcess> {
+        self.0.nodes.iter().filter_map(|node| node.child.as_ref())
     }
 
     /// Returns the totals so far, from the replicas' statistics and the kernel's accounting.
     pub(super) fn spent(&self) -> TaskResult<Spent> {
-        let leader = self.leader()?;
-        let mut spent = Spent { commands: 0.0, enters: 0.0, cpu_us: 0.0, recorder_us: 0.0 };
-        for to in (1..=NODES).map(clients) {
-            let info = info(&to).unwrap_or_default();
-            let number = |name: &str| {
-                let found = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-                found.and_then(|value| value.trim().parse::<f64>().ok()).unwrap_or(0.0)
-            };
-            spent.enters += number("ring_enters");
-            if to == leader {
-                spent.commands = number("total_commands_processed");
-            }
-        }
-        spent.cpu_us = self.running.0.iter().map(|child| cpu_us(child.id())).sum();
-        spent.recorder_us = self.running.0.iter().map(|child| recorder_us(child.id())).sum();
-        Ok(spent)
+        let addresses = self.0.nodes.iter().map(|node| loopback(node.clients));
+        Ok(Spent {
+            commands: self.counter(&self.leader()?, "total_commands_processed").unwrap_or(0.0),
+            enters: addresses.filter_map(|address| self.counter(&address, "ring_enters")).sum(),
+            cpu_us: self.processes().map(|child| cpu_us(child.id())).sum(),
+            recorder_us: self.processes().map(|child| recorder_us(child.id())).sum(),
+        })
     }
 
     /// Returns the resident memory of the largest replica.
     pub(super) fn memory_mib(&self) -> f64 {
-        let held = |child: &Child| {
-            let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-            let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-            line.split_whitespace().next()?.parse::<f64>().ok()
-        };
-        self.running.0.iter().filter_map(held).fold(0.0, f64::max) / 1024.0
+        self.processes().filter_map(ChildProcess::resident_kib).max().unwrap_or(0) as f64 / 1024.0
     }
 }
 
@@ -190,25 +136,9 @@ fn recorder_us(process: u32) -> f64 {
     threads.filter_map(time).sum::<f64>() / 1000.0
 }
 
-/// Returns a replica's reply to `INFO`.
-pub(super) fn info(to: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(to).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
-    stream.write_all(b"INFO\r\nQUIT\r\n").ok()?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).ok()?;
-    Some(text)
-}
-
-fn info_over_tls(to: &str, authority: &str) -> Option<String> {
-    let mut ask = Command::new("redis-cli");
-    ask.args(["--tls", "--cacert", authority, "-p", to.rsplit(':').next()?, "INFO"]);
-    String::from_utf8(ask.output().ok()?.stdout).ok()
-}
-
 /// Three members of etcd.
 pub(super) struct Etcd {
-    _running: BenchProcesses,
+    _running: Vec<ChildProcess>,
 }
 
 impl Etcd {
@@ -217,9 +147,9 @@ impl Etcd {
         if Command::new("etcd").arg("--version").output().is_err() {
             return Ok(None);
         }
-        let peer = |node: u16| format!("http://127.0.0.1:{}", PORTS + 30 + node);
+        let peer = |node: u16| format!("http://127.0.0.1:{}", PORTS + 10 + node);
         let members: Vec<String> = (1..=NODES).map(|node| format!("n{node}={}", peer(node))).collect();
-        let mut running = BenchProcesses::default();
+        let mut running = Vec::new();
         for node in 1..=NODES {
             let (name, client) = (format!("n{node}"), format!("http://{}", endpoint(node)));
             let mut etcd = shell::command("etcd");
@@ -228,7 +158,9 @@ impl Etcd {
             etcd.args(["--listen-peer-urls", &peer(node), "--initial-advertise-peer-urls", &peer(node)]);
             etcd.args(["--initial-cluster", &members.join(","), "--initial-cluster-state", "new"]);
             etcd.args(["--quota-backend-bytes", "8589934592", "--log-level", "error"]);
-            running.0.push(start(&mut etcd, &place.join(format!("etcd-{node}.log")))?);
+            running.push(
+                ChildProcess::spawn(&mut etcd, &place.join(format!("etcd-{node}.log"))).map_err(failure)?,
+            );
         }
         let etcd = Etcd { _running: running };
         etcd.leader()?;
@@ -237,7 +169,7 @@ impl Etcd {
 
     /// Returns the address at which the leader serves clients.
     pub(super) fn leader(&self) -> TaskResult<String> {
-        retry("etcd", || {
+        let found = poll(PATIENCE, POLL_INTERVAL, || {
             let endpoints: Vec<String> = (1..=NODES).map(endpoint).collect();
             let mut ask = Command::new("etcdctl");
             ask.env("ETCDCTL_API", "3").args(["--endpoints", &endpoints.join(",")]);
@@ -247,10 +179,11 @@ impl Etcd {
                 |member: &&Value| member["Status"]["leader"] == member["Status"]["header"]["member_id"];
             let leader = status.as_array()?.iter().find(leads)?;
             leader["Endpoint"].as_str().map(str::to_owned)
-        })
+        });
+        found.map_or_else(|| failed(format!("etcd has elected no leader in {PATIENCE:?}")), Ok)
     }
 }
 
 fn endpoint(node: u16) -> String {
-    format!("127.0.0.1:{}", PORTS + 20 + node)
+    format!("127.0.0.1:{}", PORTS + node)
 }

@@ -1,7 +1,7 @@
 //! Compares the three ways to serve a read under the same load: `kv.get_per_s.WAY.N` with N reads in flight on one
 //! connection, and `kv.get_per_s.WAY.N.frames`, the frames that the serving replica sends for a thousand of them.
 
-use super::clusters::{Kv, info};
+use super::clusters::Kv;
 use super::figures::Figures;
 use crate::{TaskError, TaskResult};
 use std::io::{self, Read, Write};
@@ -19,23 +19,17 @@ pub(super) fn measure(kv: &mut Kv, figures: &mut Figures) -> TaskResult {
     for (way, options) in [("read_index", &[][..]), ("lease", leases), ("follower", leases)] {
         kv.start(options)?;
         let at = if way == "follower" { kv.follower()? } else { kv.leader()? };
+        let frames_sent = || kv.counter(&at, "peers_frames_sent").unwrap_or(f64::NAN);
         for depth in [1, 64] {
-            let before = frames_sent(&at);
+            let before = frames_sent();
             let count = read(&at, depth).map_err(|why| TaskError::Failed(format!("reads at {at}: {why}")))?;
             figures.add(&format!("{FIGURES}{way}.{depth}"), count / TIME.as_secs_f64());
-            figures.add(
-                &format!("{FIGURES}{way}.{depth}.frames"),
-                1_000.0 * (frames_sent(&at) - before) / count,
-            );
+            figures
+                .add(&format!("{FIGURES}{way}.{depth}.frames"), 1_000.0 * (frames_sent() - before) / count);
         }
         kv.stop();
     }
     Ok(())
-}
-
-fn frames_sent(at: &str) -> f64 {
-    let info = info(at).unwrap_or_default();
-    info.lines().find_map(|line| line.strip_prefix("peers_frames_sent:")?.parse().ok()).unwrap_or(f64::NAN)
 }
 
 /// Returns the number of reads that were served in [`TIME`]. `redis-benchmark` cannot send `READONLY`.

@@ -31,12 +31,12 @@ pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &
     ];
     let mut rates = BTreeMap::new();
     for (mode, server, load) in modes {
-        kv.authority = (!load.is_empty()).then(|| authority.clone());
+        kv.trust((!load.is_empty()).then_some(Path::new(&authority)))?;
         kv.start(server)?;
         rates.insert(mode, puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"]);
         kv.stop();
     }
-    kv.authority = None;
+    kv.trust(None)?;
     let plain = rates["plain"];
     for (mode, rate) in rates {
         figures.add(&format!("{FIGURES}.put_per_s.{mode}"), rate);

@@ -8,12 +8,12 @@
 //! - `start.pause_ms.N`: the longest time without an acknowledged write while the replicas are restarted one after the
 //!   other, each as soon as the last one is ready; `start.pause_ratio`: with 500 MB over with 50 MB
 
-use super::clusters::{BenchProcesses, cpu_us, start};
+use super::clusters::{cpu_us, failure};
 use super::figures::Figures;
 use crate::{TaskResult, cannot, failed, shell};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use seedfast_kv::resp::answer::RespValue;
+use seedfast_server::launcher::{LoopbackCluster, PortPool, RoamingClient, http_get, loopback, poll};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -23,9 +23,7 @@ pub(super) const FIGURES: &str = "start";
 const SIZES: [u32; 2] = [50, 500];
 /// The smallest journal that holds the larger amount.
 const JOURNAL: &str = "2304MiB";
-/// The first port: those for clients, for peers and for monitoring are ten apart.
-const PORTS: u16 = 27200;
-const NODES: [u16; 3] = [1, 2, 3];
+const NODES: [usize; 3] = [0, 1, 2];
 /// Number of keys that one command loads, and number of clients that send such commands.
 const BATCH: u32 = 200;
 const LOADERS: u32 = 10;
@@ -65,15 +63,14 @@ fn measure_in(
     let mut keys = 0;
     for size in SIZES {
         eprintln!("{FIGURES}: loading {size} MB");
-        load(keys, size * 1000)?;
+        replicas.load(keys, size * 1000)?;
         keys = size * 1000;
         // A snapshot that is still being written would compete with the first starts for the disk.
         for node in NODES {
-            wait("a snapshot", || {
-                Client::at(node).ask(b"SEEDFAST SNAPSHOT\r\n").filter(|reply| !reply.starts_with('-'))
-            })?;
+            let request = || replicas.0.request(node, &["SEEDFAST", "SNAPSHOT"]).ok();
+            wait("a snapshot", || request().filter(|reply| !matches!(reply, RespValue::Error(_))))?;
         }
-        let follower = Client::at(1).write(PROBE)? % 3 + 1;
+        let follower = (write(&mut replicas.client(), PROBE)? + 1) % 3;
         for round in 1..=runs {
             eprintln!("{FIGURES}: restart with {size} MB {round}/{runs}");
             for (prefix, program) in other.map(|other| ("other_", other)).into_iter().chain([("", own)]) {
@@ -95,88 +92,84 @@ fn measure_in(
 }
 
 /// The write that shows whether the cluster serves.
-const PROBE: &[u8] = b"SET probe 1\r\n";
+const PROBE: &[&[u8]] = &[b"SET", b"probe", b"1"];
 
-/// Sets the keys with the numbers from `first` to `end`.
-fn load(first: u32, end: u32) -> TaskResult {
-    let load_share = |loader: u32| {
-        let (mut client, value) = (Client::at(1), "v".repeat(1000));
-        (first + loader * BATCH..end).step_by((LOADERS * BATCH) as usize).try_for_each(|from| {
-            let pair = |key| format!("$11\r\nkey:{key:07}\r\n$1000\r\n{value}\r\n");
-            let pairs: String = (from..from + BATCH).map(pair).collect();
-            client.write(format!("*{}\r\n$4\r\nMSET\r\n{pairs}", 2 * BATCH + 1).as_bytes()).map(drop)
-        })
-    };
-    std::thread::scope(|scope| {
-        let loaders: Vec<_> = (0..LOADERS).map(|loader| scope.spawn(move || load_share(loader))).collect();
-        loaders.into_iter().try_for_each(|loader| loader.join().expect("a loader does not panic"))
-    })
-}
-
-/// Three replicas, each of which is killed when its entry is dropped.
-struct RestartedCluster {
-    place: PathBuf,
-    running: [BenchProcesses; 3],
-}
+/// Three replicas, which are killed on drop.
+struct RestartedCluster(LoopbackCluster);
 
 impl RestartedCluster {
     fn format(program: &Path, place: &Path) -> TaskResult<Self> {
-        let cluster = NODES.map(|node| format!("{node}=127.0.0.1:{}/{}", PORTS + 10 + node, PORTS + node));
-        for node in NODES {
-            let mut format = shell::command(program);
-            format.args(["format", "--id", &node.to_string(), "--cluster", &cluster.join(",")]);
-            shell::text(format.args(["--size", JOURNAL, "--data"]).arg(place.join(node.to_string())))?;
-        }
-        Ok(RestartedCluster { place: place.into(), running: Default::default() })
+        let mut cluster = LoopbackCluster::new(program, place, PortPool::TOOLS, 1..=3).map_err(failure)?;
+        cluster.format_all(JOURNAL, &[]).map_err(failure)?;
+        cluster.list.clear();
+        Ok(RestartedCluster(cluster))
     }
 
-    fn serve(&mut self, node: u16, program: &Path) -> TaskResult {
-        let (mut serve, data) = (shell::command(program), self.place.join(node.to_string()));
-        serve.args(["serve", "--metrics", &format!("127.0.0.1:{}", PORTS + 20 + node), "--data"]).arg(&data);
-        self.running[usize::from(node) - 1].0.push(start(&mut serve, &data.with_extension("log"))?);
-        Ok(())
+    fn serve(&mut self, node: usize, program: &Path) -> TaskResult {
+        self.0.program = program.into();
+        self.0.serve(node, &["--metrics", &loopback(self.0.nodes[node].metrics)]).map_err(failure)
     }
 
-    /// Sends SIGTERM to a replica, and waits for its end.
-    fn terminate(&mut self, node: u16) -> TaskResult {
-        let mut process = std::mem::take(&mut self.running[usize::from(node) - 1]);
-        process.0.iter_mut().try_for_each(|child| {
-            shell::text(shell::command("kill").arg(child.id().to_string()))?;
-            wait("the end of a replica", || child.try_wait().ok().flatten()).map(drop)
+    fn client(&self) -> RoamingClient {
+        let mut client = RoamingClient::new(self.0.nodes.iter().map(|node| node.clients).collect(), TIMEOUT);
+        // Its pauses are part of the measured ones.
+        client.pause = Duration::from_millis(1);
+        client
+    }
+
+    /// Sets the keys with the numbers from `first` to `end`.
+    fn load(&self, first: u32, end: u32) -> TaskResult {
+        let load_share = |loader: u32| {
+            let (mut client, value) = (self.client(), [b'v'; 1000]);
+            (first + loader * BATCH..end).step_by((LOADERS * BATCH) as usize).try_for_each(|from| {
+                let keys: Vec<String> = (from..from + BATCH).map(|key| format!("key:{key:07}")).collect();
+                let pairs = keys.iter().flat_map(|key| [key.as_bytes(), &value]);
+                write(&mut client, &Vec::from_iter([&b"MSET"[..]].into_iter().chain(pairs))).map(drop)
+            })
+        };
+        std::thread::scope(|scope| {
+            let loaders: Vec<_> =
+                (0..LOADERS).map(|loader| scope.spawn(move || load_share(loader))).collect();
+            loaders.into_iter().try_for_each(|loader| loader.join().expect("a loader does not panic"))
         })
     }
 
     /// Restarts a replica, and returns the [`COSTS`] until it is ready and has `keys` keys.
-    fn restart(&mut self, node: u16, program: &Path, keys: u32) -> TaskResult<[f64; 4]> {
-        self.terminate(node)?;
+    fn restart(&mut self, node: usize, program: &Path, keys: u32) -> TaskResult<[f64; 4]> {
+        self.0.terminate(node, TIMEOUT).map_err(failure)?;
         let began = Instant::now();
         self.serve(node, program)?;
-        wait("readiness", || get(node, "/readyz"))?;
+        let get = |path| {
+            let (status, body) = http_get(self.0.nodes[node].metrics, path).ok()?;
+            status.starts_with("HTTP/1.1 200").then_some(body)
+        };
+        wait("readiness", || get("/readyz"))?;
         let ready = millis(began.elapsed());
         let has_keys = |metrics: &String| number(metrics, "seedfast_keys ") >= Some(keys.into());
-        wait("the state", || get(node, "/metrics").filter(has_keys))?;
-        let (state, process) = (millis(began.elapsed()), self.running[usize::from(node) - 1].0[0].id());
+        wait("the state", || get("/metrics").filter(has_keys))?;
+        let (state, process) =
+            (millis(began.elapsed()), self.0.nodes[node].child.as_ref().expect("it runs").id());
         let read = number(&shell::read(Path::new(&format!("/proc/{process}/io")))?, "read_bytes: ");
         Ok([ready, state, cpu_us(process) / 1000.0, read.unwrap_or_default() / f64::from(1 << 20)])
     }
 
     /// Restarts all replicas by the runbook while a client writes, and returns its longest pause in milliseconds.
     fn roll(&mut self, program: &Path) -> TaskResult<f64> {
-        let is_done = AtomicBool::new(false);
-        let write = || {
-            let (mut client, mut longest, mut last) = (Client::at(1), Duration::ZERO, Instant::now());
+        let (is_done, mut client) = (AtomicBool::new(false), self.client());
+        let probe = || {
+            let (mut longest, mut last) = (Duration::ZERO, Instant::now());
             while !is_done.load(Ordering::Relaxed) {
-                client.write(PROBE)?;
+                write(&mut client, PROBE)?;
                 longest = longest.max(std::mem::replace(&mut last, Instant::now()).elapsed());
                 std::thread::sleep(Duration::from_millis(2));
             }
             Ok(millis(longest))
         };
         // The leader comes second, so that it hands over right after another replica has become ready.
-        let leader = Client::at(1).write(PROBE)?;
-        let order = [leader % 3 + 1, leader, (leader + 1) % 3 + 1];
+        let leader = write(&mut self.client(), PROBE)?;
+        let order = [(leader + 1) % 3, leader, (leader + 2) % 3];
         std::thread::scope(|scope| {
-            let writer = scope.spawn(write);
+            let writer = scope.spawn(probe);
             let rolled = order.into_iter().try_for_each(|node| self.restart(node, program, 0).map(drop));
             is_done.store(true, Ordering::Relaxed);
             rolled.and(writer.join().expect("the writer does not panic"))
@@ -184,51 +177,11 @@ impl RestartedCluster {
     }
 }
 
-/// A client for commands whose reply is one line.
-struct Client {
-    node: u16,
-    stream: Option<BufReader<TcpStream>>,
-}
-
-impl Client {
-    fn at(node: u16) -> Self {
-        Client { node, stream: None }
-    }
-
-    fn ask(&mut self, command: &[u8]) -> Option<String> {
-        let mut stream = self.stream.take().or_else(|| connect(PORTS + self.node).map(BufReader::new))?;
-        stream.get_mut().write_all(command).ok()?;
-        let mut reply = String::new();
-        stream.read_line(&mut reply).ok().filter(|count| *count > 0)?;
-        self.stream = Some(stream);
-        Some(reply)
-    }
-
-    /// Sends a write to one replica after the other until one acknowledges it, and returns that replica.
-    fn write(&mut self, command: &[u8]) -> TaskResult<u16> {
-        wait("a leader", || {
-            NODES.iter().find_map(|_| {
-                if self.ask(command).is_some_and(|reply| reply.starts_with("+OK")) {
-                    return Some(self.node);
-                }
-                *self = Client::at(self.node % 3 + 1);
-                None
-            })
-        })
-    }
-}
-
-fn connect(port: u16) -> Option<TcpStream> {
-    let stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok().map(|()| stream)
-}
-
-/// Returns the response of a replica to an HTTP request, if its status is 200.
-fn get(node: u16, path: &str) -> Option<String> {
-    let (mut stream, mut response) = (connect(PORTS + 20 + node)?, String::new());
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-    stream.read_to_string(&mut response).ok()?;
-    response.starts_with("HTTP/1.1 200").then_some(response)
+/// Repeats a write until a replica acknowledges it, and returns that replica.
+fn write(client: &mut RoamingClient, words: &[&[u8]]) -> TaskResult<usize> {
+    let mut is_acknowledged = || matches!(client.ask(words), Ok(RespValue::Line(_)));
+    wait("a leader", || NODES.iter().find(|_| is_acknowledged()))?;
+    Ok(client.at)
 }
 
 /// Returns the number in the line of `text` that begins with `prefix`.
@@ -236,15 +189,9 @@ fn number(text: &str, prefix: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix(prefix)?.parse().ok())
 }
 
-fn wait<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> TaskResult<T> {
-    let began = Instant::now();
-    while began.elapsed() < TIMEOUT {
-        if let Some(answer) = ask() {
-            return Ok(answer);
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    failed(format!("{FIGURES}: timeout while waiting for {what}"))
+fn wait<T>(what: &str, ask: impl FnMut() -> Option<T>) -> TaskResult<T> {
+    poll(TIMEOUT, Duration::from_millis(5), ask)
+        .map_or_else(|| failed(format!("{FIGURES}: timeout while waiting for {what}")), Ok)
 }
 
 fn millis(time: Duration) -> f64 {

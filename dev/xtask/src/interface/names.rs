@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// Runs the binaries of one build, and collects one line for each name.
 pub(super) struct NameCollector<'a> {
-    binaries: &'a Path,
+    pub(super) binaries: &'a Path,
     pub(super) directory: PathBuf,
     pub(super) names: BTreeSet<String>,
 }
