@@ -34,8 +34,8 @@ const OTHERS: &[(&str, &str)] = &[
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
     ("torture", "scenarios server kv core"),
     // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
-    ("guest", "torture scenarios sim kv core"),
-    ("xtask", "torture guest"),
+    ("guest", "torture scenarios server sim kv core"),
+    ("xtask", "torture guest server kv"),
 ];
 
 /// The two dependency lines that give a user the simulator alone.
