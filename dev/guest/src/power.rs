@@ -34,7 +34,7 @@ const SEEDS: u64 = 2_000;
 pub enum PowerControl {
     /// The disks acknowledge flushes and do nothing.
     IgnoredFlushes,
-    /// The server is built with `controls.patch`, and omits this kind of sync.
+    /// The server is built with `controls.toml`, and omits this kind of sync.
     OmittedSync(&'static str),
 }
 

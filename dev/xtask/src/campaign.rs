@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 
-/// Cargo options for short build times, for binaries that run for seconds only.
+/// Cargo options for short build times, for binaries that are rebuilt often or run only briefly.
 pub(crate) const BUILD_FAST: [&str; 8] = [
     "--config",
     "profile.release.lto=\"off\"",
@@ -110,8 +110,6 @@ pub(crate) struct Binary {
 
 /// The scenario name for bugs that only the explorer of crash images detects.
 pub(crate) const EXPLORER: &str = "explore-journal";
-/// Number of seeds that the explorer runs for a bug; each has hundreds of thousands of crash images.
-pub(crate) const EXPLORED: u64 = 200;
 
 /// The first failure of a campaign.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,19 +166,9 @@ impl Binary {
     /// Runs a campaign and returns the object that `--json` prints. Violations (exit code 1) are a result, not an
     /// error.
     pub(crate) fn run(&self, arguments: &[&str]) -> TaskResult<Value> {
-        self.asked(&["run", "--no-shrink"], arguments)
-    }
-
-    /// Explores the journal's crash images and returns the object that `--json` prints.
-    pub(crate) fn explore(&self, arguments: &[&str]) -> TaskResult<Value> {
-        self.asked(&["explore", "journal"], arguments)
-    }
-
-    fn asked(&self, what: &[&str], arguments: &[&str]) -> TaskResult<Value> {
         let mut command = self.command();
         command
-            .args(what)
-            .args(["--json", "--out"])
+            .args(["run", "--no-shrink", "--json", "--out"])
             // A campaign removes old bundles, so two that run at once need different directories.
             .arg(shell::target().join(format!("xtask/bundles/{:?}", thread::current().id())))
             .args(arguments);

@@ -1,16 +1,19 @@
 //! Changed copies of the tree: each is built once for every state of the tree, and its binary is cached.
 
-use crate::campaign::{Binary, Flavour};
+use crate::campaign::{BUILD_FAST, Binary, Flavour};
 use crate::{TaskError, TaskResult, cannot, shell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
 use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_64;
 
-/// The directories with the changes themselves, which copies do not contain.
-const CHANGES: [&str; 2] = ["scenarios/bugs", "scenarios/mutants"];
+/// The directory with the changes themselves, which copies do not contain.
+const CHANGES: &str = "scenarios/mutants";
 /// The directory of this program: a member of the workspace, but not part of the binary `seedfast`.
 const XTASK: &str = "dev/xtask";
+
+/// The text of each file in which a copy differs from the working tree, by its path.
+pub(crate) type ChangedFiles = BTreeMap<String, String>;
 
 /// The files of the working tree, and a hash of those that the binary consists of.
 pub(crate) struct Copies {
@@ -23,9 +26,7 @@ impl Copies {
     pub(crate) fn of_the_tree() -> TaskResult<Self> {
         let listed = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
         let listed = shell::text(shell::command("git").args(listed))?;
-        let wanted = |name: &PathBuf| {
-            !CHANGES.iter().any(|place| name.starts_with(place)) && shell::root().join(name).is_file()
-        };
+        let wanted = |name: &PathBuf| !name.starts_with(CHANGES) && shell::root().join(name).is_file();
         let files: BTreeSet<PathBuf> = listed.split('\0').map(PathBuf::from).filter(wanted).collect();
         let mut state = XxHash3_64::new();
         for name in files.iter().filter(|name| is_built(name)) {
@@ -39,33 +40,25 @@ impl Copies {
         Ok(Copies { files, state })
     }
 
-    /// The hash of the tree with `change` on top.
-    pub(crate) fn state(&self, change: &[u8]) -> u64 {
+    /// The hash of the tree with the `changed` files.
+    pub(crate) fn state(&self, changed: &ChangedFiles) -> u64 {
         let mut state = self.state.clone();
-        state.write(change);
+        changed.iter().flat_map(|(name, text)| [name, text]).for_each(|text| state.write(text.as_bytes()));
         state.finish()
     }
 
-    /// Copies the tree, changes the copy with `make`, and builds it with these `options` of cargo. The binary is reused
-    /// if the same tree was built with the same `change` before.
-    pub(crate) fn build(
-        &self,
-        name: &str,
-        flavour: Flavour,
-        options: &[&str],
-        change: &[u8],
-        make: impl FnOnce(&Path) -> TaskResult,
-    ) -> TaskResult<Binary> {
+    /// Builds a copy of the tree with the `changed` files, unless the binary of the same sources is cached. All copies
+    /// share one directory and one incremental build.
+    pub(crate) fn build(&self, name: &str, flavour: Flavour, changed: &ChangedFiles) -> TaskResult<Binary> {
         let kept = shell::target().join("bugs/kept");
         let known = format!("{name}-{}-", flavour.name());
-        let path = kept.join(format!("{known}{:016x}", self.state(change)));
+        let path = kept.join(format!("{known}{:016x}", self.state(changed)));
         if path.is_file() {
             return Ok(Binary { path });
         }
         let (tree, target) = (shell::target().join("bugs/tree"), shell::target().join("bugs/target"));
-        self.sync(&tree)?;
-        make(&tree)?;
-        let built = flavour.build(&tree, &target, options)?;
+        self.sync(&tree, changed)?;
+        let built = flavour.build(&tree, &target, &BUILD_FAST)?;
         let moved = std::fs::create_dir_all(&kept).and_then(|()| {
             for old in std::fs::read_dir(&kept)? {
                 let old = old?;
@@ -85,12 +78,17 @@ impl Copies {
         }
     }
 
-    /// Makes `tree` equal to the working tree, but writes only files that differ, so that little is rebuilt.
-    pub(crate) fn sync(&self, tree: &Path) -> TaskResult {
+    /// Makes `tree` equal to the working tree with the `changed` files. It writes only files that differ, so that little
+    /// is rebuilt.
+    pub(crate) fn sync(&self, tree: &Path, changed: &ChangedFiles) -> TaskResult {
         let copied = std::fs::create_dir_all(tree).and_then(|()| {
             remove_others(tree, tree, &self.files)?;
             for name in &self.files {
-                let (from, to) = (std::fs::read(shell::root().join(name))?, tree.join(name));
+                let from = match changed.get(name.to_string_lossy().as_ref()) {
+                    Some(text) => text.clone().into_bytes(),
+                    None => std::fs::read(shell::root().join(name))?,
+                };
+                let to = tree.join(name);
                 if std::fs::read(&to).ok().as_ref() != Some(&from) {
                     std::fs::create_dir_all(to.parent().expect("it has one"))?;
                     std::fs::write(to, from)?;

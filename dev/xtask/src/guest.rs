@@ -93,15 +93,7 @@ pub(crate) fn power(args: &PowerArgs) -> TaskResult {
 /// Builds a server that omits the kind of sync that a variable names.
 fn server_with_controls() -> TaskResult<PathBuf> {
     let (tree, target) = (packages().join("tree"), packages().join("target"));
-    Copies::of_the_tree()?.sync(&tree)?;
-    // Outside a repository, `git apply` takes the paths as relative to its directory.
-    let mut patch = shell::command("git");
-    shell::run(
-        patch
-            .args(["apply", "dev/guest/controls.patch"])
-            .current_dir(&tree)
-            .env("GIT_CEILING_DIRECTORIES", packages()),
-    )?;
+    Copies::of_the_tree()?.sync(&tree, &crate::mutants::power_controls()?)?;
     let build =
         ["build", "--quiet", "--locked", "-p", "seedfast-server", "--bin", "seedfast-kv", "--target-dir"];
     shell::run(shell::cargo().args(build).arg(&target).current_dir(&tree))?;

@@ -1,19 +1,10 @@
-//! Small text files: lists of lines with comments, and headers of `# name: value`.
+//! Small text files with comments, the files of a directory, and medians.
 
 use std::path::{Path, PathBuf};
 
 /// Returns the lines that are neither empty nor a comment.
 pub(crate) fn meaningful(text: &str) -> impl Iterator<Item = &str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
-}
-
-/// Returns the value of `# name: value` among the comments at the top of `text`.
-pub(crate) fn header<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    text.lines()
-        .take_while(|line| line.starts_with('#'))
-        .filter_map(|line| line[1..].trim().split_once(':'))
-        .find(|(key, _)| key.trim() == name)
-        .map(|(_, value)| value.trim())
 }
 
 /// Returns the files in `directory` that end with `.extension`, by name.
@@ -37,14 +28,6 @@ pub(crate) fn median<T: Copy + PartialOrd>(figures: &[T]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn headers_end_where_the_patch_begins() {
-        let patch = "# expect: I1 I6\n# source: P01\n--- a/x\n# late: no\n";
-        assert_eq!(header(patch, "expect"), Some("I1 I6"));
-        assert_eq!(header(patch, "source"), Some("P01"));
-        assert_eq!(header(patch, "late"), None);
-    }
 
     #[test]
     fn the_median_is_the_middle_one() {

@@ -2,7 +2,6 @@
 //! and tools that developers run separately.
 
 mod bench;
-mod bugs;
 mod campaign;
 mod ci;
 mod copies;
@@ -16,7 +15,6 @@ mod javascript;
 mod lines;
 mod mutants;
 mod shell;
-mod shrink;
 mod spec;
 mod torture;
 
@@ -59,7 +57,7 @@ enum DevelopmentTask {
     /// Checks the TLA+ specifications and that their broken variants are rejected
     Spec(spec::SpecArgs),
     /// Counts the seeds that find each planted bug in its own scenario (docs/internals/mutants.md)
-    Bugs(bugs::BugsArgs),
+    Bugs(mutants::bugs::BugsArgs),
     /// Counts the seeds of the default mix that find each mutant (docs/internals/mutants.md)
     Mutants(mutants::MutantsArgs),
     /// Kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
@@ -118,7 +116,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Golden(args) => golden::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),
-        DevelopmentTask::Bugs(args) => bugs::run(&args),
+        DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),
         DevelopmentTask::Mutants(args) => mutants::run(&args),
         DevelopmentTask::Torture(args) => torture::run(&args),
         DevelopmentTask::Guest(args) => guest::hardware(&args),

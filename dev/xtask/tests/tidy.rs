@@ -262,7 +262,7 @@ fn invariants_are_numbered_once_in_one_table() {
         let ours = ["boundary/", "core/", "harness/", "scenarios/", "spec/"]
             .iter()
             .any(|place| name.starts_with(place));
-        ours && [".rs", ".tla", ".cfg", ".patch", ".list"].iter().any(|end| name.ends_with(end))
+        ours && [".rs", ".tla", ".cfg", ".toml", ".list"].iter().any(|end| name.ends_with(end))
     });
     for (name, text) in spoken {
         let missing = invariants(&text).into_iter().filter(|number| !known.contains(number));
@@ -285,7 +285,7 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
-    ("Header SavedCampaign", "mirrors a stored format, field by field"),
+    ("Header Mutant SavedCampaign", "mirrors a stored format, field by field"),
     (
         "Config Disk Options RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
@@ -363,21 +363,6 @@ fn the_commands_in_the_readme_exist() {
             assert!(packages.iter().any(|manifest| manifest.contains(&name)), "`{command}`: no such package");
         }
     }
-}
-
-#[test]
-fn every_planted_bug_can_still_be_planted() {
-    let patches = files(|name| {
-        ["scenarios/bugs/", "dev/guest/"].iter().any(|place| name.starts_with(place))
-            && name.ends_with(".patch")
-    });
-    let cannot = patches.iter().filter(|(name, _)| {
-        let mut git = Command::new("git");
-        // Ignore a repository above this tree, in which git would silently apply nothing.
-        git.current_dir(root()).env("GIT_CEILING_DIRECTORIES", root().parent().unwrap_or(root()));
-        !git.args(["apply", "--check", name]).status().expect("git").success()
-    });
-    none(cannot.map(|(name, _)| name.clone()).collect(), "these patches no longer apply; update them");
 }
 
 #[test]

@@ -1,31 +1,29 @@
 //! Mutation testing of campaigns: finds out which small bugs in production code the campaigns miss.
 //!
-//! All mutants of `scenarios/mutants/` are planted in one copy of the tree (`plant.rs`), and an environment variable of
-//! its binary enables one of them. Each is run with the same seeds of the default mix. Results are cached, so that an
-//! interrupted search continues where it stopped, and only new mutants are run again.
+//! The lists in `scenarios/mutants/` (`list.rs`) are planted and built once (`builder.rs`), and one search (`search.rs`)
+//! serves both tasks: `mutants` scores the default mix, and `bugs` checks the mutants that have an `expect`. Results
+//! are cached, so that an interrupted search continues where it stopped, and only new mutants are run again.
 
+pub(crate) mod bugs;
+mod builder;
 mod list;
-mod medians;
 mod plant;
 mod report;
 mod search;
+mod shrink;
 
-use crate::campaign::{Binary, Flavour};
-use crate::copies::Copies;
-use crate::{TaskError, TaskResult, cannot, shell};
+use crate::campaign::Flavour;
+use crate::copies::ChangedFiles;
+use crate::{TaskResult, cannot, failed, shell};
 use list::Mutant;
-use plant::{Change, SourceFile};
-use search::{MutantSearch, ResultCache};
-use std::collections::BTreeMap;
-use std::fmt::Write;
-use std::path::Path;
+use search::MutantSearch;
 
-/// Number of seeds of the default mix that are run for each mutant.
+/// Number of seeds of one campaign with a mutant.
 const SEEDS: u64 = 5000;
 
 #[derive(clap::Args)]
 pub(crate) struct MutantsArgs {
-    /// Ids of mutants [default: all]
+    /// Ids, lists or sources of mutants [default: all]
     #[arg(value_name = "ID")]
     names: Vec<String>,
     /// Print one JSON object for each mutant
@@ -40,6 +38,9 @@ pub(crate) struct MutantsArgs {
     /// Only check that every mutant can be planted
     #[arg(long)]
     check: bool,
+    /// Make the edits of one mutant in the working tree instead, to debug it or to run tests with it
+    #[arg(long, conflicts_with = "check")]
+    apply: bool,
     /// Write the score and the survivors to docs/internals/mutants.md
     #[arg(long)]
     write_docs: bool,
@@ -52,25 +53,27 @@ pub(crate) struct MutantsArgs {
 pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let all = list::read()?;
     let chosen = list::choose(&all, &args.names)?;
-    let files = plant(&all)?;
     if args.check {
+        builder::plant(&all)?;
+        power_controls()?;
         println!("{} mutants can be planted", all.len());
         return Ok(());
     }
-    let copies = Copies::of_the_tree()?;
-    let binary = build(&all, &files, &copies, Flavour::USUAL)?;
-    let seeds = args.seeds;
-    if let Some(ranges) = args.ranges {
-        let binaries = [binary, build(&all, &files, &copies, Flavour::PRODUCTION)?];
-        return medians::run(&chosen, &binaries, seeds, ranges);
+    if args.apply {
+        return apply(&chosen);
     }
-    let mut kept = ResultCache::open(&copies);
-    let search = MutantSearch { binary: &binary, seeds, jobs: args.jobs.as_deref() };
-    eprintln!("to run a single mutant: {}=ID {} run", search::SWITCH, shell::name(&binary.path));
-    search.holds("", &mut kept)?;
+    let mut search = MutantSearch::new(&all, args.seeds, args.jobs.as_deref())?;
+    if let Some(ranges) = args.ranges {
+        return medians(&chosen, &mut search, args.seeds, ranges);
+    }
+    if args.write_docs && chosen.len() < all.len() {
+        return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
+    }
+    let binary = search.builder.binary(None, Flavour::USUAL)?;
+    eprintln!("to run a single mutant: {}=ID {} run", builder::SWITCH, shell::name(&binary.path));
     let mut results = Vec::new();
     for mutant in chosen {
-        let found = search.mutant(&mutant, &mut kept)?;
+        let found = search.mutant(&mutant)?;
         if args.json {
             println!("{}", report::json(&mutant, &found));
         } else {
@@ -79,99 +82,53 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
         results.push((mutant, found));
     }
     if args.write_docs {
-        if results.len() < all.len() {
-            return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
-        }
-        report::write(&results, seeds)?;
+        report::write(&results, args.seeds)?;
     }
-    report::judge(&results, seeds, args.json)
+    report::judge(&results, args.seeds, args.json)
 }
 
-/// Plants all mutants; returns the text of each changed file by its path.
-fn plant(mutants: &[Mutant]) -> TaskResult<BTreeMap<String, String>> {
-    let mut changes: BTreeMap<&str, Vec<Change<'_>>> = BTreeMap::new();
-    for (index, Mutant { id, file, function, old, new, .. }) in mutants.iter().enumerate() {
-        let change = Change { number: index + 1, id, function: function.as_deref(), old, new };
-        changes.entry(file).or_default().push(change);
+/// Returns the files with which the server omits syncs, for the controls of `cargo xtask power`.
+pub(crate) fn power_controls() -> TaskResult<ChangedFiles> {
+    match list::read_file(&shell::root().join("dev/guest/controls.toml"))?.as_slice() {
+        [mutant] => builder::apply(mutant),
+        _ => cannot("dev/guest/controls.toml has to contain exactly one mutant"),
     }
-    let (mut files, mut wrong) = (BTreeMap::new(), String::new());
-    for (file, changes) in changes {
-        let selector = if file.starts_with("core/") { "crate" } else { "seedfast_core" };
-        let selector = format!("{selector}::mutant::planted()");
-        let text = shell::read(&shell::root().join(file))?;
-        let source = SourceFile::parse(&text).map_err(|why| TaskError::Cannot(format!("{file}: {why}")))?;
-        // Plant each change alone first, so that the error lists every mutant that no longer matches the code.
-        for change in &changes {
-            if let Err(why) = source.plant(&[*change], &selector) {
-                let _ = write!(wrong, "\n{} in {file}: {why}", change.id);
-            }
+}
+
+/// Makes the edits of one mutant in the working tree.
+fn apply(chosen: &[Mutant]) -> TaskResult {
+    let [mutant] = chosen else {
+        return cannot(format!("--apply takes the id of one mutant, but {} are selected", chosen.len()));
+    };
+    for (file, text) in builder::apply(mutant)? {
+        shell::write(&shell::root().join(&file), text)?;
+        println!("changed {file}");
+    }
+    Ok(())
+}
+
+/// Prints one row of a Markdown table for each mutant: the median number of seeds of its own scenario that find it.
+fn medians(mutants: &[Mutant], search: &mut MutantSearch<'_>, seeds: u64, ranges: u64) -> TaskResult {
+    println!("| mutant | source | scenario | with contracts | without |\n|---|---|---|---|---|");
+    let mut missed = Vec::new();
+    for mutant in mutants {
+        let (source, scenario) = (mutant.source.as_deref().unwrap_or_default(), mutant.own_scenario());
+        let mut row = format!("| `{}` | {source} | `{scenario}` |", mutant.id);
+        for flavour in [Flavour::USUAL, Flavour::PRODUCTION] {
+            row += &match search.ranges(mutant, flavour, scenario, ranges)?.median() {
+                Some((seeds, invariant)) => format!(" {seeds} ({invariant}) |"),
+                None => {
+                    missed.push(mutant.id.as_str());
+                    format!(" more than {seeds} |")
+                }
+            };
         }
-        let planted = source.plant(&changes, &selector).unwrap_or_default();
-        files.insert(file.to_owned(), planted);
+        println!("{row}");
     }
-    if wrong.is_empty() {
-        Ok(files)
+    missed.dedup();
+    if missed.is_empty() {
+        Ok(())
     } else {
-        cannot(format!("these mutants no longer match the code; update them in scenarios/mutants:{wrong}"))
+        failed(format!("not found within {seeds} seeds: {}", missed.join(", ")))
     }
-}
-
-/// Builds the copy with all mutants and the switch that selects one.
-fn build(
-    mutants: &[Mutant],
-    files: &BTreeMap<String, String>,
-    copies: &Copies,
-    flavour: Flavour,
-) -> TaskResult<Binary> {
-    let mut change = String::new();
-    files.iter().for_each(|(name, text)| change.extend([name, text.as_str()]));
-    mutants.iter().for_each(|mutant| change.push_str(&mutant.id));
-    // This binary runs hundreds of campaigns, so all optimisations pay.
-    let built = copies.build("mutants", flavour, &[], change.as_bytes(), |tree| {
-        for (name, text) in files {
-            shell::write(&tree.join(name), text)?;
-        }
-        switch(mutants, tree)
-    });
-    built.map_err(|problem| match problem {
-        TaskError::Failed(errors) => TaskError::Cannot(blame(files, &errors)),
-        other => other,
-    })
-}
-
-/// Adds the module `core::mutant` to a copy of the tree: it holds the number of the enabled mutant, which `main` sets
-/// from the environment.
-fn switch(mutants: &[Mutant], tree: &Path) -> TaskResult {
-    let names: String = mutants.iter().map(|mutant| format!("    {:?},\n", mutant.id)).collect();
-    let module = include_str!("switch.rs.txt").replace("    NAMES\n", &names);
-    shell::write(&tree.join("core/src/mutant.rs"), module)?;
-    let (library, main) = (tree.join("core/src/lib.rs"), tree.join("repro/src/main.rs"));
-    shell::write(&library, format!("{}\npub mod mutant;\n", shell::read(&library)?))?;
-    let text = shell::read(&main)?;
-    let Some((head, body)) = text.split_once("-> ExitCode {\n") else {
-        return cannot(
-            "repro/src/main.rs has no `fn main() -> ExitCode {` any more, which switches mutants on",
-        );
-    };
-    let set = format!(
-        "if let Ok(name) = std::env::var({:?}) {{ seedfast_core::mutant::plant(&name); }}",
-        search::SWITCH
-    );
-    shell::write(&main, format!("{head}-> ExitCode {{\n{set}\n{body}"))
-}
-
-/// Adds to the compiler's errors the names of the mutants in whose code they are.
-fn blame(files: &BTreeMap<String, String>, errors: &str) -> String {
-    let place = |line: &str| {
-        let (file, rest) = line.trim().strip_prefix("--> ")?.split_once(':')?;
-        let line = rest.split(':').next()?.parse().ok()?;
-        Some(format!("{} in {file}", plant::planted_at(files.get(file)?, line)?))
-    };
-    let mut wrong: Vec<String> = errors.lines().filter_map(place).collect();
-    wrong.sort();
-    wrong.dedup();
-    format!(
-        "{errors}\nthese mutants do not compile, or contain the error of another one: {}",
-        wrong.join(", ")
-    )
 }

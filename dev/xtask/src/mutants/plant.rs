@@ -4,25 +4,23 @@
 //! enabled mutant. So a mutant may change anything inside a function, and two mutants may change the same line. A
 //! mutant of a constant becomes a constant of the same name inside each function of the file that uses it.
 
+use super::list::SourceEdit;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-/// A change of a source file.
-#[derive(Clone, Copy, Debug)]
+/// What one mutant changes in a source file.
 pub(super) struct Change<'a> {
     /// The number that enables it, from 1.
     pub(super) number: usize,
     /// Its mutant's name.
     pub(super) id: &'a str,
-    /// The function that contains the text; needed if several do.
-    pub(super) function: Option<&'a str>,
-    /// The text that is replaced.
-    pub(super) old: &'a str,
-    /// The replacement.
-    pub(super) new: &'a str,
+    pub(super) edits: Vec<SourceEdit>,
 }
+
+/// A range of a file, and the text that replaces it.
+type TextReplacement = (Range<usize>, String);
 
 /// A source file with its function bodies and constants, which mutants can change.
 pub(super) struct SourceFile<'t> {
@@ -57,78 +55,105 @@ impl<'t> SourceFile<'t> {
     }
 
     /// Returns the file with all `changes` planted; the expression `selector` evaluates to the number of the enabled
-    /// one.
-    pub(super) fn plant(&self, changes: &[Change<'_>], selector: &str) -> Result<String, String> {
-        let mut versions: BTreeMap<usize, Vec<(Change<'_>, String)>> = BTreeMap::new();
+    /// one. Fails with the id of every change that cannot be planted, and the reason.
+    pub(super) fn plant<'c>(
+        &self,
+        changes: &[Change<'c>],
+        selector: &str,
+    ) -> Result<String, Vec<(&'c str, String)>> {
+        let (mut arms, mut errors) = (BTreeMap::<usize, String>::new(), Vec::new());
         for change in changes {
-            for (body, version) in self.versions(change)? {
-                versions.entry(body).or_default().push((*change, version));
+            match self.versions(&change.edits) {
+                Ok(versions) => {
+                    versions
+                        .iter()
+                        .for_each(|(body, text)| *arms.entry(*body).or_default() += &arm(change, text));
+                }
+                Err(why) => errors.push((change.id, why)),
             }
         }
-        let mut edits = Vec::new();
-        for (body, versions) in versions {
-            let MutableBody { range, constness, .. } = &self.bodies[body];
-            edits.extend(constness.iter().map(|range| (range.clone(), String::new())));
-            let arms: String = versions.iter().map(|(change, text)| arm(change, text)).collect();
-            let original = &self.text[range.clone()];
-            edits.push((
-                range.clone(),
-                format!("{{ match {selector} {{\n{arm}_ => {{ {original} }}\n}} }}", arm = arms),
-            ));
+        if !errors.is_empty() {
+            return Err(errors);
         }
-        edits.sort_by_key(|(range, _)| range.start);
-        let mut planted = self.text.to_owned();
-        edits.into_iter().rev().for_each(|(range, text)| planted.replace_range(range, &text));
-        Ok(planted)
+        let mut replacements = Vec::new();
+        for (body, arms) in arms {
+            let MutableBody { range, constness, .. } = &self.bodies[body];
+            replacements.extend(constness.iter().map(|range| (range.clone(), String::new())));
+            let original = &self.text[range.clone()];
+            replacements
+                .push((range.clone(), format!("{{ match {selector} {{\n{arms}_ => {{ {original} }}\n}} }}")));
+        }
+        Ok(self.replaced(&(0..self.text.len()), replacements).expect("bodies do not overlap"))
     }
 
-    /// Returns the bodies that a change affects, by index, each with its changed text.
-    fn versions(&self, change: &Change<'_>) -> Result<Vec<(usize, String)>, String> {
-        if squeeze(change.old).0 == squeeze(change.new).0 {
+    /// Returns the file with the edits made in place. With `anywhere`, they may lie outside of bodies and constants.
+    pub(super) fn apply(&self, edits: &[SourceEdit], anywhere: bool) -> Result<String, String> {
+        let whole = 0..self.text.len();
+        let replacement = |edit: &SourceEdit| {
+            let range = match anywhere && edit.function.is_none() {
+                true => only(self.find(&whole, &edit.old), "nowhere in the file")?,
+                false => self.locate(edit)?.1,
+            };
+            Ok((range, edit.new.clone()))
+        };
+        self.replaced(&whole, edits.iter().map(replacement).collect::<Result<_, String>>()?)
+    }
+
+    /// Returns the bodies that the edits of one mutant affect, by index, each with its changed text.
+    fn versions(&self, edits: &[SourceEdit]) -> Result<Vec<(usize, String)>, String> {
+        let mut bodies = BTreeMap::<usize, Vec<TextReplacement>>::new();
+        for edit in edits {
+            match self.locate(edit)? {
+                (MutationSite::Body(body), range) => {
+                    bodies.entry(body).or_default().push((range, edit.new.clone()))
+                }
+                (MutationSite::Constant(index), range) => {
+                    let constant = &self.constants[index];
+                    let new = self.replaced(&constant.range, vec![(range, edit.new.clone())])?;
+                    for body in self.users(constant)? {
+                        let start = self.bodies[body].range.start;
+                        bodies.entry(body).or_default().push((start..start, format!("{new} ")));
+                    }
+                }
+            }
+        }
+        let version = |(body, new): (usize, _)| Ok((body, self.replaced(&self.bodies[body].range, new)?));
+        bodies.into_iter().map(version).collect()
+    }
+
+    /// Returns the body or the constant that an edit changes, and the range of its old text.
+    fn locate(&self, change: &SourceEdit) -> Result<(MutationSite, Range<usize>), String> {
+        if squeeze(&change.old).0 == squeeze(&change.new).0 {
             return Err("its `new` text is its `old` one".to_owned());
         }
-        let named = |body: &&MutableBody| change.function.is_none_or(|name| name == body.function);
+        let named = |body: &&MutableBody| change.function.as_ref().is_none_or(|name| *name == body.function);
         if !self.bodies.iter().any(|body| named(&body)) {
-            return Err(format!("the file has no function `{}`", change.function.unwrap_or_default()));
+            return Err(format!(
+                "the file has no function `{}`",
+                change.function.as_deref().unwrap_or_default()
+            ));
         }
         let in_bodies =
             self.bodies.iter().enumerate().filter(|(_, body)| named(body)).flat_map(|(index, body)| {
-                self.find(&body.range, change.old)
+                self.find(&body.range, &change.old)
                     .into_iter()
                     .map(move |range| (MutationSite::Body(index), range))
             });
         let constants = self.constants.iter().enumerate().filter(|_| change.function.is_none());
         let in_constants = constants.flat_map(|(index, constant)| {
-            self.find(&constant.range, change.old)
+            self.find(&constant.range, &change.old)
                 .into_iter()
                 .map(move |range| (MutationSite::Constant(index), range))
         });
-        let found: Vec<(MutationSite, Range<usize>)> = in_bodies.chain(in_constants).collect();
-        match found.as_slice() {
-            [(MutationSite::Body(index), range)] => {
-                Ok(vec![(*index, self.changed(&self.bodies[*index].range, range, change.new))])
-            }
-            [(MutationSite::Constant(index), range)] => {
-                let constant = &self.constants[*index];
-                let new = self.changed(&constant.range, range, change.new);
-                self.with_constant(constant, &new)
-            }
-            [] => Err("its `old` text occurs in no function of the file".to_owned()),
-            several => Err(format!(
-                "its `old` text occurs in {} places of the file; add the lines around it, or name the `function`",
-                several.len()
-            )),
-        }
+        only(in_bodies.chain(in_constants).collect(), "in no function of the file")
     }
 
-    /// Returns every function body that uses the constant, with the changed constant defined inside it.
-    fn with_constant(&self, constant: &Constant, new: &str) -> Result<Vec<(usize, String)>, String> {
+    /// Returns the indices of the bodies that use a constant.
+    fn users(&self, constant: &Constant) -> Result<Vec<usize>, String> {
         let is_word = |c: char| c.is_alphanumeric() || c == '_';
         let uses = |text: &str| text.split(|c| !is_word(c)).any(|word| word == constant.name);
-        let users: Vec<(usize, String)> = (self.bodies.iter().enumerate())
-            .map(|(index, body)| (index, &self.text[body.range.clone()]))
-            .filter(|(_, text)| uses(text))
-            .map(|(index, text)| (index, format!("{new} {text}")))
+        let users: Vec<usize> = (0..self.bodies.len())
+            .filter(|body| uses(&self.text[self.bodies[*body].range.clone()]))
             .collect();
         if users.is_empty() {
             return Err(format!(
@@ -139,8 +164,19 @@ impl<'t> SourceFile<'t> {
         Ok(users)
     }
 
-    fn changed(&self, whole: &Range<usize>, part: &Range<usize>, new: &str) -> String {
-        [&self.text[whole.start..part.start], new, &self.text[part.end..whole.end]].concat()
+    /// Returns a part of the file with replacements inside it.
+    fn replaced(
+        &self,
+        whole: &Range<usize>,
+        mut replacements: Vec<TextReplacement>,
+    ) -> Result<String, String> {
+        replacements.sort_by_key(|(range, _)| (range.start, range.end));
+        let (mut text, mut copied) = (String::new(), whole.start);
+        for (range, new) in replacements {
+            text.extend([self.text.get(copied..range.start).ok_or("two of its edits overlap")?, &new]);
+            copied = range.end;
+        }
+        Ok(text + &self.text[copied..whole.end])
     }
 
     /// Returns the ranges of a part of the file that match `wanted`, as whole words.
@@ -158,6 +194,16 @@ impl<'t> SourceFile<'t> {
                 || is_word(behind) && is_word(wanted.chars().next_back()))
         };
         places.filter(is_whole).collect()
+    }
+}
+
+/// Returns the only place of an `old` text. `absent` says where it occurs if there is none.
+fn only<T>(mut places: Vec<T>, absent: &str) -> Result<T, String> {
+    match places.len() {
+        0 | 1 => places.pop().ok_or_else(|| format!("its `old` text occurs {absent}")),
+        several => Err(format!(
+            "its `old` text occurs in {several} places of the file; add the lines around it, or name the `function`"
+        )),
     }
 }
 
@@ -282,9 +328,41 @@ fn is_full(len: usize) -> bool { len >= LIMIT }
 mod tests { fn half() { self.len() / 2 } }
 ";
 
+    fn edit(function: Option<&str>, old: &str, new: &str) -> SourceEdit {
+        SourceEdit {
+            file: None,
+            function: function.map(str::to_owned),
+            old: old.to_owned(),
+            new: new.to_owned(),
+        }
+    }
+
+    fn plant_all(edits: Vec<SourceEdit>) -> Result<String, String> {
+        let planted = SourceFile::parse(TEXT)
+            .expect("it is Rust")
+            .plant(&[Change { number: 3, id: "x", edits }], "on()");
+        planted.map_err(|mut errors| errors.remove(0).1)
+    }
+
     fn plant(function: Option<&str>, old: &str, new: &str) -> Result<String, String> {
-        let change = Change { number: 3, id: "x", function, old, new };
-        SourceFile::parse(TEXT).expect("it is Rust").plant(&[change], "on()")
+        plant_all(vec![edit(function, old, new)])
+    }
+
+    #[test]
+    fn the_edits_of_one_mutant_are_enabled_together() {
+        let planted = plant_all(vec![edit(None, ">=", ">"), edit(None, "8", "9"), edit(None, "/ 2", "/ 3")]);
+        let planted = planted.expect("each occurs once");
+        assert!(planted.contains("3 => { const LIMIT: usize = 9; { len > LIMIT } }"), "{planted}");
+        assert_eq!(planted.matches("3 => {").count(), 2, "{planted}");
+        let overlapping = plant_all(vec![edit(None, "len >=", "len >"), edit(None, ">= LIMIT", "> 1")]);
+        assert_eq!(overlapping.expect_err("both replace `>=`"), "two of its edits overlap");
+    }
+
+    #[test]
+    fn only_a_standalone_mutant_edits_a_signature() {
+        let (source, edits) = (SourceFile::parse(TEXT).expect("it is Rust"), [edit(None, "is_full", "full")]);
+        assert_eq!(source.apply(&edits, true), Ok(TEXT.replace("is_full", "full")));
+        assert!(source.apply(&edits, false).is_err());
     }
 
     #[test]
@@ -296,7 +374,7 @@ mod tests { fn half() { self.len() / 2 } }
         );
         assert!(planted.contains("self.len()\n    } }\n_ => { {"), "{planted}");
         let changes =
-            ["self", "2"].map(|old| Change { number: 1, id: old, function: Some("half"), old, new: "a" });
+            ["self", "2"].map(|old| Change { number: 1, id: old, edits: vec![edit(Some("half"), old, "a")] });
         let planted =
             SourceFile::parse(TEXT).expect("it is Rust").plant(&changes, "on()").expect("they occur once");
         let line = 1 + planted.lines().position(|line| line.contains("/ a")).expect("one of the versions");

@@ -40,10 +40,15 @@ pub(super) fn json(mutant: &Mutant, found: &MutantResult) -> Value {
     })
 }
 
+/// Whether a mutant counts for the score of the default mix. A planted bug that needs a scenario of its own does not:
+/// `cargo xtask bugs` checks it there.
+fn is_scored(mutant: &Mutant) -> bool {
+    mutant.equivalent.is_none() && (mutant.expect.is_empty() || mutant.scenario.is_none())
+}
+
 /// Fails if too few mutants were caught, or if the list contradicts the results.
 pub(super) fn judge(results: &[(Mutant, MutantResult)], seeds: u64, has_json: bool) -> TaskResult {
-    let bugs: Vec<&(Mutant, MutantResult)> =
-        results.iter().filter(|(mutant, _)| mutant.equivalent.is_none()).collect();
+    let bugs: Vec<&(Mutant, MutantResult)> = results.iter().filter(|(mutant, _)| is_scored(mutant)).collect();
     let caught = bugs.iter().filter(|(_, found)| found.mix.by.is_some()).count();
     if !has_json {
         println!("{caught} of {} caught by the default mix within {seeds} seeds each", bugs.len());
@@ -87,11 +92,13 @@ pub(super) fn write(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResul
 
 /// Generates the figures and the tables.
 fn list(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult<String> {
-    let (equal, bugs): (Vec<_>, Vec<_>) = results.iter().partition(|(mutant, _)| mutant.equivalent.is_some());
-    let (caught, missed): (Vec<_>, Vec<_>) = bugs.into_iter().partition(|(_, found)| found.mix.by.is_some());
+    let equal: Vec<_> = results.iter().filter(|(mutant, _)| mutant.equivalent.is_some()).collect();
+    let scored = results.iter().filter(|(mutant, _)| is_scored(mutant));
+    let (caught, missed): (Vec<_>, Vec<_>) = scored.partition(|(_, found)| found.mix.by.is_some());
     let soon = |limit| caught.iter().filter(|(_, found)| found.mix.seeds <= limit).count();
     let mut text = format!(
-        "\n{} mutants, {seeds} seeds of the default mix for each: {} caught ({} within 10 seeds, {} within 100), {} not.\n",
+        "\nRelease {}: {} mutants, {seeds} seeds of the default mix for each: {} caught ({} within 10 seeds, {} within 100), {} not.\n",
+        env!("CARGO_PKG_VERSION"),
         caught.len() + missed.len(),
         caught.len(),
         soon(10),

@@ -1,9 +1,10 @@
 //! Runs campaigns with a mutant enabled, within limits of time and memory, and caches their results.
 
 use super::SEEDS;
+use super::builder::MutantBuilder;
 use super::list::Mutant;
-use crate::campaign::{Binary, EXPLORER, FirstFailure, lowest_failure};
-use crate::copies::Copies;
+use crate::campaign::{EXPLORER, FirstFailure, Flavour, lowest_failure};
+use crate::copies::{ChangedFiles, Copies};
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,10 +14,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// The environment variable that selects the mutant in the copy's binary.
-pub(super) const SWITCH: &str = "SEEDFAST_MUTANT";
-/// The first seed. It is the same for all runs, so that mutants can be compared with the original.
-pub(super) const FIRST: u64 = 1_000_003;
+/// The first seed, and the distance between the beginnings of two ranges. It is the same for all mutants, so that they
+/// can be compared.
+const FIRST: u64 = 1_000_003;
+/// Maximum number of seeds of the explorer in one range; each has hundreds of thousands of crash images.
+const MOST_EXPLORED: u64 = 200;
 /// Number of seeds of the explorer of crash images that are run with [`SEEDS`] seeds of the default mix.
 const EXPLORER_SEEDS: u64 = 40;
 /// Limit of a campaign's virtual memory in KiB; the original needs a tenth of it.
@@ -60,19 +62,94 @@ impl MutantResult {
     }
 }
 
-/// The settings of all campaigns of a search.
-pub(super) struct MutantSearch<'a> {
-    pub(super) binary: &'a Binary,
-    pub(super) seeds: u64,
-    pub(super) jobs: Option<&'a str>,
+/// The results of one mutant in several disjoint ranges of seeds.
+pub(super) struct RangeResults(pub(super) Vec<CampaignResult>);
+
+impl RangeResults {
+    /// Returns the median number of seeds and what failed there, unless half of the ranges or more have no failure.
+    pub(super) fn median(&self) -> Option<(u64, &str)> {
+        let caught =
+            self.0.iter().filter_map(|found| Some((found.seeds, found.by.as_ref()?.invariant.as_str())));
+        let mut caught: Vec<(u64, &str)> = caught.collect();
+        caught.sort_unstable();
+        caught.get(self.0.len() / 2).copied()
+    }
+
+    /// Returns each invariant that failed, with its number of ranges.
+    pub(super) fn caught_by(&self) -> BTreeMap<&str, usize> {
+        let mut counts = BTreeMap::new();
+        for by in self.0.iter().filter_map(|found| found.by.as_ref()) {
+            *counts.entry(by.invariant.as_str()).or_default() += 1;
+        }
+        counts
+    }
 }
 
-impl MutantSearch<'_> {
-    /// Runs the same seeds without any mutant. These must pass, or failures could not be attributed to mutants.
-    /// An empty `scenario` is the default mix.
-    pub(super) fn holds(&self, scenario: &str, kept: &mut ResultCache) -> TaskResult {
-        match self.found(None, scenario, kept)?.by {
-            None => Ok(()),
+/// The seeds of one campaign, and the build that runs them.
+#[derive(Clone, Copy)]
+struct MutantCampaign<'a> {
+    flavour: Flavour,
+    /// Empty for the default mix.
+    scenario: &'a str,
+    first: u64,
+    limit: u64,
+}
+
+/// The builds, the settings and the cached results of a search.
+pub(super) struct MutantSearch<'a> {
+    pub(super) builder: MutantBuilder,
+    seeds: u64,
+    jobs: Option<&'a str>,
+    kept: ResultCache,
+}
+
+impl<'a> MutantSearch<'a> {
+    /// Prepares campaigns of `seeds` seeds each.
+    pub(super) fn new(all: &[Mutant], seeds: u64, jobs: Option<&'a str>) -> TaskResult<Self> {
+        let builder = MutantBuilder::new(all)?;
+        Ok(MutantSearch { kept: ResultCache::open(&builder.copies), builder, seeds, jobs })
+    }
+
+    /// Runs the default mix with a mutant, and its own scenario if that finds nothing.
+    pub(super) fn mutant(&mut self, mutant: &Mutant) -> TaskResult<MutantResult> {
+        let campaign =
+            MutantCampaign { flavour: Flavour::USUAL, scenario: "", first: FIRST, limit: self.seeds };
+        let mix = self.caught(mutant, campaign)?;
+        let own = match mutant.scenario.as_deref().filter(|_| mix.by.is_none()) {
+            Some(scenario) => {
+                let share = if scenario == EXPLORER { SEEDS / EXPLORER_SEEDS } else { 1 };
+                Some(self.caught(
+                    mutant,
+                    MutantCampaign { scenario, limit: self.seeds.div_ceil(share), ..campaign },
+                )?)
+            }
+            None => None,
+        };
+        Ok(MutantResult { mix, own })
+    }
+
+    /// Runs `count` ranges of one scenario with a mutant.
+    pub(super) fn ranges(
+        &mut self,
+        mutant: &Mutant,
+        flavour: Flavour,
+        scenario: &str,
+        count: u64,
+    ) -> TaskResult<RangeResults> {
+        let limit = if scenario == EXPLORER { self.seeds.min(MOST_EXPLORED) } else { self.seeds };
+        let range =
+            |range| self.caught(mutant, MutantCampaign { flavour, scenario, first: range * FIRST, limit });
+        (1..=count).map(range).collect::<TaskResult<_>>().map(RangeResults)
+    }
+
+    /// Runs a campaign with a mutant. A failure counts only if the original passes the same seed, or the whole campaign
+    /// if the seed is unknown.
+    fn caught(&mut self, mutant: &Mutant, campaign: MutantCampaign<'_>) -> TaskResult<CampaignResult> {
+        let found = self.cached(Some(mutant), campaign)?;
+        let Some(by) = &found.by else { return Ok(found) };
+        let control = by.seed.map_or(campaign, |first| MutantCampaign { first, limit: 1, ..campaign });
+        match self.cached(None, control)?.by {
+            None => Ok(found),
             Some(CaughtBy { scenario, seed, invariant }) => failed(format!(
                 "{invariant} fails in {scenario}, seed {}, without any mutant: fix that first, or reduce --seeds",
                 seed.map_or_else(|| "unknown".to_owned(), |seed| seed.to_string())
@@ -80,55 +157,33 @@ impl MutantSearch<'_> {
         }
     }
 
-    /// Runs the campaigns for one mutant.
-    pub(super) fn mutant(&self, mutant: &Mutant, kept: &mut ResultCache) -> TaskResult<MutantResult> {
-        let mix = self.found(Some(mutant), "", kept)?;
-        let own = match &mutant.scenario {
-            Some(scenario) if mix.by.is_none() => {
-                self.holds(scenario, kept)?;
-                Some(self.found(Some(mutant), scenario, kept)?)
-            }
-            _ => None,
-        };
-        Ok(MutantResult { mix, own })
-    }
-
-    /// Returns the result of a campaign, from the cache if possible. An empty `scenario` is the default mix.
-    fn found(
-        &self,
+    /// Returns the result of a campaign, from the cache if possible.
+    fn cached(
+        &mut self,
         mutant: Option<&Mutant>,
-        scenario: &str,
-        kept: &mut ResultCache,
+        campaign: MutantCampaign<'_>,
     ) -> TaskResult<CampaignResult> {
-        // The explorer tests hundreds of thousands of crash images for each seed.
-        let limit =
-            if scenario == EXPLORER { self.seeds.div_ceil(SEEDS / EXPLORER_SEEDS) } else { self.seeds };
-        let key = kept.key(mutant, scenario);
-        if let Some(found) = kept.found.get(&key) {
+        let key = ResultCache::key(mutant, campaign);
+        if let Some(found) = self.kept.found.get(&key) {
             match found.by {
-                Some(_) if found.seeds <= limit => return Ok(found.clone()),
-                None if found.seeds >= limit => return Ok(found.clone()),
+                Some(_) if found.seeds <= campaign.limit => return Ok(found.clone()),
+                None if found.seeds >= campaign.limit => return Ok(found.clone()),
                 _ => {}
             }
         }
-        let found = self.run(mutant, scenario, FIRST, limit)?;
-        kept.put(key, found.clone())?;
+        let found = self.run(mutant, campaign)?;
+        self.kept.put(key, found.clone())?;
         Ok(found)
     }
 
-    /// Runs `limit` seeds from `first` on.
-    pub(super) fn run(
-        &self,
-        mutant: Option<&Mutant>,
-        scenario: &str,
-        first: u64,
-        limit: u64,
-    ) -> TaskResult<CampaignResult> {
+    fn run(&self, mutant: Option<&Mutant>, campaign: MutantCampaign<'_>) -> TaskResult<CampaignResult> {
+        let MutantCampaign { flavour, scenario, first, limit } = campaign;
+        let binary = self.builder.binary(mutant, flavour)?;
         let output = |end: &str| shell::target().join(format!("bugs/mutant.{end}"));
         let seeds = format!("{first}..{}", first + limit);
         // The shell sets the memory limit. If its `ulimit` cannot, the campaign runs without one.
         let mut command = shell::command("sh");
-        command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(&self.binary.path);
+        command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(&binary.path);
         match scenario {
             EXPLORER => command.args(["explore", "journal"]),
             "" => command.args(["run", "--no-shrink", "--rerun", "0"]),
@@ -138,7 +193,7 @@ impl MutantSearch<'_> {
             .args(["--json", "--for", LONGEST, "--seeds", &seeds, "--out"])
             .arg(shell::target().join("bugs/bundles"));
         command.args(self.jobs.iter().flat_map(|jobs| ["--jobs", jobs]));
-        command.envs(mutant.map(|mutant| (SWITCH, mutant.id.as_str())));
+        binary.enable(&mut command);
         let ended = ended(&mut command, HANGS, &output("json"), &output("log"))?;
         let caught = |invariant: &str| CampaignResult {
             seeds: 1,
@@ -161,7 +216,7 @@ impl MutantSearch<'_> {
                 let errors = shell::read(&output("log"))?;
                 match (code, errors.contains("memory allocation of")) {
                     (_, true) => Ok(caught("out of memory")),
-                    // The original succeeded with the same arguments, so the mutant caused this.
+                    // The mutant caused this, if the original then succeeds with the same arguments.
                     _ if mutant.is_some() => Ok(caught("crash")),
                     _ => cannot(format!("`{}` fails\n{}", shell::line(&command), errors.trim_end())),
                 }
@@ -223,18 +278,21 @@ impl ResultCache {
 
     /// Reads the cache from disk, or starts an empty one if it belongs to another state of the tree.
     pub(super) fn open(copies: &Copies) -> Self {
-        let tree = format!("{:016x}", copies.state(&[]));
+        let tree = format!("{:016x}", copies.state(&ChangedFiles::new()));
         let text = std::fs::read_to_string(Self::path()).unwrap_or_default();
         let known = serde_json::from_str::<Self>(&text).ok().filter(|known| known.tree == tree);
         known.unwrap_or(ResultCache { tree, found: BTreeMap::new() })
     }
 
-    fn key(&self, mutant: Option<&Mutant>, scenario: &str) -> String {
-        let Some(Mutant { id, file, function, old, new, .. }) = mutant else {
-            return format!("original {scenario}");
-        };
-        let change = format!("{file}\0{function:?}\0{old}\0{new}");
-        format!("{id} {:016x} {scenario}", twox_hash::XxHash3_64::oneshot(change.as_bytes()))
+    fn key(mutant: Option<&Mutant>, campaign: MutantCampaign<'_>) -> String {
+        let code = mutant.map_or_else(
+            || "original".to_owned(),
+            |mutant| {
+                let edits = format!("{:?}", mutant.edits());
+                format!("{} {:016x}", mutant.id, twox_hash::XxHash3_64::oneshot(edits.as_bytes()))
+            },
+        );
+        format!("{code} {} {} {}", campaign.flavour.name(), campaign.first, campaign.scenario)
     }
 
     fn put(&mut self, key: String, found: CampaignResult) -> TaskResult {
@@ -267,6 +325,19 @@ mod tests {
         assert!(MutantResult { mix: found(by()), own: None }.by().is_some());
         assert!(MutantResult { mix: found(None), own: Some(found(by())) }.by().is_some());
         assert!(MutantResult { mix: found(None), own: None }.by().is_none());
+    }
+
+    #[test]
+    fn a_range_without_a_failure_counts_as_the_slowest() {
+        let range = |seeds, invariant: Option<&str>| CampaignResult {
+            seeds,
+            by: invariant.map(|name| CaughtBy { scenario: "a".into(), seed: None, invariant: name.into() }),
+        };
+        let mut ranges = RangeResults(vec![range(9, Some("I4")), range(1, None), range(2, Some("I1"))]);
+        assert_eq!(ranges.median(), Some((9, "I4")));
+        assert_eq!(ranges.caught_by(), BTreeMap::from([("I1", 1), ("I4", 1)]));
+        ranges.0.push(range(1, None));
+        assert_eq!(ranges.median(), None);
     }
 
     #[test]

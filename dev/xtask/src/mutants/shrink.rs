@@ -4,7 +4,8 @@
 //! breaks the same invariant, a second shrink changes nothing, and if any of its lines is removed from the bundle's
 //! text, as a user would do it, the same invariant does not break.
 
-use crate::campaign::{Binary, FirstFailure};
+use super::builder::MutantBinary;
+use crate::campaign::FirstFailure;
 use crate::{TaskError, TaskResult, failed, lines, shell};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ const MEDIAN_LINES: usize = 5;
 const MOST_SECONDS: f64 = 120.0;
 
 /// The result for one failure.
-pub(crate) struct ShrinkResult {
+pub(super) struct ShrinkResult {
     name: String,
     invariant: String,
     seed: u64,
@@ -35,7 +36,7 @@ pub(crate) struct ShrinkResult {
 
 impl ShrinkResult {
     /// Whether the result meets all limits and has all promised properties.
-    pub(crate) fn is_good(&self) -> bool {
+    pub(super) fn is_good(&self) -> bool {
         self.lines <= MOST_LINES
             && self.seconds <= MOST_SECONDS
             && self.is_whole
@@ -44,7 +45,7 @@ impl ShrinkResult {
     }
 
     /// Formats the result as a row of the table.
-    pub(crate) fn row(&self) -> String {
+    pub(super) fn row(&self) -> String {
         let ShrinkResult { name, invariant, seed, before, lines, settings, nodes, seconds, .. } = self;
         let mut text = format!(
             "{name:34} {invariant:6} {seed:>9} {before:>3} -> {lines:>2} faults, {settings:>2} settings, {nodes} nodes, \
@@ -61,7 +62,7 @@ impl ShrinkResult {
     }
 
     /// Formats the result as JSON.
-    pub(crate) fn json(&self) -> Value {
+    pub(super) fn json(&self) -> Value {
         json!({
             "bug": self.name, "invariant": self.invariant, "seed": self.seed, "before": self.before,
             "lines": self.lines, "settings": self.settings, "nodes": self.nodes, "seconds": self.seconds,
@@ -72,8 +73,8 @@ impl ShrinkResult {
 }
 
 /// Shrinks a failure of the bug called `name`.
-pub(crate) fn measure(
-    binary: &Binary,
+pub(super) fn measure(
+    binary: &MutantBinary,
     name: &str,
     scenario: &str,
     failure: &FirstFailure,
@@ -109,7 +110,7 @@ pub(crate) fn measure(
     })
 }
 
-fn shrink(binary: &Binary, what: &[&str], out: &Path) -> TaskResult<Value> {
+fn shrink(binary: &MutantBinary, what: &[&str], out: &Path) -> TaskResult<Value> {
     let mut command = binary.command();
     command.arg("shrink").args(what).args(["--json", "--out"]).arg(out);
     let output = shell::text(&mut command)?;
@@ -127,7 +128,7 @@ fn plan(bundle: &str) -> (Option<&str>, Option<&str>) {
 /// Returns how many of the `faults` lines of a bundle's text can be removed one at a time so that the same invariant
 /// still breaks.
 fn superfluous(
-    binary: &Binary,
+    binary: &MutantBinary,
     text: &str,
     faults: usize,
     invariant: &str,
@@ -158,7 +159,7 @@ fn superfluous(
 }
 
 /// Judges all results together.
-pub(crate) fn judge(small: &[ShrinkResult], has_json: bool) -> TaskResult {
+pub(super) fn judge(small: &[ShrinkResult], has_json: bool) -> TaskResult {
     let counts: Vec<usize> = small.iter().map(|small| small.lines).collect();
     let seconds: Vec<f64> = small.iter().map(|small| small.seconds).collect();
     let (Some(median), Some(most)) = (lines::median(&counts), counts.iter().max()) else {

@@ -1,0 +1,155 @@
+//! `cargo xtask bugs`: checks that each mutant with an `expect` is detected in its scenario, by the expected invariant.
+
+use super::list::{self, Mutant, PlantedBug};
+use super::search::{CaughtBy, MutantSearch, RangeResults};
+use super::{SEEDS, shrink};
+use crate::campaign::{EXPLORER, FirstFailure, Flavour};
+use crate::{TaskResult, cannot, failed};
+use serde_json::json;
+
+/// Number of disjoint ranges of seeds that are searched.
+const RANGES: u64 = 5;
+/// The flavours that are measured, each with its value of `--contracts`.
+const FLAVOURS: [(Flavour, &str); 2] = [(Flavour::USUAL, "on"), (Flavour::PRODUCTION, "off")];
+
+#[derive(clap::Args)]
+pub(crate) struct BugsArgs {
+    /// Names or sources of planted bugs [default: all]
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Print one JSON object for each bug
+    #[arg(long)]
+    json: bool,
+    /// Seeds of each range. A bug that takes more, in the median, is missed
+    #[arg(long, value_name = "N", default_value_t = SEEDS, value_parser = crate::positive())]
+    seeds: u64,
+    /// Disjoint ranges of seeds to search
+    #[arg(long, value_name = "R", default_value_t = RANGES, value_parser = crate::positive())]
+    ranges: u64,
+    /// Search this scenario instead of each bug's own
+    #[arg(long, value_name = "NAME")]
+    scenario: Option<String>,
+    /// Measure only with contracts on, or off [default: both]
+    #[arg(long, value_parser = ["on", "off"])]
+    contracts: Option<String>,
+    /// Shrink the first failure of each bug, and measure the result
+    #[arg(long)]
+    shrink: bool,
+    /// Has no effect
+    #[arg(long, hide = true)]
+    guide: bool,
+}
+
+/// Measures the named bugs, or all.
+pub(crate) fn run(args: &BugsArgs) -> TaskResult {
+    if args.guide {
+        eprintln!("warning: --guide has no effect, because guided campaigns were removed: omit it");
+    }
+    let all = list::read()?;
+    let mut bugs = choose(&all, &args.names)?;
+    if let Some(scenario) = &args.scenario {
+        bugs.iter_mut().for_each(|bug| bug.scenario = scenario);
+    }
+    let mut search = MutantSearch::new(&all, args.seeds, None)?;
+    if args.shrink {
+        return shrink_all(&bugs, args, &mut search);
+    }
+    let mut missed = Vec::new();
+    for bug in &bugs {
+        if !measure(bug, args, &mut search)? {
+            missed.push(bug.name);
+        }
+    }
+    if missed.is_empty() { Ok(()) } else { failed(format!("not caught as expected: {}", missed.join(", "))) }
+}
+
+fn choose<'a>(all: &'a [Mutant], names: &[String]) -> TaskResult<Vec<PlantedBug<'a>>> {
+    let mut bugs: Vec<PlantedBug<'_>> = all.iter().flat_map(Mutant::bugs).collect();
+    bugs.sort_by_key(|bug| bug.name);
+    let is_called = |bug: &PlantedBug<'_>, name: &String| bug.name == name || bug.source == name;
+    if let Some(unknown) = names.iter().find(|name| !bugs.iter().any(|bug| is_called(bug, name))) {
+        let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
+        return cannot(format!("there is no planted bug `{unknown}`; available: {}", known.join(", ")));
+    }
+    bugs.retain(|bug| names.is_empty() || names.iter().any(|name| is_called(bug, name)));
+    Ok(bugs)
+}
+
+/// Searches for one bug in each flavour, and prints the results. Returns whether it was caught as expected.
+fn measure(bug: &PlantedBug<'_>, args: &BugsArgs, search: &mut MutantSearch<'_>) -> TaskResult<bool> {
+    let mut report =
+        json!({ "bug": bug.name, "source": bug.source, "expect": bug.invariants, "limit": args.seeds });
+    let mut ok = true;
+    for (flavour, contracts) in FLAVOURS {
+        if args.contracts.as_ref().is_some_and(|chosen| chosen != contracts) {
+            continue;
+        }
+        let found = search.ranges(bug.mutant, flavour, bug.scenario, args.ranges)?;
+        let (label, caught_by) = (format!("contracts_{contracts}"), found.caught_by());
+        // With contracts any failure counts, because a contract that fails hides the judge behind it.
+        let is_expected =
+            flavour.contracts || bug.invariants.iter().any(|name| caught_by.contains_key(name.as_str()));
+        ok &= found.median().is_some() && is_expected;
+        if !args.json {
+            let expected = format!(", expected {}", bug.invariants.join(" or "));
+            let expected = if is_expected { "" } else { &expected };
+            println!("{:32} {label:13} {}{expected}", bug.name, figures(&found, args.seeds));
+        }
+        report[label] = json!({
+            "median_seeds": found.median().map(|(seeds, _)| seeds),
+            "seeds": seeds(&found).collect::<Vec<_>>(),
+            "caught_by": caught_by,
+        });
+    }
+    report["ok"] = json!(ok);
+    if args.json {
+        println!("{report}");
+    }
+    Ok(ok)
+}
+
+/// Returns the number of seeds until the first failure of each range, if it has one.
+fn seeds(found: &RangeResults) -> impl Iterator<Item = Option<u64>> {
+    found.0.iter().map(|range| range.by.as_ref().map(|_| range.seeds))
+}
+
+fn figures(found: &RangeResults, limit: u64) -> String {
+    let figure = |seeds: Option<u64>| seeds.map_or_else(|| format!(">{limit}"), |seeds| seeds.to_string());
+    let caught: Vec<String> =
+        found.caught_by().iter().map(|(name, times)| format!("{name} x{times}")).collect();
+    format!(
+        "median {:>6} of [{}] by {}",
+        figure(found.median().map(|(seeds, _)| seeds)),
+        seeds(found).map(figure).collect::<Vec<_>>().join(" "),
+        if caught.is_empty() { "nothing".into() } else { caught.join(", ") },
+    )
+}
+
+/// Shrinks the first failure of each bug that a campaign finds; the explorer shrinks its own.
+fn shrink_all(bugs: &[PlantedBug<'_>], args: &BugsArgs, search: &mut MutantSearch<'_>) -> TaskResult {
+    // A bug that a contract detects at once does not show what campaigns detect, so contracts are off unless chosen.
+    let flavour = if args.contracts.as_deref() == Some("on") { Flavour::USUAL } else { Flavour::PRODUCTION };
+    let (mut small, mut not) = (Vec::new(), Vec::new());
+    for bug in bugs.iter().filter(|bug| bug.scenario != EXPLORER) {
+        let shrunk = match search.ranges(bug.mutant, flavour, bug.scenario, 1)?.0.remove(0).by {
+            Some(CaughtBy { seed: Some(seed), invariant, .. }) => {
+                let binary = search.builder.binary(Some(bug.mutant), flavour)?;
+                shrink::measure(&binary, bug.name, bug.scenario, &FirstFailure { seed, invariant })
+            }
+            Some(by) => failed(format!("its campaign ended without a failing seed: {}", by.invariant)),
+            None => failed(format!("no failure in {} seeds", args.seeds)),
+        };
+        match shrunk {
+            Ok(one) => {
+                println!("{}", if args.json { one.json().to_string() } else { one.row() });
+                small.push(one);
+            }
+            Err(why) => {
+                eprintln!("{} is not shrunk: {why}", bug.name);
+                not.push(bug.name);
+            }
+        }
+    }
+    shrink::judge(&small, args.json)?;
+    if not.is_empty() { Ok(()) } else { failed(format!("not measured: {}", not.join(", "))) }
+}

@@ -1,0 +1,175 @@
+//! Builds the binaries that contain mutants.
+//!
+//! All mutants are planted in one copy of the tree (`plant.rs`), which is built once for each flavour. An environment
+//! variable enables one of them. Only a `standalone` mutant needs a build of its own, in the same directories.
+
+use super::list::{Mutant, SourceEdit};
+use super::plant::{self, Change, SourceFile};
+use crate::campaign::Flavour;
+use crate::copies::{ChangedFiles, Copies};
+use crate::{TaskError, TaskResult, cannot, shell};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// The environment variable that selects the mutant in the shared binary.
+pub(super) const SWITCH: &str = "SEEDFAST_MUTANT";
+
+/// Holds the number of the enabled mutant, from 1. It is added to `boundary`, on which every other crate depends.
+const SWITCH_MODULE: &str = "
+#[doc(hidden)]
+pub mod mutant {
+    use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    static PLANTED: AtomicUsize = AtomicUsize::new(0);
+    #[inline]
+    pub fn planted() -> usize { PLANTED.load(Relaxed) }
+    pub fn plant(number: usize) { PLANTED.store(number, Relaxed) }
+}
+";
+
+/// A `seedfast` binary, and the mutant that it runs with.
+pub(super) struct MutantBinary {
+    pub(super) path: PathBuf,
+    enabled: Option<String>,
+}
+
+impl MutantBinary {
+    /// Returns a command that runs it.
+    pub(super) fn command(&self) -> Command {
+        let mut command = shell::command(&self.path);
+        self.enable(&mut command);
+        command
+    }
+
+    /// Selects the mutant in the environment of a command.
+    pub(super) fn enable(&self, command: &mut Command) {
+        command.env_remove(SWITCH).envs(self.enabled.iter().map(|id| (SWITCH, id)));
+    }
+}
+
+/// The working tree, and the files in which the shared copy differs from it.
+pub(super) struct MutantBuilder {
+    pub(super) copies: Copies,
+    planted: ChangedFiles,
+}
+
+impl MutantBuilder {
+    /// Plants all mutants, whichever are chosen, so that every later command finds the same binary in the cache.
+    pub(super) fn new(all: &[Mutant]) -> TaskResult<Self> {
+        Ok(MutantBuilder { planted: plant(all)?, copies: Copies::of_the_tree()? })
+    }
+
+    /// Returns the binary that runs a mutant, or the original code. It is built unless it is cached.
+    pub(super) fn binary(&self, mutant: Option<&Mutant>, flavour: Flavour) -> TaskResult<MutantBinary> {
+        if let Some(mutant) = mutant.filter(|mutant| mutant.standalone) {
+            let built = self.copies.build(&mutant.id, flavour, &apply(mutant)?);
+            let built = built.map_err(|why| TaskError::Cannot(format!("{}: {why}", mutant.id)))?;
+            return Ok(MutantBinary { path: built.path, enabled: None });
+        }
+        match self.copies.build("mutants", flavour, &self.planted) {
+            Ok(built) => {
+                Ok(MutantBinary { path: built.path, enabled: mutant.map(|mutant| mutant.id.clone()) })
+            }
+            Err(TaskError::Failed(errors)) => cannot(blame(&self.planted, &errors)),
+            Err(other) => Err(other),
+        }
+    }
+}
+
+fn read(file: &str) -> TaskResult<String> {
+    shell::read(&shell::root().join(file))
+}
+
+/// Returns the files that one mutant changes, as if its edits were made by hand.
+pub(crate) fn apply(mutant: &Mutant) -> TaskResult<ChangedFiles> {
+    let edit = |(file, edits): (String, Vec<SourceEdit>)| {
+        let text = read(&file)?;
+        match SourceFile::parse(&text).and_then(|source| source.apply(&edits, mutant.standalone)) {
+            Ok(changed) => Ok((file, changed)),
+            Err(why) => cannot(format!("{} in {file}: {why}", mutant.id)),
+        }
+    };
+    mutant.edits().into_iter().map(edit).collect()
+}
+
+/// Returns the files of the shared copy. Fails with a list of all mutants that do not match the code.
+pub(super) fn plant(all: &[Mutant]) -> TaskResult<ChangedFiles> {
+    let (standalone, shared): (Vec<&Mutant>, Vec<&Mutant>) = all.iter().partition(|mutant| mutant.standalone);
+    let mut wrong: String =
+        standalone.into_iter().filter_map(|mutant| Some(format!("\n{}", apply(mutant).err()?))).collect();
+    let mut changes: BTreeMap<String, Vec<Change<'_>>> = BTreeMap::new();
+    for (index, mutant) in shared.iter().enumerate() {
+        for (file, edits) in mutant.edits() {
+            changes.entry(file).or_default().push(Change { number: index + 1, id: &mutant.id, edits });
+        }
+    }
+    let mut files = ChangedFiles::new();
+    for (file, changes) in changes {
+        let (text, selector) = (read(&file)?, selector(&file)?);
+        let source = SourceFile::parse(&text).map_err(|why| TaskError::Cannot(format!("{file}: {why}")))?;
+        match source.plant(&changes, &selector) {
+            Ok(planted) => drop(files.insert(file, planted)),
+            Err(errors) => errors.iter().for_each(|(id, why)| _ = write!(wrong, "\n{id} in {file}: {why}")),
+        }
+    }
+    if !wrong.is_empty() {
+        return cannot(format!(
+            "these mutants do not match the code; update them in scenarios/mutants:{wrong}"
+        ));
+    }
+    add_switch(&shared, &mut files)?;
+    Ok(files)
+}
+
+/// Returns the expression with which the code of a file reads the number of the enabled mutant.
+fn selector(file: &str) -> TaskResult<String> {
+    let owner = match file.split_once("/src/").map_or("", |(directory, _)| directory) {
+        "boundary" => "crate",
+        other if read(&format!("./{other}/Cargo.toml"))?.contains("\nseedfast-boundary") => {
+            "seedfast_boundary"
+        }
+        _ => "seedfast_core",
+    };
+    Ok(format!("{owner}::mutant::planted()"))
+}
+
+/// Adds the switch, and the statement in `main` that sets it. The ids are listed only there, so that a new mutant
+/// rebuilds no crate below its own.
+fn add_switch(shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
+    let reexport = "\npub use seedfast_boundary::mutant;\n";
+    for (library, addition) in [("boundary/src/lib.rs", SWITCH_MODULE), ("core/src/lib.rs", reexport)] {
+        let text = files.remove(library).map_or_else(|| read(library), Ok)?;
+        files.insert(library.to_owned(), text + addition);
+    }
+    let main = "repro/src/main.rs";
+    let text = read(main)?;
+    let Some((head, body)) = text.split_once("-> ExitCode {\n") else {
+        return cannot(format!("{main} has no `fn main() -> ExitCode {{`, in which mutants are enabled"));
+    };
+    let ids: Vec<&str> = shared.iter().map(|mutant| mutant.id.as_str()).collect();
+    let enable = format!(
+        "if let Ok(name) = std::env::var({SWITCH:?}) {{
+            let index = {ids:?}.iter().position(|id| *id == name);
+            seedfast_core::mutant::plant(1 + index.expect(\"there is no mutant of that name\"));
+        }}"
+    );
+    files.insert(main.to_owned(), format!("{head}-> ExitCode {{\n{enable}\n{body}"));
+    Ok(())
+}
+
+/// Adds to the compiler's errors the names of the mutants in whose code they are.
+fn blame(files: &ChangedFiles, errors: &str) -> String {
+    let place = |line: &str| {
+        let (file, rest) = line.trim().strip_prefix("--> ")?.split_once(':')?;
+        let line = rest.split(':').next()?.parse().ok()?;
+        Some(format!("{} in {file}", plant::planted_at(files.get(file)?, line)?))
+    };
+    let mut wrong: Vec<String> = errors.lines().filter_map(place).collect();
+    wrong.sort();
+    wrong.dedup();
+    format!(
+        "{errors}\nthese mutants do not compile, or contain the error of another one: {}",
+        wrong.join(", ")
+    )
+}
