@@ -7,7 +7,6 @@
 //! - [`process`], [`input`], [`output`], [`outbox`], [`storage`], [`time`], [`id`]: the boundary
 //! - [`buffer`]: pooled, shared bytes; [`codec`]: bounds-checked little-endian fields; [`checksum`]; [`random`]
 //! - [`wal`]: a small write-ahead log for any protocol
-//! - [`nvm`]: how a chain of storage steps becomes stores, flushes and fences
 #![no_std]
 #![forbid(unsafe_code)]
 
@@ -20,6 +19,7 @@ mod compat;
 mod contract;
 pub mod id;
 pub mod input;
+#[doc(hidden)]
 pub mod nvm;
 pub mod outbox;
 pub mod output;

@@ -40,6 +40,7 @@ pub struct Bundle {
     pub plan: Plan,
     /// The events of the run that were kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub events: Option<RecordedEvents>,
 }
 
@@ -107,6 +108,7 @@ struct HeadBuild {
 }
 
 /// Formats a trace's hash as it is printed everywhere.
+#[doc(hidden)]
 pub fn hash(trace_hash: u128) -> String {
     format!("{trace_hash:032x}")
 }

@@ -24,6 +24,7 @@ pub fn execute(
 ///
 /// # Errors
 /// As [`execute`].
+#[doc(hidden)]
 pub fn run(
     world: &mut World,
     scenario: &dyn Scenario,
@@ -42,6 +43,7 @@ pub fn run(
 ///
 /// # Errors
 /// If the scenario panics.
+#[doc(hidden)]
 pub fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
     quietly(|| scenario.plan(seed)).map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))
 }
@@ -50,6 +52,7 @@ pub fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
 ///
 /// # Errors
 /// If the scenario refuses the plan, or panics.
+#[doc(hidden)]
 pub fn scene(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<Box<dyn Scene>, UserError> {
     match quietly(|| scenario.scene(plan, seed)) {
         Ok(Ok(scene)) => Ok(scene),

@@ -128,6 +128,7 @@ fn on_or_off(on: bool) -> &'static str {
 
 /// Returns the command by which the user started this program, to which a subcommand can be appended: `cargo run
 /// --release --`, or the path as it was typed.
+#[doc(hidden)]
 pub fn invocation() -> String {
     let Some(package) = std::env::var_os("CARGO_PKG_NAME") else { return as_typed() };
     let command = through_cargo(std::env::current_exe().ok().as_deref());

@@ -1,6 +1,6 @@
 //! Judges of one line each, over the lines that nodes log ([`ObservationKind::LOG`](seedfast_boundary::ObservationKind)).
 //!
-//! A scenario that owns [`Judges`] implements [`Judged`] to offer them. Its scene creates a [`LogJudge`] for each run.
+//! A scenario that owns [`Judges`] implements [`Judged`] to offer them. Its scene creates a `LogJudge` for each run.
 //! The name of a judge is the name of the invariant in reports.
 
 use seedfast_boundary::{Incarnation, Instant, NodeId};
@@ -173,6 +173,7 @@ impl<S: Judged> Eventually<S> {
 }
 
 /// Applies [`Judges`] to one run.
+#[doc(hidden)]
 pub struct LogJudge {
     /// The rules that still apply: a condition of liveness is removed when it is met.
     rules: Vec<(&'static str, LogRule)>,

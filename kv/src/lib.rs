@@ -6,14 +6,16 @@
 //! by the state machine.
 //!
 //! - [`command`]: the commands; [`reply`]: the replies
-//! - [`store`]: the map, and the effect of every command on it
-//! - [`value`]: strings and lists, each with a hash that an append extends
-//! - [`snapshot`]: the canonical encoding of the whole state, written while commands are executed
-//! - [`limits`]: the size limits of the state machine
-//! - [`resp`]: the protocol of Redis clients; [`server`]: their connections, over any runtime
-//! - [`native`]: the replicas' own requests on a stream, with sessions
-//! - [`shipped`]: the limits of a replica in the released server
-//! - [`recorded`]: the description of a replica in a recording
+//! - [`store`]: the map, and the effect of every command on it; [`limits`]: its size limits
+//! - [`native`]: clients of the native protocol, which has sessions; [`slot_map`]: the group of a key
+//!
+//! The hidden modules are parts of the server:
+//!
+//! - `value`: strings and lists, each with a hash that an append extends
+//! - `snapshot`: the canonical encoding of the whole state, written while commands are executed
+//! - `resp`: the protocol of Redis clients; `server`: their connections, over any runtime
+//! - `shipped`: the limits of a replica in the released server
+//! - `recorded`: the description of a replica in a recording
 #![no_std]
 #![forbid(unsafe_code)]
 
@@ -25,20 +27,27 @@ mod compat;
 mod cursor;
 pub mod expiry;
 mod glob;
+#[doc(hidden)]
 pub mod integer;
 pub mod limits;
 mod lineage;
 pub mod native;
+#[doc(hidden)]
 pub mod recorded;
 pub mod reply;
+#[doc(hidden)]
 pub mod resp;
 mod restore;
+#[doc(hidden)]
 pub mod server;
+#[doc(hidden)]
 pub mod shipped;
 pub mod slot_map;
+#[doc(hidden)]
 pub mod snapshot;
 pub mod store;
 mod table;
+#[doc(hidden)]
 pub mod value;
 
 pub use blocks::Blocks;

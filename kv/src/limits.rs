@@ -27,7 +27,7 @@ pub struct Limits {
     /// exceed it by replies without stored data.
     pub reply: usize,
     /// The maximum size of all entries in a snapshot: keys, values, 17 bytes for each key and 8 for each deadline.
-    /// A device with space for this and for [`BESIDE`](crate::snapshot::BESIDE) can store every state of the store. The
+    /// A device with space for this and for `snapshot::BESIDE` can store every state of the store. The
     /// map in memory needs up to 250 bytes more for each key. While a replica restores a snapshot of another one, it
     /// holds both states, and needs twice the memory. A [legacy](crate::Store::legacy) store does not count the 17 bytes.
     pub total: usize,

@@ -12,12 +12,14 @@ use crate::{explore, recording};
 use clap::Subcommand;
 use seedfast_campaign::cli::{self, Extension};
 use seedfast_campaign::options::ReplayArgs;
-use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::Scenario;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
+
+#[doc(inline)]
+pub use seedfast_campaign::cli::Console;
 
 #[derive(Subcommand)]
 enum CoreCommand {

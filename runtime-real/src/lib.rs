@@ -45,7 +45,12 @@ pub use crate::compat::names::root::*;
 pub use device::RealDevice;
 pub use options::Options;
 pub use rdma::{RDMA_PREFIX, RdmaCounters, check_rdma};
-pub use runtime::{RealAlarm, RealRuntime, RealTask, ends_at_once, run};
-pub use sys_os::{entropy, keep_freed_memory, open_more_files};
+pub use runtime::{RealAlarm, RealRuntime, RealTask, run};
+pub use sys_os::entropy;
 pub use sys_ring::{Abilities, RingCounters};
 pub use transports::{RealListener, RealStream};
+#[doc(hidden)]
+pub use {
+    runtime::ends_at_once,
+    sys_os::{keep_freed_memory, open_more_files},
+};

@@ -29,4 +29,6 @@ pub use device::SimDevice;
 pub use executor::SimTask;
 pub use node::AsyncNode;
 pub use runtime::{SimAlarm, SimRuntime};
-pub use stream::{Pipe, SimListener, SimStream, StreamChunk, flag};
+#[doc(hidden)]
+pub use stream::{Pipe, StreamChunk, flag};
+pub use stream::{SimListener, SimStream};

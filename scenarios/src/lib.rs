@@ -13,14 +13,14 @@ mod judging;
 mod plans;
 mod replicas;
 pub mod story;
+#[doc(hidden)]
 pub mod toy;
 
-pub use clients::workload;
 pub use compat::names::root::*;
 pub use replicas::replicated;
 #[doc(hidden)]
 pub use {
-    clients::{client, history, words},
+    clients::{client, history, words, workload},
     components::{component, explore, transport},
     judging::{deadlines, efficacy, linearizable, oracles, probes},
     plans::{library, sampler},

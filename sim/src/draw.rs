@@ -68,6 +68,7 @@ const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Purpose of a draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Purpose {
     /// The fate of a message; the entity is `from << 8 | to`.
     Network = 0,
@@ -91,6 +92,7 @@ const PURPOSES: usize = 8;
 
 /// The keys derived from a seed.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct SeedKeys {
     seed: u64,
     keys: [u64; PURPOSES],
@@ -169,18 +171,21 @@ impl KeyedDraws {
 
 /// Scales 64 random bits to a number below `bound` (multiply and shift).
 #[inline]
+#[doc(hidden)]
 pub fn scale(bits: u64, bound: u64) -> u64 {
     ((u128::from(bits) * u128::from(bound)) >> 64) as u64
 }
 
 /// Converts a probability in parts per million to a threshold for 32 random bits: 0 is never, 2^32 always.
 #[inline]
+#[doc(hidden)]
 pub fn threshold(ppm: u32) -> u64 {
     (u64::from(ppm.min(1_000_000)) << 32) / 1_000_000
 }
 
 /// Whether 32 random bits fall below a [`threshold`].
 #[inline]
+#[doc(hidden)]
 pub fn hits(bits: u64, threshold: u64) -> bool {
     bits < threshold
 }

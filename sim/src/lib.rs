@@ -14,6 +14,7 @@ mod disk;
 pub mod draw;
 pub mod effects;
 mod faults;
+#[doc(hidden)]
 pub mod images;
 mod kinds;
 mod network;

@@ -386,6 +386,7 @@ pub trait Scenario: Sync {
     }
 
     /// Returns what runs the plans, if that cannot be a world on a thread of the caller.
+    #[doc(hidden)]
     fn executor(&self) -> Option<&dyn crate::PlanExecutor> {
         None
     }

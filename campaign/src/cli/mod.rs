@@ -30,13 +30,13 @@ mod shrink;
 mod state;
 mod summary;
 
+pub use crate::text::Console;
 #[doc(hidden)]
 pub use run::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
 
 use crate::identity::BuildIdentity;
 use crate::options::{ReplayArgs, Show, nanoseconds};
 use crate::seeds::{Seeds, Shard};
-use crate::text::Console;
 use crate::user_error::UserError;
 use crate::{panics, replay, scenarios, show};
 use clap::{Args, Parser, Subcommand};

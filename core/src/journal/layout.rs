@@ -48,8 +48,8 @@ pub struct Identity {
 /// The options for formatting a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Size in bytes of the place for one metadata copy: a power of two from [`COPY_MIN`] to [`COPY_MAX`], and a
-    /// multiple of the unit. The bytes after the first [`FIXED`] ones are room for the configuration.
+    /// Size in bytes of the place for one metadata copy: a power of two from `COPY_MIN` to `COPY_MAX`, and a
+    /// multiple of the unit. The bytes after the first `FIXED` ones are room for the configuration.
     pub copy: u64,
     /// Size in bytes of each of the two snapshot areas; 0 for a journal without snapshots.
     pub area: u64,

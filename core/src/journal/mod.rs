@@ -3,34 +3,47 @@
 //!
 //! It is independent of Paxos (slots and ballots are numbers) and does no input or output: it submits chains of
 //! operations to an [`Outbox`](crate::Outbox) and receives their completions. `docs/internals/journal.md` has the format byte by
-//! byte, the decision table whose rows are [`Row`], and the cost of each operation.
+//! byte, the decision table whose rows are `Row`, and the cost of each operation.
 //!
-//! - [`layout`]: the owner of a device, the layout of its parts, formatting
-//! - [`frame`], [`metadata`], [`mark`]: the encodings
-//! - [`row`], [`refusal`]: the cases that recovery distinguishes, and its reasons to refuse a device
-//! - [`recovery`]: reading a journal back; `decide` is its decision table, as functions over bytes
-//! - [`survey`]: inspecting a journal without recovering it
-//! - [`writer`]: group commit, the durable mark, checkpoints; [`pieces`]: snapshots
+//! - `layout`: the owner of a device, the layout of its parts, formatting
+//! - `frame`, `metadata`, `mark`: the encodings
+//! - `row`, `refusal`: the cases that recovery distinguishes, and its reasons to refuse a device
+//! - `recovery`: reading a journal back; `decide` is its decision table, as functions over bytes
+//! - `survey`: inspecting a journal without recovering it
+//! - `writer`: group commit, the durable mark, checkpoints; `pieces`: snapshots
 
 mod decide;
+#[doc(hidden)]
 pub mod frame;
+#[doc(hidden)]
 pub mod layout;
+#[doc(hidden)]
 pub mod mark;
+#[doc(hidden)]
 pub mod metadata;
+#[doc(hidden)]
 pub mod pieces;
+#[doc(hidden)]
 pub mod recovery;
+#[doc(hidden)]
 pub mod refusal;
+#[doc(hidden)]
 pub mod row;
+#[doc(hidden)]
 pub mod survey;
+#[doc(hidden)]
 pub mod writer;
 
 pub use crate::compat::names::journal::*;
-pub use decide::ExpectedOwner;
-pub use frame::RecordKind;
 pub use layout::{DeviceOrigin, FormatError, Identity, Layout, Options, format};
-pub use metadata::{Head, Metadata, Snapshot};
-pub use pieces::Partial;
-pub use recovery::{Record, Recovery, RecoveryOptions, RecoveryStatus, Restored, SnapshotFound};
-pub use refusal::Refusal;
-pub use row::{Row, Rows};
-pub use writer::{Checkpoint, Full, Journal, JournalEvent, NotNow, record_of};
+#[doc(hidden)]
+pub use {
+    decide::ExpectedOwner,
+    frame::RecordKind,
+    metadata::{Head, Metadata, Snapshot},
+    pieces::Partial,
+    recovery::{Record, Recovery, RecoveryOptions, RecoveryStatus, Restored, SnapshotFound},
+    refusal::Refusal,
+    row::{Row, Rows},
+    writer::{Checkpoint, Full, Journal, JournalEvent, NotNow, record_of},
+};

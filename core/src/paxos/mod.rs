@@ -23,6 +23,7 @@ mod leader;
 mod learner;
 mod log;
 mod members;
+#[doc(hidden)]
 pub mod observe;
 mod pace;
 mod plausible;
@@ -40,14 +41,17 @@ mod snapshot;
 mod snapshots;
 mod steering;
 mod storage;
+#[doc(hidden)]
 pub mod timer;
 mod turn;
 mod value_buffers;
 mod versions;
+#[doc(hidden)]
 pub mod wire;
 
 pub use crate::compat::names::paxos::*;
 pub use crate::journal::format;
+#[doc(hidden)]
 pub use batch::commands_of;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};

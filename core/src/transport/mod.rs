@@ -2,19 +2,21 @@
 //! itself.
 //!
 //! Each node opens one stream to every other node and sends its frames there; it receives frames on the streams that
-//! the other nodes opened. Both ends start with a [`Hello`] and [`Journals`]; after them the opener sends frames
-//! ([`frame`]) and the other end sends nothing more. [`Mesh`] implements this over the streams of any
+//! the other nodes opened. Both ends start with a `Hello` and `Journals`; after them the opener sends frames
+//! (`frame`) and the other end sends nothing more. [`Mesh`] implements this over the streams of any
 //! [`Runtime`](crate::runtime::Runtime), so the same code runs over simulated streams and the kernel's.
 //!
 //! What may happen: a frame is lost (the queue was full, the stream broke, no node listened), is late, or arrives
 //! after a frame that was sent later over a newer stream. What never happens: a frame that is damaged or comes from
 //! another cluster or sender is delivered; a slow peer delays the frames to another; a peer makes this end buffer
 //! more than its limits; a frame is accepted from a node whose founding journal is not the recorded one
-//! ([`journals`]).
+//! (`journals`).
 
 mod backoff;
+#[doc(hidden)]
 pub mod frame;
 mod hello;
+#[doc(hidden)]
 pub mod journals;
 mod mesh;
 mod outgoing;
@@ -24,11 +26,17 @@ mod refused;
 mod registry;
 
 pub use crate::compat::names::transport::*;
+#[doc(hidden)]
 pub use backoff::Backoff;
+#[doc(hidden)]
 pub use frame::{Decoder, HEADER, Seal, peek};
+#[doc(hidden)]
 pub use hello::{HELLO, Hello, OLDEST, VERSION};
-pub use journals::{JOURNALS, JournalId, Journals};
+pub use journals::JournalId;
+#[doc(hidden)]
+pub use journals::{JOURNALS, Journals};
 pub use mesh::{Identification, Limits, Mesh, MeshCounters, MeshView};
+#[doc(hidden)]
 pub use outgoing::Outgoing;
 pub use refused::Refused;
 pub use registry::REGISTRY;

@@ -37,8 +37,11 @@ mod trial;
 mod watch;
 mod writer;
 
+#[doc(hidden)]
 pub use failover::run as failover;
+#[doc(hidden)]
 pub use members::run as members;
+#[doc(hidden)]
 pub use seedfast_server::access::RespConnection;
 pub use settings::{Extent, TortureSettings};
 pub use trial::run as self_test;

@@ -32,7 +32,7 @@ pub struct TortureSettings {
     pub disks: bool,
     /// Whether `out` is kept in any case.
     pub keep: bool,
-    /// Whether the leader is asked to hand over in a [`failover`](crate::failover), and no replica is killed.
+    /// Whether the leader is asked to hand over in a `failover`, and no replica is killed.
     pub planned: bool,
     /// A build of the server with version 1. Each replica changes between the two whenever it starts.
     pub other_binary: Option<PathBuf>,
@@ -40,7 +40,7 @@ pub struct TortureSettings {
     pub leases: bool,
     /// Number of groups.
     pub groups: u64,
-    /// Length in bytes of the values that are written in a `failover` or in [`members`](crate::members).
+    /// Length in bytes of the values that are written in a `failover` or in `members`.
     pub value_bytes: usize,
     /// Time between the kill of the leader and the restart of all other replicas in a `failover`.
     pub restart_after: Duration,

@@ -1,18 +1,21 @@
 //! The native protocol: the replicas' own requests and responses ([`seedfast_core::client`]) on a stream of bytes.
 //!
-//! Unlike RESP it has sessions: a command that is retransmitted, to any node, is executed once. [`frame`] defines the
-//! framing of requests and responses. [`serve`](serve()) is a node's side of one stream, over any runtime, and
-//! [`Connections`] the set of all these streams. [`client`] is the client side without I/O, and [`Client`] a client
+//! Unlike RESP it has sessions: a command that is retransmitted, to any node, is executed once. `frame` defines the
+//! framing of requests and responses. `serve` is a node's side of one stream, over any runtime, and
+//! `Connections` the set of all these streams. [`client`] is the client side without I/O, and [`Client`] a client
 //! over any runtime. There is no handshake, and responses arrive in any order: each has its session and sequence
 //! number.
 
 mod call;
 pub mod client;
 mod connections;
+#[doc(hidden)]
 pub mod frame;
 mod serve;
 
 pub use crate::compat::names::native::*;
 pub use call::Client;
+#[doc(hidden)]
 pub use connections::Connections;
+#[doc(hidden)]
 pub use serve::serve;

@@ -12,7 +12,7 @@
 //! In addition there are clients that use the product's client library ([`seedfast_kv::native::Client`]), and
 //! misbehaving connections that servers have to tolerate.
 //!
-//! - [`server`] is a node, [`bridge`] a client's streams, [`resp`] translates its requests to RESP, [`scene`] combines
+//! - [`server`] is a node, [`bridge`] a client's streams, [`resp`] translates its requests to RESP, `scene` combines
 //!   them
 //! - [`shipped`] runs the client library, [`unruly`] the misbehaving connections, [`scripts`] and [`pipelines`]
 //!   connections that can predict every reply, in RESP and in the native protocol, [`patient`] clients that wait for

@@ -8,9 +8,12 @@ mod text;
 mod uninterrupted;
 
 pub(crate) use passwords::PasswordFile;
+#[doc(hidden)]
 pub use passwords::read_passwords;
 pub(crate) use pem::read_key;
+#[doc(hidden)]
 pub use pem::{read_authorities, read_certificates};
+#[doc(hidden)]
 pub use resp::RespConnection;
 pub(crate) use text::read_bytes;
 
@@ -145,11 +148,13 @@ impl Read for BlockingStream {
     deprecated,
     reason = "`ring` has no post-quantum key exchange; docs/internals/dependencies.md explains the choice"
 )]
+#[doc(hidden)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// Begins the configuration of a client that trusts these authorities.
+#[doc(hidden)]
 pub fn trusting(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     builder.expect("the default provider has the default versions").with_root_certificates(roots)
@@ -159,6 +164,7 @@ pub fn trusting(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClient
 ///
 /// # Errors
 /// The host is neither a name nor an IP address.
+#[doc(hidden)]
 pub fn client_of(config: Arc<ClientConfig>, address: &str) -> Result<ClientConnection, String> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(|why| format!("{host}: {why}"))?;

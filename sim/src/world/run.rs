@@ -9,6 +9,7 @@ use seedfast_boundary::Instant;
 
 /// What to run, and which results are wanted beside the outcome.
 #[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
 pub struct RunRequest<'a> {
     /// The seed.
     pub seed: u64,
@@ -31,6 +32,7 @@ impl<'a> RunRequest<'a> {
 
 /// The results of a run.
 #[derive(Clone, Debug, Default)]
+#[doc(hidden)]
 pub struct RunOutput {
     /// The verdict and the counts.
     pub outcome: Outcome,
@@ -45,6 +47,7 @@ pub struct RunOutput {
 }
 
 /// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
+#[doc(hidden)]
 pub trait PlanExecutor {
     /// Runs a plan as [`World::run_plan`] does.
     ///
@@ -67,6 +70,7 @@ impl World {
     }
 
     /// Runs a plan as [`run`](Self::run) does, as far as it is requested.
+    #[doc(hidden)]
     pub fn run_plan(
         &mut self,
         request: RunRequest<'_>,
