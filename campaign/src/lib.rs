@@ -1,19 +1,73 @@
 //! Runs the seeds of any scenario, and replays, shrinks and draws those that fail.
 //!
-//! This is the crate `seedfast` without the replicated core. Depend on it under that name, which the attribute
-//! [`macro@test`] refers to: `seedfast = { package = "seedfast-campaign", path = ".." }`.
+//! This is the crate `seedfast` without the replicated core, so it builds in less time. Depend on it under that name,
+//! which the attribute [`macro@test`] refers to:
 //!
-//! - [`prelude`]: what a protocol of your own and its scenario need
-//! - [`testing`]: scenarios under `cargo test`; [`replay_bundle`] runs a saved failure as a test
-//! - `cli`: the command line for your scenarios, with the feature of that name
-//! - [`campaign`]: many seeds on many workers, with a result that does not depend on the number of workers
-//! - [`bundle`]: a failing seed as one text file
+//! ```toml
+//! [dev-dependencies]
+//! seedfast = { package = "seedfast-campaign", path = "../seedfast/campaign" }
+//! ```
+//!
+//! # A protocol and its test
+//!
+//! Node 0 repeats a value to the others. Whatever was lost before, each must have it within a second after the faults
+//! have ended.
+//!
+//! ```test_harness
+//! # use seedfast_campaign as seedfast;
+//! use seedfast::prelude::*;
+//!
+//! struct Broadcast;
+//!
+//! impl TypedProcess for Broadcast {
+//!     type Message = u64;
+//!
+//!     fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+//!         if cx.node == NodeId(0) {
+//!             self.timer(TimerId(0), cx);
+//!         }
+//!     }
+//!
+//!     fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+//!         cx.broadcast(&42);
+//!         cx.set_timer(id, Duration::from_millis(100));
+//!     }
+//!
+//!     fn receive(&mut self, _: NodeId, value: u64, cx: &mut Context<'_, Self>) {
+//!         cx.log(format!("{} received {value}", cx.node));
+//!     }
+//! }
+//!
+//! #[seedfast::test(seeds = 20)]
+//! fn every_node_receives_the_value() -> impl Scenario {
+//!     ProcessCluster::new("broadcast", 3, |setup| Typed::new(Broadcast, setup.nodes))
+//!         .faults(&[FaultFamily::Messages, FaultFamily::Partitions, FaultFamily::Crashes])
+//!         .eventually("all receive it", |log| log.contains("n1 received") && log.contains("n2 received"))
+//!         .within(std::time::Duration::from_secs(1))
+//! }
+//! ```
+//!
+//! `docs/simulating/protocols.md` continues with storage, clients, and judges and faults of your own.
+//!
+//! - [`prelude`]: what a protocol and its scenario need
+//! - [`testing`]: scenarios under `cargo test`, and the variables that replay a seed
+//! - [`bundle`]: a failing seed as one text file; [`replay_bundle`] runs it as a regression test
+//! - [`execute`]: one run, in a world and with a trace of the caller's
+//!
+//! # Features
+//!
+//! | feature, all on by default | adds |
+//! |---|---|
+//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show` and `merge` for your scenarios |
+//! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
+//! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
 // Only the command line uses all of the engine.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 
 mod board;
 pub mod bundle;
+#[doc(hidden)]
 pub mod campaign;
 #[cfg(feature = "cli")]
 pub mod cli;
@@ -48,11 +102,14 @@ mod report;
 #[doc(hidden)]
 pub mod rerun;
 mod scenarios;
+#[doc(hidden)]
 pub mod seeds;
 mod show;
 mod shrink;
+#[doc(hidden)]
 pub mod tally;
 pub mod testing;
+#[doc(hidden)]
 pub mod text;
 pub mod user_error;
 mod worker;

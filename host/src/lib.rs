@@ -1,34 +1,129 @@
-//! Runs unmodified Rust programs as the nodes of a simulated cluster.
+//! Runs unmodified Rust programs as the nodes of a simulated cluster, under seeded faults.
 //!
-//! ```no_run
+//! Each node runs a whole `main`, with its own threads, statics, heap, files, sockets and clocks. tokio, hyper, the
+//! standard library and C code run as they are, on a model of Linux. A seed determines the faults, the order of threads
+//! and all randomness, so a failure is replayed byte for byte.
+//!
+//! The crate needs Linux 5.11 or newer on x86-64, with glibc. It defines functions of libc, so it belongs among the
+//! development dependencies:
+//!
+//! ```toml
+//! [dev-dependencies]
+//! seedfast-host = { path = "../seedfast/host", default-features = false }
+//! ```
+//!
+//! # A first test
+//!
+//! This server issues numbered tickets. Its counter is in memory, so the numbers are unique only until it restarts.
+//!
+//! ```test_harness
 //! use seedfast_host::prelude::*;
-//! # mod shop { pub fn main() {} }
-//! # mod customer { pub fn main() {} }
+//! use std::io::{self, Read, Write};
+//! use std::net::{TcpListener, TcpStream};
 //!
-//! #[seedfast::test(seeds = 200)]
-//! fn no_order_is_confirmed_twice() -> impl Scenario {
+//! fn server() -> io::Result<()> {
+//!     let listener = TcpListener::bind("0.0.0.0:7000")?;
+//!     for (ticket, stream) in (0u64..).zip(listener.incoming()) {
+//!         // A failed connection only skips a number.
+//!         let _ = stream.and_then(|mut stream| stream.write_all(&ticket.to_le_bytes()));
+//!     }
+//!     Ok(())
+//! }
+//!
+//! fn take_ticket() -> io::Result<u64> {
+//!     let (mut stream, mut ticket) = (TcpStream::connect("server:7000")?, [0; 8]);
+//!     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+//!     stream.read_exact(&mut ticket)?;
+//!     Ok(u64::from_le_bytes(ticket))
+//! }
+//!
+//! fn client() {
+//!     for _ in 0..20 {
+//!         match take_ticket() {
+//!             Ok(ticket) => println!("got ticket {ticket}"),
+//!             Err(error) => println!("no ticket: {error}"),
+//!         }
+//!         std::thread::sleep(Duration::from_millis(500));
+//!     }
+//! }
+//!
+//! fn tickets() -> Cluster {
 //!     Cluster::new()
-//!         .programs("shop", 3, shop::main)
-//!         .clients("customer", 2, customer::main)
-//!         .unique("order numbers are unique", |line| line.after("confirmed order "))
+//!         .programs("server", 1, server)
+//!         .clients("client", 2, client)
+//!         .unique("tickets are unique", |line| line.after("got ticket "))
+//! }
+//!
+//! #[seedfast::test(seeds = 10)]
+//! fn tickets_are_unique_on_a_faulty_network() -> impl Scenario {
+//!     tickets().faults([FaultFamily::Messages, FaultFamily::Partitions])
+//! }
+//!
+//! #[seedfast::test(seeds = 100)]
+//! #[should_panic(expected = "tickets are unique")]
+//! fn a_restart_repeats_a_ticket() -> impl Scenario {
+//!     tickets()
 //! }
 //! ```
 //!
-//! Each node runs a whole `main`, with its own threads, statics, heap, files, sockets and clocks. `docs/simulating/programs.md` is the
-//! manual, and lists every source of nondeterminism. This crate defines functions of libc, so it belongs in
-//! `[dev-dependencies]`. It needs Linux 5.11 or newer on x86-64, with glibc.
+//! [`Cluster`] describes the run. The instances of a program are the hosts `server-0`, `server-1` and so on, and the
+//! name `server` resolves to all of them. Crashes and power losses strike only the servers, and the run ends when all
+//! clients have returned. Time is simulated, so the ten seconds for which a client sleeps take no real time.
 //!
-//! - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; [`record`], `history`, `antithesis`: judges
-//! - `kernel`: the model of Linux, in safe code
-//! - `sys_names`, `sys_traps`: the two ways from a program into the kernel
-//! - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
-//! - `job`, `sys_job`: the process in which one worker's runs take place
+//! Each seed enables about half of the [families of faults](prelude::FaultFamily).
+//!
+//! # Judges
+//!
+//! Every line that a program prints reaches the judges, which are the methods of [`Judged`](prelude::Judged).
+//!
+//! | to require that | use |
+//! |---|---|
+//! | no line matches | `never` |
+//! | no two lines have the same key | `unique` |
+//! | lines with the same key are equal | `agree` |
+//! | a condition holds after every line, or when the run ends | `always`, `at_end` |
+//! | a condition holds soon after the faults have ended | `eventually(..).within(..)` |
+//! | the operations of clients are linearizable | [`record`], in the client |
+//! | any other rule holds | [`Cluster::observer`] |
+//!
+//! A panic, a crash loop, a client that does not finish and a system call that the model lacks fail every test.
+//!
+//! # A failure
+//!
+//! A failing test panics with a report: the judge that was violated, the last events, and a command like this one.
+//!
+//! ```text
+//! SEEDFAST_SEED=1 cargo test -p tickets -- --exact a_restart_repeats_a_ticket
+//! ```
+//!
+//! It runs that seed alone, and writes all events and a space-time diagram under `target/seedfast/`. A seed means the
+//! same run for the same executable. `SEEDFAST_SEEDS=20000` runs more seeds, as a nightly job would.
+//!
+//! # Features
+//!
+//! | feature | `prelude::seedfast` has |
+//! |---|---|
+//! | none | the attribute `test`, `check` and the replay of bundles; this is the shortest build |
+//! | `cli` | also the command line, which shrinks failures: `seedfast::cli::main_with([tickets()])` in a `main` |
+//! | `full` (default) | also `Replicated` and `story`, and with them the replicated core |
+//!
+//! # Limits
+//!
+//! Threads switch only in system calls, so data races between instructions stay unseen. Child processes and mapped
+//! files are refused. `docs/simulating/programs.md` lists every source of nondeterminism and all that is not simulated.
+//! `examples/services` tests five services that are built on public libraries.
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
 compile_error!(
     "seedfast-host needs Linux on x86-64 with glibc: on an x86-64 machine, run the tests in a container of `rust:1`; on \
      another, such as Apple silicon, in a virtual machine that emulates x86-64 with its own kernel (qemu-system-x86_64)"
 );
+
+// - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; `record`, `history`, `antithesis`: judges
+// - `kernel`: the model of Linux, in safe code
+// - `sys_names`, `sys_traps`: the two ways from a program into the kernel
+// - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
+// - `job`, `sys_job`: the process in which one worker's runs take place
 
 mod antithesis;
 mod cluster;

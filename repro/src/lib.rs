@@ -1,10 +1,167 @@
-//! Runs seeded fault schedules, whose scenarios judge them, and replays failures byte for byte.
+//! Deterministic simulation of distributed systems: runs your code under seeded partitions, crashes, power losses and
+//! clock faults, checks every run, and replays any failure byte for byte.
+//!
+//! | to | start with |
+//! |---|---|
+//! | test a program as it is, with its threads, sockets and files | the crate `seedfast-host` |
+//! | test a sans-IO protocol | [`prelude`], [below](#a-protocol); `seedfast-campaign` has it without the replicated core |
+//! | test a state machine on the multi-Paxos core | [`Replicated`] and [`story`], [below](#a-state-machine) |
+//! | serve that state machine | the crate `seedfast-server` |
+//!
+//! A [`Scenario`](prelude::Scenario) turns a seed into a plan of faults, creates the nodes, and judges the run. The
+//! attribute [`test`](macro@test) runs its seeds under `cargo test`, and [`cli`] runs them as a command.
+//!
+//! # A protocol
+//!
+//! A protocol receives messages and timers, and acts only through its context. In this election, each node votes once
+//! in a term. The term is not durable, so a node that restarts votes again, and the test finds two leaders.
+//!
+//! ```test_harness
+//! use seedfast::prelude::*;
+//!
+//! #[derive(Debug, serde::Serialize, serde::Deserialize)]
+//! enum Message {
+//!     RequestVote { term: u64 },
+//!     Vote { term: u64 },
+//! }
+//!
+//! #[derive(Default)]
+//! struct Elector {
+//!     term: u64,
+//!     is_candidate: bool,
+//! }
+//!
+//! impl TypedProcess for Elector {
+//!     type Message = Message;
+//!
+//!     fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+//!         let timeout = Duration::from_millis(100 + cx.random.below(100));
+//!         cx.set_timer(TimerId(0), timeout);
+//!     }
+//!
+//!     fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+//!         *self = Elector { term: self.term + 1, is_candidate: true };
+//!         cx.broadcast(&Message::RequestVote { term: self.term });
+//!         cx.set_timer(id, Duration::from_millis(300));
+//!     }
+//!
+//!     fn receive(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, Self>) {
+//!         match message {
+//!             Message::RequestVote { term } if term > self.term => {
+//!                 *self = Elector { term, is_candidate: false };
+//!                 cx.send(from, &Message::Vote { term });
+//!             }
+//!             // With the candidate's own vote, this is a majority of three nodes.
+//!             Message::Vote { term } if term == self.term && self.is_candidate => {
+//!                 cx.log(format!("{} leads term {term}", cx.node));
+//!             }
+//!             _ => {}
+//!         }
+//!     }
+//! }
+//!
+//! #[seedfast::test(seeds = 200)]
+//! #[should_panic(expected = "one-leader")]
+//! fn a_term_has_one_leader() -> impl Scenario {
+//!     ProcessCluster::new("election", 3, |setup| Typed::new(Elector::default(), setup.nodes))
+//!         .agree("one-leader", |line| line.after("leads term "))
+//! }
+//! ```
+//!
+//! The fix stores the term in a [`Wal`](prelude::Wal) before a message reveals it. `docs/simulating/protocols.md`
+//! continues with storage, clients, and judges and faults of your own.
+//!
+//! # A failure and its replay
+//!
+//! Without `#[should_panic]`, the test fails with the violated judge, the last events, and a command that replays the
+//! seed:
+//!
+//! ```text
+//! SEEDFAST_SEED=2 cargo test -p election -- --exact a_term_has_one_leader
+//! ```
+//!
+//! The replay writes all events and a space-time diagram under `target/seedfast/`. A failure is also saved as a
+//! [`bundle`], a text file with its plan, which [`replay_bundle`] runs as a regression test.
+//! `docs/simulating/debugging.md` follows one failure to its fix.
+//!
+//! # A state machine
+//!
+//! [`Replicated`] runs a `StateMachine` of `seedfast-core` on the Paxos replicas, under every fault, with requests from
+//! your generators. It checks your invariants, linearizability, determinism and snapshots.
+//!
+//! ```
+//! use seedfast::Replicated;
+//! use seedfast_core::codec::{Malformed, Reader, Write};
+//! use seedfast_core::{WallTime, machine::StateMachine};
+//!
+//! /// The number of seats that are sold, of 100. The first byte of a command is the number to sell.
+//! struct Seats(u64);
+//!
+//! impl StateMachine for Seats {
+//!     fn apply(&mut self, _: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+//!         let sold = self.0 + command.first().map_or(0, |count| u64::from(*count));
+//!         if sold <= 100 {
+//!             self.0 = sold;
+//!         }
+//!         reply.u64(self.0);
+//!     }
+//!     fn query(&self, _: &[u8], reply: &mut Vec<u8>) {
+//!         reply.u64(self.0);
+//!     }
+//!     fn snapshot(&self, bytes: &mut Vec<u8>) {
+//!         bytes.u64(self.0);
+//!     }
+//!     fn restore(bytes: &[u8]) -> Result<Self, Malformed> {
+//!         Reader::new(bytes).u64().map(Seats)
+//!     }
+//!     fn digest(&self) -> u64 {
+//!         self.0
+//!     }
+//! }
+//!
+//! let seats = Replicated::new("seats", || Seats(0), |random| [random.below(4) as u8], |_| "sold")
+//!     .invariant("no seat is sold twice", |seats| seats.0 <= 100);
+//!
+//! // A story is a directed test, which chooses each request and fault.
+//! let mut story = seats.story(3);
+//! story.until_leader(0);
+//! story.propose([2], 0);
+//! assert_eq!(story.reply(), 2u64.to_le_bytes());
+//!
+//! // This is what the attribute `test` calls.
+//! seedfast::check(seats).seeds(2).run();
+//! ```
+//!
+//! `docs/simulating/state-machine.md` takes a machine from here to a server.
+//!
+//! # The command line
+//!
+//! A `main` that calls [`cli::main_with`] with your scenarios has the commands of the binary `seedfast`, as
+//! `repro/examples/election.rs` does. `docs/simulating/cli.md` has the flags and the exit codes.
+//!
+//! ```text
+//! cargo run --example election -- run --for 10m      # runs seeds until one fails
+//! cargo run --example election -- shrink election 2  # finds the simplest run that fails in the same way
+//! cargo run --example election -- show election 2    # draws the run
+//! ```
+//!
+//! `docs/simulating/interface.md` lists the supported items of all crates, and the types that never grow.
 #![forbid(unsafe_code)]
 
 pub mod cli;
 mod explore;
 mod recording;
 
-pub use seedfast_campaign::*;
-pub use seedfast_scenarios::replicated::Replicated;
-pub use seedfast_scenarios::story;
+#[doc(inline)]
+pub use seedfast_campaign::{
+    Check, bundle, check, execute, identity, judge_bundle, prelude, replay_bundle, test, testing, user_error,
+};
+#[doc(inline)]
+pub use seedfast_scenarios::{replicated::Replicated, story};
+
+// The engine of the command line, and a former name. Released programs may name these.
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use seedfast_campaign::{
+    campaign, duration, files, layout, names, recorded, replay, rerun, seeds, tally, text, trouble,
+};
