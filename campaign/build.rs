@@ -1,5 +1,5 @@
-//! Determines the identity of this build from git, the compiler and the sources. Outside a git checkout, or without
-//! git, unavailable parts are `unknown`; the build does not fail.
+//! Determines the identity of this build from git or cargo's package, the compiler and the sources. Unavailable
+//! parts are `unknown`; the build does not fail.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,53 +21,63 @@ const SOURCES: [&str; 12] = [
 ];
 
 fn main() {
-    let root = workspace_root();
+    let compiler = std::env::var("RUSTC").ok().and_then(|rustc| output(Command::new(rustc).arg("--version")));
+    let package =
+        PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts"));
+    // Only `cargo package` writes this file.
+    let [commit, dirty, sources, lock] = match package.join("Cargo.toml.orig").exists() {
+        true => of_package(&package),
+        false => of_workspace(package.parent().unwrap_or(&package)),
+    };
+    let parts =
+        [("COMMIT", commit), ("DIRTY", dirty), ("COMPILER", compiler), ("SOURCES", sources), ("LOCK", lock)];
+    for (name, value) in parts {
+        println!("cargo::rustc-env=SEEDFAST_{name}={}", value.as_deref().unwrap_or("unknown"));
+    }
+}
+
+/// Returns the commit, whether it was changed, and the hashes of the sources and of the lock file.
+fn of_workspace(root: &Path) -> [Option<String>; 4] {
     // This directory may be an untracked copy inside another checkout, whose commit does not apply.
-    let is_tracked = git(&root, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
-    let commit = git(&root, &["rev-parse", "HEAD"]).filter(|_| is_tracked);
+    let is_tracked = git(root, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
+    let commit = git(root, &["rev-parse", "HEAD"]).filter(|_| is_tracked);
     let status = {
         let mut arguments = vec!["status", "--porcelain", "--", "Cargo.lock"];
         arguments.extend(SOURCES);
-        git(&root, &arguments)
+        git(root, &arguments)
     };
-    let dirty = match (&commit, &status) {
-        (Some(_), Some(changes)) if changes.is_empty() => "false",
-        (Some(_), Some(_)) => "true",
-        _ => "unknown",
-    };
-    let compiler = std::env::var("RUSTC").ok().and_then(|rustc| output(Command::new(rustc).arg("--version")));
+    let dirty = commit.as_ref().and(status).map(|changes| (!changes.is_empty()).to_string());
+    let lock_path = root.join("Cargo.lock");
+    let lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
+    watch(&lock_path);
+    watch_git(root);
+    [commit, dirty, Some(hash(root, &SOURCES)), lock]
+}
+
+/// Returns the same for a package, which has neither the other crates beside it nor the lock file of the build. Its
+/// manifest names the versions of those crates.
+fn of_package(package: &Path) -> [Option<String>; 4] {
+    let origin = std::fs::read_to_string(package.join(".cargo_vcs_info.json")).unwrap_or_default();
+    let commit = origin.split('"').skip_while(|part| *part != "sha1").nth(2).map(str::to_owned);
+    let dirty = commit.as_ref().map(|_| origin.contains("\"dirty\": true").to_string());
+    [commit, dirty, Some(hash(package, &["src", "Cargo.toml"])), None]
+}
+
+/// Hashes and watches the sources with these names.
+fn hash(root: &Path, names: &[&str]) -> String {
     let mut files = Vec::new();
-    for name in SOURCES {
+    for name in names {
         collect(&root.join(name), &mut files);
         watch(&root.join(name));
     }
     files.sort();
-    let sources = fnv(files.iter().flat_map(|file| {
-        let name = file.strip_prefix(&root).unwrap_or(file).to_string_lossy().replace('\\', "/");
+    fnv(files.iter().flat_map(|file| {
+        let name = file.strip_prefix(root).unwrap_or(file).to_string_lossy().replace('\\', "/");
         [name.into_bytes(), std::fs::read(file).unwrap_or_default()]
-    }));
-    let lock_path = root.join("Cargo.lock");
-    let lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
-    watch(&lock_path);
-    watch_git(&root);
-
-    let unknown = || "unknown".to_owned();
-    println!("cargo::rustc-env=SEEDFAST_COMMIT={}", commit.unwrap_or_else(unknown));
-    println!("cargo::rustc-env=SEEDFAST_DIRTY={dirty}");
-    println!("cargo::rustc-env=SEEDFAST_COMPILER={}", compiler.unwrap_or_else(unknown));
-    println!("cargo::rustc-env=SEEDFAST_SOURCES={sources}");
-    println!("cargo::rustc-env=SEEDFAST_LOCK={}", lock.unwrap_or_else(unknown));
+    }))
 }
 
-/// The directory above this package.
-fn workspace_root() -> PathBuf {
-    let package =
-        PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts"));
-    package.parent().map_or_else(|| package.clone(), Path::to_path_buf)
-}
-
-/// Reruns this script when a path changes. Cargo would rerun it in every build for a path that is missing, as all of
-/// these are in a published package.
+/// Reruns this script when a path changes. Cargo would rerun it in every build for a path that is missing.
 fn watch(path: &Path) {
     if path.exists() {
         println!("cargo::rerun-if-changed={}", path.display());

@@ -32,6 +32,11 @@ fn main() {
     // A copy of the sources inside the checkout of another project does not belong to that checkout.
     let tracked = git(&["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
     let commit = git(&["rev-parse", "--short=12", "HEAD"]).filter(|_| tracked);
+    // A package names the commit that it was made from.
+    let commit = commit.or_else(|| {
+        let origin = std::fs::read_to_string(package.join(".cargo_vcs_info.json")).ok()?;
+        Some(origin.split('"').skip_while(|part| *part != "sha1").nth(2)?.get(..12)?.to_owned())
+    });
     println!("cargo::rustc-env=SEEDFAST_KV_COMMIT={}", commit.unwrap_or_else(|| "unknown".to_owned()));
     println!("cargo::rustc-env=SEEDFAST_KV_SOURCES={hash:016x}");
 }
