@@ -37,6 +37,7 @@ const STEPS: &[CiStep] = &[
     ("golden hashes", || task("golden")),
     ("determinism", || task("determinism")),
     ("campaign", campaign),
+    ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),
     ("tests", tests),

@@ -14,6 +14,7 @@ mod interface;
 mod javascript;
 mod lines;
 mod mutants;
+mod newcomer;
 mod shell;
 mod spec;
 mod torture;
@@ -48,6 +49,10 @@ enum DevelopmentTask {
     Javascript,
     /// Checks that what was written against a release still works (dev/xtask/interface/README.md)
     Interface(interface::InterfaceArgs),
+    /// Follows the README, and checks that each command does what it says
+    Readme(newcomer::readme::ReadmeArgs),
+    /// Installs `seedfast` and `seedfast-kv`, and runs them outside the checkout
+    Install(newcomer::install::InstallArgs),
     /// Checks that a seed always gives the same trace, whatever the jobs, environment and profile
     Determinism(determinism::DeterminismArgs),
     /// Compares the trace hashes of 100 seeds with dev/xtask/golden/
@@ -112,6 +117,8 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Examples => ci::examples(),
         DevelopmentTask::Javascript => javascript::run(),
         DevelopmentTask::Interface(args) => interface::run(&args),
+        DevelopmentTask::Readme(args) => newcomer::readme::run(&args),
+        DevelopmentTask::Install(args) => newcomer::install::run(&args),
         DevelopmentTask::Determinism(args) => determinism::run(&args),
         DevelopmentTask::Golden(args) => golden::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),

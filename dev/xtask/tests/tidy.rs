@@ -318,53 +318,6 @@ fn a_type_with_more_than_a_dozen_fields_has_a_reason() {
     );
 }
 
-/// Returns the lines in fenced blocks of a document that begin with `cargo`, with or without a prompt.
-fn commands(document: &str) -> Vec<String> {
-    let mut fenced = false;
-    let mut commands = Vec::new();
-    for line in document.lines() {
-        if line.trim_start().starts_with("```") {
-            fenced = !fenced;
-        } else if fenced {
-            let line = line.trim().trim_start_matches("$ ");
-            if line.starts_with("cargo ") {
-                commands.push(line.split(" #").next().unwrap_or(line).trim().to_owned());
-            }
-        }
-    }
-    commands
-}
-
-#[test]
-fn the_commands_in_the_readme_exist() {
-    let readme = std::fs::read_to_string(root().join("README.md")).expect("there is a README.md");
-    let commands = commands(&readme);
-    for needed in ["cargo run --release -- run", "cargo test --workspace"] {
-        assert!(
-            commands.iter().any(|command| command.starts_with(needed)),
-            "README.md does not show `{needed}`"
-        );
-    }
-    let packages: Vec<String> =
-        files(|name| name.ends_with("Cargo.toml")).into_iter().map(|(_, text)| text).collect();
-    for command in &commands {
-        let words: Vec<&str> = command.split_whitespace().collect();
-        match words[1] {
-            "run" | "test" | "build" | "bench" | "install" | "add" => {}
-            "xtask" => {
-                let task = words.get(2).copied().unwrap_or("help");
-                let help = Command::new(env!("CARGO_BIN_EXE_xtask")).args(["help", task]).output();
-                assert!(help.is_ok_and(|help| help.status.success()), "`{command}`: xtask has no such task");
-            }
-            other => panic!("README.md: cargo has no `{other}` here: {command}"),
-        }
-        if let Some(at) = words.iter().position(|word| *word == "-p") {
-            let name = format!("name = \"{}\"", words[at + 1]);
-            assert!(packages.iter().any(|manifest| manifest.contains(&name)), "`{command}`: no such package");
-        }
-    }
-}
-
 #[test]
 fn every_mutant_can_still_be_planted() {
     let checked = Command::new(env!("CARGO_BIN_EXE_xtask")).args(["mutants", "--check"]).output();
@@ -379,5 +332,4 @@ fn the_rules_detect_violations() {
     assert_eq!([defined("pub(crate) struct A<T>(T);"), defined("    type B = u8;")], [Some("A"), None]);
     assert!(words("fn a() -> f64 {").any(|word| word == "f64"));
     assert_eq!(invariants("contract \"I12\" (I3), ID7, I"), BTreeSet::from([3, 12]));
-    assert_eq!(commands("```\n$ cargo xtask ci  # all\n```\ncargo out"), ["cargo xtask ci"]);
 }

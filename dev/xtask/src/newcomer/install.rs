@@ -1,0 +1,154 @@
+//! `cargo xtask install`: installs `seedfast` and `seedfast-kv` as a user would, and runs them outside the checkout.
+
+use super::{ExpectedVerdict, commands, empty_directory, labelled, local, readme, typed};
+use crate::{TaskResult, failed, lines, shell};
+use clap::ValueEnum;
+use serde_json::Value;
+use std::path::Path;
+use std::process::Command;
+use twox_hash::XxHash3_128;
+
+/// The packages with the two programs.
+const PROGRAMS: [&str; 2] = ["seedfast", "seedfast-server"];
+
+#[derive(clap::Args)]
+pub(crate) struct InstallArgs {
+    /// Where to install from [default: all]
+    #[arg(value_name = "SOURCE")]
+    sources: Vec<InstallSource>,
+    /// Build with the profile `dev` instead of `release`
+    #[arg(long)]
+    debug: bool,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum InstallSource {
+    /// The working tree, with the commands of the README
+    Checkout,
+    /// The last commit, through a `file://` URL
+    Git,
+    /// The packages that `cargo package` builds from the working tree
+    Packages,
+}
+
+/// Installs from each source into an empty directory, and checks the programs.
+pub(crate) fn run(args: &InstallArgs) -> TaskResult {
+    for source in if args.sources.is_empty() { InstallSource::value_variants() } else { &args.sources } {
+        let place = empty_directory("install")?;
+        let place = place.path();
+        let install = |line: &str, directory: &Path| {
+            let mut cargo = typed(line, directory);
+            cargo.arg("--quiet").args(args.debug.then_some("--debug"));
+            cargo.arg("--root").arg(place).arg("--target-dir").arg(shell::target().join("install"));
+            cargo
+        };
+        match source {
+            InstallSource::Checkout => {
+                for (line, check) in commands::of(&readme::text()?)? {
+                    if check == commands::INSTALLATION {
+                        shell::run(&mut install(&line, shell::root()))?;
+                    }
+                }
+            }
+            InstallSource::Git => {
+                let url = format!("file://{}", shell::root().display().to_string().replace(' ', "%20"));
+                shell::run(install("cargo install --locked", place).args(["--git", &url]).args(PROGRAMS))?;
+            }
+            InstallSource::Packages => {
+                let patches = unpack(place)?;
+                // The lock file of a package has the checksums of the others as a registry would serve them, so
+                // `--locked` refuses the patches.
+                for name in PROGRAMS {
+                    shell::run(install("cargo install", place).args(["--path", name, "--config", &patches]))?;
+                }
+            }
+        }
+        check(&place.join("bin"), empty_directory("installed")?.path())?;
+    }
+    Ok(())
+}
+
+/// Packs every published crate, and unpacks each into a directory of its name in `place`. Returns the path of a
+/// configuration file with which cargo takes these for the crates of the registry.
+fn unpack(place: &Path) -> TaskResult<String> {
+    let metadata =
+        shell::text(shell::cargo().args(["metadata", "--format-version=1", "--no-deps", "--locked"]))?;
+    let metadata: Value = serde_json::from_str(&metadata).expect("cargo prints JSON");
+    let packages = metadata["packages"].as_array().into_iter().flatten();
+    let published: Vec<(&str, &str)> = packages
+        .filter(|package| package["publish"].is_null())
+        .filter_map(|package| package["name"].as_str().zip(package["version"].as_str()))
+        .collect();
+    let (mut cargo, target) = (shell::cargo(), shell::target().join("install"));
+    cargo
+        .args(["package", "--quiet", "--locked", "--no-verify", "--allow-dirty", "--target-dir"])
+        .arg(&target);
+    shell::run(cargo.args(published.iter().flat_map(|(name, _)| ["-p", name])))?;
+    let mut patches = String::from("[patch.crates-io]\n");
+    for (name, version) in published {
+        let (archive, directory) = (target.join(format!("package/{name}-{version}.crate")), place.join(name));
+        shell::text(shell::command("mkdir").arg(&directory))?;
+        // The files of a package have a fixed date. Without `-m`, cargo would reuse the build of earlier contents.
+        shell::text(
+            shell::command("tar")
+                .args(["--strip-components=1", "-xzmf"])
+                .arg(archive)
+                .current_dir(&directory),
+        )?;
+        if let Some(file) =
+            ["LICENSE-APACHE", "LICENSE-MIT"].iter().find(|file| !directory.join(file).is_file())
+        {
+            return failed(format!(
+                "the package `{name}` lacks {file}: link to it from the crate's directory"
+            ));
+        }
+        patches += &format!("{name}.path = {}\n", toml::Value::from(directory.display().to_string()));
+    }
+    let file = place.join("patches.toml");
+    shell::write(&file, patches)?;
+    Ok(file.display().to_string())
+}
+
+/// Lets the programs in `binaries` do their main jobs in the empty `directory`.
+fn check(binaries: &Path, directory: &Path) -> TaskResult {
+    let program = |name: &str, arguments: &str| {
+        let mut command = shell::command(binaries.join(name));
+        // With this variable, the program would assume that `cargo run` has started it.
+        command.args(arguments.split(' ')).current_dir(directory).env_remove("CARGO_PKG_NAME");
+        command
+    };
+    let seedfast = |arguments: &str| program("seedfast", arguments);
+    let version = shell::text(&mut seedfast("--version"))?;
+    print!("{version}");
+    ExpectedVerdict::HELD.of(&mut seedfast("run --for 3s"))?;
+    let report = ExpectedVerdict::BROKEN.of(&mut seedfast("run toy-double-vote"))?;
+    let bundle = labelled(&report, "its bundle")?;
+    ExpectedVerdict::BROKEN.of(&mut seedfast(&format!("replay {bundle}")))?;
+    shell::run(&mut seedfast(&format!("show {bundle} --out picture.html")))?;
+    if !shell::read(&directory.join("picture.html"))?.contains("</html>") {
+        return failed("`seedfast show` wrote no complete page");
+    }
+    compare_traces(seedfast, directory)?;
+    local::check(&mut program("seedfast-kv", "local")).map(drop)
+}
+
+/// Compares the trace of each scenario's first seed with its golden hash. A package is built without the profiles of the
+/// workspace, and with the newest versions of its dependencies; neither may change a trace.
+fn compare_traces(seedfast: impl Fn(&str) -> Command, directory: &Path) -> TaskResult {
+    let golden = shell::read(&shell::root().join("dev/xtask/golden/paxos.txt"))?;
+    let first_seeds: Vec<_> = lines::meaningful(&golden).filter_map(|line| line.split_once(" 0 ")).collect();
+    for (scenario, expected) in &first_seeds {
+        let file = format!("{scenario}.trace");
+        // A seed that breaks an invariant has a trace too.
+        shell::output(&mut seedfast(&format!("replay {scenario} 0 --trace {file}")))?;
+        let hash =
+            std::fs::read(directory.join(file)).map(|trace| format!("{:032x}", XxHash3_128::oneshot(&trace)));
+        if !hash.as_ref().is_ok_and(|hash| hash == expected) {
+            return failed(format!(
+                "seed 0 of `{scenario}` should have the hash {expected}, but has {hash:?}"
+            ));
+        }
+    }
+    println!("{} traces have their golden hashes", first_seeds.len());
+    Ok(())
+}

@@ -1,0 +1,174 @@
+//! The README's example: a crate with a service and its test, beside a checkout.
+
+use super::{ExpectedVerdict, commands, labelled, markdown, typed};
+use crate::{TaskError, TaskResult, failed, shell};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The name that the README gives to the crate.
+const NAME: &str = "shop";
+/// The name that the README's dependency line expects of the checkout.
+const CHECKOUT: &str = "seedfast";
+/// Crates that the test of a service must not have to compile.
+const UNWANTED: [&str; 5] = ["seedfast-core", "seedfast-kv", "seedfast-scenarios", "clap", "mimalloc"];
+/// The label of the command that repeats a failure.
+const REPLAY: &str = "replay it";
+
+/// What a README says about the crate.
+pub(crate) struct ServiceRecipe {
+    /// The `cargo add` lines.
+    dependencies: Vec<String>,
+    /// The text of `src/main.rs`.
+    source: String,
+    /// The excerpt of the failure that `cargo test` prints.
+    failure: String,
+}
+
+impl ServiceRecipe {
+    /// Reads it from a README, which has one example.
+    pub(crate) fn of(readme: &str) -> TaskResult<Self> {
+        let one = |language: &str| match <[String; 1]>::try_from(markdown::blocks(readme, language)) {
+            Ok([block]) => Ok(block),
+            Err(blocks) => failed(format!(
+                "README.md has {} blocks of `{language}`, and dev/xtask/src/newcomer/service.rs checks exactly one",
+                blocks.len()
+            )),
+        };
+        Ok(ServiceRecipe { dependencies: dependencies(readme), source: one("rust")?, failure: one("text")? })
+    }
+
+    /// Returns the same service with the line by which another README depends on its checkout.
+    pub(crate) fn with_checkout_of(mut self, readme: &str) -> Self {
+        let is_checkout = |line: &String| line.contains("--path");
+        self.dependencies.retain(|line| !is_checkout(line));
+        self.dependencies.extend(dependencies(readme).into_iter().filter(is_checkout));
+        self
+    }
+
+    /// Creates the crate in the empty directory `place`, beside a link to `checkout`. It is built in `target`.
+    pub(crate) fn create(&self, place: &Path, checkout: &Path, target: &Path) -> TaskResult<ServiceCrate> {
+        shell::text(shell::command("ln").arg("-s").arg(checkout).arg(place.join(CHECKOUT)))?;
+        shell::run(typed(&format!("cargo new {NAME}"), place).env("CARGO_TERM_QUIET", "true"))?;
+        let service = ServiceCrate { directory: place.join(NAME), target: target.into() };
+        for line in &self.dependencies {
+            eprintln!("$ {line}");
+            shell::text(&mut service.command(line))?;
+        }
+        shell::write(&service.directory.join("src/main.rs"), &self.source)?;
+        Ok(service)
+    }
+
+    /// Checks that the build is lean, that the test fails as the README shows, and that the printed command repeats
+    /// that failure.
+    pub(super) fn check(&self, service: &ServiceCrate) -> TaskResult {
+        let tree = shell::text(&mut service.command("cargo tree --prefix none"))?;
+        let mut names = tree.lines().filter_map(|line| line.split(' ').next());
+        if let Some(name) = names.find(|name| UNWANTED.contains(name)) {
+            let why = shell::text(&mut service.command(&format!("cargo tree --invert {name}")))?;
+            return failed(format!("the README's service test must not compile `{name}`:\n{why}"));
+        }
+        println!("the test compiles none of {}", UNWANTED.join(", "));
+        let first = ExpectedVerdict::FAILED_TEST.of(&mut service.command("cargo test"))?;
+        let (shown, printed) = (FailureSummary::of(&self.failure)?, FailureSummary::of(&first)?);
+        if shown.without_numbers() != printed.without_numbers() {
+            return failed(format!("README.md shows\n{}\nbut `cargo test` prints\n{first}", self.failure));
+        }
+        let again = ExpectedVerdict::FAILED_TEST.of(&mut service.command(printed.replay))?;
+        if FailureSummary::of(&again)? != printed {
+            return failed(format!("`{}` does not repeat\n{first}\nbut prints\n{again}", printed.replay));
+        }
+        println!("the failure of `{}` is repeated", printed.judge);
+        Ok(())
+    }
+}
+
+fn dependencies(readme: &str) -> Vec<String> {
+    commands::lines(readme).into_iter().filter(|line| line.starts_with("cargo add ")).collect()
+}
+
+/// The crate on disk.
+pub(crate) struct ServiceCrate {
+    pub(crate) directory: PathBuf,
+    target: PathBuf,
+}
+
+impl ServiceCrate {
+    /// Creates the command of a line that is typed in the crate's directory.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = typed(line, &self.directory);
+        command.env("CARGO_TARGET_DIR", &self.target);
+        command
+    }
+}
+
+/// The parts of a report that identify a failure.
+#[derive(Debug, PartialEq, Eq)]
+struct FailureSummary<'a> {
+    /// The rest of the verdict's line: the scenario and the seed.
+    run: &'a str,
+    judge: &'a str,
+    /// What the judge found.
+    finding: &'a str,
+    replay: &'a str,
+}
+
+impl<'a> FailureSummary<'a> {
+    fn of(report: &'a str) -> TaskResult<Self> {
+        let verdict = ExpectedVerdict::FAILED_TEST.word;
+        let mut below = report.lines().skip_while(|line| !line.starts_with(verdict)).skip(1).map(str::trim);
+        let (judge, finding) = below
+            .find(|line| !line.is_empty())
+            .and_then(|line| line.split_once("  "))
+            .ok_or_else(|| TaskError::Failed(format!("no judge follows the verdict in:\n{report}")))?;
+        Ok(FailureSummary {
+            run: labelled(report, verdict)?,
+            judge,
+            finding,
+            replay: labelled(report, REPLAY)?,
+        })
+    }
+
+    /// Returns what is the same in every build. The seed depends on the build, and the finding on the seed.
+    fn without_numbers(&self) -> [String; 3] {
+        [self.run, self.judge, self.replay].map(|part| part.replace(|c: char| c.is_ascii_digit(), ""))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_are_compared_without_their_seeds() {
+        let report = |seed: u64, judge: &str| {
+            format!(
+                "test a\nBROKEN  cluster, seed {seed}\n\n  {judge}  n0 did\n  ...\n  replay it    S={seed} cargo test\n"
+            )
+        };
+        let (shown, other_seed, other_judge) =
+            (report(0, "no loss"), report(17, "no loss"), report(0, "panic"));
+        let summary = |report| FailureSummary::of(report).unwrap();
+        let expected = FailureSummary {
+            run: "cluster, seed 0",
+            judge: "no loss",
+            finding: "n0 did",
+            replay: "S=0 cargo test",
+        };
+        assert_eq!(summary(&shown), expected);
+        assert_eq!(summary(&other_seed).without_numbers(), expected.without_numbers());
+        assert_ne!(summary(&other_judge).without_numbers(), expected.without_numbers());
+        assert!(FailureSummary::of("error: it does not compile").is_err());
+    }
+
+    #[test]
+    fn another_readme_contributes_only_its_line_for_the_checkout() {
+        let recipe = ServiceRecipe::of(&super::super::readme::text().unwrap()).unwrap();
+        FailureSummary::of(&recipe.failure).unwrap();
+        let mut expected = recipe.dependencies.clone();
+        *expected.iter_mut().find(|line| line.contains("--path")).unwrap() = "cargo add --path old".into();
+        let mut found = recipe.with_checkout_of("`cargo add other`, `cargo add --path old`").dependencies;
+        expected.sort();
+        found.sort();
+        assert_eq!(found, expected);
+    }
+}
