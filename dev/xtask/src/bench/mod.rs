@@ -1,140 +1,185 @@
-//! Benchmarks: each is a program that prints figures with stable names as JSON objects, the comparison of the server
-//! with etcd ([`service`]), or its restart ([`start`]). A figure is the median of its runs.
+//! Benchmarks. Each adds figures with stable names, and a figure is the median of its runs. [`page`] writes them into the
+//! manual.
 
 mod clusters;
 mod figures;
+mod first_build;
+mod page;
+mod pauses;
 mod reads;
 mod record;
 mod security;
 mod service;
 mod start;
 
-use crate::{TaskError, TaskResult, cannot, failed, shell};
+use crate::campaign::{Flavour, build};
+use crate::newcomer::ExpectedVerdict;
+use crate::{TaskError, TaskResult, cannot, shell};
 use figures::Figures;
 use serde_json::{Map, Value};
+use std::time::Instant;
 
-/// A program that prints figures, one JSON object on each line.
-struct Bench {
-    /// The name for `--only`: the first part of its figures' names.
-    name: &'static str,
-    /// The crate it belongs to.
-    package: &'static str,
-    /// Its directory, and its name among that crate's examples.
-    example: (&'static str, &'static str),
+#[derive(clap::Args)]
+pub(crate) struct BenchArgs {
+    /// Run only the benchmarks whose name or figures begin with this; the long ones run only if they are named
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
+    /// Runs of each benchmark [default: 5, and 1 of `first-build`]
+    #[arg(long, value_name = "N", value_parser = crate::positive())]
+    runs: Option<u64>,
+    /// Another server, with which `start` compares this one
+    #[arg(long, value_name = "FILE")]
+    other_binary: Option<String>,
+    /// The commit with which `first-build` compares this tree
+    #[arg(long, value_name = "COMMIT", default_value = "29cd609")]
+    against: String,
+    /// Print the figures as one JSON object
+    #[arg(long)]
+    json: bool,
+    /// Replace the tables of the measured groups in docs/internals/benchmarks.md
+    #[arg(long)]
+    write_docs: bool,
+}
+
+/// The way in which a benchmark is measured.
+#[derive(Clone, Copy)]
+enum BenchKind {
+    /// An example prints figures, one JSON object on each line. These are its crate and its name.
+    Example(&'static str, &'static str),
+    /// The server is compared with etcd.
+    Service,
+    /// The server is restarted.
+    Start,
+    /// A function runs it this number of times, but only if it is named.
+    Long(fn(u64, &mut Figures) -> TaskResult),
+    /// Likewise, and beside another commit.
+    FirstBuild(fn(u64, &str, &mut Figures) -> TaskResult),
 }
 
 /// A workspace of its own, whose usual profile is optimised.
 const SERVICES: &str = "example-services";
 
-/// All benchmarks except the comparison with etcd.
-const BENCHES: [Bench; 6] = [
-    Bench { name: "host", package: SERVICES, example: ("examples/services", "bench") },
-    Bench { name: "world", package: "seedfast-sim", example: ("sim", "raw") },
-    Bench { name: "core", package: "seedfast-core", example: ("core", "throughput") },
-    Bench { name: "standard", package: "seedfast-scenarios", example: ("scenarios", "standard") },
-    Bench { name: "journal", package: "seedfast-scenarios", example: ("scenarios", "journal") },
-    Bench { name: "kv.allocations", package: "seedfast-server", example: ("server", "allocations") },
+/// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
+/// and of the machine have other first parts.
+const BENCHES: [(&str, BenchKind); 15] = [
+    ("host", BenchKind::Example(SERVICES, "bench")),
+    ("world", BenchKind::Example("seedfast-sim", "raw")),
+    ("core", BenchKind::Example("seedfast-core", "throughput")),
+    ("standard", BenchKind::Example("seedfast-scenarios", "standard")),
+    ("journal", BenchKind::Example("seedfast-scenarios", "journal")),
+    (ALLOCATIONS, BenchKind::Example("seedfast-server", "allocations")),
+    ("kv", BenchKind::Service),
+    (start::FIGURES, BenchKind::Start),
+    ("everything", BenchKind::Long(everything)),
+    ("failover", BenchKind::Long(pauses::failover)),
+    ("handover", BenchKind::Long(pauses::handover)),
+    ("members", BenchKind::Long(pauses::members)),
+    (first_build::SERVICE, BenchKind::FirstBuild(first_build::service)),
+    (first_build::RUN, BenchKind::FirstBuild(first_build::run)),
+    (first_build::TEST, BenchKind::FirstBuild(first_build::tests)),
 ];
 
-/// The name for `--only` of the comparison with etcd. Its figures also have other first parts, because they belong
-/// together.
-const SERVICE: &str = "kv";
+/// Its figures begin like those of the server, but need no cluster.
+const ALLOCATIONS: &str = "kv.allocations";
 
-fn serves(name: &str, only: &str) -> bool {
-    only.starts_with(name) || name.starts_with(only)
+/// Returns the benchmarks that `--only` selects. It is empty if it was not given.
+fn chosen(only: &str) -> Vec<BenchKind> {
+    let is_chosen = |(name, kind): &(&str, BenchKind)| match kind {
+        BenchKind::Long(_) | BenchKind::FirstBuild(_) if only.is_empty() => false,
+        BenchKind::Service if only.starts_with(ALLOCATIONS) => false,
+        _ => only.starts_with(name) || name.starts_with(only),
+    };
+    BENCHES.into_iter().filter(is_chosen).map(|(_, kind)| kind).collect()
 }
 
-#[derive(clap::Args)]
-pub(crate) struct BenchArgs {
-    /// Run only the benchmarks whose name or figures begin with this
-    #[arg(long, value_name = "NAME")]
-    only: Option<String>,
-    /// Runs of each benchmark
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = crate::positive())]
-    runs: u64,
-    /// Another server, with which `start` compares this one
-    #[arg(long, value_name = "FILE")]
-    other_binary: Option<String>,
-    /// Print the figures as one JSON object
-    #[arg(long)]
-    json: bool,
-}
-
-/// Runs all benchmarks, or those whose name or figures begin with `--only`.
+/// Runs the usual benchmarks, or those whose name or figures begin with `--only`.
 pub(crate) fn run(args: &BenchArgs) -> TaskResult {
-    let runs = args.runs;
-    let only = args.only.as_deref().unwrap_or_default();
-    let chosen: Vec<&Bench> = BENCHES.iter().filter(|bench| serves(bench.name, only)).collect();
-    // If `--only` selects the figures of one program, the comparison with etcd is not run.
-    let service = serves(SERVICE, only) && !chosen.iter().any(|bench| only.starts_with(bench.name));
-    let restarts = serves(start::FIGURES, only);
-    if chosen.is_empty() && !service && !restarts {
-        let names: Vec<&str> = BENCHES.iter().map(|bench| bench.name).collect();
-        return cannot(format!(
-            "no benchmark is called `{only}`; there are {}, {SERVICE}, {}",
-            names.join(", "),
-            start::FIGURES
-        ));
+    let (only, names) = (args.only.as_deref().unwrap_or_default(), BENCHES.map(|(name, _)| name));
+    let chosen = chosen(only);
+    if chosen.is_empty() {
+        return cannot(format!("no benchmark is called `{only}`; there are {}", names.join(", ")));
     }
-    let mut figures = Figures::default();
-    for bench in chosen {
-        bench.measure(runs, &mut figures)?;
+    let mut printed = Map::new();
+    for kind in chosen {
+        let (usual_runs, against) = match kind {
+            BenchKind::FirstBuild(_) => (1, format!(" --against {}", args.against)),
+            _ => (5, String::new()),
+        };
+        let (runs, mut figures) = (args.runs.unwrap_or(usual_runs), Figures::default());
+        match kind {
+            BenchKind::Example(package, name) => example(package, name, runs, &mut figures),
+            BenchKind::Service => service::measure(runs, only, &mut figures),
+            BenchKind::Start => start::measure(runs, args.other_binary.as_deref(), &mut figures),
+            BenchKind::Long(measure) => measure(runs, &mut figures),
+            BenchKind::FirstBuild(measure) => measure(runs, &args.against, &mut figures),
+        }?;
+        // After each benchmark, so that the failure of a later one does not discard its figures.
+        if args.write_docs {
+            page::write(&figures, &format!("--runs {runs}{against}"))?;
+        }
+        printed.extend(figures.medians(|name| names.contains(&only) || name.starts_with(only)));
     }
-    if service {
-        service::measure(runs, only, &mut figures)?;
-    }
-    if restarts {
-        start::measure(runs, args.other_binary.as_deref(), &mut figures)?;
-    }
-    let whole = only == SERVICE || BENCHES.iter().any(|bench| bench.name == only);
-    let figures = figures.medians(|name| whole || name.starts_with(only));
     if args.json {
-        println!("{}", Value::Object(figures));
+        println!("{}", Value::Object(printed));
     } else {
-        for (name, value) in &figures {
-            println!("{name:40} {value}");
+        printed.iter().for_each(|(name, value)| println!("{name:40} {value}"));
+    }
+    Ok(())
+}
+
+/// Builds an example of a crate, and adds the figures that it prints.
+fn example(package: &str, example: &str, runs: u64, figures: &mut Figures) -> TaskResult {
+    let mut cargo = shell::cargo();
+    cargo.args(["build", "--quiet", "--locked", "-p", package, "--example", example]);
+    let built = if package == SERVICES {
+        let workspace = shell::root().join("examples/services");
+        let target = workspace.join("target");
+        cargo.current_dir(workspace).env("CARGO_TARGET_DIR", &target);
+        target.join("debug")
+    } else {
+        cargo.arg("--release");
+        shell::target().join("release")
+    };
+    shell::run(&mut cargo)?;
+    let program = built.join("examples").join(example);
+    for round in 1..=runs {
+        eprintln!("{} {round}/{runs}", example);
+        let printed = shell::text(&mut shell::command(&program))?;
+        for line in printed.lines().filter(|line| line.starts_with('{')) {
+            let object: Map<String, Value> = serde_json::from_str(line)
+                .map_err(|error| TaskError::Failed(format!("{} printed `{line}`: {error}", example)))?;
+            for (name, value) in object {
+                if let Some(value) = value.as_f64() {
+                    figures.add(&name, value);
+                }
+            }
         }
     }
     Ok(())
 }
 
-impl Bench {
-    fn measure(&self, runs: u64, figures: &mut Figures) -> TaskResult {
-        let (directory, example) = self.example;
-        let source = shell::root().join(directory).join("examples").join(example).with_extension("rs");
-        if !source.exists() {
-            return failed(format!(
-                "the program of the benchmark `{}` is missing: {}",
-                self.name,
-                shell::name(&source)
-            ));
-        }
-        let mut cargo = shell::cargo();
-        cargo.args(["build", "--quiet", "--locked", "-p", self.package, "--example", example]);
-        let built = if self.package == SERVICES {
-            let (workspace, target) =
-                (shell::root().join(directory), shell::root().join(directory).join("target"));
-            cargo.current_dir(workspace).env("CARGO_TARGET_DIR", &target);
-            target.join("debug")
-        } else {
-            cargo.arg("--release");
-            shell::target().join("release")
-        };
-        shell::run(&mut cargo)?;
-        let program = built.join("examples").join(example);
-        for round in 1..=runs {
-            eprintln!("{} {round}/{runs}", self.name);
-            let printed = shell::text(&mut shell::command(&program))?;
-            for line in printed.lines().filter(|line| line.starts_with('{')) {
-                let object: Map<String, Value> = serde_json::from_str(line)
-                    .map_err(|error| TaskError::Failed(format!("{} printed `{line}`: {error}", self.name)))?;
-                for (name, value) in object {
-                    if let Some(value) = value.as_f64() {
-                        figures.add(&name, value);
-                    }
-                }
-            }
-        }
-        Ok(())
+/// Measures a campaign of the scenario with every fault, on all processors.
+fn everything(runs: u64, figures: &mut Figures) -> TaskResult {
+    const SEEDS: u32 = 4_000;
+    let binary = build(Flavour::USUAL)?;
+    for _ in 0..runs {
+        let began = Instant::now();
+        ExpectedVerdict::HELD.of(binary.command().args([
+            "run",
+            "everything",
+            "--seeds",
+            &format!("0..{SEEDS}"),
+        ]))?;
+        figures.add("everything.seeds_per_s", f64::from(SEEDS) / began.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn long_benchmarks_run_only_if_they_are_named() {
+        let counts = ["", "kv", "kv.record", "kv.allocations", "first-build", "first-build.run", "absent"];
+        assert_eq!(counts.map(|only| super::chosen(only).len()), [8, 2, 1, 1, 3, 1, 0]);
     }
 }
