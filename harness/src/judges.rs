@@ -173,7 +173,6 @@ impl<S: Judged> Eventually<S> {
 }
 
 /// Applies [`Judges`] to one run.
-#[doc(hidden)]
 pub struct LogJudge {
     /// The rules that still apply: a condition of liveness is removed when it is met.
     rules: Vec<(&'static str, LogRule)>,

@@ -56,7 +56,7 @@ fn values(inputs: &[Input]) -> BTreeSet<Vec<u8>> {
 }
 
 fn holds(bytes: &[u8], word: &[u8]) -> bool {
-    bytes.windows(word.len()).any(|window| window == word)
+    memchr::memmem::find(bytes, word).is_some()
 }
 
 #[test]

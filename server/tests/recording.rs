@@ -93,6 +93,9 @@ fn recordings_stay_below_their_limit_and_the_replica_continues() {
         assert!(paths[0].ends_with(format!("n1-{run:06}.rec")), "{paths:?}");
         let (turns, end) = replay(&paths[0]);
         assert!(turns > 10 && end == Some(RecordingEnd::Full), "{turns} turns, {end:?}");
+        // A recording ends with its last whole block, so two of them may fit into the limit.
+        let file = fs::File::options().write(true).open(&paths[0]);
+        file.and_then(|file| file.set_len(LIMIT)).expect("the file can grow");
     }
 }
 

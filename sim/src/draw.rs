@@ -68,7 +68,6 @@ const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Purpose of a draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Purpose {
     /// The fate of a message; the entity is `from << 8 | to`.
     Network = 0,
@@ -92,7 +91,6 @@ const PURPOSES: usize = 8;
 
 /// The keys derived from a seed.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct SeedKeys {
     seed: u64,
     keys: [u64; PURPOSES],

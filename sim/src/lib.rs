@@ -45,6 +45,6 @@ pub use schedule::{
     Target, Timed, Turns,
 };
 pub use trace::{NoTrace, TraceSink};
-pub use world::{
-    CLUSTER, FRAME_LIMIT, PlanExecutor, QUEUE_DEPTH, RunOutput, RunRequest, TURNS_PER_INSTANT, World,
-};
+pub use world::{CLUSTER, FRAME_LIMIT, PlanExecutor, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
+#[doc(hidden)]
+pub use world::{RunOutput, RunRequest};

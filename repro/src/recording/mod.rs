@@ -458,7 +458,7 @@ mod tests {
         std::fs::write(&path, &shelf.take()[0]).expect("a writable directory");
         let shown = |turn| stuck(&path, turn, std::time::Duration::from_secs(60), Paint(false));
         for (turn, line, end) in [
-            (1, "n1  /4  start         Disk of 1073741824\n", "but it ended when it was recorded"),
+            (1, "n1  /4  start         1 devices, Disk of 1073741824\n", "but it ended when it was recorded"),
             (2, "n1  /4  end-of-burst\n", "and it did not end when it was recorded"),
         ] {
             let text = shown(turn);

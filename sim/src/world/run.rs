@@ -9,7 +9,6 @@ use seedfast_boundary::Instant;
 
 /// What to run, and which results are wanted beside the outcome.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct RunRequest<'a> {
     /// The seed.
     pub seed: u64,
@@ -32,7 +31,6 @@ impl<'a> RunRequest<'a> {
 
 /// The results of a run.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct RunOutput {
     /// The verdict and the counts.
     pub outcome: Outcome,

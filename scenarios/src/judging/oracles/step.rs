@@ -89,13 +89,13 @@ impl<'a> Commands<'a> {
     }
 }
 
-impl fmt::Debug for Votes<'_> {
+impl<'a> fmt::Debug for Votes<'a> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter()).finish()
     }
 }
 
-impl fmt::Debug for Commands<'_> {
+impl<'a> fmt::Debug for Commands<'a> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter()).finish()
     }
