@@ -9,8 +9,8 @@ use std::process::Child;
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// Number of seeds of the campaign in each CI run. The first seed is derived from the commit.
-const CAMPAIGN: &str = "10000";
+/// Number of seeds of the campaign in each CI run.
+const CAMPAIGN: u64 = 10_000;
 
 /// The crates that only this repository uses.
 const UNPUBLISHED: [&str; 6] = [
@@ -182,8 +182,19 @@ fn packages() -> TaskResult {
     shell::run(&mut package).and_then(|()| shell::run(&mut doc))
 }
 
+/// Runs seeds that are derived from the sources. Every change of the code gets new ones, and a rebase or a merge of the
+/// same code keeps them, so that CI gives the verdict that the developer saw.
 fn campaign() -> TaskResult {
-    let summary = build(Flavour::USUAL)?.run(&["--seeds", CAMPAIGN])?;
+    let binary = build(Flavour::USUAL)?;
+    let build = &binary.run(&["--seeds", "0..1"])?["build"];
+    let sources = build["sources"].as_str().and_then(|hash| u64::from_str_radix(hash, 16).ok());
+    let Some(sources) = sources else {
+        return cannot(format!("the build names no hash of its sources: {build}"));
+    };
+    let first = sources % 1_000_000 * 1_000_000;
+    let seeds = format!("{first}..{}", first + CAMPAIGN);
+    println!("--seeds {seeds}");
+    let summary = binary.run(&["--seeds", &seeds])?;
     let figures = ["seeds", "failures", "events", "rerun_checked", "rerun_mismatches", "trace_hash_sum"];
     let figures: Vec<String> = figures.iter().map(|name| format!("{name} {}", summary[*name])).collect();
     println!("{}", figures.join(", "));
