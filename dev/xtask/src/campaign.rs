@@ -88,7 +88,8 @@ pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
     if flavour == Flavour::PRODUCTION {
         // A directory of its own, so that two can be built at once. Its hashes are compared with those of the usual
         // build, and have to be equal whatever the compiler optimises.
-        return flavour.build(shell::root(), &target.join("xtask").join(flavour.name()), &BUILD_FAST);
+        let speed = [&BUILD_FAST[..], &["--config", "profile.release.opt-level=1"]].concat();
+        return flavour.build(shell::root(), &target.join("xtask").join(flavour.name()), &speed);
     }
     flavour.build(shell::root(), &target, &[])
 }
