@@ -9,6 +9,7 @@
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
 //! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
 
+mod arguments;
 mod calls;
 mod console;
 mod descriptors;
@@ -19,18 +20,22 @@ mod ring;
 mod signals;
 mod supervisor;
 mod threads;
+mod time;
 
-pub(crate) use calls::{pseudo, read_clock};
+pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
 pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
+pub(crate) use time::read_clock;
 
 use crate::sys_space::AddressSpace;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;
 
+/// The process id of every program. Its threads have the following ones.
+pub(crate) const PROCESS_ID: i64 = 1_000;
 /// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.
 const CALLS_PER_TURN: i32 = 4_000;
 
@@ -60,11 +65,13 @@ pub(crate) enum CallStop {
     Wait,
     /// It asks for something that is not simulated, which the text names.
     Refused(&'static str),
+    /// It passes this value, or these bits, which the vocabulary does not model.
+    Unmodelled(&'static arguments::Vocabulary, u32),
     /// The thread or its program has ended.
     Ended,
 }
 
-type CallResult<T = i64> = Result<T, CallStop>;
+pub(crate) type CallResult<T = i64> = Result<T, CallStop>;
 
 /// The progress of a call that waits.
 #[derive(Clone, Copy, Debug, Default)]
@@ -270,6 +277,9 @@ impl Kernel {
             return Ok(None);
         }
         let (seconds, nanos) = (self.get_word(address)? as u64, self.get_word(address + 8)? as u64);
+        if seconds > i64::MAX as u64 || nanos >= 1_000_000_000 {
+            return Err(CallStop::Errno(libc::EINVAL));
+        }
         Ok(Some(seconds.saturating_mul(1_000_000_000).saturating_add(nanos)))
     }
 

@@ -293,7 +293,7 @@ impl Kernel {
                     continue;
                 }
                 Err(Errno(number)) => (-number, 0),
-                Err(Refused(_) | Ended) => return Err(Ended),
+                Err(Refused(_) | super::CallStop::Unmodelled(..) | Ended) => return Err(Ended),
             };
             if operation.is_multishot && result > 0 {
                 self.ring(id)?.completed.push_back((operation.user_data, result, flags | MORE));

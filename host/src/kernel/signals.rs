@@ -31,6 +31,22 @@ impl SignalTable {
 }
 
 impl Kernel {
+    /// Sends `SIGPIPE` to the calling thread. The caller then fails with `EPIPE`.
+    pub(super) fn raise_sigpipe(&mut self) {
+        if self.program.signals.actions.contains_key(&libc::SIGPIPE) {
+            let _ = self.raise(libc::SIGPIPE);
+        }
+    }
+
+    /// Replaces the calling thread's mask by the one at `set`, unless that is null, until its call ends.
+    pub(super) fn mask_during_call(&mut self, set: usize, _size: usize) -> CallResult<()> {
+        if set == 0 { Ok(()) } else { Err(super::CallStop::Refused("a signal mask")) }
+    }
+
+    pub(super) fn soft_limit(&self, resource: u32) -> u64 {
+        if resource == libc::RLIMIT_NOFILE { 65_536 } else { libc::RLIM_INFINITY }
+    }
+
     pub(super) fn set_action(&mut self, signal: i32, new: usize, old: usize) -> CallResult {
         let former = self.program.signals.actions.get(&signal).copied().unwrap_or_default();
         if new != 0 {

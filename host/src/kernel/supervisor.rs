@@ -281,7 +281,7 @@ impl Kernel {
     }
 
     pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
-        let what = format!("asked for {what} that is not simulated (system call {})", call.number);
+        let what = format!("asked for {what} that is not simulated (in `{}`)", super::call_name(call.number));
         self.stop_at(thread, "unsupported", &what);
     }
 

@@ -1,6 +1,6 @@
 //! The scheduler, and the calls of threads: creation, joining, futexes.
 
-use super::CallStop::{Ended, Errno, Refused, Wait};
+use super::CallStop::{Ended, Errno, Refused, Unmodelled, Wait};
 use super::{CallResult, CallState, Kernel, SystemCall};
 use crate::sys_space::THREADS;
 use crate::sys_start::ThreadEntry;
@@ -156,6 +156,7 @@ impl Kernel {
                 }
             }
             Err(Refused(what)) => self.refuse(thread, call, what),
+            Err(Unmodelled(vocabulary, value)) => self.refuse(thread, call, &vocabulary.describe(value)),
             Err(Ended) => {}
         }
         None

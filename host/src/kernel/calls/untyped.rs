@@ -1,42 +1,10 @@
 //! The table of system calls, and those that need no state beyond the clocks and the memory.
 
-use super::CallStop::{Errno, Refused};
-use super::descriptors::{IoBuffers, ObjectKind};
-use super::{CallResult, Kernel, SystemCall};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::descriptors::{IoBuffers, ObjectKind};
+use crate::kernel::{CallResult, Kernel, PROCESS_ID, SystemCall, pseudo, read_clock};
 use crate::sys_start::ThreadEntry;
-use crate::sys_thread::ClockPage;
 use libc::*;
-
-/// Numbers for the functions of libc that have no system call of their own, and for the events that stop a thread.
-pub(crate) mod pseudo {
-    pub(crate) const SPAWN: i64 = 1_000;
-    pub(crate) const JOIN: i64 = 1_001;
-    pub(crate) const DETACH: i64 = 1_002;
-    pub(crate) const END_THREAD: i64 = 1_003;
-    pub(crate) const RESOLVE: i64 = 1_004;
-    pub(crate) const PANIC: i64 = 1_005;
-    pub(crate) const FAULT: i64 = 1_006;
-    pub(crate) const SPIN: i64 = 1_007;
-    pub(crate) const REAL_CLOCK: i64 = 1_008;
-}
-
-/// The process id of every program. Its threads have the following ones.
-pub(super) const PROCESS_ID: i64 = 1_000;
-const SECOND: i64 = 1_000_000_000;
-
-/// Reads a clock as seconds and nanoseconds. No two readings are equal, as on a real machine.
-#[inline(always)]
-pub(crate) fn read_clock(page: &mut ClockPage, clock: i32) -> (i64, i64) {
-    page.monotonic += 1;
-    let nanos =
-        if is_wall(clock) { (page.monotonic as i64 + page.wall_offset) as u64 } else { page.monotonic };
-    ((nanos / SECOND as u64) as i64, (nanos % SECOND as u64) as i64)
-}
-
-#[inline(always)]
-fn is_wall(clock: i32) -> bool {
-    matches!(clock, CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI)
-}
 
 fn millis(timeout: usize) -> Option<u64> {
     u64::try_from(timeout as i32).ok().map(|millis| millis * 1_000_000)
@@ -45,7 +13,7 @@ fn millis(timeout: usize) -> Option<u64> {
 impl Kernel {
     /// Attempts a call of a thread.
     #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
-    pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
+    pub(super) fn dispatch_untyped(&mut self, thread: usize, call: &SystemCall) -> CallResult {
         let [a, b, c, d, e, f] = call.arguments;
         let (fd, here) = (a as i32, AT_FDCWD);
         match call.number {
@@ -185,8 +153,6 @@ impl Kernel {
                 self.put_fields(b, 16, &[(0, &seconds.to_ne_bytes()), (8, &nanos.to_ne_bytes())])
             }
             SYS_clock_getres => self.put_fields(b, 16, &[(8, &[1])]),
-            SYS_nanosleep => self.sleep(CLOCK_MONOTONIC, 0, a),
-            SYS_clock_nanosleep => self.sleep(a as i32, b as i32, c),
             SYS_getrandom => self.fill_randomly(a, b),
             _ => self.describe_machine(call),
         }
@@ -200,7 +166,7 @@ impl Kernel {
             SYS_getpid => Ok(PROCESS_ID),
             SYS_getppid => Ok(1),
             SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid => Ok(1_000),
-            SYS_umask => Ok(super::files::UMASK.into()),
+            SYS_umask => Ok(crate::kernel::files::UMASK.into()),
             // Every node has two processors.
             SYS_sched_getaffinity => self.put_fields(c, 8, &[(0, &[0b11])]).map(|_| 8),
             SYS_uname => {
@@ -245,7 +211,7 @@ impl Kernel {
 
     fn limit(&mut self, resource: u32, to: usize) -> CallResult {
         let limit = match resource {
-            RLIMIT_NOFILE => super::descriptors::DESCRIPTORS as u64,
+            RLIMIT_NOFILE => crate::kernel::descriptors::DESCRIPTORS as u64,
             RLIMIT_STACK => 8 << 20,
             _ => RLIM_INFINITY,
         };
@@ -270,22 +236,6 @@ impl Kernel {
         }
         let fixed = (flags & MAP_FIXED != 0).then_some(at);
         self.space.map(fixed, length, protection).map(|start| start as i64).ok_or(Errno(ENOMEM))
-    }
-
-    /// Returns the time that is left until a clock has this reading.
-    pub(super) fn until(&mut self, clock: i32, reading: u64) -> u64 {
-        let page = *self.space.clock();
-        reading.saturating_sub(page.monotonic.saturating_add_signed(if is_wall(clock) {
-            page.wall_offset
-        } else {
-            0
-        }))
-    }
-
-    fn sleep(&mut self, clock: i32, flags: i32, time: usize) -> CallResult {
-        let time = self.get_time(time)?.ok_or(Errno(EFAULT))?;
-        let timeout = if flags & TIMER_ABSTIME == 0 { time } else { self.until(clock, time) };
-        self.wait_at_most(Some(timeout)).map(|()| 0)
     }
 
     pub(super) fn fill_randomly(&mut self, to: usize, length: usize) -> CallResult {

@@ -1,0 +1,108 @@
+//! The tables of system calls. Each subject declares its own with [`calls`], and a call that is in none is refused.
+
+mod names;
+pub(crate) mod pseudo;
+mod untyped;
+
+pub(crate) use names::call_name;
+
+use super::arguments::Vocabulary;
+use super::{CallResult, Kernel, SystemCall};
+
+/// All tables, under the headings that they have in the manual.
+const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
+    // Reading, writing, and waiting until either is possible.
+    ("Descriptors", &[]),
+    // TCP, UDP and Unix sockets.
+    ("Sockets", &[]),
+    // Names, metadata and locks.
+    ("Paths", &[]),
+    // Lengths, space and syncs.
+    ("Contents of files", &[]),
+    // Mappings, anonymous and of files.
+    ("Memory", &[]),
+    // Futexes and scheduling.
+    ("Threads", &[]),
+    // Clocks, sleeps and timers.
+    ("Time", &[super::time::CALLS]),
+];
+
+/// Decodes the arguments of a thread's call, and attempts it.
+type CallHandler = fn(&mut Kernel, usize, &[usize; 6]) -> CallResult;
+
+/// A row of a table.
+#[cfg_attr(not(test), expect(dead_code, reason = "a test writes the manual from these fields"))]
+pub(crate) struct CallEntry {
+    pub(crate) number: i64,
+    pub(crate) handler: CallHandler,
+    /// What the manual says about the call.
+    pub(crate) note: &'static str,
+    pub(crate) vocabularies: &'static [Option<&'static Vocabulary>],
+}
+
+/// Declares the table `CALLS` of a module.
+///
+/// Each argument has a [type](super::arguments), which decodes it. `with` lists the types that the call decodes itself,
+/// from structures or dependent arguments. Those and the doc comment appear in the manual.
+///
+/// ```text
+/// calls! { |kernel, thread|
+///     /// A note for the manual.
+///     SYS_fcntl(fd: Fd, command: FileCommand, word: Dependent) with [StatusFlags] => kernel.fcntl(fd, command, word);
+/// }
+/// ```
+macro_rules! calls {
+    (|$kernel:ident, $thread:pat_param| $(
+        $(#[doc = $note:literal])*
+        $($number:ident)::+ ($($argument:tt: $kind:ty),* $(,)?) $(with [$($field:ty),* $(,)?])? => $body:expr;
+    )*) => {
+        #[allow(unused_variables, reason = "not every call needs the kernel or the thread")]
+        pub(crate) const CALLS: &[$crate::kernel::calls::CallEntry] = &[$($crate::kernel::calls::CallEntry {
+            number: $($number)::+,
+            handler: |$kernel, $thread, words| {
+                $(
+                    let [word, words @ ..] = words;
+                    #[warn(unused_variables)]
+                    let $argument = <$kind as $crate::kernel::arguments::CallArgument>::decode(*word)?;
+                )*
+                $body
+            },
+            note: concat!($($note),*),
+            vocabularies: &[
+                $(<$kind as $crate::kernel::arguments::CallArgument>::VOCABULARY,)*
+                $($(<$field as $crate::kernel::arguments::CallArgument>::VOCABULARY,)*)?
+            ],
+        }),*];
+    };
+}
+pub(crate) use calls;
+
+/// The handlers by number.
+static HANDLERS: [Option<CallHandler>; pseudo::END] = {
+    let (mut handlers, mut subjects) = ([None; pseudo::END], SUBJECTS);
+    while let &[(_, mut tables), ref later @ ..] = subjects {
+        while let &[mut entries, ref later @ ..] = tables {
+            while let [entry, later @ ..] = entries {
+                assert!(
+                    handlers[entry.number as usize].replace(entry.handler).is_none(),
+                    "a call is declared twice"
+                );
+                entries = later;
+            }
+            tables = later;
+        }
+        subjects = later;
+    }
+    handlers
+};
+
+impl Kernel {
+    /// Attempts a call of a thread.
+    #[inline]
+    pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
+        match HANDLERS.get(call.number as usize) {
+            Some(Some(handler)) => handler(self, thread, &call.arguments),
+            _ => self.dispatch_untyped(thread, call),
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Numbers for the functions of libc that have no system call of their own, and for the events that stop a thread.
+
+/// All numbers are below this one.
+pub(super) const END: usize = 1_100;
+
+pub(crate) const SPAWN: i64 = 1_000;
+pub(crate) const JOIN: i64 = 1_001;
+pub(crate) const DETACH: i64 = 1_002;
+pub(crate) const END_THREAD: i64 = 1_003;
+pub(crate) const RESOLVE: i64 = 1_004;
+pub(crate) const PANIC: i64 = 1_005;
+pub(crate) const FAULT: i64 = 1_006;
+pub(crate) const SPIN: i64 = 1_007;
+pub(crate) const REAL_CLOCK: i64 = 1_008;
