@@ -3,7 +3,6 @@
 mod files;
 mod judges;
 mod network;
-mod plans;
 mod refusals;
 mod sys_bypass;
 mod threads;

@@ -1,6 +1,8 @@
 //! The shipped server, whole: the `main` of `seedfast-kv` formats and serves three replicas, with simulated rings. The
 //! clients, the faults and the judges are those of `full-stack`.
 
+mod plans;
+
 use seedfast_host::prelude::*;
 use seedfast_scenarios::full_stack::servers::{MEMBERS, NATIVE, NODES, ShippedServers};
 use seedfast_sim::{Cut, Fault, Loss, NoTrace, Outcome, Place, Plan, RunRequest, Target, Timed};

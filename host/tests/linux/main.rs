@@ -1,0 +1,39 @@
+//! The differential suite: runs each case on the real kernel and in the model, and compares what it prints.
+//!
+//! `cargo test -p seedfast-host --test linux -- tcp::` selects cases by a part of their name. A native run has a process
+//! and a directory of its own, and uses only loopback addresses. The cases `faults::` run in the model alone.
+#![allow(unsafe_code, unsafe_op_in_unsafe_fn, unreachable_pub, reason = "cases call libc as C would")]
+
+/// Lists the cases of a module.
+macro_rules! cases {
+    ($($name:ident),* $(,)?) => {
+        pub const CASES: &[crate::sys_runner::Case] = &[$((module_path!(), stringify!($name), $name)),*];
+    };
+}
+
+mod sys_epoll;
+mod sys_faults;
+mod sys_files;
+mod sys_runner;
+mod sys_signals;
+mod sys_support;
+mod sys_tcp;
+mod sys_tcp_options;
+mod sys_time;
+mod sys_unix;
+
+fn main() -> std::process::ExitCode {
+    sys_runner::run(&[
+        // Descriptors.
+        sys_epoll::CASES,
+        sys_unix::CASES,
+        // The network.
+        sys_tcp::CASES,
+        sys_tcp_options::CASES,
+        // Files and memory.
+        sys_files::CASES,
+        // The process.
+        sys_signals::CASES,
+        sys_time::CASES,
+    ])
+}
