@@ -54,6 +54,11 @@ pub trait Process {
         None
     }
 
+    /// Describes the current state for readers of `replay --at`.
+    fn describe_state(&self) -> Option<String> {
+        None
+    }
+
     /// Returns a summary of the state, for an oracle that inspects the process after each turn.
     fn signature(&self) -> u64 {
         0
@@ -75,6 +80,10 @@ pub trait Process {
 impl<P: Process + ?Sized> Process for Box<P> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         (**self).turn(now, input, out);
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        (**self).describe_state()
     }
 
     fn room(&self, group: GroupId) -> Room {

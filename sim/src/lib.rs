@@ -13,6 +13,8 @@ mod describe;
 mod disk;
 pub mod draw;
 pub mod effects;
+#[doc(hidden)]
+pub mod explanation;
 mod faults;
 #[doc(hidden)]
 pub mod images;

@@ -1,6 +1,7 @@
 //! One run from its plan to its results, in this process or elsewhere.
 
 use super::World;
+use crate::explanation::{Explanation, ExplanationRequest};
 use crate::outcome::Outcome;
 use crate::scene::{Plan, Scene};
 use crate::schedule::Schedule;
@@ -52,6 +53,24 @@ pub trait PlanExecutor {
     /// # Errors
     /// One sentence that says why the plan cannot be run.
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String>;
+
+    /// Runs a plan with the same trace as [`execute`](Self::execute), and collects what the trace does not contain.
+    /// Returns `None` if there is nothing of that kind.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn explain(
+        &self,
+        _request: ExplanationRequest<'_>,
+        _trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        Ok(None)
+    }
+
+    /// Returns the name and the contents of each input on which runs depend beside their seeds and plans.
+    fn inputs(&self) -> Vec<(String, Vec<u8>)> {
+        Vec::new()
+    }
 }
 
 impl World {

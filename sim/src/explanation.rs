@@ -1,0 +1,154 @@
+//! What a diagnostic replay reports about a run of programs, in their own terms: calls, threads, files and lines of code.
+//!
+//! None of it is part of the trace, because it depends on the debug information and would slow a campaign down.
+
+use crate::RunRequest;
+use serde::{Deserialize, Serialize};
+
+/// The run that a diagnostic replay repeats.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ExplanationRequest<'a> {
+    /// The run. The state of the nodes is that at its end, or at [`RunRequest::until`].
+    pub run: RunRequest<'a>,
+    /// Further variables for all programs. They may change the run.
+    pub environment: &'a [(String, String)],
+    /// Where [`debugger_stop`] is called.
+    pub stop: Option<StopPoint>,
+}
+
+impl<'a> ExplanationRequest<'a> {
+    /// Requests the explanation of a run as it is.
+    pub fn of(run: RunRequest<'a>) -> Self {
+        ExplanationRequest { run, environment: &[], stop: None }
+    }
+}
+
+/// The moment at which a debugger takes over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopPoint {
+    /// The node; `None` for any.
+    pub node: Option<u8>,
+    /// The earliest true time in nanoseconds; `None` for the failure.
+    pub at: Option<u64>,
+}
+
+/// The function on which a debugger has its breakpoint.
+#[inline(never)]
+pub fn debugger_stop() {
+    // A body of its own keeps the function from being removed, or merged with another.
+    std::hint::black_box("seedfast stops here");
+}
+
+/// The result of a diagnostic replay.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// The hash of the replay's trace.
+    pub trace_hash: u128,
+    /// What the programs did and what struck them, in the order of the trace.
+    pub actions: Vec<ProgramAction>,
+    /// The state of each node when the replay stopped.
+    pub nodes: Vec<ProgramSnapshot>,
+    /// The causes that were recognised, such as a cycle of locks. Each is a sentence, and may have further lines.
+    pub causes: Vec<String>,
+    /// The node at which the failure showed.
+    pub failed_node: Option<u8>,
+    /// The backtrace of the thread that panicked or crashed, the innermost frame first.
+    pub backtrace: Vec<SourceFrame>,
+    /// Whether the failure is a lack of progress, so that the waiting threads matter.
+    pub is_hang: bool,
+}
+
+/// The subject of an action.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ActionKind {
+    /// A line that a program printed.
+    #[default]
+    Log,
+    /// The start or the end of a program or a thread, or a signal.
+    Lifecycle,
+    /// A socket began to listen, or a connection was opened or closed.
+    Connection,
+    /// Data was written to a socket.
+    Send,
+    /// Data was read from a socket.
+    Receive,
+    /// A file was opened or read.
+    FileRead,
+    /// A file or a name was changed or synced.
+    FileChange,
+    /// A fault of the schedule.
+    Fault,
+    /// What a crash or a power loss discarded.
+    Loss,
+    /// A thread was preempted.
+    Switch,
+}
+
+/// One thing that a program did, or that happened to it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProgramAction {
+    /// The true time in nanoseconds.
+    pub at: u64,
+    /// The index of the trace's event to which it belongs: a turn, a fault or a crash.
+    pub event: u64,
+    /// The node; `None` for a fault that strikes no single one.
+    pub node: Option<u8>,
+    /// The name of the thread; empty if no thread acted.
+    pub thread: String,
+    /// The subject.
+    pub kind: ActionKind,
+    /// What happened: `rename /data/state.new to /data/state`.
+    pub text: String,
+    /// The file or the connection; empty if there is none.
+    pub object: String,
+    /// The first bytes that were transferred, quoted; empty if there are none.
+    pub data: String,
+    /// The user's lines of code that led to it, the innermost first: `src/store.rs:12`.
+    pub places: Vec<String>,
+    /// Whether the call failed.
+    pub has_failed: bool,
+}
+
+/// The state of one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProgramSnapshot {
+    /// The host name.
+    pub name: String,
+    /// The threads, and the async tasks that wait. There are none if no program runs.
+    pub threads: Vec<ThreadSnapshot>,
+    /// The paths and lengths of the files.
+    pub files: Vec<(String, u64)>,
+    /// The open descriptors, and what they refer to.
+    pub descriptors: Vec<(i32, String)>,
+}
+
+/// A thread or an async task.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ThreadSnapshot {
+    /// The name: `thread main`, `task 7`.
+    pub name: String,
+    /// What it does: `waits in read of TCP :40001 to shop-0:8080`.
+    pub state: String,
+    /// The true time in nanoseconds since which it does that.
+    pub since: u64,
+    /// The backtrace, the innermost frame first.
+    pub frames: Vec<SourceFrame>,
+}
+
+/// One frame of a backtrace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SourceFrame {
+    /// The path of the function.
+    pub function: String,
+    /// The file and the line; empty without debug information.
+    pub place: String,
+    /// Whether it is the user's code, and not that of a dependency or the standard library.
+    pub is_own: bool,
+}
