@@ -1,4 +1,6 @@
-//! Names the place in a program's code from which it made a call.
+//! Turns the text of a backtrace into frames, and names the place in a program's code from which it made a call.
+
+use seedfast_sim::explanation::SourceFrame;
 
 /// Shortens the path of a source file to a form that is the same on every machine. For a dependency it begins with
 /// the crate and its version.
@@ -11,30 +13,93 @@ pub(crate) fn portable(path: &str) -> &str {
     path[..crate_end.unwrap_or(path.len())].rfind('/').map_or(path, |start| &path[start + 1..])
 }
 
+/// Whose code a frame executes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FrameOwner {
+    Simulator,
+    /// The standard library or the C runtime.
+    Runtime,
+    Dependency,
+    User,
+    /// A dependency or the user; only debug information distinguishes them.
+    Program,
+}
+
+fn owner(function: &str, file: &str) -> FrameOwner {
+    let is_in =
+        |crates: &[&str]| crates.iter().any(|name| function.trim_start_matches('<').starts_with(name));
+    let is_below = |directories: &[&str]| directories.iter().any(|directory| file.contains(directory));
+    // A backtrace abbreviates the working directory.
+    let is_ours = std::path::absolute(file)
+        .is_ok_and(|file| file.starts_with(concat!(env!("CARGO_MANIFEST_DIR"), "/src")));
+    if is_ours || is_in(&["seedfast_host::"]) {
+        FrameOwner::Simulator
+    } else if is_below(&["/registry/src/", "/git/checkouts/", "/vendor/"]) {
+        FrameOwner::Dependency
+    } else if file.starts_with("/rustc/") || is_below(&["/rustlib/src/", "/rust/deps/"]) {
+        FrameOwner::Runtime
+    } else if file.contains(".rs:") {
+        FrameOwner::User
+    } else if is_in(&["std::", "core::", "alloc::", "__rustc"]) || !function.contains("::") {
+        FrameOwner::Runtime
+    } else {
+        FrameOwner::Program
+    }
+}
+
+/// Removes the type arguments that the debug information appends to a name.
+fn without_arguments(function: &str) -> &str {
+    match function.split_once('<') {
+        Some((name, _)) if !name.is_empty() && function.ends_with('>') => name.trim_end_matches("::"),
+        _ => function,
+    }
+}
+
+fn parse(backtrace: &str) -> Vec<(FrameOwner, SourceFrame)> {
+    let lines = backtrace.lines().map(str::trim).take_while(|line| !line.contains("exit_status_of_main"));
+    let (mut lines, mut frames) = (lines.peekable(), Vec::new());
+    while let Some(line) = lines.next() {
+        let function = line.split_once(": ").map_or(line, |(_, function)| function);
+        let file = lines.next_if(|line| line.starts_with("at ")).map_or("", |line| &line["at ".len()..]);
+        let (owner, mut frame) = (owner(function, file), SourceFrame::default());
+        frame.function = without_arguments(function).to_owned();
+        frame.place = portable(file).split(':').take(2).collect::<Vec<_>>().join(":");
+        frame.is_own = owner == FrameOwner::User;
+        frames.push((owner, frame));
+    }
+    frames
+}
+
+/// Returns the frames of a program, the innermost first. Of the runtime, only the functions that the program called
+/// itself are kept.
+pub(crate) fn frames(backtrace: &str) -> Vec<SourceFrame> {
+    let mut frames = parse(backtrace);
+    let is_program = |owner: &FrameOwner| !matches!(owner, FrameOwner::Simulator | FrameOwner::Runtime);
+    let entry = frames.iter().position(|(owner, _)| is_program(owner)).unwrap_or(frames.len());
+    frames.drain(..entry.saturating_sub(1));
+    let kept = frames.into_iter().enumerate().filter(|(index, (owner, frame))| {
+        is_program(owner) || (*index == 0 && *owner == FrameOwner::Runtime && frame.function != "<unknown>")
+    });
+    kept.map(|(_, (_, frame))| frame).collect()
+}
+
 /// Returns where a backtrace enters the program, and the nearest line of the user's own code if that is in a
 /// dependency.
 pub(crate) fn in_program(backtrace: &str) -> Option<String> {
-    let lines = backtrace.lines().map(str::trim).take_while(|line| !line.contains("exit_status_of_main"));
-    let is_program = |file: &&str| {
-        let is_ours = ["names", "thread", "traps", "start"]
-            .iter()
-            .any(|name| file.contains(&format!("src/sys_{name}.rs")));
-        file.contains(".rs:") && !file.starts_with("/rustc/") && !file.contains("/rustlib/src/") && !is_ours
+    let frames = parse(backtrace);
+    let first = |owners: &[FrameOwner]| {
+        frames.iter().find(|(owner, _)| owners.contains(owner)).map(|(_, frame)| frame)
     };
-    let mut files = lines.clone().filter_map(|line| line.strip_prefix("at ")).filter(is_program);
-    let is_dependency = |file: &str| file.contains("/registry/src/") || file.contains("/git/checkouts/");
-    let without_column = |file| portable(file).rsplit_once(':').map_or(file, |(line, _)| line);
-    if let Some(first) = files.next() {
-        let own = files.find(|file| is_dependency(first) && !is_dependency(file));
-        let own = own.map(|own| format!(", called from {}", without_column(own))).unwrap_or_default();
-        return Some(format!("at {}{own}", without_column(first)));
-    }
-    let functions = lines.filter_map(|line| Some(line.split_once(": ")?.1.trim_start_matches('<')));
-    let mut functions = functions.filter(|name| name.contains("::"));
-    let function = functions.find(|name| {
-        !["std::", "core::", "alloc::", "seedfast_host::"].iter().any(|own| name.starts_with(own))
-    })?;
-    Some(format!("in {function}; the debug information has no line for it"))
+    Some(match (first(&[FrameOwner::Dependency, FrameOwner::User]), first(&[FrameOwner::User])) {
+        (Some(entry), Some(own)) if !entry.is_own => format!("at {}, called from {}", entry.place, own.place),
+        (Some(entry), _) => format!("at {}", entry.place),
+        (None, _) => {
+            format!(
+                "in {}; the debug information has no line for it",
+                first(&[FrameOwner::Program])?.function
+            )
+        }
+    })
 }
 
 #[cfg(test)]
@@ -50,10 +115,10 @@ mod tests {
    2: memmap2::os::MmapInner::new
              at /a/registry/src/index/memmap2-0.9.5/src/unix.rs:84:23
    3: shop::open
-             at ./src/store.rs:12:5";
+             at /a/shop/src/store.rs:12:5";
         assert_eq!(
             in_program(backtrace).unwrap(),
-            "at memmap2-0.9.5/src/unix.rs:84, called from src/store.rs:12"
+            "at memmap2-0.9.5/src/unix.rs:84, called from shop/src/store.rs:12"
         );
         let without_lines: Vec<_> = backtrace.lines().step_by(2).collect();
         assert!(

@@ -4,13 +4,14 @@
 //! ends the job process, which holds nothing but the run.
 #![expect(unsafe_code, reason = "the memory of programs is mapped and accessed by address")]
 
+pub(crate) mod sys_inspect;
+
 use crate::kernel::{CallStop, SystemCall};
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
 use crate::sys_start::{Launch, ThreadEntry};
 use crate::sys_statics::{ExecutableLayout, Statics};
 use crate::sys_thread::{self, ClockPage, Fiber, JobControl, KEYS, NodeShared, Registers};
 use crate::sys_traps;
-use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::{CStr, c_void};
@@ -184,7 +185,7 @@ impl AddressSpace {
                 result: 0,
                 entry,
                 values: [ptr::null_mut(); KEYS],
-                backtrace: ptr::null_mut(),
+                visitor: None,
             };
             match self.fibers.get(thread) {
                 Some(former) => former.write(fiber),
@@ -212,22 +213,6 @@ impl AddressSpace {
             }
             (*fiber).call
         }
-    }
-
-    /// Returns the backtrace of a thread that is suspended in a call. The thread must not be resumed afterwards.
-    pub(crate) fn backtrace(&mut self, thread: usize) -> String {
-        let (fiber, mut backtrace) = (self.fibers[thread], None::<Backtrace>);
-        // SAFETY: with a place for its backtrace, the thread runs only `capture`, which is code of the simulator.
-        unsafe {
-            // A test may have been printing a backtrace when this process was forked, and holds the lock for that in
-            // the simulator's statics. An allocator with statics leaves no choice.
-            let owner = if (*self.loader).swaps_always { Statics::SIMULATOR } else { Statics::BACKTRACES };
-            (*self.loader).statics.load(owner);
-            let simulator = &raw mut (*self.loader).control.simulator;
-            ((*fiber).backtrace, (*fiber).registers.tls) = (&raw mut backtrace, (*simulator).tls);
-            sys_thread::switch(simulator, &raw const (*fiber).registers);
-        }
-        backtrace.map(|backtrace| backtrace.to_string()).unwrap_or_default()
     }
 
     /// Returns memory that the program passed to a call.

@@ -9,7 +9,6 @@ use crate::sys_heap::NodeHeap;
 use crate::sys_start::{self, ThreadEntry};
 use crate::sys_statics::ExecutableLayout;
 use std::arch::asm;
-use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::ffi::c_void;
 use std::ops::Range;
@@ -72,8 +71,8 @@ pub(crate) struct Fiber {
     pub(crate) entry: ThreadEntry,
     /// The thread's value for each key.
     pub(crate) values: [*mut c_void; KEYS],
-    /// If set, the thread is resumed only to store its backtrace here.
-    pub(crate) backtrace: *mut Option<Backtrace>,
+    /// If set, the thread is resumed only to call this.
+    pub(crate) visitor: Option<ptr::NonNull<dyn FnMut()>>,
 }
 
 thread_local! {
@@ -119,23 +118,24 @@ pub(crate) unsafe fn call(fiber: *mut Fiber, call: SystemCall) -> i64 {
     unsafe {
         (*fiber).call = call;
         switch(&raw mut (*fiber).registers, &raw const (*(*fiber).control).simulator);
-        if !(*fiber).backtrace.is_null() {
-            capture(fiber);
+        if (*fiber).visitor.is_some() {
+            call_visitors(fiber);
         }
         (*fiber).result
     }
 }
 
-/// Runs on the stack of the fiber, but with the statics and the thread-local storage of the simulator.
+/// Runs code of the simulator on the stack of the fiber, until the thread itself is resumed.
 #[cold]
 #[inline(never)]
-unsafe fn capture(fiber: *mut Fiber) -> ! {
-    // SAFETY: the simulator provided the place and waits.
+unsafe fn call_visitors(fiber: *mut Fiber) {
+    // SAFETY: the simulator lends the visitor and waits.
     unsafe {
-        *(*fiber).backtrace = Some(Backtrace::force_capture());
-        switch(&raw mut (*fiber).registers, &raw const (*(*fiber).control).simulator);
+        while let Some(mut visitor) = (*fiber).visitor.take() {
+            visitor.as_mut()();
+            switch(&raw mut (*fiber).registers, &raw const (*(*fiber).control).simulator);
+        }
     }
-    unreachable!("a thread whose backtrace was taken is not resumed");
 }
 
 /// Runs `body` with real system calls.
