@@ -86,6 +86,8 @@ struct CallState {
     paused: Option<(u64, u64)>,
     /// The call continues only when this task of the disk has ended.
     ticket: Option<u64>,
+    /// The object that stays open for the call, and the descriptor by which the call named it.
+    held: Option<(Option<i32>, descriptors::ObjectId)>,
 }
 
 impl CallState {

@@ -12,7 +12,18 @@ use super::{CallResult, Kernel, SystemCall};
 /// All tables, under the headings that they have in the manual.
 const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // Reading, writing, and waiting until either is possible.
-    ("Descriptors", &[]),
+    (
+        "Descriptors",
+        &[
+            super::descriptors::control::CALLS,
+            super::descriptors::transfer::CALLS,
+            super::descriptors::splice::CALLS,
+            super::descriptors::pipes::CALLS,
+            super::descriptors::counter::CALLS,
+            super::poll::epoll::CALLS,
+            super::poll::select::CALLS,
+        ],
+    ),
     // TCP, UDP and Unix sockets.
     ("Sockets", &[]),
     // Names, metadata and locks.
@@ -100,9 +111,13 @@ impl Kernel {
     /// Attempts a call of a thread.
     #[inline]
     pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
-        match HANDLERS.get(call.number as usize) {
+        let result = match HANDLERS.get(call.number as usize) {
             Some(Some(handler)) => handler(self, thread, &call.arguments),
             _ => self.dispatch_untyped(thread, call),
+        };
+        if !matches!(result, Err(super::CallStop::Wait)) {
+            self.release_held();
         }
+        result
     }
 }

@@ -6,10 +6,6 @@ use crate::kernel::{CallResult, Kernel, PROCESS_ID, SystemCall, pseudo, read_clo
 use crate::sys_start::ThreadEntry;
 use libc::*;
 
-fn millis(timeout: usize) -> Option<u64> {
-    u64::try_from(timeout as i32).ok().map(|millis| millis * 1_000_000)
-}
-
 impl Kernel {
     /// Attempts a call of a thread.
     #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
@@ -17,39 +13,12 @@ impl Kernel {
         let [a, b, c, d, e, f] = call.arguments;
         let (fd, here) = (a as i32, AT_FDCWD);
         match call.number {
-            SYS_read => self.read(fd, IoBuffers::One(b, c), None),
-            SYS_readv => self.read(fd, IoBuffers::vector(b, c), None),
-            SYS_pread64 => self.read(fd, IoBuffers::One(b, c), Some(d as u64)),
-            SYS_preadv => self.read(fd, IoBuffers::vector(b, c), Some(d as u64)),
-            SYS_write => self.write(fd, IoBuffers::One(b, c), None),
-            SYS_writev => self.write(fd, IoBuffers::vector(b, c), None),
-            SYS_pwrite64 => self.write(fd, IoBuffers::One(b, c), Some(d as u64)),
-            SYS_pwritev => self.write(fd, IoBuffers::vector(b, c), Some(d as u64)),
-            SYS_close => self.close(fd),
-            SYS_dup => self.fcntl(fd, F_DUPFD, 0),
-            SYS_dup2 | SYS_dup3 => self.duplicate_to(fd, b as i32),
-            SYS_fcntl => self.fcntl(fd, b as i32, c),
-            SYS_ioctl => self.ioctl(fd, b as u32, c),
-            SYS_pipe => self.pipe(a, 0, false),
-            SYS_pipe2 => self.pipe(a, b as i32, false),
             SYS_socketpair => self.pipe(d, b as i32, b as i32 & 0xf != SOCK_STREAM),
-            SYS_eventfd2 => {
-                let is_semaphore = b as i32 & EFD_SEMAPHORE != 0;
-                self.open_object(ObjectKind::Counter { count: u64::from(a as u32), is_semaphore }, b as i32)
-            }
             SYS_timerfd_create => {
                 self.open_object(ObjectKind::Timer { clock: a as i32, due: None, period: 0 }, b as i32)
             }
             SYS_timerfd_settime => self.set_timer_object(fd, b as i32, c, d),
 
-            SYS_epoll_create | SYS_epoll_create1 => self.open_object(ObjectKind::Epoll(Vec::new()), 0),
-            SYS_epoll_ctl => self.epoll_control(fd, b as i32, c as i32, d),
-            SYS_epoll_wait | SYS_epoll_pwait => self.epoll_wait(fd, b, c as i32, millis(d)),
-            SYS_epoll_pwait2 => {
-                self.get_time(d).and_then(|timeout| self.epoll_wait(fd, b, c as i32, timeout))
-            }
-            SYS_poll => self.poll(a, b, millis(c)),
-            SYS_ppoll => self.get_time(c).and_then(|timeout| self.poll(a, b, timeout)),
             SYS_io_uring_setup => self.ring_setup(a as u32, b),
             SYS_io_uring_enter => self.ring_enter(fd, b as u32, c as u32, d as u32, e),
             SYS_io_uring_register => self.ring_register(fd, b as u32, c),
@@ -195,15 +164,12 @@ impl Kernel {
             | SYS_set_robust_list
             | SYS_msync => Ok(0),
             // Callers have to cope with kernels that lack these, and then use calls that are simulated.
-            SYS_pidfd_open | SYS_copy_file_range | SYS_sendfile | SYS_splice | SYS_openat2 | SYS_getcpu
-            | SYS_mbind | SYS_get_mempolicy | SYS_rseq | SYS_preadv2 | SYS_pwritev2 | SYS_mincore => {
-                Err(Errno(ENOSYS))
-            }
+            SYS_pidfd_open | SYS_openat2 | SYS_getcpu | SYS_mbind | SYS_get_mempolicy | SYS_rseq
+            | SYS_mincore => Err(Errno(ENOSYS)),
             SYS_fork | SYS_vfork | SYS_clone | SYS_clone3 | SYS_execve | SYS_execveat => {
                 Err(Refused("a child process"))
             }
             SYS_symlink | SYS_symlinkat => Err(Refused("a symbolic link")),
-            SYS_select | SYS_pselect6 => Err(Refused("`select`")),
             SYS_inotify_init | SYS_inotify_init1 => Err(Refused("inotify")),
             _ => Err(Refused("a system call")),
         }
@@ -211,7 +177,7 @@ impl Kernel {
 
     fn limit(&mut self, resource: u32, to: usize) -> CallResult {
         let limit = match resource {
-            RLIMIT_NOFILE => crate::kernel::descriptors::DESCRIPTORS as u64,
+            RLIMIT_NOFILE => self.soft_limit(resource),
             RLIMIT_STACK => 8 << 20,
             _ => RLIM_INFINITY,
         };

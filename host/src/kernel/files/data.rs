@@ -13,7 +13,7 @@ const LONGEST_FILE: u64 = 1 << 36;
 
 /// A file or a directory that is open.
 pub(in crate::kernel) struct OpenInode {
-    pub(super) inode: InodeId,
+    pub(in crate::kernel) inode: InodeId,
     pub(in crate::kernel) flags: i32,
     pub(super) position: u64,
     /// The entries of a directory, as they were when it was listed from its beginning.
@@ -28,11 +28,18 @@ fn pages(bytes: Range<u64>) -> impl Iterator<Item = (usize, Range<usize>)> {
 }
 
 impl Kernel {
-    pub(super) fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
+    pub(in crate::kernel) fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
         match &mut self.object(id)?.kind {
             ObjectKind::File(open) => Ok(open),
             _ => Err(Errno(EINVAL)),
         }
+    }
+
+    /// Returns the position of an open regular file, and the file's length.
+    pub(in crate::kernel) fn file_cursor(&mut self, id: ObjectId) -> CallResult<(&mut u64, u64)> {
+        let inode = self.open_inode(id)?.inode;
+        let length = self.regular(inode)?.layout.length;
+        Ok((&mut self.open_inode(id)?.position, length))
     }
 
     fn regular(&mut self, inode: InodeId) -> CallResult<&mut RegularFile> {
@@ -95,7 +102,8 @@ impl Kernel {
             return Err(Errno(EBADF));
         }
         let old_length = self.regular(inode)?.layout.length;
-        let start = if flags & O_APPEND == 0 { at.unwrap_or(position) } else { old_length };
+        let start =
+            if (self.object(id)?.flags | more) & O_APPEND == 0 { at.unwrap_or(position) } else { old_length };
         let end = start.checked_add(length as u64).filter(|end| *end <= LONGEST_FILE).ok_or(Errno(EFBIG))?;
         [start, end, old_length].into_iter().try_for_each(|offset| self.load_around(inode, offset))?;
         let file = self.regular(inode)?;

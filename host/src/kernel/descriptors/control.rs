@@ -1,0 +1,191 @@
+//! Closing and duplicating descriptors, `fcntl` and `ioctl`.
+
+use super::pipes::PIPE_CAPACITY;
+use super::{ObjectId, ObjectKind};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+
+// libc lacks these constants of `linux/fcntl.h` and `linux/fs.h`.
+const F_SETSIG: i32 = 10;
+const F_GETSIG: i32 = 11;
+const F_SETOWN_EX: i32 = 15;
+const F_GETOWN_EX: i32 = 16;
+const F_GETOWNER_UIDS: i32 = 17;
+const F_DUPFD_QUERY: i32 = 1_027;
+const F_CREATED_QUERY: i32 = 1_028;
+const F_GET_RW_HINT: i32 = 1_035;
+const F_SET_RW_HINT: i32 = 1_036;
+const FS_IOC_FIEMAP: u32 = 0xc020_660b;
+const FS_EXTENT_FL: i32 = 0x8_0000;
+
+/// The flags that `F_SETFL` changes. Linux ignores all others.
+const SETTABLE: i32 = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME | O_ASYNC;
+/// The second bytes of the requests of `ioctl` that ext4 and the random devices implement.
+const FILE_REQUEST_TYPES: [u8; 7] = [0, b'f', b'v', b'X', 0x15, 0x94, b'R'];
+
+flags! {
+    struct DuplicateFlags { modelled: [O_CLOEXEC], otherwise: EINVAL }
+    struct CloseRangeFlags { modelled: [CLOSE_RANGE_CLOEXEC], refused: [CLOSE_RANGE_UNSHARE], otherwise: EINVAL }
+    struct StatusFlags { modelled: [O_APPEND, O_NONBLOCK, O_DIRECT, O_NOATIME], refused: [O_ASYNC] }
+}
+
+choices! {
+    pub(in crate::kernel) enum FileCommand {
+        modelled: [
+            F_DUPFD, F_DUPFD_CLOEXEC, F_DUPFD_QUERY, F_GETFD, F_SETFD, F_GETFL, F_SETFL, F_GETLK, F_SETLK, F_SETLKW,
+            F_OFD_GETLK, F_OFD_SETLK, F_OFD_SETLKW, F_GETPIPE_SZ, F_SETPIPE_SZ, F_GETOWN, F_GETOWN_EX, F_GETSIG,
+            F_GETLEASE, F_GET_SEALS, F_ADD_SEALS,
+        ],
+        ignored: [F_SET_RW_HINT => "it affects only where a device places data"],
+        refused: [
+            F_SETOWN, F_SETOWN_EX, F_SETSIG, F_GETOWNER_UIDS, F_SETLEASE, F_NOTIFY, F_CREATED_QUERY, F_GET_RW_HINT,
+        ],
+        otherwise: EINVAL,
+    }
+
+    /// The requests of `ioctl` that every kind of object has.
+    enum GenericRequest { modelled: [FIONBIO, FIOCLEX, FIONCLEX, FIOASYNC] }
+
+    enum FileRequest {
+        modelled: [FIONREAD, FS_IOC_GETFLAGS, FS_IOC_GETVERSION, FS_IOC_SETFLAGS, FS_IOC_FIEMAP, FICLONE, FICLONERANGE],
+        refused: [FIOQSIZE],
+    }
+}
+
+calls! { |kernel, _|
+    SYS_close(fd: Fd) => kernel.close_descriptor(fd);
+    SYS_close_range(first: Unsigned, last: Unsigned, flags: CloseRangeFlags) => kernel.close_range(first, last, flags);
+    SYS_dup(fd: Fd) => kernel.add_descriptor(kernel.path_object_id(fd)?, 0, false);
+    SYS_dup2(fd: Fd, new: Fd) => kernel.duplicate_to(fd, new, false);
+    SYS_dup3(fd: Fd, new: Fd, flags: DuplicateFlags) =>
+        if fd == new { Err(Errno(EINVAL)) } else { kernel.duplicate_to(fd, new, flags.has(O_CLOEXEC)) };
+    SYS_fcntl(fd: Fd, command: FileCommand, word: Dependent) with [StatusFlags] => kernel.fcntl(fd, command, word);
+    /// No descriptor is a terminal or a block device. Files have no generations, attributes, clones or extent maps
+    /// (`EOPNOTSUPP`). `FIOASYNC` can only be turned off.
+    SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest] =>
+        kernel.ioctl(fd, request as u32, word);
+}
+
+impl Kernel {
+    fn close_range(&mut self, first: u32, last: u32, flags: CloseRangeFlags) -> CallResult {
+        if first > last {
+            return Err(Errno(EINVAL));
+        }
+        let open = self.open_descriptors().map(|(fd, _)| fd);
+        for fd in open.filter(|fd| (first..=last).contains(&(*fd as u32))).collect::<Vec<_>>() {
+            match flags.has(CLOSE_RANGE_CLOEXEC) {
+                true => self.set_close_on_exec(fd, true)?,
+                false => self.close_descriptor(fd)?,
+            };
+        }
+        Ok(0)
+    }
+
+    fn set_close_on_exec(&mut self, fd: i32, closes: bool) -> CallResult {
+        self.program.descriptors.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
+            closes;
+        Ok(0)
+    }
+
+    fn duplicate_to(&mut self, fd: i32, new: i32, closes_on_exec: bool) -> CallResult {
+        let id = self.path_object_id(fd)?;
+        if new == fd {
+            return Ok(new.into());
+        }
+        if new as u64 >= self.soft_limit(RLIMIT_NOFILE) {
+            return Err(Errno(EBADF));
+        }
+        // The new descriptor need not have been open.
+        let _ = self.close_descriptor(new);
+        self.add_descriptor(id, new as usize, closes_on_exec)
+    }
+
+    fn fcntl(&mut self, fd: i32, command: FileCommand, argument: usize) -> CallResult {
+        use FileCommand as Command;
+        let entry = self.program.descriptors.entry(fd)?;
+        let (id, number) = (entry.object, argument as i32);
+        match command {
+            Command::F_DUPFD | Command::F_DUPFD_CLOEXEC => {
+                if number as u64 >= self.soft_limit(RLIMIT_NOFILE) {
+                    return Err(Errno(EINVAL));
+                }
+                self.add_descriptor(id, number as usize, command == Command::F_DUPFD_CLOEXEC)
+            }
+            Command::F_DUPFD_QUERY => Ok((self.path_object_id(number)? == id).into()),
+            Command::F_GETFD => Ok(entry.closes_on_exec.into()),
+            Command::F_SETFD => self.set_close_on_exec(fd, number & FD_CLOEXEC != 0),
+            Command::F_GETFL => {
+                let object = self.object(id)?;
+                Ok((object.flags | if object.is_nonblocking { O_NONBLOCK } else { 0 }).into())
+            }
+            _ if entry.is_path => Err(Errno(EBADF)),
+            Command::F_SETFL => self.set_status(id, StatusFlags::decode(argument & SETTABLE as usize)?),
+            Command::F_GETLK | Command::F_OFD_GETLK => {
+                self.put(argument, &(F_UNLCK as i16).to_ne_bytes()).map(|()| 0)
+            }
+            Command::F_SETLK | Command::F_SETLKW | Command::F_OFD_SETLK | Command::F_OFD_SETLKW => Ok(0),
+            Command::F_GETPIPE_SZ => match self.object(id)?.kind {
+                ObjectKind::Console(_) => Ok(PIPE_CAPACITY as i64),
+                _ => Ok(self.pipe_of(id)?.borrow().capacity as i64),
+            },
+            Command::F_SETPIPE_SZ => self.resize_pipe(id, number as u32),
+            // The commands that would set an owner, a signal or a lease are refused.
+            Command::F_GETOWN | Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
+            Command::F_GETOWN_EX => self.put_fields(argument, 8, &[]),
+            Command::F_GETLEASE => Ok(F_UNLCK.into()),
+            Command::F_GET_SEALS | Command::F_ADD_SEALS => Err(Errno(EINVAL)),
+        }
+    }
+
+    fn set_status(&mut self, id: ObjectId, flags: StatusFlags) -> CallResult {
+        let object = self.object(id)?;
+        if flags.has(O_DIRECT) && !matches!(object.kind, ObjectKind::File(_) | ObjectKind::Pipe(_)) {
+            return Err(Errno(EINVAL));
+        }
+        object.flags = object.flags & !SETTABLE | flags.bits() & !O_NONBLOCK;
+        object.is_nonblocking = flags.has(O_NONBLOCK);
+        Ok(0)
+    }
+
+    fn ioctl(&mut self, fd: i32, request: u32, argument: usize) -> CallResult {
+        let id = self.object_id(fd)?;
+        match GenericRequest::decode(request as usize) {
+            Ok(GenericRequest::FIONBIO) => {
+                self.object(id)?.is_nonblocking = self.get_u32(argument)? != 0;
+                Ok(0)
+            }
+            Ok(GenericRequest::FIOCLEX) => self.set_close_on_exec(fd, true),
+            Ok(GenericRequest::FIONCLEX) => self.set_close_on_exec(fd, false),
+            Ok(GenericRequest::FIOASYNC) if self.get_u32(argument)? == 0 => Ok(0),
+            Ok(GenericRequest::FIOASYNC) => Err(Refused("`FIOASYNC`")),
+            Err(_) => self.object_ioctl(id, request, argument),
+        }
+    }
+
+    fn object_ioctl(&mut self, id: ObjectId, request: u32, argument: usize) -> CallResult {
+        let is_for_files = FILE_REQUEST_TYPES.contains(&request.to_le_bytes()[1]);
+        let value = match (&self.object(id)?.kind, request.into()) {
+            (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
+            (ObjectKind::Console(_), FIONREAD) => 0,
+            (ObjectKind::File(_), FIONREAD | FIOQSIZE) => self.file_ioctl(id, request)?,
+            (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => self.file_ioctl(id, request)?,
+            (ObjectKind::Epoll(_) | ObjectKind::Random, _) => return Err(Errno(EINVAL)),
+            _ => return Err(Errno(ENOTTY)),
+        };
+        self.put(argument, &value.to_ne_bytes()).map(|()| 0)
+    }
+
+    fn file_ioctl(&mut self, id: ObjectId, request: u32) -> CallResult<i32> {
+        match FileRequest::decode(request as usize)? {
+            FileRequest::FIONREAD => {
+                let (position, length) = self.file_cursor(id).map_err(|_| Errno(ENOTTY))?;
+                Ok(length.wrapping_sub(*position) as i32)
+            }
+            FileRequest::FS_IOC_GETFLAGS => Ok(FS_EXTENT_FL),
+            _ => Err(Errno(EOPNOTSUPP)),
+        }
+    }
+}

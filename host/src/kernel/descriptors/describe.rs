@@ -1,0 +1,69 @@
+//! How objects that are no files appear in reports, in `fstat` and in `/proc`.
+
+use super::{ObjectId, ObjectKind};
+use crate::kernel::Kernel;
+use crate::kernel::console::ConsoleKind;
+use libc::{S_IFCHR, S_IFIFO, S_IFSOCK};
+
+impl Kernel {
+    fn kind_of(&self, id: ObjectId) -> Option<&ObjectKind> {
+        self.peek_object(id).map(|object| &object.kind)
+    }
+
+    /// Describes an object in the user's terms.
+    pub(in crate::kernel) fn describe_object(&self, id: ObjectId) -> String {
+        let Some(kind) = self.kind_of(id) else { return "a closed descriptor".into() };
+        match kind {
+            ObjectKind::File(_) => "a file".into(),
+            ObjectKind::Console(ConsoleKind::Output) => "standard output".into(),
+            ObjectKind::Console(ConsoleKind::Errors) => "standard error".into(),
+            ObjectKind::Console(_) => "the device for observations".into(),
+            ObjectKind::Null => "/dev/null".into(),
+            ObjectKind::Random => "/dev/urandom".into(),
+            ObjectKind::Socket(_) => "a socket".into(),
+            ObjectKind::Pipe(_) if self.fifo_inode(id).is_some() => "a FIFO".into(),
+            ObjectKind::Pipe(_) => "a pipe".into(),
+            ObjectKind::Channel { .. } => "a Unix socket".into(),
+            ObjectKind::Counter(_) => "an eventfd".into(),
+            ObjectKind::Timer { .. } => "a timerfd".into(),
+            ObjectKind::Signals(_) => "a signalfd".into(),
+            ObjectKind::Epoll(_) => "an epoll instance".into(),
+            ObjectKind::Ring(_) => "an io_uring".into(),
+        }
+    }
+
+    /// Returns the type and the permissions of an object that is no file.
+    pub(in crate::kernel) fn object_mode(&self, id: ObjectId) -> u32 {
+        match self.kind_of(id) {
+            Some(kind) if kind.is_socket() => S_IFSOCK | 0o777,
+            Some(kind) if kind.is_pipe() => S_IFIFO | 0o600,
+            Some(kind) if kind.is_anonymous() => 0o600,
+            _ => S_IFCHR | 0o666,
+        }
+    }
+
+    /// Returns the inode of an object that is no file. The ends of a pipe share one, and so do anonymous objects.
+    pub(in crate::kernel) fn object_inode_number(&self, id: ObjectId) -> u64 {
+        const ANONYMOUS: u64 = 1;
+        match self.kind_of(id) {
+            Some(kind) if kind.is_anonymous() => ANONYMOUS,
+            Some(ObjectKind::Pipe(end)) => ANONYMOUS + 1 + end.pipe.borrow().number as u64,
+            _ => ANONYMOUS + 1 + id as u64,
+        }
+    }
+
+    /// Returns the target of an object's link in `/proc/self/fd`.
+    pub(in crate::kernel) fn object_link(&self, id: ObjectId) -> String {
+        let class = match self.kind_of(id) {
+            Some(kind) if kind.is_socket() => return format!("socket:[{}]", self.object_inode_number(id)),
+            Some(kind) if kind.is_pipe() => return format!("pipe:[{}]", self.object_inode_number(id)),
+            Some(ObjectKind::Counter(_)) => "eventfd",
+            Some(ObjectKind::Timer { .. }) => "timerfd",
+            Some(ObjectKind::Signals(_)) => "signalfd",
+            Some(ObjectKind::Epoll(_)) => "eventpoll",
+            Some(ObjectKind::Ring(_)) => "io_uring",
+            _ => return self.describe_object(id),
+        };
+        format!("anon_inode:[{class}]")
+    }
+}

@@ -1,0 +1,383 @@
+//! The table of file descriptors, and the open objects that they refer to.
+
+mod buffers;
+mod channel;
+pub(super) mod control;
+pub(super) mod counter;
+mod describe;
+pub(super) mod pipes;
+pub(super) mod splice;
+pub(super) mod transfer;
+
+pub(super) use buffers::IoBuffers;
+
+use super::CallStop::{Errno, Wait};
+use super::console::ConsoleKind;
+use super::files::OpenInode;
+use super::network::SocketObject;
+use super::poll::{EpollObject, READABLE, WRITABLE};
+use super::ring::RingObject;
+use super::{CallResult, Kernel};
+use libc::*;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The kernel's `O_LARGEFILE`, which `open` always adds. libc defines that name as 0.
+const LARGE_FILE: i32 = 0o100_000;
+
+/// An open object, by number. Numbers are not reused, so that a stale one finds nothing.
+pub(super) type ObjectId = usize;
+
+pub(super) enum ObjectKind {
+    Console(ConsoleKind),
+    Null,
+    Random,
+    File(OpenInode),
+    Socket(SocketObject),
+    /// One end of a pair of sockets, with the bytes that it can read.
+    Channel {
+        unread: VecDeque<u8>,
+        other: ObjectId,
+        is_ended: bool,
+        /// For datagrams, the length of each one in `unread`.
+        lengths: Option<VecDeque<usize>>,
+    },
+    Pipe(pipes::PipeEnd),
+    Counter(counter::EventCounter),
+    /// A `timerfd`.
+    Timer {
+        clock: i32,
+        due: Option<u64>,
+        period: u64,
+    },
+    /// A `signalfd` for a set of signals.
+    Signals(u64),
+    Epoll(EpollObject),
+    Ring(Box<RingObject>),
+}
+
+impl ObjectKind {
+    pub(super) fn is_socket(&self) -> bool {
+        matches!(self, Self::Socket(_) | Self::Channel { .. })
+    }
+
+    /// Whether Linux gives it an anonymous inode.
+    fn is_anonymous(&self) -> bool {
+        matches!(
+            self,
+            Self::Counter(_) | Self::Timer { .. } | Self::Signals(_) | Self::Epoll(_) | Self::Ring(_)
+        )
+    }
+
+    /// Whether programs see it as a pipe. The output of a program is one, as under a supervisor.
+    fn is_pipe(&self) -> bool {
+        matches!(self, Self::Pipe(_) | Self::Console(_))
+    }
+
+    /// Whether it has offsets. Such an object is always ready.
+    pub(super) fn is_seekable(&self) -> bool {
+        !(self.is_socket() || self.is_anonymous() || self.is_pipe())
+    }
+}
+
+/// What POSIX calls an open file description. Duplicates of a descriptor share it.
+pub(super) struct OpenObject {
+    pub(super) kind: ObjectKind,
+    /// The access mode and the status flags, except `O_NONBLOCK`.
+    pub(super) flags: i32,
+    pub(super) is_nonblocking: bool,
+    /// Counts the events that every edge-triggered watch reports.
+    pub(super) edges: u64,
+    /// The sequence numbers of the last wake-ups of readers and of writers.
+    pub(super) woken: [u64; 2],
+    /// Number of descriptors, operations of rings and messages that refer to it.
+    pub(super) references: u32,
+}
+
+impl OpenObject {
+    #[inline]
+    pub(super) fn is_readable(&self) -> bool {
+        matches!(self.flags & O_ACCMODE, O_RDONLY | O_RDWR)
+    }
+
+    #[inline]
+    pub(super) fn is_writable(&self) -> bool {
+        matches!(self.flags & O_ACCMODE, O_WRONLY | O_RDWR)
+    }
+}
+
+#[derive(Clone, Copy)]
+struct DescriptorEntry {
+    object: ObjectId,
+    closes_on_exec: bool,
+    /// Whether the object was opened with `O_PATH`.
+    is_path: bool,
+}
+
+#[derive(Default)]
+pub(super) struct DescriptorTable {
+    descriptors: Vec<Option<DescriptorEntry>>,
+    /// All descriptors below this one are open.
+    first_free: usize,
+    pub(super) objects: Vec<Option<OpenObject>>,
+    /// The options of sockets by level and name, so that programs read what they have set.
+    pub(super) options: BTreeMap<(ObjectId, i32, i32), Vec<u8>>,
+    /// The timers and rings, which make progress without a call.
+    pub(super) active: Vec<ObjectId>,
+    /// The last sequence number. They order the events that `epoll` reports.
+    sequence: u64,
+    /// The bytes of [`IoBuffers::Staged`].
+    staged: Vec<u8>,
+}
+
+impl DescriptorTable {
+    #[inline]
+    pub(super) fn next_sequence(&mut self) -> u64 {
+        self.sequence += 1;
+        self.sequence
+    }
+
+    #[inline]
+    fn entry(&self, fd: i32) -> CallResult<DescriptorEntry> {
+        self.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
+    }
+
+    /// The number of descriptors for which Linux would have allocated room.
+    pub(super) fn capacity(&self) -> usize {
+        self.descriptors.len().next_power_of_two().max(64)
+    }
+}
+
+impl Kernel {
+    #[inline]
+    pub(super) fn object_id(&self, fd: i32) -> CallResult<ObjectId> {
+        if let Some((Some(named), id)) = self.call.held
+            && named == fd
+        {
+            return Ok(id);
+        }
+        let entry = self.program.descriptors.entry(fd)?;
+        if entry.is_path { Err(Errno(EBADF)) } else { Ok(entry.object) }
+    }
+
+    /// Like [`Self::object_id`], for the calls that accept a descriptor with `O_PATH`.
+    pub(super) fn path_object_id(&self, fd: i32) -> CallResult<ObjectId> {
+        Ok(self.program.descriptors.entry(fd)?.object)
+    }
+
+    #[inline]
+    pub(super) fn object(&mut self, id: ObjectId) -> CallResult<&mut OpenObject> {
+        self.program.descriptors.objects.get_mut(id).and_then(Option::as_mut).ok_or(Errno(EBADF))
+    }
+
+    #[inline]
+    pub(super) fn peek_object(&self, id: ObjectId) -> Option<&OpenObject> {
+        self.program.descriptors.objects.get(id)?.as_ref()
+    }
+
+    pub(super) fn next_object_id(&self) -> ObjectId {
+        self.program.descriptors.objects.len()
+    }
+
+    pub(super) fn open_descriptors(&self) -> impl Iterator<Item = (i32, ObjectId)> {
+        (0..)
+            .zip(&self.program.descriptors.descriptors)
+            .filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
+    }
+
+    /// Notes an event that concerns every watch of an object, if that still exists.
+    #[inline]
+    pub(super) fn edge(&mut self, id: ObjectId) {
+        if let Ok(object) = self.object(id) {
+            object.edges += 1;
+        }
+        self.wake(id, READABLE | WRITABLE);
+    }
+
+    /// Notes an event that concerns the watches of an object for [`READABLE`], for [`WRITABLE`], or for either.
+    #[inline]
+    pub(super) fn wake(&mut self, id: ObjectId, events: u32) {
+        let sequence = self.program.descriptors.next_sequence();
+        if let Ok(OpenObject { woken: [readers, writers], .. }) = self.object(id) {
+            if events & READABLE != 0 {
+                *readers = sequence;
+            }
+            if events & WRITABLE != 0 {
+                *writers = sequence;
+            }
+        }
+        self.turn.has_changed = true;
+    }
+
+    fn free_descriptor(&self, lowest: usize) -> CallResult<usize> {
+        let table = &self.program.descriptors;
+        let is_free = |fd: &usize| table.descriptors.get(*fd).is_none_or(Option::is_none);
+        (lowest.max(table.first_free)..self.soft_limit(RLIMIT_NOFILE) as usize)
+            .find(is_free)
+            .ok_or(Errno(EMFILE))
+    }
+
+    /// Fails if the program has reached its limit. A call that returns a descriptor checks this before any effect.
+    pub(super) fn check_free_descriptor(&self) -> CallResult<()> {
+        self.free_descriptor(0).map(drop)
+    }
+
+    /// Writes the next two descriptors to the program's memory, for a call that is about to open them.
+    pub(super) fn put_free_pair(&mut self, to: usize) -> CallResult<()> {
+        let first = self.free_descriptor(0)?;
+        let pair = [first, self.free_descriptor(first + 1)?];
+        self.put(to, pair.map(|fd| (fd as i32).to_ne_bytes()).as_flattened())
+    }
+
+    /// Creates an object with the flags of `open`, and returns its descriptor.
+    pub(super) fn open_object(&mut self, kind: ObjectKind, flags: i32) -> CallResult {
+        self.check_free_descriptor()?;
+        let id = self.create_object(kind, flags);
+        self.add_descriptor(id, 0, flags & O_CLOEXEC != 0)
+    }
+
+    /// Creates an object to which nothing refers yet.
+    pub(super) fn create_object(&mut self, kind: ObjectKind, flags: i32) -> ObjectId {
+        let (id, table) = (self.next_object_id(), &mut self.program.descriptors);
+        if matches!(kind, ObjectKind::Timer { .. } | ObjectKind::Ring(_)) {
+            table.active.push(id);
+        }
+        let status = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NONBLOCK);
+        let status = match &kind {
+            kind if kind.is_socket() || kind.is_anonymous() => O_RDWR,
+            _ if flags & O_PATH != 0 => flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW),
+            kind if kind.is_pipe() => status,
+            _ => status | LARGE_FILE,
+        };
+        let is_nonblocking = flags & O_NONBLOCK != 0;
+        table.objects.push(Some(OpenObject {
+            kind,
+            flags: status,
+            is_nonblocking,
+            edges: 0,
+            woken: [0; 2],
+            references: 0,
+        }));
+        id
+    }
+
+    /// Makes the first free descriptor from `lowest` on refer to an object.
+    pub(super) fn add_descriptor(
+        &mut self,
+        object: ObjectId,
+        lowest: usize,
+        closes_on_exec: bool,
+    ) -> CallResult {
+        let (fd, is_path) = (self.free_descriptor(lowest)?, self.object(object)?.flags & O_PATH != 0);
+        let table = &mut self.program.descriptors;
+        table.descriptors.resize(table.descriptors.len().max(fd + 1), None);
+        table.descriptors[fd] = Some(DescriptorEntry { object, closes_on_exec, is_path });
+        if lowest <= table.first_free {
+            table.first_free = fd + 1;
+        }
+        self.retain(object);
+        Ok(fd as i64)
+    }
+
+    pub(super) fn open_console(&mut self) {
+        for (kind, mode) in [
+            (ObjectKind::Null, O_RDONLY),
+            (ObjectKind::Console(ConsoleKind::Output), O_WRONLY),
+            (ObjectKind::Console(ConsoleKind::Errors), O_WRONLY),
+        ] {
+            self.open_object(kind, mode).expect("a new program has free descriptors");
+        }
+    }
+
+    pub(super) fn close_descriptor(&mut self, fd: i32) -> CallResult {
+        let id = self.path_object_id(fd)?;
+        let table = &mut self.program.descriptors;
+        table.descriptors[fd as usize] = None;
+        table.first_free = table.first_free.min(fd as usize);
+        self.release(id);
+        Ok(0)
+    }
+
+    /// Adds a reference to an object.
+    pub(super) fn retain(&mut self, id: ObjectId) {
+        if let Ok(object) = self.object(id) {
+            object.references += 1;
+        }
+    }
+
+    /// Removes a reference to an object, and the object with the last one.
+    pub(super) fn release(&mut self, id: ObjectId) {
+        let Ok(object) = self.object(id) else { return };
+        object.references -= 1;
+        if object.references == 0 {
+            self.destroy(id);
+        }
+    }
+
+    /// Keeps an object open until the call ends. As in Linux, a waiting call is not affected if `fd` is closed.
+    #[inline]
+    pub(super) fn hold(&mut self, fd: Option<i32>, id: ObjectId) {
+        if self.call.held.is_none() {
+            self.call.held = Some((fd, id));
+            self.retain(id);
+        }
+    }
+
+    /// Releases the object of a call that has ended or was interrupted.
+    #[inline]
+    pub(super) fn release_held(&mut self) {
+        if let Some((_, id)) = self.call.held.take() {
+            self.release(id);
+        }
+    }
+
+    /// Passes on the result of an attempt on a descriptor, and [holds](Self::hold) its object if it waits for a peer.
+    #[inline]
+    pub(super) fn holding(&mut self, fd: i32, result: CallResult) -> CallResult {
+        if matches!(result, Err(Wait)) && self.call.ticket.is_none() && self.call.paused.is_none() {
+            self.hold(Some(fd), self.object_id(fd)?);
+        }
+        result
+    }
+
+    fn destroy(&mut self, id: ObjectId) {
+        let Some(object) = self.program.descriptors.objects[id].take() else { return };
+        self.program.descriptors.active.retain(|active| *active != id);
+        self.turn.has_changed = true;
+        match object.kind {
+            ObjectKind::Socket(socket) => self.close_socket(&socket),
+            ObjectKind::Channel { other, .. } => self.end_channel(other),
+            ObjectKind::Pipe(end) => self.close_pipe(id, &end),
+            ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
+            _ => {}
+        }
+    }
+
+    pub(super) fn close_all(&mut self) {
+        (0..self.program.descriptors.objects.len()).for_each(|id| self.destroy(id));
+    }
+
+    pub(super) fn set_timer_object(&mut self, fd: i32, flags: i32, new: usize, old: usize) -> CallResult {
+        let id = self.object_id(fd)?;
+        let ObjectKind::Timer { clock, .. } = self.object(id)?.kind else { return Err(Errno(EINVAL)) };
+        let period = self.get_time(new)?.ok_or(Errno(EFAULT))?;
+        let time = self.get_time(new + 16)?.filter(|time| *time != 0);
+        let timeout =
+            time.map(|time| if flags & TFD_TIMER_ABSTIME == 0 { time } else { self.until(clock, time) });
+        let due = timeout.map(|timeout| self.now().saturating_add(timeout));
+        self.object(id)?.kind = ObjectKind::Timer { clock, due, period };
+        self.edge(id);
+        if old == 0 { Ok(0) } else { self.put_fields(old, size_of::<itimerspec>(), &[]) }
+    }
+
+    /// Returns when the next timer, or the next operation of a ring, is due.
+    pub(super) fn descriptors_deadline(&self) -> Option<u64> {
+        let table = &self.program.descriptors;
+        let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
+            // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
+            ObjectKind::Timer { due, .. } => due.filter(|due| *due > self.turn.began),
+            ObjectKind::Ring(ring) => ring.next_attempt(),
+            _ => None,
+        });
+        deadlines.min()
+    }
+}

@@ -1,0 +1,266 @@
+//! Pipes and FIFOs.
+//!
+//! As in Linux, a pipe holds a number of pages rather than of bytes. A write continues the last page only if its odd
+//! bytes fit there, which makes writes of up to `PIPE_BUF` bytes atomic.
+
+use super::{IoBuffers, LARGE_FILE, ObjectId, ObjectKind};
+use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::arguments::{Address, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::files::InodeId;
+use crate::kernel::poll::{FAILED, HUNG_UP, READABLE, WRITABLE, when};
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+/// The capacity of a new pipe in bytes.
+pub(super) const PIPE_CAPACITY: usize = 64 << 10;
+/// The largest capacity that an unprivileged program can set (`pipe-max-size`).
+const LARGEST_CAPACITY: usize = 1 << 20;
+const O_NOTIFICATION_PIPE: i32 = O_EXCL;
+
+flags! {
+    struct PipeFlags { modelled: [O_CLOEXEC, O_NONBLOCK, O_DIRECT], refused: [O_NOTIFICATION_PIPE], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    SYS_pipe(to: Address) => kernel.open_pipe(to, PipeFlags::default());
+    SYS_pipe2(to: Address, flags: PipeFlags) => kernel.open_pipe(to, flags);
+}
+
+struct PipePage {
+    bytes: Vec<u8>,
+    /// Number of bytes at the beginning that have been read.
+    read: usize,
+    /// Whether it was written with `O_DIRECT`, so that a read ends with it and discards what does not fit.
+    is_packet: bool,
+}
+
+/// The readers or the writers of a pipe.
+#[derive(Default)]
+struct PipeSide {
+    ends: Vec<ObjectId>,
+    /// Number of ends that were ever opened.
+    opened: u64,
+}
+
+#[derive(Default)]
+pub(super) struct PipeBuffer {
+    pages: VecDeque<PipePage>,
+    pub(super) capacity: usize,
+    readers: PipeSide,
+    writers: PipeSide,
+    /// The first end that was opened, which identifies the pipe.
+    pub(super) number: ObjectId,
+    fifo: Option<InodeId>,
+}
+
+pub(super) type SharedPipe = Rc<RefCell<PipeBuffer>>;
+
+impl PipeBuffer {
+    pub(super) fn unread(&self) -> usize {
+        self.pages.iter().map(|page| page.bytes.len() - page.read).sum()
+    }
+
+    fn room(&self) -> usize {
+        self.capacity - PIPE_BUF * self.pages.len()
+    }
+
+    /// Returns the number of bytes that fit into free pages, or the error of a write that needs one.
+    pub(super) fn check_room(&self) -> CallResult<usize> {
+        match self.room() {
+            _ if self.readers.ends.is_empty() => Err(Errno(EPIPE)),
+            0 => Err(Errno(EAGAIN)),
+            room => Ok(room),
+        }
+    }
+}
+
+/// An open end of a pipe or of a FIFO.
+pub(in crate::kernel) struct PipeEnd {
+    pub(super) pipe: SharedPipe,
+    mode: i32,
+    /// If the other side had no end when this one was opened, its count of openings then.
+    unpaired_at: Option<u64>,
+}
+
+impl PipeEnd {
+    /// Whether the other side has been open at any time since this end was opened.
+    fn was_paired(&self) -> bool {
+        let pipe = self.pipe.borrow();
+        self.unpaired_at
+            != Some(if self.mode == O_RDONLY { pipe.writers.opened } else { pipe.readers.opened })
+    }
+
+    pub(in crate::kernel) fn readiness(&self) -> u32 {
+        let pipe = self.pipe.borrow();
+        let reading = when(!pipe.pages.is_empty(), READABLE)
+            | when(pipe.writers.ends.is_empty() && self.was_paired(), HUNG_UP);
+        let writing = when(pipe.room() > 0, WRITABLE) | when(pipe.readers.ends.is_empty(), FAILED);
+        when(self.mode != O_WRONLY, reading) | when(self.mode != O_RDONLY, writing)
+    }
+}
+
+impl Kernel {
+    fn pipe_end(&self, id: ObjectId) -> CallResult<&PipeEnd> {
+        match self.peek_object(id).map(|object| &object.kind) {
+            Some(ObjectKind::Pipe(end)) => Ok(end),
+            _ => Err(Errno(EBADF)),
+        }
+    }
+
+    pub(super) fn pipe_of(&self, id: ObjectId) -> CallResult<SharedPipe> {
+        Ok(self.pipe_end(id)?.pipe.clone())
+    }
+
+    pub(in crate::kernel) fn fifo_inode(&self, id: ObjectId) -> Option<InodeId> {
+        self.pipe_end(id).ok()?.pipe.borrow().fifo
+    }
+
+    fn new_pipe(&self, fifo: Option<InodeId>) -> SharedPipe {
+        let number = self.next_object_id();
+        Rc::new(RefCell::new(PipeBuffer { capacity: PIPE_CAPACITY, number, fifo, ..PipeBuffer::default() }))
+    }
+
+    fn create_end(&mut self, pipe: &SharedPipe, flags: i32) -> ObjectId {
+        let (mode, mut unpaired_at) = (flags & O_ACCMODE, None);
+        let PipeBuffer { readers, writers, .. } = &mut *pipe.borrow_mut();
+        for (side, is_own) in [(readers, mode != O_WRONLY), (writers, mode != O_RDONLY)] {
+            if is_own {
+                side.ends.push(self.next_object_id());
+                side.opened += 1;
+            } else if side.ends.is_empty() {
+                unpaired_at = Some(side.opened);
+            }
+        }
+        self.turn.has_changed = true;
+        self.create_object(ObjectKind::Pipe(PipeEnd { pipe: pipe.clone(), mode, unpaired_at }), flags)
+    }
+
+    fn open_pipe(&mut self, to: usize, flags: PipeFlags) -> CallResult {
+        self.put_free_pair(to)?;
+        let pipe = self.new_pipe(None);
+        for status in [O_RDONLY | flags.bits() & !O_DIRECT, O_WRONLY | flags.bits()] {
+            let id = self.create_end(&pipe, status);
+            self.add_descriptor(id, 0, flags.has(O_CLOEXEC))?;
+        }
+        Ok(0)
+    }
+
+    /// Opens a FIFO. Without `O_NONBLOCK`, that waits until its other side is opened too.
+    pub(in crate::kernel) fn open_fifo(&mut self, inode: InodeId, flags: i32) -> CallResult {
+        let id = match self.call.held {
+            Some((_, id)) => id,
+            None => {
+                let open = (0..self.next_object_id()).rfind(|id| self.fifo_inode(*id) == Some(inode));
+                let pipe = open.map_or_else(|| Ok(self.new_pipe(Some(inode))), |id| self.pipe_of(id))?;
+                if flags & O_ACCMODE == O_ACCMODE || flags & O_DIRECT != 0 {
+                    return Err(Errno(EINVAL));
+                }
+                if flags & (O_ACCMODE | O_NONBLOCK) == O_WRONLY | O_NONBLOCK
+                    && pipe.borrow().readers.ends.is_empty()
+                {
+                    return Err(Errno(ENXIO));
+                }
+                self.create_end(&pipe, flags | LARGE_FILE)
+            }
+        };
+        self.hold(None, id);
+        if flags & O_NONBLOCK == 0 && !self.pipe_end(id)?.was_paired() {
+            return Err(Wait);
+        }
+        self.add_descriptor(id, 0, flags & O_CLOEXEC != 0)
+    }
+
+    pub(super) fn close_pipe(&mut self, id: ObjectId, end: &PipeEnd) {
+        let PipeBuffer { readers, writers, .. } = &mut *end.pipe.borrow_mut();
+        readers.ends.retain(|end| *end != id);
+        writers.ends.retain(|end| *end != id);
+        if readers.ends.is_empty() || writers.ends.is_empty() {
+            readers.ends.iter().chain(&writers.ends).for_each(|end| self.edge(*end));
+        }
+    }
+
+    pub(super) fn read_pipe(&mut self, id: ObjectId, buffers: IoBuffers, most: usize) -> CallResult {
+        let pipe = self.pipe_of(id)?;
+        let count = self.peek_pipe(&pipe.borrow(), buffers, most)?;
+        self.consume_pipe(&mut pipe.borrow_mut(), count as usize);
+        Ok(count)
+    }
+
+    /// Copies what a read of `most` bytes gets, and leaves it in the pipe.
+    pub(super) fn peek_pipe(&mut self, pipe: &PipeBuffer, buffers: IoBuffers, most: usize) -> CallResult {
+        if most > 0 && pipe.pages.is_empty() && !pipe.writers.ends.is_empty() {
+            return Err(Errno(EAGAIN));
+        }
+        self.scratch.clear();
+        for page in &pipe.pages {
+            let unread = &page.bytes[page.read..];
+            self.scratch.extend_from_slice(&unread[..unread.len().min(most - self.scratch.len())]);
+            if page.is_packet || self.scratch.len() == most {
+                break;
+            }
+        }
+        self.scatter(buffers)
+    }
+
+    pub(super) fn consume_pipe(&mut self, pipe: &mut PipeBuffer, mut count: usize) {
+        let was_full = pipe.room() == 0;
+        while let Some(page) = pipe.pages.front_mut().filter(|_| count > 0) {
+            let taken = count.min(page.bytes.len() - page.read);
+            page.read += taken;
+            count -= taken;
+            if page.is_packet || page.read == page.bytes.len() {
+                pipe.pages.pop_front();
+            }
+        }
+        if was_full && pipe.room() > 0 {
+            pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
+        }
+    }
+
+    /// Writes as many as fit of the `left` bytes that the call has not transferred yet.
+    pub(super) fn write_pipe(&mut self, id: ObjectId, buffers: IoBuffers, left: usize) -> CallResult {
+        if left == 0 {
+            return Ok(0);
+        }
+        let (pipe, is_packet) = (self.pipe_of(id)?, self.object(id)?.flags & O_DIRECT != 0);
+        let (mut pipe, odd) = (pipe.borrow_mut(), left % PIPE_BUF);
+        let fits =
+            pipe.pages.back().is_some_and(|last| !last.is_packet && last.bytes.len() + odd <= PIPE_BUF);
+        let merged = if fits { odd } else { 0 };
+        let room = match pipe.check_room() {
+            Err(Errno(EAGAIN)) if merged > 0 => 0,
+            room => room?,
+        };
+        let count = self.gather(buffers, merged + room)?;
+        let (first, rest) = self.scratch.split_at(merged);
+        if let Some(last) = pipe.pages.back_mut() {
+            last.bytes.extend_from_slice(first);
+        }
+        pipe.pages.extend(rest.chunks(PIPE_BUF).map(|bytes| PipePage {
+            bytes: bytes.to_vec(),
+            read: 0,
+            is_packet,
+        }));
+        pipe.readers.ends.iter().for_each(|end| self.wake(*end, READABLE));
+        Ok(count as i64)
+    }
+
+    pub(super) fn resize_pipe(&mut self, id: ObjectId, wanted: u32) -> CallResult {
+        let pipe = self.pipe_of(id)?;
+        let mut pipe = pipe.borrow_mut();
+        let capacity = PIPE_BUF.max(wanted.checked_next_power_of_two().ok_or(Errno(EINVAL))? as usize);
+        if capacity > LARGEST_CAPACITY {
+            return Err(Errno(EPERM));
+        }
+        if capacity < PIPE_BUF * pipe.pages.len() {
+            return Err(Errno(EBUSY));
+        }
+        pipe.capacity = capacity;
+        pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
+        Ok(capacity as i64)
+    }
+}

@@ -1,0 +1,238 @@
+//! `read`, `write` and their variants, for every kind of object.
+
+use super::IoBuffers::{self, One};
+use super::{ObjectId, ObjectKind};
+use crate::kernel::CallStop::{Errno, Refused, Wait};
+use crate::kernel::arguments::{Address, Fd, Length, Offset, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+
+const RWF_NOSIGNAL: i32 = 0x100;
+
+flags! {
+    pub(in crate::kernel) struct TransferFlags {
+        modelled: [RWF_DSYNC, RWF_SYNC, RWF_APPEND, RWF_NOAPPEND, RWF_NOWAIT, RWF_NOSIGNAL],
+        ignored: [RWF_HIPRI | RWF_DONTCACHE => "they affect only performance"],
+        refused: [RWF_ATOMIC],
+        otherwise: EOPNOTSUPP,
+    }
+}
+
+calls! { |kernel, _|
+    SYS_read(fd: Fd, to: Address, length: Length) => kernel.read(fd, One(to, length), None);
+    SYS_readv(fd: Fd, to: Address, count: Length) => kernel.read(fd, IoBuffers::vector(to, count), None);
+    SYS_pread64(fd: Fd, to: Address, length: Length, at: Offset) =>
+        kernel.read(fd, One(to, length), Some(at as u64));
+    SYS_preadv(fd: Fd, to: Address, count: Length, at: Offset) =>
+        kernel.read(fd, IoBuffers::vector(to, count), Some(at as u64));
+    /// With `RWF_NOWAIT`, a read of a file still waits for the disk.
+    SYS_preadv2(fd: Fd, to: Address, count: Length, at: Offset, _: Offset, flags: TransferFlags) =>
+        kernel.read_with(fd, IoBuffers::vector(to, count), (at != -1).then_some(at as u64), flags);
+    SYS_write(fd: Fd, from: Address, length: Length) => kernel.write(fd, One(from, length), None);
+    SYS_writev(fd: Fd, from: Address, count: Length) => kernel.write(fd, IoBuffers::vector(from, count), None);
+    SYS_pwrite64(fd: Fd, from: Address, length: Length, at: Offset) =>
+        kernel.write(fd, One(from, length), Some(at as u64));
+    SYS_pwritev(fd: Fd, from: Address, count: Length, at: Offset) =>
+        kernel.write(fd, IoBuffers::vector(from, count), Some(at as u64));
+    SYS_pwritev2(fd: Fd, from: Address, count: Length, at: Offset, _: Offset, flags: TransferFlags) =>
+        kernel.write_with(fd, IoBuffers::vector(from, count), (at != -1).then_some(at as u64), flags);
+}
+
+impl Kernel {
+    /// Turns `EAGAIN` into a wait if the object blocks. A socket may have a timeout for that.
+    #[inline]
+    pub(in crate::kernel) fn blocking(
+        &mut self,
+        id: ObjectId,
+        is_write: bool,
+        result: CallResult,
+    ) -> CallResult {
+        if !matches!(result, Err(Errno(EAGAIN))) || self.object(id)?.is_nonblocking {
+            return result;
+        }
+        let ObjectKind::Socket(socket) = &self.object(id)?.kind else { return Err(Wait) };
+        let timeout = socket.timeouts[usize::from(is_write)];
+        self.wait_at_most(timeout).and(result)
+    }
+
+    /// Returns the object of a descriptor, if it can transfer the buffers at this offset.
+    #[inline]
+    fn object_at(&mut self, fd: i32, buffers: IoBuffers, at: Option<u64>) -> CallResult<ObjectId> {
+        let Some(at) = at else { return self.object_id(fd) };
+        let at = i64::try_from(at).map_err(|_| Errno(EINVAL))?;
+        let id = self.object_id(fd)?;
+        if !self.object(id)?.kind.is_seekable() {
+            return Err(Errno(ESPIPE));
+        }
+        at.checked_add(self.length_of(buffers)? as i64).map(|_| id).ok_or(Errno(EINVAL))
+    }
+
+    #[inline]
+    pub(in crate::kernel) fn read(&mut self, fd: i32, buffers: IoBuffers, at: Option<u64>) -> CallResult {
+        self.read_with(fd, buffers, at, TransferFlags::default())
+    }
+
+    #[inline]
+    fn read_with(
+        &mut self,
+        fd: i32,
+        buffers: IoBuffers,
+        at: Option<u64>,
+        flags: TransferFlags,
+    ) -> CallResult {
+        let id = self.object_at(fd, buffers, at)?;
+        let result = self.read_object(id, buffers, at, 0);
+        let result = if flags.has(RWF_NOWAIT) { result } else { self.blocking(id, false, result) };
+        self.holding(fd, result)
+    }
+
+    #[inline]
+    pub(in crate::kernel) fn write(&mut self, fd: i32, buffers: IoBuffers, at: Option<u64>) -> CallResult {
+        self.write_with(fd, buffers, at, TransferFlags::default())
+    }
+
+    #[inline]
+    fn write_with(
+        &mut self,
+        fd: i32,
+        buffers: IoBuffers,
+        at: Option<u64>,
+        flags: TransferFlags,
+    ) -> CallResult {
+        let id = self.object_at(fd, buffers, at)?;
+        if flags.has(RWF_NOWAIT) || self.object(id)?.kind.is_seekable() {
+            return self.write_once(id, buffers, at, flags);
+        }
+        let result = self.write_fully(id, buffers, |kernel| kernel.write_once(id, buffers, at, flags));
+        self.holding(fd, result)
+    }
+
+    /// Attempts a write with the flags of `pwritev2`, and raises `SIGPIPE` where Linux does.
+    #[inline]
+    pub(in crate::kernel) fn write_once(
+        &mut self,
+        id: ObjectId,
+        buffers: IoBuffers,
+        at: Option<u64>,
+        flags: TransferFlags,
+    ) -> CallResult {
+        let status = if flags.bits() == 0 { 0 } else { self.status_for_write(id, flags)? };
+        let result = self.write_object(id, buffers, at, status);
+        if matches!(result, Err(Errno(EPIPE))) && !flags.has(RWF_NOSIGNAL) {
+            // A socket that has taken some bytes reports its error to the next write.
+            if self.call.progress == 0 || self.object(id)?.kind.is_pipe() {
+                self.raise_sigpipe();
+            }
+        }
+        result
+    }
+
+    /// Translates the flags of one write to those of `open`.
+    fn status_for_write(&mut self, id: ObjectId, flags: TransferFlags) -> CallResult<i32> {
+        let object = self.object(id)?;
+        if flags.has(RWF_NOAPPEND) && flags.has(RWF_APPEND) {
+            return Err(Errno(EINVAL));
+        }
+        if flags.has(RWF_NOAPPEND) && object.flags & O_APPEND != 0 {
+            return Err(Refused("`RWF_NOAPPEND` on a file with `O_APPEND`"));
+        }
+        if flags.has(RWF_NOWAIT) && matches!(object.kind, ObjectKind::File(_)) && object.flags & O_DIRECT == 0
+        {
+            return Err(Errno(EOPNOTSUPP));
+        }
+        let pairs = [(RWF_DSYNC, O_DSYNC), (RWF_SYNC, O_SYNC), (RWF_APPEND, O_APPEND)];
+        Ok(pairs.iter().filter(|(flag, _)| flags.has(*flag)).fold(0, |all, (_, status)| all | status))
+    }
+
+    /// Continues a write with `attempt`. If the object blocks, it ends only when all bytes were taken, or on an error.
+    #[inline]
+    pub(in crate::kernel) fn write_fully(
+        &mut self,
+        id: ObjectId,
+        buffers: IoBuffers,
+        attempt: impl FnOnce(&mut Self) -> CallResult,
+    ) -> CallResult {
+        let mut result = attempt(self);
+        if self.call.progress == 0 && self.object(id)?.is_nonblocking {
+            return result;
+        }
+        if let Ok(count) = result {
+            self.call.progress += count as usize;
+            let is_complete = self.call.progress >= self.length_of(buffers)?;
+            result = if is_complete { Ok(self.call.progress as i64) } else { Err(Errno(EAGAIN)) };
+        }
+        match self.blocking(id, true, result) {
+            Err(Errno(_)) if self.call.progress > 0 => Ok(self.call.progress as i64),
+            result => result,
+        }
+    }
+
+    /// Reads without waiting for a peer. `flags` are those of `recv`.
+    pub(in crate::kernel) fn read_object(
+        &mut self,
+        id: ObjectId,
+        buffers: IoBuffers,
+        at: Option<u64>,
+        flags: i32,
+    ) -> CallResult {
+        let (most, now) = (self.length_of(buffers)?, self.now());
+        self.scratch.clear();
+        let object = self.program.descriptors.objects[id].as_mut();
+        let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
+        match &mut object.kind {
+            ObjectKind::Console(_) | ObjectKind::Null => {}
+            ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
+            ObjectKind::File(_) => self.read_file(id, most, at)?,
+            ObjectKind::Socket(_) => self.read_socket(id, most, flags & MSG_PEEK != 0)?,
+            ObjectKind::Channel { .. } => self.read_channel(id, most, flags)?,
+            ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
+            ObjectKind::Counter(counter) => {
+                self.scratch.extend(counter.take(most)?.to_ne_bytes());
+                self.wake(id, crate::kernel::poll::WRITABLE);
+            }
+            ObjectKind::Timer { due, period, .. } => {
+                let expired = due.filter(|due| *due <= now).ok_or(Errno(EAGAIN))?;
+                let count = (now - expired).checked_div(*period).map(|missed| missed + 1);
+                *due = count.map(|count| expired + count * *period);
+                object.edges += 1;
+                self.scratch.extend(count.unwrap_or(1).to_ne_bytes());
+            }
+            ObjectKind::Signals(set) => {
+                let signal = self.program.signals.take(*set).ok_or(Errno(EAGAIN))?;
+                object.edges += 1;
+                self.scratch.extend(signal.to_ne_bytes());
+                self.scratch.resize(size_of::<signalfd_siginfo>(), 0);
+            }
+            ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
+        }
+        self.scatter(buffers)
+    }
+
+    /// Writes without waiting for a peer. `flags` are those of `open` that apply to this write only.
+    pub(in crate::kernel) fn write_object(
+        &mut self,
+        id: ObjectId,
+        buffers: IoBuffers,
+        at: Option<u64>,
+        flags: i32,
+    ) -> CallResult {
+        let length = self.length_of(buffers)?;
+        let object = self.object(id)?;
+        match object.kind {
+            _ if !object.is_writable() => Err(Errno(EBADF)),
+            ObjectKind::File(_) => self.write_file(id, buffers, at, flags),
+            ObjectKind::Socket(_) => self.write_socket(id, buffers, None),
+            ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
+            ObjectKind::Console(console) => {
+                let count = self.gather(buffers, length)?;
+                self.print(console);
+                Ok(count as i64)
+            }
+            ObjectKind::Channel { other, .. } => self.write_channel(other, buffers),
+            ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.call.progress),
+            ObjectKind::Counter(_) => self.write_counter(id, buffers),
+            _ => Err(Errno(EINVAL)),
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! `epoll`.
+
+use super::{PolledState, READABLE, millis, when, with_normal};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Signed, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::{ObjectId, ObjectKind};
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+
+const EVENT: usize = size_of::<epoll_event>();
+/// Maximum number of instances in a chain in which each watches the next.
+const DEEPEST_NESTING: usize = 5;
+/// The bits that an exclusive watch may have.
+const WITH_EXCLUSIVE: i32 = EPOLLEXCLUSIVE | EPOLLIN | EPOLLOUT | EPOLLERR | EPOLLHUP | EPOLLWAKEUP | EPOLLET;
+
+flags! {
+    struct EpollFlags { modelled: [EPOLL_CLOEXEC], otherwise: EINVAL }
+    struct EpollInterest {
+        modelled: [
+            EPOLLIN, EPOLLPRI, EPOLLOUT, EPOLLERR, EPOLLHUP, EPOLLRDNORM, EPOLLRDBAND, EPOLLWRNORM, EPOLLWRBAND,
+            EPOLLMSG, EPOLLRDHUP, EPOLLET, EPOLLONESHOT, EPOLLEXCLUSIVE,
+        ],
+        ignored: [EPOLLWAKEUP => "a node is never suspended"],
+    }
+}
+
+choices! {
+    enum EpollOperation { modelled: [EPOLL_CTL_ADD, EPOLL_CTL_MOD, EPOLL_CTL_DEL], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    SYS_epoll_create(size: Signed) => if size > 0 { kernel.open_epoll(0) } else { Err(Errno(EINVAL)) };
+    SYS_epoll_create1(flags: EpollFlags) => kernel.open_epoll(flags.bits());
+    /// An event wakes all exclusive watches, where Linux promises one or more.
+    SYS_epoll_ctl(epoll: Fd, operation: EpollOperation, fd: Fd, event: Address) with [EpollInterest] =>
+        kernel.epoll_control(epoll, operation, fd, event);
+    SYS_epoll_wait(epoll: Fd, to: Address, room: Signed, timeout: Signed) =>
+        kernel.epoll_wait(epoll, to, room, millis(timeout));
+    SYS_epoll_pwait(epoll: Fd, to: Address, room: Signed, timeout: Signed, mask: Address, size: Length) => {
+        kernel.mask_during_call(mask, size)?;
+        kernel.epoll_wait(epoll, to, room, millis(timeout))
+    };
+    SYS_epoll_pwait2(epoll: Fd, to: Address, room: Signed, time: Address, mask: Address, size: Length) => {
+        let timeout = kernel.get_time(time)?;
+        kernel.mask_during_call(mask, size)?;
+        kernel.epoll_wait(epoll, to, room, timeout)
+    };
+}
+
+struct EpollWatch {
+    fd: i32,
+    object: ObjectId,
+    interest: EpollInterest,
+    data: [u8; 8],
+    /// The version of the object's state at the last report.
+    reported: Option<u64>,
+    /// The sequence number with which it entered what Linux calls the ready list, while it is there.
+    queued: Option<u64>,
+}
+
+#[derive(Default)]
+pub(in crate::kernel) struct EpollObject {
+    watches: Vec<EpollWatch>,
+    /// The indexes and states of the ready watches during a wait. It is kept for its allocation.
+    ready: Vec<(usize, PolledState)>,
+}
+
+impl Kernel {
+    fn open_epoll(&mut self, flags: i32) -> CallResult {
+        self.open_object(ObjectKind::Epoll(EpollObject::default()), flags)
+    }
+
+    #[inline]
+    fn epoll(&mut self, id: ObjectId) -> CallResult<&mut EpollObject> {
+        match &mut self.object(id)?.kind {
+            ObjectKind::Epoll(epoll) => Ok(epoll),
+            _ => Err(Errno(EINVAL)),
+        }
+    }
+
+    /// Returns the open objects that an object watches, if it is an instance of `epoll`.
+    pub(in crate::kernel) fn watched_objects(&self, id: ObjectId) -> impl Iterator<Item = ObjectId> {
+        let watches = match self.peek_object(id).map(|object| &object.kind) {
+            Some(ObjectKind::Epoll(epoll)) => &epoll.watches[..],
+            _ => &[],
+        };
+        watches.iter().map(|watch| watch.object).filter(|id| self.peek_object(*id).is_some())
+    }
+
+    /// Returns what a watch reports now.
+    #[inline]
+    fn pending_report(&self, watch: &EpollWatch, now: u64) -> Option<PolledState> {
+        let state = self.poll_object(watch.object, watch.interest.bits() as u32, now)?;
+        let is_old = |reported| {
+            watch.interest.has(EPOLLONESHOT) || (watch.interest.has(EPOLLET) && reported == state.version)
+        };
+        (state.events != 0 && !watch.reported.is_some_and(is_old)).then_some(state)
+    }
+
+    pub(super) fn epoll_readiness(&self, epoll: &EpollObject, now: u64) -> (u32, u64) {
+        let is_ready = epoll.watches.iter().any(|watch| self.pending_report(watch, now).is_some());
+        let states = epoll
+            .watches
+            .iter()
+            .filter_map(|watch| self.poll_object(watch.object, watch.interest.bits() as u32, now));
+        // The factor keeps the removal of one watch from cancelling the wake-up of another.
+        let edges =
+            states.fold(0, |sum: u64, state| sum.wrapping_add(state.version).wrapping_mul(0x9e37_79b9));
+        (with_normal(when(is_ready, READABLE)), edges)
+    }
+
+    /// Returns the length of the longest chain of instances that begins with `id`, or `None` if one reaches `outer`.
+    fn nesting_below(&self, id: ObjectId, outer: ObjectId) -> Option<usize> {
+        match self.peek_object(id)?.kind {
+            _ if id == outer => None,
+            ObjectKind::Epoll(_) => self
+                .watched_objects(id)
+                .try_fold(1, |most, inner| Some(most.max(1 + self.nesting_below(inner, outer)?))),
+            _ => Some(0),
+        }
+    }
+
+    /// Returns the length of the longest chain of instances that ends with `id`.
+    fn nesting_above(&self, id: ObjectId) -> usize {
+        let outer =
+            (0..self.next_object_id()).filter(|outer| self.watched_objects(*outer).any(|inner| inner == id));
+        1 + outer.map(|outer| self.nesting_above(outer)).max().unwrap_or(0)
+    }
+
+    /// Checks whether an instance may watch an object in this way.
+    fn check_watch(&mut self, epoll: ObjectId, watch: &EpollWatch, is_new: bool) -> CallResult<()> {
+        let kind = &self.object(watch.object)?.kind;
+        let is_nested = matches!(kind, ObjectKind::Epoll(_));
+        if kind.is_seekable() && !matches!(kind, ObjectKind::Random) {
+            return Err(Errno(EPERM));
+        }
+        self.epoll(epoll)?;
+        let may_be_exclusive = is_new && !is_nested && !watch.interest.has(!WITH_EXCLUSIVE);
+        if epoll == watch.object || (watch.interest.has(EPOLLEXCLUSIVE) && !may_be_exclusive) {
+            return Err(Errno(EINVAL));
+        }
+        let is_too_deep = |below| below + self.nesting_above(epoll) > DEEPEST_NESTING;
+        if is_new && is_nested && self.nesting_below(watch.object, epoll).is_none_or(is_too_deep) {
+            return Err(Errno(ELOOP));
+        }
+        Ok(())
+    }
+
+    fn epoll_control(&mut self, epoll: i32, operation: EpollOperation, fd: i32, event: usize) -> CallResult {
+        use EpollOperation::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD};
+        let (interest, data) = match operation {
+            EPOLL_CTL_DEL => Default::default(),
+            _ => (EpollInterest::decode(self.get_u32(event)? as usize)?, self.get(event + 4)?),
+        };
+        let (epoll, object, now) = (self.object_id(epoll)?, self.object_id(fd)?, self.now());
+        let mut new = EpollWatch { fd, object, interest, data, reported: None, queued: None };
+        self.check_watch(epoll, &new, operation == EPOLL_CTL_ADD)?;
+        let is_ready = operation != EPOLL_CTL_DEL && self.pending_report(&new, now).is_some();
+        new.queued = is_ready.then(|| self.program.descriptors.next_sequence());
+        let watches = &mut self.epoll(epoll)?.watches;
+        match (operation, watches.iter().position(|watch| (watch.fd, watch.object) == (fd, object))) {
+            (EPOLL_CTL_ADD, None) => watches.push(new),
+            (EPOLL_CTL_ADD, Some(_)) => return Err(Errno(EEXIST)),
+            (_, None) => return Err(Errno(ENOENT)),
+            (EPOLL_CTL_MOD, Some(index)) if watches[index].interest.has(EPOLLEXCLUSIVE) => {
+                return Err(Errno(EINVAL));
+            }
+            (EPOLL_CTL_MOD, Some(index)) => {
+                watches[index] = EpollWatch { queued: watches[index].queued.or(new.queued), ..new }
+            }
+            (EPOLL_CTL_DEL, Some(index)) => _ = watches.remove(index),
+        }
+        if is_ready {
+            self.wake(epoll, READABLE);
+        }
+        Ok(0)
+    }
+
+    fn epoll_wait(&mut self, fd: i32, to: usize, room: i32, timeout: Option<u64>) -> CallResult {
+        let id = self.object_id(fd)?;
+        if !(1..=i32::MAX / EVENT as i32).contains(&room) {
+            return Err(Errno(EINVAL));
+        }
+        let mut epoll = std::mem::take(self.epoll(id)?);
+        let result = self.report_events(&mut epoll, to, room as usize);
+        *self.epoll(id)? = epoll;
+        if let Ok(0) = result {
+            self.hold(Some(fd), id);
+            self.wait_at_most(timeout)?;
+        }
+        result
+    }
+
+    /// Reports the watches that have been ready longest.
+    #[inline]
+    fn report_events(
+        &mut self,
+        EpollObject { watches, ready }: &mut EpollObject,
+        to: usize,
+        room: usize,
+    ) -> CallResult {
+        let (now, mut has_closed) = (self.now(), false);
+        ready.clear();
+        for (index, watch) in watches.iter_mut().enumerate() {
+            if let Some(state) = self.pending_report(watch, now) {
+                watch.queued.get_or_insert(state.woken);
+                ready.push((index, state));
+            } else {
+                watch.queued = None;
+                has_closed |= self.peek_object(watch.object).is_none();
+            }
+        }
+        if ready.len() > 1 {
+            ready.sort_by_key(|(index, _)| watches[*index].queued);
+            ready.truncate(room);
+        }
+        for (place, (index, state)) in ready.iter().enumerate() {
+            let (watch, event) = (&mut watches[*index], self.space.bytes(to + place * EVENT, EVENT)?);
+            event[..4].copy_from_slice(&state.events.to_ne_bytes());
+            event[4..].copy_from_slice(&watch.data);
+            watch.reported = Some(state.version);
+            // A level-triggered watch goes to the end of the list, so that all get their turn.
+            watch.queued = (!watch.interest.has(EPOLLET | EPOLLONESHOT))
+                .then(|| self.program.descriptors.next_sequence());
+        }
+        if has_closed {
+            watches.retain(|watch| self.peek_object(watch.object).is_some());
+        }
+        Ok(ready.len() as i64)
+    }
+}

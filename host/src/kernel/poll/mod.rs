@@ -1,0 +1,89 @@
+//! The readiness of objects, and the calls that wait for it.
+//!
+//! Nothing is queued. A wait examines all watched objects, and an edge-triggered watch compares the object's wake-ups
+//! with those at its last report.
+
+pub(super) mod epoll;
+pub(super) mod select;
+
+pub(super) use epoll::EpollObject;
+
+use super::Kernel;
+use super::descriptors::{ObjectId, ObjectKind};
+use libc::*;
+
+pub(super) const READABLE: u32 = EPOLLIN as u32;
+pub(super) const WRITABLE: u32 = EPOLLOUT as u32;
+pub(super) const FAILED: u32 = EPOLLERR as u32;
+pub(super) const HUNG_UP: u32 = EPOLLHUP as u32;
+pub(super) const READ_ENDED: u32 = EPOLLRDHUP as u32;
+/// The events that a wake-up of readers concerns, and those that one of writers does.
+const INPUT: u32 = (EPOLLIN | EPOLLPRI | EPOLLRDNORM | EPOLLRDBAND | EPOLLRDHUP) as u32;
+const OUTPUT: u32 = (EPOLLOUT | EPOLLWRNORM | EPOLLWRBAND) as u32;
+
+/// Returns `events` if `condition` holds, and otherwise none.
+#[inline]
+pub(super) fn when(condition: bool, events: u32) -> u32 {
+    if condition { events } else { 0 }
+}
+
+/// Converts a timeout in milliseconds to nanoseconds. A negative one never expires.
+#[inline]
+fn millis(timeout: i32) -> Option<u64> {
+    u64::try_from(timeout).ok().map(|millis| millis * 1_000_000)
+}
+
+/// Adds the events for normal data, which all objects have except `eventfd`, `timerfd` and `signalfd`.
+#[inline]
+fn with_normal(state: u32) -> u32 {
+    state | when(state & READABLE != 0, EPOLLRDNORM as u32) | when(state & WRITABLE != 0, EPOLLWRNORM as u32)
+}
+
+/// The state of an object, as far as it concerns one watch.
+#[derive(Clone, Copy)]
+pub(super) struct PolledState {
+    pub(super) events: u32,
+    /// Changes with every wake-up.
+    pub(super) version: u64,
+    /// The sequence number of the last wake-up.
+    woken: u64,
+}
+
+impl Kernel {
+    /// Returns the state of an object and its count of edges, or `None` if it was closed.
+    #[inline]
+    pub(super) fn readiness(&self, id: ObjectId, now: u64) -> Option<(u32, u64)> {
+        let object = self.peek_object(id)?;
+        // Nothing notes when a timer expires or a signal arrives, so that being ready counts as an edge.
+        let passive = |is_ready: bool| (when(is_ready, READABLE), object.edges + u64::from(is_ready));
+        let (state, edges) = match &object.kind {
+            ObjectKind::Socket(socket) => {
+                let (state, edges) = self.socket_readiness(socket);
+                (with_normal(state), edges)
+            }
+            ObjectKind::Pipe(end) => (with_normal(end.readiness()), 0),
+            ObjectKind::Channel { .. } => (with_normal(self.channel_readiness(&object.kind)), 0),
+            ObjectKind::Counter(counter) => (counter.readiness(), 0),
+            ObjectKind::Timer { due, .. } => passive(due.is_some_and(|due| due <= now)),
+            ObjectKind::Signals(set) => passive(self.program.signals.pending & set != 0),
+            ObjectKind::Epoll(epoll) => self.epoll_readiness(epoll, now),
+            ObjectKind::Ring(_) => (with_normal(READABLE), 0),
+            ObjectKind::Console(_) => (with_normal(WRITABLE), 0),
+            _ => (with_normal(READABLE | WRITABLE), 0),
+        };
+        Some((state, object.edges.wrapping_add(edges)))
+    }
+
+    /// Examines an object for the events in `interest`, and for those that need none.
+    #[inline]
+    pub(super) fn poll_object(&self, id: ObjectId, interest: u32, now: u64) -> Option<PolledState> {
+        let ((state, edges), [readers, writers]) = (self.readiness(id, now)?, self.peek_object(id)?.woken);
+        let woken =
+            (readers * u64::from(interest & INPUT != 0)).max(writers * u64::from(interest & OUTPUT != 0));
+        Some(PolledState {
+            events: state & (interest | FAILED | HUNG_UP),
+            version: edges.wrapping_add(woken),
+            woken,
+        })
+    }
+}
