@@ -10,7 +10,7 @@
 use crate::kernel::{SystemCall, node_address, pseudo};
 use crate::sys_start::destroy_later;
 use crate::sys_statics::environ;
-use crate::sys_thread::{Destructor, Fiber, KEYS, call, current, raw_call};
+use crate::sys_thread::{Destructor, Fiber, call, current, raw_call};
 use std::ffi::{CStr, c_char, c_void};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ptr;
@@ -48,6 +48,7 @@ macro_rules! names {
         }
     )*};
 }
+pub(crate) use names;
 
 /// Defines names whose arguments are those of a system call.
 macro_rules! system_calls {
@@ -57,7 +58,7 @@ macro_rules! system_calls {
 }
 
 #[inline(always)]
-unsafe fn simulate(fiber: *mut Fiber, number: i64, arguments: &[usize]) -> i64 {
+pub(crate) unsafe fn simulate(fiber: *mut Fiber, number: i64, arguments: &[usize]) -> i64 {
     // SAFETY: the caller passes the current fiber and valid arguments.
     unsafe { call(fiber, SystemCall::new(number, arguments)) }
 }
@@ -86,9 +87,6 @@ system_calls! {
     getrandom = SYS_getrandom, exit = SYS_exit_group, fork = SYS_fork,
 }
 
-/// Keys below this were created by glibc, for a shared library.
-const FIRST_KEY: usize = 1 << 20;
-
 names! {
     recv(fiber, [fd, to, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_recvfrom, &[fd, to, length, flags]));
     send(fiber, [fd, from, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_sendto, &[fd, from, length, flags]));
@@ -116,7 +114,6 @@ names! {
         }
         seconds
     };
-    sched_getcpu(_, _) => 0;
     // Without the vDSO, code that avoids libc reads the clock with a system call.
     getauxval(fiber, [kind, ..]) => match kind as u64 {
         libc::AT_SYSINFO_EHDR => 0,
@@ -128,42 +125,6 @@ names! {
         _ => real!(getauxval)(kind, 0, 0, 0, 0, 0),
     };
 
-    pthread_create(fiber, [to, attributes, function, argument, ..]) => {
-        let mut is_detached = 0i32;
-        if attributes != 0 {
-            real!(pthread_attr_getdetachstate)(attributes, &raw mut is_detached as usize, 0, 0, 0, 0);
-        }
-        -simulate(fiber, pseudo::SPAWN, &[to, function, argument, is_detached as usize])
-    };
-    pthread_exit(fiber, [result, ..]) => crate::sys_thread::end(fiber, result);
-    pthread_join(fiber, [thread, to, ..]) => -simulate(fiber, pseudo::JOIN, &[thread, to]);
-    pthread_detach(fiber, [thread, ..]) => -simulate(fiber, pseudo::DETACH, &[thread]);
-    pthread_setname_np(_, _) => 0;
-    pthread_key_create(fiber, [to, destructor, ..]) => {
-        let shared = &mut *(*fiber).shared;
-        if shared.key_count == KEYS {
-            return libc::EAGAIN.into();
-        }
-        shared.keys[shared.key_count] = std::mem::transmute::<usize, Option<Destructor>>(destructor);
-        *(to as *mut u32) = (FIRST_KEY + shared.key_count) as u32;
-        shared.key_count += 1;
-        0
-    };
-    pthread_key_delete(fiber, [key, ..]) => own_key(key).map_or(0, |key| {
-        (*(*fiber).shared).keys[key] = None;
-        0
-    });
-    pthread_getspecific(fiber, [key, ..]) => match own_key(key) {
-        Some(key) => (*fiber).values[key] as i64,
-        None => real!(pthread_getspecific)(key, 0, 0, 0, 0, 0),
-    };
-    pthread_setspecific(fiber, [key, value, ..]) => match own_key(key) {
-        Some(key) => {
-            (*fiber).values[key] = value as *mut c_void;
-            0
-        }
-        None => real!(pthread_setspecific)(key, value, 0, 0, 0, 0),
-    };
     __cxa_thread_atexit_impl(_, [destructor, value, ..]) => {
         destroy_later(std::mem::transmute::<usize, Destructor>(destructor), value as *mut c_void);
         0
@@ -191,10 +152,6 @@ unsafe extern "C" fn syscall(number: i64, a: usize, b: usize, c: usize, d: usize
     with_errno(unsafe {
         if fiber.is_null() { raw_call(number, arguments) } else { simulate(fiber, number, &arguments) }
     })
-}
-
-fn own_key(key: usize) -> Option<usize> {
-    (key as u32 as usize).checked_sub(FIRST_KEY).filter(|key| *key < KEYS)
 }
 
 /// Returns the address of the vDSO.

@@ -8,12 +8,14 @@ pub(crate) mod sys_inspect;
 
 use crate::kernel::{CallStop, SystemCall};
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
+use crate::sys_pthread::KeyTable;
+use crate::sys_stack::{StackRequest, ThreadSlot};
 use crate::sys_start::{Launch, ThreadEntry};
 use crate::sys_statics::{ExecutableLayout, Statics};
-use crate::sys_thread::{self, ClockPage, Fiber, JobControl, KEYS, NodeShared, Registers};
+use crate::sys_thread::{self, ClockPage, Fiber, JobControl, NodeShared, Registers};
 use crate::sys_traps;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::ffi::{CStr, c_void};
 use std::ops::Range;
 use std::rc::Rc;
@@ -23,12 +25,11 @@ use std::{io, ptr, slice};
 pub(crate) const PAGE: usize = 4096;
 /// Maximum number of threads of one program.
 pub(crate) const THREADS: usize = 1024;
-/// The length of every stack, whatever the program requests. Only the touched pages use memory.
+/// The addresses of one [`ThreadSlot`]. Only the touched pages use memory.
 const STACK: usize = 64 << 20;
-/// The inaccessible memory below a stack.
-const GUARD: usize = 1 << 20;
 /// The parts of a node's addresses, as offsets.
 const HEAP: Range<usize> = 0..16 << 30;
+const LONG_STACKS: Range<usize> = HEAP.end..STACKS.start;
 const STACKS: Range<usize> = 64 << 30..(64 << 30) + THREADS * STACK;
 const MAPPINGS: Range<usize> = 128 << 30..NODE;
 const NODE: usize = 256 << 30;
@@ -40,7 +41,7 @@ struct Loader {
     control: JobControl,
     statics: Statics,
     /// The stacks that glibc has set up, by address.
-    stacks: BTreeMap<usize, Registers>,
+    stacks: BTreeMap<usize, ThreadSlot>,
     /// Bit `n` is set if the heap of node `n` is mapped, or if it has made mappings of its own.
     has_heap: u64,
     has_mappings: u64,
@@ -56,7 +57,7 @@ thread_local! {
 }
 
 /// Maps zeroed memory, in place of what was there unless `flags` forbid that.
-unsafe fn map(range: Range<usize>, protection: i32, flags: i32) -> io::Result<()> {
+pub(crate) unsafe fn map(range: Range<usize>, protection: i32, flags: i32) -> io::Result<()> {
     let flags = flags | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
     // SAFETY: the caller owns the range.
     let start = unsafe { libc::mmap(range.start as *mut c_void, range.len(), protection, flags, -1, 0) };
@@ -111,6 +112,8 @@ pub(crate) struct AddressSpace {
     fibers: Vec<*mut Fiber>,
     /// The addresses that no mapping has used yet.
     unmapped: Range<usize>,
+    /// The addresses that are left for stacks which do not fit into a slot.
+    long_stacks: Range<usize>,
     launch: Option<Rc<Launch>>,
 }
 
@@ -118,9 +121,17 @@ impl AddressSpace {
     /// Creates the space of a node. Nothing is mapped before a program starts.
     pub(crate) fn new(node: u8) -> Self {
         let (heap, clock) = (NodeHeap::new(0..0), ClockPage::default());
-        let shared = Box::into_raw(Box::new(NodeShared { heap, clock, keys: [None; KEYS], key_count: 0 }));
+        let shared = Box::into_raw(Box::new(NodeShared { heap, clock, keys: KeyTable::EMPTY }));
         let (fibers, loader) = (Vec::new(), LOADER.get());
-        AddressSpace { node: node.into(), loader, shared, fibers, unmapped: 0..0, launch: None }
+        AddressSpace {
+            node: node.into(),
+            loader,
+            shared,
+            fibers,
+            unmapped: 0..0,
+            long_stacks: 0..0,
+            launch: None,
+        }
     }
 
     fn part(&self, part: Range<usize>) -> Range<usize> {
@@ -134,9 +145,8 @@ impl AddressSpace {
         unsafe { &mut (*self.shared).clock }
     }
 
-    /// Discards all memory and threads, and prepares thread 0 to run a program from its beginning. Returns its
-    /// `pthread_t`.
-    pub(crate) fn start(&mut self, launch: Rc<Launch>) -> usize {
+    /// Discards all memory and threads, and returns the entry that runs a program from its beginning.
+    pub(crate) fn start(&mut self, launch: Rc<Launch>) -> ThreadEntry {
         assert!(!self.loader.is_null(), "programs run only through `Scenario::executor`, in a job process");
         let (bit, writable) = (1 << self.node, libc::PROT_READ | libc::PROT_WRITE);
         self.unmapped = self.part(MAPPINGS);
@@ -151,28 +161,44 @@ impl AddressSpace {
             }
             (loader.has_heap, loader.has_mappings) = (loader.has_heap | bit, loader.has_mappings & !bit);
             loader.statics.reset(Statics::FIRST_NODE + self.node);
-            (shared.heap, shared.key_count) = (NodeHeap::new(self.part(HEAP)), 0);
+            (shared.heap, shared.keys) = (NodeHeap::new(self.part(HEAP)), KeyTable::EMPTY);
         }
-        let entry = ThreadEntry::Main(Rc::as_ptr(self.launch.insert(launch)));
-        self.spawn(0, entry).expect("the main thread can be created")
+        self.long_stacks = self.part(LONG_STACKS);
+        // The threads of the former program must not pass their long stacks on.
+        // SAFETY: they are never resumed.
+        self.fibers.iter().for_each(|fiber| unsafe { (**fiber).stack = 0..0 });
+        ThreadEntry::Main(Rc::as_ptr(self.launch.insert(launch)))
+    }
+
+    /// Returns the stack of a thread, with the length that it requested.
+    pub(crate) fn stack_of(&self, thread: usize) -> Range<usize> {
+        // SAFETY: no thread of the node runs while the space is borrowed.
+        self.fibers.get(thread).map_or(0..0, |fiber| unsafe { (**fiber).stack.clone() })
     }
 
     /// Prepares the thread with this number, which is unused and at most one above all earlier ones. Returns its
-    /// `pthread_t`, or `None` if the machine allows no further thread.
-    pub(crate) fn spawn(&mut self, thread: usize, entry: ThreadEntry) -> Option<usize> {
-        let start = self.part(STACKS).start + thread * STACK;
-        let stack = start + GUARD..start + STACK;
-        // SAFETY: the stack belongs to this number, and with it the thread-local storage at its top.
+    /// `pthread_t` and the head of its robust mutexes, or `None` if there is no room for it.
+    pub(crate) fn spawn(
+        &mut self,
+        thread: usize,
+        id: i32,
+        entry: ThreadEntry,
+        mut stack: StackRequest,
+    ) -> Option<(usize, usize)> {
+        let (start, former) = (self.part(STACKS).start + thread * STACK, self.stack_of(thread));
+        if self.part(LONG_STACKS).contains(&former.start) && former.len() == stack.length {
+            stack.top.get_or_insert(former.end);
+        }
+        // SAFETY: the slot belongs to this number, and with it the thread-local storage at its top.
         unsafe {
             let loader = self.loader;
-            let adopted = match (*loader).stacks.get(&start) {
-                Some(adopted) => *adopted,
-                None => {
-                    map(stack.clone(), libc::PROT_READ | libc::PROT_WRITE, libc::MAP_FIXED | libc::MAP_STACK)
-                        .ok()?;
-                    *(*loader).stacks.entry(start).or_insert(sys_thread::adopt(stack)?)
-                }
+            let slot = match (*loader).stacks.entry(start) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(ThreadSlot::adopt(start..start + STACK)?),
             };
+            slot.reset(id);
+            let stack = slot.stack(stack, &mut self.long_stacks)?;
+            let adopted = Registers { stack: stack.end & !63, ..slot.registers };
             let ExecutableLayout { tls: (distance, length), tls_image, .. } = (*loader).control.layout;
             let locals = (adopted.tls - distance) as *mut u8;
             ptr::write_bytes(locals, 0, *length);
@@ -184,14 +210,14 @@ impl AddressSpace {
                 call: SystemCall::default(),
                 result: 0,
                 entry,
-                values: [ptr::null_mut(); KEYS],
+                stack,
                 visitor: None,
             };
             match self.fibers.get(thread) {
                 Some(former) => former.write(fiber),
                 None => self.fibers.push(Box::into_raw(Box::new(fiber))),
             }
-            Some(adopted.tls)
+            Some((adopted.tls, slot.robust_list))
         }
     }
 

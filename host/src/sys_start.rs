@@ -142,14 +142,6 @@ pub(crate) unsafe fn destroy_locals(fiber: *mut Fiber) {
             libc::free(NEWEST.replace(older).cast());
             destructor(value);
         }
-        // A destructor may set a value again. POSIX requires at least four rounds.
-        for _ in 0..4 {
-            for key in 0..(*(*fiber).shared).key_count {
-                let value = ptr::replace(&raw mut (*fiber).values[key], ptr::null_mut());
-                if let (false, Some(destructor)) = (value.is_null(), (*(*fiber).shared).keys[key]) {
-                    destructor(value);
-                }
-            }
-        }
+        crate::sys_pthread::destroy_values(fiber);
     }
 }

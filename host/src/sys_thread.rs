@@ -6,6 +6,7 @@
 
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_heap::NodeHeap;
+use crate::sys_pthread::KeyTable;
 use crate::sys_start::{self, ThreadEntry};
 use crate::sys_statics::ExecutableLayout;
 use std::arch::asm;
@@ -13,10 +14,6 @@ use std::cell::Cell;
 use std::ffi::c_void;
 use std::ops::Range;
 use std::ptr;
-use std::sync::atomic::{AtomicU32, Ordering};
-
-/// Maximum number of keys for thread-specific data in one program.
-pub(crate) const KEYS: usize = 128;
 
 /// A destructor of a thread-local value.
 pub(crate) type Destructor = unsafe extern "C" fn(*mut c_void);
@@ -55,8 +52,7 @@ pub(crate) struct NodeShared {
     pub(crate) heap: NodeHeap,
     pub(crate) clock: ClockPage,
     /// The destructors of the keys that were created.
-    pub(crate) keys: [Option<Destructor>; KEYS],
-    pub(crate) key_count: usize,
+    pub(crate) keys: KeyTable,
 }
 
 /// A simulated thread.
@@ -69,8 +65,7 @@ pub(crate) struct Fiber {
     pub(crate) call: SystemCall,
     pub(crate) result: i64,
     pub(crate) entry: ThreadEntry,
-    /// The thread's value for each key.
-    pub(crate) values: [*mut c_void; KEYS],
+    pub(crate) stack: Range<usize>,
     /// If set, the thread is resumed only to call this.
     pub(crate) visitor: Option<ptr::NonNull<dyn FnMut()>>,
 }
@@ -177,48 +172,7 @@ pub(crate) fn tls_base() -> usize {
     base
 }
 
-/// Has glibc set up a thread in `stack`, and returns the registers at which a simulated thread can start there.
-///
-/// The real thread ends at once, by the system call. To glibc it stays a running thread, so its control block and
-/// thread-local storage remain valid and can be used by one simulated thread after another.
-///
-/// # Safety
-/// `stack` must be writable memory that is never used for anything else.
-pub(crate) unsafe fn adopt(stack: Range<usize>) -> Option<Registers> {
-    struct Adoption {
-        registers: Registers,
-        /// The real kernel clears it when the thread has ended.
-        is_running: AtomicU32,
-    }
-    extern "C" fn report(adoption: *mut c_void) -> *mut c_void {
-        let adoption = adoption.cast::<Adoption>();
-        // SAFETY: `adopt` keeps the value until the flag is cleared, and does not read the registers before.
-        unsafe {
-            (*adoption).registers = Registers { stack: (&raw const adoption).addr() & !63, tls: tls_base() };
-            raw_call(libc::SYS_set_tid_address, [(*adoption).is_running.as_ptr() as usize, 0, 0, 0, 0, 0]);
-            raw_call(libc::SYS_exit, [0; 6]);
-        }
-        ptr::null_mut()
-    }
-    let mut adoption = Adoption { registers: Registers::default(), is_running: AtomicU32::new(1) };
-    let adoption = &raw mut adoption;
-    // SAFETY: the attributes are initialised before they are used, and the thread is awaited.
-    unsafe {
-        let (mut attributes, mut thread) = (std::mem::zeroed(), 0);
-        libc::pthread_attr_init(&mut attributes);
-        libc::pthread_attr_setstack(&mut attributes, stack.start as *mut c_void, stack.len());
-        if libc::pthread_create(&mut thread, &attributes, report, adoption.cast()) != 0 {
-            return None;
-        }
-        let flag = &(*adoption).is_running;
-        while flag.load(Ordering::Acquire) != 0 {
-            raw_call(libc::SYS_futex, [flag.as_ptr() as usize, libc::FUTEX_WAIT as usize, 1, 0, 0, 0]);
-        }
-        Some((*adoption).registers)
-    }
-}
-
-/// Returns the registers with which a thread begins on a stack that [`adopt`] returned.
+/// Returns the registers with which a thread begins on an empty stack.
 ///
 /// # Safety
 /// No thread may be using the stack.

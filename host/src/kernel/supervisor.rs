@@ -157,8 +157,7 @@ impl Kernel {
             let is_due = !self.files.is_prepared && !self.supervisor.has_prepared;
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
-            let handle = self.space.start(preparation.unwrap_or(launch));
-            self.program.threads.insert(0, handle, 0);
+            self.start_main_thread(preparation.unwrap_or(launch));
             self.program.working_directory = self.files.home();
             self.open_console();
             let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };

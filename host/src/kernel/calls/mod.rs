@@ -33,7 +33,7 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // Mappings, anonymous and of files.
     ("Memory", &[]),
     // Futexes and scheduling.
-    ("Threads", &[]),
+    ("Threads", super::threads::TABLES),
     // Clocks, sleeps and timers.
     ("Time", &[super::time::CALLS]),
 ];

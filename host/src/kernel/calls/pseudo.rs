@@ -7,6 +7,15 @@ pub(crate) const SPAWN: i64 = 1_000;
 pub(crate) const JOIN: i64 = 1_001;
 pub(crate) const DETACH: i64 = 1_002;
 pub(crate) const END_THREAD: i64 = 1_003;
+pub(crate) const DISCARD_THREAD: i64 = 1_070;
+/// The end of `pthread_create`, from where its caller may be preempted.
+pub(crate) const THREAD_STARTED: i64 = 1_071;
+pub(crate) const CANCEL: i64 = 1_072;
+pub(crate) const SET_NAME: i64 = 1_073;
+pub(crate) const GET_NAME: i64 = 1_074;
+pub(crate) const GET_ATTRIBUTES: i64 = 1_075;
+/// What a preempted thread waits in. It returns its argument.
+pub(crate) const HELD: i64 = 1_076;
 pub(crate) const RESOLVE: i64 = 1_004;
 pub(crate) const PANIC: i64 = 1_005;
 pub(crate) const FAULT: i64 = 1_006;

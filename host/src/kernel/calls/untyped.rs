@@ -3,7 +3,6 @@
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::{IoBuffers, ObjectKind};
 use crate::kernel::{CallResult, Kernel, PROCESS_ID, SystemCall, pseudo, read_clock};
-use crate::sys_start::ThreadEntry;
 use libc::*;
 
 impl Kernel {
@@ -79,13 +78,6 @@ impl Kernel {
             // A node runs one process, so that no lock of a file is ever contended.
             SYS_flock | SYS_fchown | SYS_sync_file_range => self.object_id(fd).map(|_| 0),
 
-            SYS_futex => self.futex(thread, a, b as i32, c as u32, d),
-            SYS_sched_yield => self.give_way(),
-            SYS_gettid => Ok(PROCESS_ID + thread as i64),
-            pseudo::SPAWN => self.spawn(thread, a, ThreadEntry::Spawned { function: b, argument: c }, d != 0),
-            pseudo::JOIN => self.join(a, b),
-            pseudo::DETACH => self.detach(a),
-            pseudo::END_THREAD => self.end_thread(thread, a),
             SYS_exit_group => self.exit(a as i32 & 255),
             pseudo::PANIC => self.panic(a, b),
             pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => Err(self.stopped(thread, call)),
@@ -136,8 +128,6 @@ impl Kernel {
             SYS_getppid => Ok(1),
             SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid => Ok(1_000),
             SYS_umask => Ok(crate::kernel::files::UMASK.into()),
-            // Every node has two processors.
-            SYS_sched_getaffinity => self.put_fields(c, 8, &[(0, &[0b11])]).map(|_| 8),
             SYS_uname => {
                 let name = self.cluster.names[usize::from(self.setup.node)].clone();
                 let fields = [(0, &b"Linux"[..]), (65, name.as_bytes()), (130, b"6.1.0"), (260, b"x86_64")];
@@ -150,22 +140,10 @@ impl Kernel {
                 let memory = (16u64 << 30).to_ne_bytes();
                 self.put_fields(a, size_of::<sysinfo>(), &[(32, &memory), (40, &memory), (104, &[1])])
             }
-            // Only one thread runs at a time, so that no barrier is needed, but the query has to offer one.
-            SYS_membarrier => Ok(if a as i32 == 0 { 0xff } else { 0 }),
-            SYS_sigaltstack
-            | SYS_prctl
-            | SYS_setrlimit
-            | SYS_sched_setaffinity
-            | SYS_setpriority
-            | SYS_utimensat
-            | SYS_mlock
-            | SYS_munlock
-            | SYS_mlockall
-            | SYS_set_robust_list
-            | SYS_msync => Ok(0),
+            SYS_sigaltstack | SYS_prctl | SYS_setrlimit | SYS_utimensat | SYS_mlock | SYS_munlock
+            | SYS_mlockall | SYS_msync => Ok(0),
             // Callers have to cope with kernels that lack these, and then use calls that are simulated.
-            SYS_pidfd_open | SYS_openat2 | SYS_getcpu | SYS_mbind | SYS_get_mempolicy | SYS_rseq
-            | SYS_mincore => Err(Errno(ENOSYS)),
+            SYS_pidfd_open | SYS_openat2 | SYS_mbind | SYS_get_mempolicy | SYS_mincore => Err(Errno(ENOSYS)),
             SYS_fork | SYS_vfork | SYS_clone | SYS_clone3 | SYS_execve | SYS_execveat => {
                 Err(Refused("a child process"))
             }

@@ -1,0 +1,264 @@
+//! Futexes. Sources: `futex(2)`, `get_robust_list(2)`.
+
+use super::ThreadState;
+use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+
+/// The bitset that matches every other.
+const ANY: u32 = u32::MAX;
+const OPTION_BITS: usize = (FUTEX_PRIVATE_FLAG | FUTEX_CLOCK_REALTIME) as usize;
+/// The length of a `robust_list_head`, and the number of its entries that Linux follows.
+const ROBUST_HEAD: usize = 24;
+const ROBUST_ENTRIES: usize = 2_048;
+
+choices! {
+    enum FutexOperation {
+        modelled: [
+            FUTEX_WAIT, FUTEX_WAKE, FUTEX_WAIT_BITSET, FUTEX_WAKE_BITSET, FUTEX_REQUEUE, FUTEX_CMP_REQUEUE,
+            FUTEX_WAKE_OP, FUTEX_LOCK_PI, FUTEX_LOCK_PI2, FUTEX_TRYLOCK_PI, FUTEX_UNLOCK_PI,
+        ],
+        refused: [FUTEX_WAIT_REQUEUE_PI, FUTEX_CMP_REQUEUE_PI],
+        otherwise: ENOSYS,
+    }
+}
+
+flags! {
+    struct FutexOptions { modelled: [FUTEX_PRIVATE_FLAG, FUTEX_CLOCK_REALTIME] }
+}
+
+calls! { |kernel, thread|
+    /// Threads are woken in the order in which they began to wait.
+    SYS_futex(word: Address, operation: Dependent, value: Unsigned, fourth: Dependent, other: Address, last: Unsigned)
+        with [FutexOperation, FutexOptions] => kernel.futex(thread, operation, [word, other], [value, last], fourth);
+    SYS_set_robust_list(head: Address, length: Length) => {
+        if length != ROBUST_HEAD {
+            return Err(Errno(EINVAL));
+        }
+        kernel.program.threads.get(thread).robust_list = head;
+        Ok(0)
+    };
+    SYS_get_robust_list(id: Signed, head: Address, length: Address) => {
+        let list = kernel.program.threads.chosen(thread, id)?.robust_list;
+        kernel.put(head, &list.to_ne_bytes())?;
+        kernel.put(length, &ROBUST_HEAD.to_ne_bytes()).map(|()| 0)
+    };
+}
+
+/// The identity of a futex. A private and a shared one at the same address do not wake each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::kernel) struct FutexKey {
+    pub(in crate::kernel) address: usize,
+    is_private: bool,
+}
+
+/// A thread's entry in the queue of a futex.
+#[derive(Clone, Copy)]
+pub(in crate::kernel) struct FutexWait {
+    pub(in crate::kernel) key: FutexKey,
+    bitset: u32,
+    /// The entry with the lowest ticket is first.
+    ticket: u64,
+}
+
+#[derive(Clone, Copy)]
+enum FutexTimeout {
+    After(Option<u64>),
+    /// A clock and its reading.
+    At(i32, u64),
+}
+
+impl Kernel {
+    /// `fourth` is the address of a timeout or a second count, depending on the operation.
+    fn futex(
+        &mut self,
+        thread: usize,
+        operation: usize,
+        [word, other]: [usize; 2],
+        [value, last]: [u32; 2],
+        fourth: usize,
+    ) -> CallResult {
+        use FutexOperation as Op;
+        let options = FutexOptions::decode(operation & OPTION_BITS)?;
+        let operation = Op::decode(operation & !OPTION_BITS)?;
+        let clock = match (operation, options.has(FUTEX_CLOCK_REALTIME)) {
+            (Op::FUTEX_LOCK_PI, false) | (Op::FUTEX_WAIT_BITSET | Op::FUTEX_LOCK_PI2, true) => CLOCK_REALTIME,
+            (_, true) => return Err(Errno(ENOSYS)),
+            (_, false) => CLOCK_MONOTONIC,
+        };
+        let key_of = |address: usize| match address % size_of::<u32>() {
+            0 => Ok(FutexKey { address, is_private: options.has(FUTEX_PRIVATE_FLAG) }),
+            _ => Err(Errno(EINVAL)),
+        };
+        let deadline =
+            |time: Option<u64>| time.map_or(FutexTimeout::After(None), |time| FutexTimeout::At(clock, time));
+        // Linux compares with the count only after it has woken a thread.
+        let (key, count) = (key_of(word)?, (value as i32).max(1));
+        match operation {
+            Op::FUTEX_WAIT_BITSET | Op::FUTEX_WAKE_BITSET if last == 0 => Err(Errno(EINVAL)),
+            Op::FUTEX_WAIT | Op::FUTEX_WAIT_BITSET => {
+                let time = self.get_time(fourth)?;
+                // The word is compared only once. Afterwards only a wake or the timeout ends the wait.
+                if self.call.stage == 0 && self.get_u32(word)? != value {
+                    return Err(Errno(EAGAIN));
+                }
+                match operation {
+                    Op::FUTEX_WAIT => self.wait_in_queue(thread, key, ANY, FutexTimeout::After(time)),
+                    _ => self.wait_in_queue(thread, key, last, deadline(time)),
+                }
+            }
+            Op::FUTEX_WAKE => Ok(self.wake_waiters(key, ANY, count)),
+            Op::FUTEX_WAKE_BITSET => Ok(self.wake_waiters(key, last, count)),
+            Op::FUTEX_REQUEUE | Op::FUTEX_CMP_REQUEUE if (value as i32).min(fourth as i32) < 0 => {
+                Err(Errno(EINVAL))
+            }
+            Op::FUTEX_CMP_REQUEUE if self.get_u32(word)? != last => Err(Errno(EAGAIN)),
+            Op::FUTEX_REQUEUE | Op::FUTEX_CMP_REQUEUE => {
+                let to = key_of(other)?;
+                Ok(self.wake_waiters(key, ANY, value as i32) + self.requeue(key, to, fourth as u32))
+            }
+            Op::FUTEX_WAKE_OP => {
+                let second = key_of(other)?;
+                let more = if self.change_and_compare(other, last)? { (fourth as i32).max(1) } else { 0 };
+                Ok(self.wake_waiters(key, ANY, count) + self.wake_waiters(second, ANY, more))
+            }
+            Op::FUTEX_LOCK_PI | Op::FUTEX_LOCK_PI2 => {
+                let time = self.get_time(fourth)?;
+                if self.call.stage == 0 && self.try_to_own(thread, word)? {
+                    return Ok(0);
+                }
+                self.wait_in_queue(thread, key, ANY, deadline(time))
+            }
+            Op::FUTEX_TRYLOCK_PI => self.try_to_own(thread, word)?.then_some(0).ok_or(Errno(EAGAIN)),
+            Op::FUTEX_UNLOCK_PI if !self.owns_futex(thread, word)? => Err(Errno(EPERM)),
+            Op::FUTEX_UNLOCK_PI => self.pass_ownership(key, 0).map(|()| 0),
+        }
+    }
+
+    fn wait_in_queue(
+        &mut self,
+        thread: usize,
+        key: FutexKey,
+        bitset: u32,
+        timeout: FutexTimeout,
+    ) -> CallResult {
+        if std::mem::replace(&mut self.call.stage, 1) == 0 {
+            self.enqueue_waiter(thread, key, bitset);
+        }
+        let waited = match timeout {
+            FutexTimeout::After(nanos) => self.wait_at_most(nanos),
+            FutexTimeout::At(clock, reading) => self.wait_until(clock, reading),
+        };
+        if waited != Err(Wait) {
+            self.program.threads.get(thread).futex = None;
+        }
+        waited.and(Err(Errno(ETIMEDOUT)))
+    }
+
+    fn enqueue_waiter(&mut self, thread: usize, key: FutexKey, bitset: u32) {
+        let threads = &mut self.program.threads;
+        threads.tickets += 1;
+        threads.get(thread).futex = Some(FutexWait { key, bitset, ticket: threads.tickets });
+    }
+
+    fn waiters(&self, key: FutexKey, bitset: u32) -> impl Iterator<Item = (usize, FutexWait)> {
+        self.program.threads.records().filter_map(move |(thread, record)| {
+            Some((thread, record.futex.filter(|wait| wait.key == key && wait.bitset & bitset != 0)?))
+        })
+    }
+
+    /// Wakes the first thread of a queue, and returns its id.
+    fn wake_first(&mut self, key: FutexKey, bitset: u32) -> Option<i32> {
+        let (thread, _) = self.waiters(key, bitset).min_by_key(|(_, wait)| wait.ticket)?;
+        let record = self.program.threads.get(thread);
+        (record.state, record.futex) = (ThreadState::Ready(0), None);
+        Some(record.id)
+    }
+
+    fn wake_waiters(&mut self, key: FutexKey, bitset: u32, most: i32) -> i64 {
+        (0..most).map_while(|_| self.wake_first(key, bitset)).count() as i64
+    }
+
+    fn requeue(&mut self, from: FutexKey, to: FutexKey, most: u32) -> i64 {
+        let mut moved: Vec<_> = self.waiters(from, ANY).collect();
+        moved.sort_by_key(|(_, wait)| wait.ticket);
+        moved.truncate(most as usize);
+        moved.iter().for_each(|(thread, wait)| self.enqueue_waiter(*thread, to, wait.bitset));
+        moved.len() as i64
+    }
+
+    /// Applies the encoded operation of `FUTEX_WAKE_OP` to a word, and compares its former value.
+    fn change_and_compare(&mut self, word: usize, encoded: u32) -> CallResult<bool> {
+        let (change, comparison) = ((encoded >> 28) as i32, (encoded >> 24) as i32 & 15);
+        let [operand, bound] = [8, 20].map(|shift| (encoded << shift) as i32 >> 20);
+        let operand = if change & FUTEX_OP_OPARG_SHIFT == 0 { operand } else { 1 << (operand & 31) };
+        let former = self.get_u32(word)? as i32;
+        let changed = match change & !FUTEX_OP_OPARG_SHIFT {
+            FUTEX_OP_SET => operand,
+            FUTEX_OP_ADD => former.wrapping_add(operand),
+            FUTEX_OP_OR => former | operand,
+            FUTEX_OP_ANDN => former & !operand,
+            FUTEX_OP_XOR => former ^ operand,
+            _ => return Err(Errno(ENOSYS)),
+        };
+        self.put(word, &changed.to_ne_bytes())?;
+        match comparison {
+            FUTEX_OP_CMP_EQ => Ok(former == bound),
+            FUTEX_OP_CMP_NE => Ok(former != bound),
+            FUTEX_OP_CMP_LT => Ok(former < bound),
+            FUTEX_OP_CMP_LE => Ok(former <= bound),
+            FUTEX_OP_CMP_GT => Ok(former > bound),
+            FUTEX_OP_CMP_GE => Ok(former >= bound),
+            _ => Err(Errno(ENOSYS)),
+        }
+    }
+
+    fn owns_futex(&mut self, thread: usize, word: usize) -> CallResult<bool> {
+        Ok(self.get_u32(word)? & FUTEX_TID_MASK == self.program.threads.get(thread).id as u32)
+    }
+
+    /// Takes a priority-inheriting futex if it is free, and otherwise marks it as contended.
+    fn try_to_own(&mut self, thread: usize, word: usize) -> CallResult<bool> {
+        let (value, id) = (self.get_u32(word)?, self.program.threads.get(thread).id as u32);
+        match value & FUTEX_TID_MASK {
+            0 => self.put(word, &(value & FUTEX_OWNER_DIED | id).to_ne_bytes()).map(|()| true),
+            owner if owner == id => Err(Errno(EDEADLK)),
+            owner => {
+                self.put(word, &(value | FUTEX_WAITERS).to_ne_bytes())?;
+                self.program.threads.by_id(owner as i32).map(|_| false)
+            }
+        }
+    }
+
+    /// Gives a priority-inheriting futex to its first waiter or frees it, and sets the bits `marks`.
+    fn pass_ownership(&mut self, key: FutexKey, marks: u32) -> CallResult<()> {
+        let owner = self.wake_first(key, ANY).map_or(0, |id| id as u32 | FUTEX_WAITERS);
+        self.put(key.address, &(owner | marks).to_ne_bytes())
+    }
+
+    /// Marks the robust mutexes that a thread holds at its end, and wakes a waiter of each.
+    pub(super) fn abandon_mutexes(&mut self, thread: usize) -> CallResult<()> {
+        let head = self.program.threads.get(thread).robust_list;
+        let (mut link, offset) = (self.get_word(head)?, self.get_word(head + 8)?);
+        for _ in 0..ROBUST_ENTRIES {
+            let (entry, inherits_priority) = (link & !1, link & 1 != 0);
+            if entry == head {
+                break;
+            }
+            let key = FutexKey { address: entry.wrapping_add(offset), is_private: false };
+            link = self.get_word(entry)?;
+            match (self.owns_futex(thread, key.address)?, inherits_priority) {
+                (false, _) => {}
+                (true, true) => self.pass_ownership(key, FUTEX_OWNER_DIED)?,
+                (true, false) => {
+                    let value = self.get_u32(key.address)? & FUTEX_WAITERS | FUTEX_OWNER_DIED;
+                    self.put(key.address, &value.to_ne_bytes())?;
+                    self.wake_first(key, ANY);
+                }
+            }
+        }
+        Ok(())
+    }
+}

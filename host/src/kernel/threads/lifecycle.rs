@@ -1,0 +1,178 @@
+//! The start, the name and the end of a thread. Sources: `pthread_create(3)`, `pthread_join(3)`.
+
+use super::{ThreadRecord, ThreadState};
+use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
+use crate::kernel::arguments::{Address, Dependent, Length, Signed};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel, PROCESS_ID, pseudo};
+use crate::sys_space::THREADS;
+use crate::sys_stack::StackRequest;
+use crate::sys_start::{Launch, ThreadEntry};
+use libc::*;
+use std::rc::Rc;
+
+/// The room for the name of a thread, with its terminator.
+pub(super) const NAME: usize = 16;
+/// The length of a stack for which none is requested: the usual `ulimit -s`.
+const DEFAULT_STACK: usize = 8 << 20;
+
+calls! { |kernel, thread|
+    SYS_gettid() => Ok(kernel.program.threads.get(thread).id.into());
+    SYS_exit(status: Signed) => kernel.end_thread(thread, 0, status & 255);
+    pseudo::SPAWN(to: Address, function: Address, argument: Dependent, top: Address, length: Length) => {
+        let length = if length == 0 { DEFAULT_STACK } else { length };
+        let stack = StackRequest { top: (top != 0).then_some(top), length };
+        let child = kernel.create_thread(Some(thread), ThreadEntry::Spawned { function, argument }, stack)?;
+        let handle = kernel.program.threads.get(child).handle;
+        kernel.put(to, &handle.to_ne_bytes()).map(|()| 0)
+    };
+    pseudo::THREAD_STARTED() => Ok(0);
+    pseudo::JOIN(handle: Address, to: Address, clock: Signed, deadline: Address) => kernel.join(thread, handle, to, clock, deadline);
+    pseudo::DETACH(handle: Address) => kernel.detach(handle);
+    pseudo::END_THREAD(result: Dependent) => kernel.end_thread(thread, result, 0);
+    pseudo::DISCARD_THREAD(handle: Address) => {
+        let child = kernel.program.threads.by_handle(handle)?;
+        kernel.program.threads.slots[child] = None;
+        Ok(0)
+    };
+    pseudo::CANCEL() => Err(Refused("the cancellation of a thread (`pthread_cancel`)"));
+    pseudo::SET_NAME(handle: Address, name: Address) => {
+        let (named, name) = (kernel.program.threads.by_handle(handle)?, kernel.space.string(name)?);
+        if name.len() >= NAME {
+            return Err(Errno(ERANGE));
+        }
+        kernel.set_thread_name(named, &name);
+        Ok(0)
+    };
+    pseudo::GET_NAME(handle: Address, to: Address, room: Length) => {
+        let named = kernel.program.threads.by_handle(handle)?;
+        let name = kernel.program.threads.get(named).name;
+        if room < NAME { Err(Errno(ERANGE)) } else { kernel.put(to, &name).map(|()| 0) }
+    };
+    pseudo::GET_ATTRIBUTES(handle: Address, to: Address) => {
+        let described = kernel.program.threads.by_handle(handle)?;
+        let stack = kernel.space.stack_of(described);
+        let words = [stack.start, stack.len(), kernel.program.threads.get(described).is_detached.into()];
+        kernel.put(to, words.map(usize::to_ne_bytes).as_flattened()).map(|()| 0)
+    };
+}
+
+impl Kernel {
+    /// Loads a program and creates its main thread.
+    pub(in crate::kernel) fn start_main_thread(&mut self, launch: Rc<Launch>) {
+        let entry = self.space.start(launch.clone());
+        let stack = StackRequest { top: None, length: DEFAULT_STACK };
+        let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
+        self.set_thread_name(main, launch.arguments[0].as_bytes());
+    }
+
+    /// Starts a thread that has no parent, and returns its number.
+    pub(in crate::kernel) fn start_thread(
+        &mut self,
+        entry: ThreadEntry,
+        mask: u64,
+        is_detached: bool,
+    ) -> CallResult<usize> {
+        let thread = self.create_thread(None, entry, StackRequest { top: None, length: DEFAULT_STACK })?;
+        let record = self.program.threads.get(thread);
+        (record.mask, record.is_detached) = (mask, is_detached);
+        Ok(thread)
+    }
+
+    /// Returns the number of the new thread. Numbers are used again, but ids are not.
+    fn create_thread(
+        &mut self,
+        parent: Option<usize>,
+        entry: ThreadEntry,
+        stack: StackRequest,
+    ) -> CallResult<usize> {
+        let running = self.program.threads.records().filter(|(_, record)| record.is_running()).count();
+        if running as u64 >= self.soft_limit(RLIMIT_NPROC) {
+            return Err(Errno(EAGAIN));
+        }
+        let table = &mut self.program.threads;
+        let thread = table.slots.iter().position(Option::is_none).unwrap_or(table.slots.len());
+        let id = PROCESS_ID as i32 + table.created;
+        let spawned = if thread < THREADS { self.space.spawn(thread, id, entry, stack) } else { None };
+        let (handle, robust_list) = spawned.ok_or(Errno(EAGAIN))?;
+        let mut record = ThreadRecord { id, handle, robust_list, ..ThreadRecord::default() };
+        if let Some(parent) = parent.map(|parent| table.get(parent)) {
+            (record.name, record.scheduling) = (parent.name, parent.scheduling.inherited());
+            record.mask = parent.mask;
+        }
+        table.created += 1;
+        table.slots.resize_with(table.slots.len().max(thread + 1), || None);
+        table.slots[thread] = Some(record);
+        Ok(thread)
+    }
+
+    /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
+    pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
+        let record = self.program.threads.slots[thread].as_ref();
+        record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
+    }
+
+    /// Sets the name of a thread to the first 15 bytes of `name`.
+    pub(in crate::kernel) fn set_thread_name(&mut self, thread: usize, name: &[u8]) {
+        let (stored, length) = (&mut self.program.threads.get(thread).name, name.len().min(NAME - 1));
+        stored.fill(0);
+        stored[..length].copy_from_slice(&name[..length]);
+    }
+
+    fn join(&mut self, caller: usize, handle: usize, to: usize, clock: i32, deadline: usize) -> CallResult {
+        let threads = &mut self.program.threads;
+        let (thread, own) = (threads.by_handle(handle)?, threads.get(caller).handle);
+        if std::mem::replace(&mut self.call.stage, 1) == 0 {
+            let has_joiner = threads.records().any(|(other, record)| other != caller && record.joins(handle));
+            if has_joiner
+                || threads.get(thread).is_detached
+                || !matches!(clock, CLOCK_REALTIME | CLOCK_MONOTONIC)
+            {
+                return Err(Errno(EINVAL));
+            }
+            if thread == caller || threads.get(thread).joins(own) {
+                return Err(Errno(EDEADLK));
+            }
+        }
+        let ThreadState::Ended(result) = threads.get(thread).state else {
+            let deadline = self.get_time(deadline)?.ok_or(Wait)?;
+            return self.wait_until(clock, deadline).and(Err(Errno(ETIMEDOUT)));
+        };
+        threads.slots[thread] = None;
+        if to != 0 {
+            self.put(to, &result.to_ne_bytes())?;
+        }
+        Ok(0)
+    }
+
+    fn detach(&mut self, handle: usize) -> CallResult {
+        let thread = self.program.threads.by_handle(handle)?;
+        match self.program.threads.get(thread) {
+            ThreadRecord { is_detached: true, .. } => return Err(Errno(EINVAL)),
+            ThreadRecord { state: ThreadState::Ended(_), .. } => self.program.threads.slots[thread] = None,
+            record => record.is_detached = true,
+        }
+        Ok(0)
+    }
+
+    /// Ends a thread with `result`, and its program with `status` if it is the last one.
+    fn end_thread(&mut self, thread: usize, result: usize, status: i32) -> CallResult {
+        if self.program.threads.is_alone() {
+            return self.exit(status);
+        }
+        // Linux too stops silently at an entry that it cannot read.
+        let _ = self.abandon_mutexes(thread);
+        match self.program.threads.get(thread) {
+            ThreadRecord { is_detached: true, .. } => self.program.threads.slots[thread] = None,
+            record => record.state = ThreadState::Ended(result),
+        }
+        self.turn.has_changed = true;
+        Err(Ended)
+    }
+}
+
+impl ThreadRecord {
+    fn joins(&self, handle: usize) -> bool {
+        matches!(self.state, ThreadState::Waiting(call, _) if call.number == pseudo::JOIN && call.arguments[0] == handle)
+    }
+}
