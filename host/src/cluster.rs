@@ -33,6 +33,7 @@ pub(crate) struct ProgramSpec {
 
 /// The phases of a run, and the real time for which a thread may compute.
 pub(crate) struct ClusterTimes {
+    pub(crate) date: Option<String>,
     pub(crate) warm_up: Duration,
     pub(crate) faults: Duration,
     pub(crate) settle: Option<Duration>,
@@ -94,6 +95,7 @@ impl Cluster {
             observers: Vec::new(),
             outer: None,
             times: ClusterTimes {
+                date: None,
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
                 settle: None,

@@ -9,24 +9,15 @@ use std::fs::File;
 use std::sync::Once;
 
 /// The functions of libc whose results depend on earlier calls of any node.
-const STATEFUL: [&str; 19] = [
+const STATEFUL: &[&str] = &[
     "dlopen",
-    "rand",
-    "random",
     "drand48",
     "lrand48",
     "mrand48",
-    "strtok",
     "gethostbyname",
     "getaddrinfo_a",
     "res_query",
-    "printf",
-    "puts",
-    "putchar",
-    "mkstemp",
-    "mkdtemp",
     "tmpnam",
-    "tmpfile",
     "putenv",
     "setlocale",
 ];
@@ -59,8 +50,8 @@ pub(crate) fn warn_once() {
 mod tests {
     #[test]
     fn a_stateful_function_is_found_among_the_imports() {
-        std::hint::black_box(libc::rand as *const ());
+        std::hint::black_box(libc::drand48 as *const ());
         let executable = std::fs::File::open(std::env::current_exe().unwrap()).unwrap();
-        assert_eq!(super::uncontrolled(executable).unwrap(), ["rand"]);
+        assert_eq!(super::uncontrolled(executable).unwrap(), ["drand48"]);
     }
 }

@@ -126,6 +126,7 @@ compile_error!(
 // - `job`, `sys_job`: the process in which one worker's runs take place
 
 mod antithesis;
+mod calendar;
 mod cluster;
 mod history;
 mod imports;
@@ -138,8 +139,10 @@ pub mod record;
 mod scene;
 mod sys_heap;
 mod sys_job;
+mod sys_libc;
 mod sys_names;
 mod sys_pthread;
+mod sys_signals;
 mod sys_space;
 mod sys_stack;
 mod sys_start;

@@ -65,7 +65,7 @@ pub(crate) unsafe fn simulate(fiber: *mut Fiber, number: i64, arguments: &[usize
 
 /// Converts the result of a system call to the convention of libc.
 #[inline(always)]
-fn with_errno(result: i64) -> i64 {
+pub(crate) fn with_errno(result: i64) -> i64 {
     if !(-4095..0).contains(&result) {
         return result;
     }
@@ -84,7 +84,7 @@ system_calls! {
     sendto = SYS_sendto, recvfrom = SYS_recvfrom, sendmsg = SYS_sendmsg, recvmsg = SYS_recvmsg,
     epoll_create1 = SYS_epoll_create1, epoll_ctl = SYS_epoll_ctl, epoll_wait = SYS_epoll_wait, poll = SYS_poll,
     eventfd = SYS_eventfd2, sched_yield = SYS_sched_yield, nanosleep = SYS_nanosleep, gettid = SYS_gettid,
-    getrandom = SYS_getrandom, exit = SYS_exit_group, fork = SYS_fork,
+    getrandom = SYS_getrandom, fork = SYS_fork,
 }
 
 names! {
@@ -96,6 +96,9 @@ names! {
     abort(fiber, _) => simulate(fiber, pseudo::FAULT, &[libc::SIGABRT as usize]);
 
     clock_gettime(fiber, [clock, to, ..]) => {
+        if !crate::kernel::is_in_page(clock as i32) {
+            return with_errno(simulate(fiber, libc::SYS_clock_gettime, &[clock, to]));
+        }
         let (tv_sec, tv_nsec) = read_clock(fiber, clock as i32);
         *(to as *mut libc::timespec) = libc::timespec { tv_sec, tv_nsec };
         0
@@ -130,7 +133,6 @@ names! {
         0
     };
     // libc would keep these handlers beyond the end of the program.
-    __cxa_atexit(_, _) => 0;
     __register_atfork(_, _) => 0;
 
     // libc reuses one array for the variables that are added, so the node continues with a copy.

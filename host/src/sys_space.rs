@@ -79,6 +79,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
         drop(Box::from_raw(first));
         let second = __libc_malloc(200);
         __libc_free(second);
+        crate::sys_libc::prepare();
         let statics = Statics::new();
         let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
         let loader = Box::into_raw(Box::new(Loader {

@@ -39,8 +39,6 @@ pub(crate) enum ThreadEntry {
     Main(*const Launch),
     /// The function that was passed to `pthread_create`.
     Spawned { function: usize, argument: usize },
-    /// A signal handler.
-    Handler { function: usize, signal: i32 },
 }
 
 /// Executes the entry of a thread and returns its result.
@@ -49,19 +47,12 @@ pub(crate) enum ThreadEntry {
 /// The caller must be a new simulated thread, and the entry valid.
 pub(crate) unsafe fn run(entry: ThreadEntry) -> usize {
     type Spawned = unsafe extern "C" fn(usize) -> usize;
-    type Handler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut libc::ucontext_t);
-    // SAFETY: the program registered the addresses as functions of these types. Zeros are valid for both structures.
+    // SAFETY: the program registered the address as a function of this type.
     unsafe {
         match entry {
             ThreadEntry::Main(launch) => run_main(&*launch),
             ThreadEntry::Spawned { function, argument } => {
                 std::mem::transmute::<usize, Spawned>(function)(argument)
-            }
-            ThreadEntry::Handler { function, signal } => {
-                let (mut info, mut context): (libc::siginfo_t, _) = (std::mem::zeroed(), std::mem::zeroed());
-                info.si_signo = signal;
-                std::mem::transmute::<usize, Handler>(function)(signal, &mut info, &mut context);
-                0
             }
         }
     }
@@ -110,25 +101,47 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     unsafe { call(fiber, SystemCall::new(pseudo::PANIC, &[text.as_ptr() as usize, text.len()])) };
 }
 
-/// A thread-local value with a destructor.
-struct LocalValue {
+/// An element of a list of what has to be destroyed when a thread or the program ends.
+pub(crate) struct PendingDestructor {
     destructor: Destructor,
     value: *mut c_void,
-    older: *mut LocalValue,
+    older: *mut Self,
+}
+
+impl PendingDestructor {
+    pub(crate) unsafe fn push(list: *mut *mut Self, destructor: Destructor, value: *mut c_void) {
+        // SAFETY: the allocation has the size of the value. A global allocator may call this, so it is not used.
+        unsafe {
+            let newest = libc::malloc(size_of::<Self>()).cast::<Self>();
+            newest.write(PendingDestructor { destructor, value, older: list.replace(newest) });
+        }
+    }
+
+    /// Empties a list, newest first. A destructor may add to it.
+    pub(crate) unsafe fn run_all(list: *mut *mut Self) {
+        // SAFETY: each destructor receives the value that it was registered for, once.
+        unsafe {
+            while let Some(&PendingDestructor { destructor, value, older }) = (*list).as_ref() {
+                libc::free(list.replace(older).cast());
+                destructor(value);
+            }
+        }
+    }
 }
 
 thread_local! {
-    static NEWEST: Cell<*mut LocalValue> = const { Cell::new(ptr::null_mut()) };
+    static LOCALS: Cell<*mut PendingDestructor> = const { Cell::new(ptr::null_mut()) };
 }
 
 /// Has `destructor` called with `value` when the current simulated thread ends.
 pub(crate) unsafe fn destroy_later(destructor: Destructor, value: *mut c_void) {
-    // SAFETY: the allocation has the size of the value. A global allocator may call this, so it is not used.
-    unsafe {
-        let local = libc::malloc(size_of::<LocalValue>()).cast::<LocalValue>();
-        local.write(LocalValue { destructor, value, older: NEWEST.get() });
-        NEWEST.set(local);
-    }
+    // SAFETY: the list belongs to this thread.
+    unsafe { PendingDestructor::push(LOCALS.with(Cell::as_ptr), destructor, value) }
+}
+
+pub(crate) unsafe fn destroy_thread_locals() {
+    // SAFETY: the list belongs to this thread, which the caller is about to end.
+    unsafe { PendingDestructor::run_all(LOCALS.with(Cell::as_ptr)) }
 }
 
 /// Runs the destructors of the thread's local values and keys, in the order of glibc.
@@ -138,10 +151,7 @@ pub(crate) unsafe fn destroy_later(destructor: Destructor, value: *mut c_void) {
 pub(crate) unsafe fn destroy_locals(fiber: *mut Fiber) {
     // SAFETY: each destructor receives the value that it was registered for, once.
     unsafe {
-        while let Some(&LocalValue { destructor, value, older }) = NEWEST.get().as_ref() {
-            libc::free(NEWEST.replace(older).cast());
-            destructor(value);
-        }
+        destroy_thread_locals();
         crate::sys_pthread::destroy_values(fiber);
     }
 }

@@ -109,6 +109,18 @@ pub(crate) unsafe fn switch(from: *mut Registers, to: *const Registers) {
 /// `fiber` must be the current one, and the arguments valid for the call.
 #[inline(always)]
 pub(crate) unsafe fn call(fiber: *mut Fiber, call: SystemCall) -> i64 {
+    // SAFETY: the caller's promise covers both.
+    unsafe {
+        match exchange(fiber, call) {
+            crate::kernel::INTERRUPTED => crate::sys_signals::run_handler(fiber),
+            result => result,
+        }
+    }
+}
+
+/// Like [`call`], but leaves it to the caller to run the handlers of signals.
+#[inline(always)]
+pub(crate) unsafe fn exchange(fiber: *mut Fiber, call: SystemCall) -> i64 {
     // SAFETY: the simulator is suspended while a simulated thread runs, and keeps the fiber allocated.
     unsafe {
         (*fiber).call = call;

@@ -14,8 +14,10 @@ mod calls;
 mod console;
 mod descriptors;
 mod files;
+mod machine;
 mod network;
 mod poll;
+mod process;
 mod ring;
 mod signals;
 mod supervisor;
@@ -26,8 +28,9 @@ pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
+pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
 pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
-pub(crate) use time::read_clock;
+pub(crate) use time::{is_in_page, read_clock};
 
 use crate::sys_space::AddressSpace;
 use seedfast_boundary::random::Random;
@@ -36,6 +39,8 @@ use std::rc::Rc;
 
 /// The process id of every program. Its threads have the following ones.
 pub(crate) const PROCESS_ID: i64 = 1_000;
+/// The user and the group of every program.
+pub(crate) const USER_ID: u32 = 1_000;
 /// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.
 const CALLS_PER_TURN: i32 = 4_000;
 
@@ -106,6 +111,8 @@ struct RunningProgram {
     threads: threads::ThreadTable,
     descriptors: descriptors::DescriptorTable,
     signals: signals::SignalTable,
+    timers: time::timers::SignalTimers,
+    process: process::ProcessAttributes,
     /// The incomplete last line of each kind of console.
     lines: [Vec<u8>; 3],
     working_directory: files::InodeId,
@@ -172,8 +179,13 @@ impl Kernel {
         // Readings advance the clock by a nanosecond each, so it may be ahead of the world's.
         clock.monotonic =
             if matches!(input, Input::Start(_)) { monotonic } else { monotonic.max(clock.monotonic) };
-        (clock.wall_offset, clock.budget) = (now.wall.0.wrapping_sub(monotonic as i64), CALLS_PER_TURN);
-        self.turn.began = clock.monotonic;
+        let wall_offset =
+            now.wall.0.wrapping_sub(monotonic as i64).wrapping_add(self.cluster.calendar.offset);
+        let step = wall_offset.wrapping_sub(std::mem::replace(&mut clock.wall_offset, wall_offset));
+        (self.turn.began, clock.budget) = (clock.monotonic, CALLS_PER_TURN);
+        if step != 0 {
+            self.follow_clock_step(step);
+        }
         match input {
             Input::Start(start) => {
                 (self.random, self.turn.incarnation) = (Random::new(&start.entropy), start.incarnation);
@@ -194,6 +206,8 @@ impl Kernel {
             Input::Control(command) => self.command(&command.bytes),
             _ => {}
         }
+        // It does not matter here whether a signal ends the program.
+        let _ = self.expire_timers();
         self.supervise();
         self.turn.has_changed = true;
         self.run_threads();
@@ -208,6 +222,7 @@ impl Kernel {
         let deadlines = [
             self.program.threads.next_attempt(),
             self.descriptors_deadline(),
+            self.timers_deadline(),
             self.network.deadline(),
             self.files.deadline(),
             self.supervisor.deadline(),
@@ -271,18 +286,6 @@ impl Kernel {
 
     fn get_word(&mut self, address: usize) -> CallResult<usize> {
         self.get(address).map(usize::from_ne_bytes)
-    }
-
-    /// Reads a `timespec` as nanoseconds, or `None` for a null pointer.
-    fn get_time(&mut self, address: usize) -> CallResult<Option<u64>> {
-        if address == 0 {
-            return Ok(None);
-        }
-        let (seconds, nanos) = (self.get_word(address)? as u64, self.get_word(address + 8)? as u64);
-        if seconds > i64::MAX as u64 || nanos >= 1_000_000_000 {
-            return Err(CallStop::Errno(libc::EINVAL));
-        }
-        Ok(Some(seconds.saturating_mul(1_000_000_000).saturating_add(nanos)))
     }
 
     /// Writes to the program's memory.

@@ -59,6 +59,7 @@ pub(crate) struct NodeSetup {
 pub(crate) struct ClusterState {
     /// The host name of each node.
     pub(crate) names: Vec<String>,
+    pub(crate) calendar: crate::calendar::RunCalendar,
     pub(crate) ports: RefCell<PortDirectory>,
     /// The time for which clients let the servers start, in nanoseconds.
     pub(crate) warm_up: u64,

@@ -14,6 +14,7 @@ macro_rules! cases {
 mod sys_epoll;
 mod sys_faults;
 mod sys_files;
+mod sys_process;
 mod sys_runner;
 mod sys_signals;
 mod sys_support;
@@ -33,6 +34,7 @@ fn main() -> std::process::ExitCode {
         // Files and memory.
         sys_files::CASES,
         // The process.
+        sys_process::CASES,
         sys_signals::CASES,
         sys_time::CASES,
     ])

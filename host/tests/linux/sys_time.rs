@@ -15,7 +15,11 @@ cases![
     timer_returns_its_former_setting,
     timer_reports_its_setting,
     alarm_clock,
-    posix_timer
+    posix_timer,
+    invalid_timers,
+    each_expiry_is_an_edge,
+    all_ways_to_the_wall_clock_agree,
+    computing_takes_processor_time
 ];
 
 unsafe fn arm(timer: i32, flags: i32, first: timespec, period: i64) -> itimerspec {
@@ -111,4 +115,46 @@ unsafe fn alarm_clock() {
 
 unsafe fn posix_timer() {
     show("timer_create", timer_create(CLOCK_MONOTONIC, null_mut(), &mut zeroed()));
+}
+
+unsafe fn invalid_timers() {
+    show("clock", timerfd_create(CLOCK_MONOTONIC_RAW, 0));
+    show("flags", timerfd_create(CLOCK_MONOTONIC, 1));
+    let timer = timerfd_create(CLOCK_MONOTONIC, 0);
+    show("setting", timerfd_settime(timer, 4, &zeroed(), null_mut()));
+    show("no timer", timerfd_gettime(1, &mut zeroed()));
+    get("short read", timer, 4);
+    show("write", put(timer, &[1; 8]));
+    code("raw clock", clock_nanosleep(CLOCK_MONOTONIC_RAW, 0, &nanos(1), null_mut()));
+    show("negative", nanosleep(&timespec { tv_sec: -1, tv_nsec: 0 }, null_mut()));
+}
+
+unsafe fn each_expiry_is_an_edge() {
+    let (timer, epoll) = (timerfd_create(CLOCK_MONOTONIC, 0), epoll_create1(0));
+    epoll_ctl(epoll, EPOLL_CTL_ADD, timer, &mut epoll_event { events: (EPOLLIN | EPOLLET) as u32, u64: 0 });
+    arm(timer, 0, nanos(20), 20);
+    for _ in 0..3 {
+        show("expired", epoll_wait(epoll, &mut zeroed(), 1, 3_000));
+        show("unread", epoll_wait(epoll, &mut zeroed(), 1, 30));
+        read(timer, [0u8; 8].as_mut_ptr().cast(), 8);
+    }
+}
+
+unsafe fn all_ways_to_the_wall_clock_agree() {
+    unsafe extern "C" {
+        fn timespec_get(time: *mut timespec, base: i32) -> i32;
+    }
+    let (mut standard, mut day) = zeroed::<(timespec, timeval)>();
+    timespec_get(&mut standard, 1);
+    syscall(SYS_gettimeofday, &mut day, 0usize);
+    let readings = [standard.tv_sec, day.tv_sec, syscall(SYS_time, 0usize), time(null_mut())];
+    say("close", readings.map(|seconds| (from_now(CLOCK_REALTIME, 0).tv_sec - seconds).abs() < 3));
+}
+
+unsafe fn computing_takes_processor_time() {
+    let mut clock = 0;
+    code("clock", pthread_getcpuclockid(pthread_self(), &mut clock));
+    let before = reading(clock);
+    while reading(clock) - before < Duration::from_millis(2) {}
+    say("process", reading(CLOCK_PROCESS_CPUTIME_ID) >= Duration::from_millis(2));
 }

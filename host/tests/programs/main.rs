@@ -5,6 +5,7 @@ mod judges;
 mod network;
 mod refusals;
 mod sys_bypass;
+mod sys_clocks;
 mod threads;
 mod tools;
 

@@ -45,12 +45,12 @@ fn a_condition_variable_of_c_waits_in_simulated_time() {
 
 #[test]
 fn the_real_clock_is_reported_with_its_line_and_exit_code_3() {
-    unsafe extern "C" {
-        fn timespec_get(time: *mut libc::timespec, base: i32) -> i32;
-    }
-    // SAFETY: the function writes the structure.
-    let (main, line) =
-        (|| _ = unsafe { timespec_get(&mut libc::timespec { tv_sec: 0, tv_nsec: 0 }, 1) }, line!());
+    // SAFETY: the vDSO is always loaded, and its function has this type.
+    let read: extern "C" fn(i32, &mut [i64; 2]) -> i32 = unsafe {
+        let vdso = libc::dlopen(c"linux-vdso.so.1".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
+        std::mem::transmute(libc::dlsym(vdso, c"__vdso_clock_gettime".as_ptr()))
+    };
+    let (main, line) = (move || assert_eq!(read(libc::CLOCK_REALTIME, &mut [0; 2]), 0), line!());
     let cluster = &*Box::leak(Box::new(calm().clients("a", 1, main)));
     let (code, text) = command_line(cluster, &["replay", "cluster", "1"]);
     // If the machine's clock does not use the cycle counter, libc makes a system call, which is simulated.

@@ -1,5 +1,7 @@
 //! The tables of system calls. Each subject declares its own with [`calls`], and a call that is in none is refused.
 
+#[cfg(test)]
+mod manual;
 mod names;
 pub(crate) mod pseudo;
 mod untyped;
@@ -35,7 +37,9 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // Futexes and scheduling.
     ("Threads", super::threads::TABLES),
     // Clocks, sleeps and timers.
-    ("Time", &[super::time::CALLS]),
+    ("Time", &[super::time::CALLS, super::time::timers::CALLS]),
+    ("Signals", &[super::signals::CALLS]),
+    ("The process and the machine", &[super::process::CALLS, super::machine::CALLS]),
 ];
 
 /// Decodes the arguments of a thread's call, and attempts it.

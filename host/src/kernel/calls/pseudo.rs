@@ -1,9 +1,13 @@
 //! Numbers for the functions of libc that have no system call of their own, and for the events that stop a thread.
 
-/// All numbers are below this one.
+/// All numbers lie from this one up to [`END`].
+pub(crate) const FIRST: i64 = 1_000;
 pub(super) const END: usize = 1_100;
 
 pub(crate) const SPAWN: i64 = 1_000;
+pub(crate) const SIGNAL_THREAD: i64 = 1_080;
+pub(crate) const ENTER_HANDLER: i64 = 1_081;
+pub(crate) const LEAVE_HANDLER: i64 = 1_082;
 pub(crate) const JOIN: i64 = 1_001;
 pub(crate) const DETACH: i64 = 1_002;
 pub(crate) const END_THREAD: i64 = 1_003;

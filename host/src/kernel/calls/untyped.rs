@@ -2,7 +2,7 @@
 
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::{IoBuffers, ObjectKind};
-use crate::kernel::{CallResult, Kernel, PROCESS_ID, SystemCall, pseudo, read_clock};
+use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
 use libc::*;
 
 impl Kernel {
@@ -13,10 +13,6 @@ impl Kernel {
         let (fd, here) = (a as i32, AT_FDCWD);
         match call.number {
             SYS_socketpair => self.pipe(d, b as i32, b as i32 & 0xf != SOCK_STREAM),
-            SYS_timerfd_create => {
-                self.open_object(ObjectKind::Timer { clock: a as i32, due: None, period: 0 }, b as i32)
-            }
-            SYS_timerfd_settime => self.set_timer_object(fd, b as i32, c, d),
 
             SYS_io_uring_setup => self.ring_setup(a as u32, b),
             SYS_io_uring_enter => self.ring_enter(fd, b as u32, c as u32, d as u32, e),
@@ -78,19 +74,8 @@ impl Kernel {
             // A node runs one process, so that no lock of a file is ever contended.
             SYS_flock | SYS_fchown | SYS_sync_file_range => self.object_id(fd).map(|_| 0),
 
-            SYS_exit_group => self.exit(a as i32 & 255),
             pseudo::PANIC => self.panic(a, b),
             pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => Err(self.stopped(thread, call)),
-
-            SYS_rt_sigaction => self.set_action(a as i32, b, c),
-            SYS_rt_sigprocmask => self.set_mask(thread, a as i32, b, c),
-            SYS_rt_sigtimedwait => self.wait_for_signal(a, b, c),
-            SYS_signalfd4 => {
-                self.get_word(b).and_then(|set| self.open_object(ObjectKind::Signals(set as u64), d as i32))
-            }
-            SYS_pause | SYS_rt_sigsuspend => self.wait_for_handler(),
-            SYS_kill | SYS_tkill => self.raise(b as i32),
-            SYS_tgkill => self.raise(c as i32),
 
             SYS_mmap => self.map(a, b, c as i32, d as i32, e as i32, f),
             SYS_munmap => {
@@ -109,12 +94,6 @@ impl Kernel {
             }
             SYS_mremap => Err(Errno(ENOMEM)),
 
-            SYS_clock_gettime => {
-                let (seconds, nanos) = read_clock(self.space.clock(), a as i32);
-                self.put_fields(b, 16, &[(0, &seconds.to_ne_bytes()), (8, &nanos.to_ne_bytes())])
-            }
-            SYS_clock_getres => self.put_fields(b, 16, &[(8, &[1])]),
-            SYS_getrandom => self.fill_randomly(a, b),
             _ => self.describe_machine(call),
         }
     }
@@ -122,26 +101,9 @@ impl Kernel {
     /// Attempts the calls that only ask about the machine, or set what is not simulated.
     #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
     fn describe_machine(&mut self, call: &SystemCall) -> CallResult {
-        let [a, b, c, d, ..] = call.arguments;
         match call.number {
-            SYS_getpid => Ok(PROCESS_ID),
-            SYS_getppid => Ok(1),
-            SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid => Ok(1_000),
             SYS_umask => Ok(crate::kernel::files::UMASK.into()),
-            SYS_uname => {
-                let name = self.cluster.names[usize::from(self.setup.node)].clone();
-                let fields = [(0, &b"Linux"[..]), (65, name.as_bytes()), (130, b"6.1.0"), (260, b"x86_64")];
-                self.put_fields(a, size_of::<utsname>(), &fields)
-            }
-            SYS_getrlimit => self.limit(a as u32, b),
-            SYS_prlimit64 => self.limit(b as u32, d),
-            SYS_getrusage => self.put_fields(b, size_of::<rusage>(), &[]),
-            SYS_sysinfo => {
-                let memory = (16u64 << 30).to_ne_bytes();
-                self.put_fields(a, size_of::<sysinfo>(), &[(32, &memory), (40, &memory), (104, &[1])])
-            }
-            SYS_sigaltstack | SYS_prctl | SYS_setrlimit | SYS_utimensat | SYS_mlock | SYS_munlock
-            | SYS_mlockall | SYS_msync => Ok(0),
+            SYS_utimensat | SYS_mlock | SYS_munlock | SYS_mlockall | SYS_msync => Ok(0),
             // Callers have to cope with kernels that lack these, and then use calls that are simulated.
             SYS_pidfd_open | SYS_openat2 | SYS_mbind | SYS_get_mempolicy | SYS_mincore => Err(Errno(ENOSYS)),
             SYS_fork | SYS_vfork | SYS_clone | SYS_clone3 | SYS_execve | SYS_execveat => {
@@ -150,19 +112,6 @@ impl Kernel {
             SYS_symlink | SYS_symlinkat => Err(Refused("a symbolic link")),
             SYS_inotify_init | SYS_inotify_init1 => Err(Refused("inotify")),
             _ => Err(Refused("a system call")),
-        }
-    }
-
-    fn limit(&mut self, resource: u32, to: usize) -> CallResult {
-        let limit = match resource {
-            RLIMIT_NOFILE => self.soft_limit(resource),
-            RLIMIT_STACK => 8 << 20,
-            _ => RLIM_INFINITY,
-        };
-        if to == 0 {
-            Ok(0)
-        } else {
-            self.put_fields(to, 16, &[(0, &limit.to_ne_bytes()), (8, &limit.to_ne_bytes())])
         }
     }
 
@@ -180,12 +129,5 @@ impl Kernel {
         }
         let fixed = (flags & MAP_FIXED != 0).then_some(at);
         self.space.map(fixed, length, protection).map(|start| start as i64).ok_or(Errno(ENOMEM))
-    }
-
-    pub(super) fn fill_randomly(&mut self, to: usize, length: usize) -> CallResult {
-        for chunk in self.space.bytes(to, length)?.chunks_mut(8) {
-            chunk.copy_from_slice(&self.random.next().to_le_bytes()[..chunk.len()]);
-        }
-        Ok(length as i64)
     }
 }

@@ -44,11 +44,7 @@ pub(super) enum ObjectKind {
     Pipe(pipes::PipeEnd),
     Counter(counter::EventCounter),
     /// A `timerfd`.
-    Timer {
-        clock: i32,
-        due: Option<u64>,
-        period: u64,
-    },
+    Timer(super::time::Countdown),
     /// A `signalfd` for a set of signals.
     Signals(u64),
     Epoll(EpollObject),
@@ -356,25 +352,11 @@ impl Kernel {
         (0..self.program.descriptors.objects.len()).for_each(|id| self.destroy(id));
     }
 
-    pub(super) fn set_timer_object(&mut self, fd: i32, flags: i32, new: usize, old: usize) -> CallResult {
-        let id = self.object_id(fd)?;
-        let ObjectKind::Timer { clock, .. } = self.object(id)?.kind else { return Err(Errno(EINVAL)) };
-        let period = self.get_time(new)?.ok_or(Errno(EFAULT))?;
-        let time = self.get_time(new + 16)?.filter(|time| *time != 0);
-        let timeout =
-            time.map(|time| if flags & TFD_TIMER_ABSTIME == 0 { time } else { self.until(clock, time) });
-        let due = timeout.map(|timeout| self.now().saturating_add(timeout));
-        self.object(id)?.kind = ObjectKind::Timer { clock, due, period };
-        self.edge(id);
-        if old == 0 { Ok(0) } else { self.put_fields(old, size_of::<itimerspec>(), &[]) }
-    }
-
     /// Returns when the next timer, or the next operation of a ring, is due.
     pub(super) fn descriptors_deadline(&self) -> Option<u64> {
         let table = &self.program.descriptors;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
-            // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
-            ObjectKind::Timer { due, .. } => due.filter(|due| *due > self.turn.began),
+            ObjectKind::Timer(countdown) => self.countdown_deadline(countdown),
             ObjectKind::Ring(ring) => ring.next_attempt(),
             _ => None,
         });

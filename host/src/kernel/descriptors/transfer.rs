@@ -176,7 +176,7 @@ impl Kernel {
         at: Option<u64>,
         flags: i32,
     ) -> CallResult {
-        let (most, now) = (self.length_of(buffers)?, self.now());
+        let most = self.length_of(buffers)?;
         self.scratch.clear();
         let object = self.program.descriptors.objects[id].as_mut();
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
@@ -191,19 +191,8 @@ impl Kernel {
                 self.scratch.extend(counter.take(most)?.to_ne_bytes());
                 self.wake(id, crate::kernel::poll::WRITABLE);
             }
-            ObjectKind::Timer { due, period, .. } => {
-                let expired = due.filter(|due| *due <= now).ok_or(Errno(EAGAIN))?;
-                let count = (now - expired).checked_div(*period).map(|missed| missed + 1);
-                *due = count.map(|count| expired + count * *period);
-                object.edges += 1;
-                self.scratch.extend(count.unwrap_or(1).to_ne_bytes());
-            }
-            ObjectKind::Signals(set) => {
-                let signal = self.program.signals.take(*set).ok_or(Errno(EAGAIN))?;
-                object.edges += 1;
-                self.scratch.extend(signal.to_ne_bytes());
-                self.scratch.resize(size_of::<signalfd_siginfo>(), 0);
-            }
+            ObjectKind::Timer(_) => self.read_timer(id, most)?,
+            &mut ObjectKind::Signals(set) => self.read_signals(set, most)?,
             ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
         }
         self.scatter(buffers)

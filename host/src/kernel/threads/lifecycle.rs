@@ -66,19 +66,6 @@ impl Kernel {
         self.set_thread_name(main, launch.arguments[0].as_bytes());
     }
 
-    /// Starts a thread that has no parent, and returns its number.
-    pub(in crate::kernel) fn start_thread(
-        &mut self,
-        entry: ThreadEntry,
-        mask: u64,
-        is_detached: bool,
-    ) -> CallResult<usize> {
-        let thread = self.create_thread(None, entry, StackRequest { top: None, length: DEFAULT_STACK })?;
-        let record = self.program.threads.get(thread);
-        (record.mask, record.is_detached) = (mask, is_detached);
-        Ok(thread)
-    }
-
     /// Returns the number of the new thread. Numbers are used again, but ids are not.
     fn create_thread(
         &mut self,

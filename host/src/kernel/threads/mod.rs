@@ -73,11 +73,9 @@ impl ThreadTable {
         self.slots[thread].as_mut().expect("a thread that makes a call exists")
     }
 
-    /// Returns the signals that every running thread blocks.
-    pub(super) fn blocked_by_all(&self) -> u64 {
-        let running =
-            self.slots.iter().flatten().filter(|record| !matches!(record.state, ThreadState::Ended(_)));
-        running.fold(u64::MAX, |mask, record| mask & record.mask)
+    /// Returns the id of a thread, unless it has ended.
+    pub(super) fn id_of(&self, thread: usize) -> Option<i32> {
+        self.slots.get(thread)?.as_ref().filter(|record| record.is_running()).map(|record| record.id)
     }
 
     /// Returns when the first waiting call has to be attempted again.
@@ -175,7 +173,7 @@ impl Kernel {
         // An attempt may end the program, and with it the table.
         while let Some(record) = self.program.threads.slots.get(thread) {
             if let Some(ThreadRecord { state: ThreadState::Waiting(call, state), futex, .. }) = record
-                && (futex.is_none() || state.deadline.is_some())
+                && (futex.is_none() || state.deadline.is_some() || self.program.signals.has_pending())
             {
                 let call = *call;
                 self.call = *state;
@@ -191,7 +189,7 @@ impl Kernel {
     /// Returns the result of the call, unless the thread does not continue now.
     #[inline]
     fn attempt(&mut self, thread: usize, call: &SystemCall) -> Option<i64> {
-        match self.may_continue().and_then(|()| self.dispatch(thread, call)) {
+        match self.may_continue().and_then(|()| self.dispatch_with_signals(thread, call)) {
             _ if !self.supervisor.is_running => {}
             Ok(value) => return Some(value),
             Err(Errno(number)) => return Some(-i64::from(number)),

@@ -20,7 +20,6 @@ const FAIR_SLICE: u64 = 4_000_000;
 const BARRIERS: i64 = 0x7f;
 const MEMBARRIER_CMD_GET_REGISTRATIONS: i32 = 1 << 9;
 const IOPRIO_WHO_PROCESS: i32 = 1;
-const USER_ID: i32 = 1_000;
 
 choices! {
     enum SchedulingPolicy {
@@ -194,7 +193,7 @@ impl Kernel {
         let chosen = running.filter(move |record| match scope {
             PriorityScope::PRIO_PROCESS => record.id == if id == 0 { own } else { id },
             PriorityScope::PRIO_PGRP => id == 0 || i64::from(id) == PROCESS_ID,
-            PriorityScope::PRIO_USER => id == 0 || id == USER_ID,
+            PriorityScope::PRIO_USER => id == 0 || id == crate::kernel::USER_ID as i32,
         });
         chosen.map(|record| &mut record.scheduling)
     }

@@ -1,0 +1,187 @@
+//! The attributes of a program's process: its ids, its limits and its settings.
+//!
+//! It belongs to an ordinary user, leads its own session, and is a child of the supervisor, which has the id 1.
+
+use super::CallStop::{Errno, Refused};
+use super::arguments::{Address, Dependent, Signed, choices};
+use super::calls::calls;
+use super::{CallResult, Kernel, PROCESS_ID, USER_ID};
+use libc::*;
+use std::collections::BTreeMap;
+
+/// The length of a thread's name, with its terminator.
+const NAME: usize = 16;
+
+choices! {
+    enum LimitedResource {
+        modelled: [RLIMIT_NOFILE, RLIMIT_FSIZE, RLIMIT_NPROC, RLIMIT_SIGPENDING, RLIMIT_AS, RLIMIT_DATA],
+        ignored: [
+            RLIMIT_CPU | RLIMIT_RTTIME | RLIMIT_NICE | RLIMIT_RTPRIO => "computation takes no simulated time",
+            RLIMIT_CORE | RLIMIT_MSGQUEUE | RLIMIT_MEMLOCK => "there are no core files, message queues or swapping",
+            RLIMIT_STACK => "the stacks were sized at the start",
+            RLIMIT_RSS | RLIMIT_LOCKS => "Linux ignores them too",
+        ],
+        otherwise: EINVAL,
+    }
+    enum ProcessOption {
+        modelled: [
+            PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
+            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP,
+        ],
+        ignored: [
+            PR_SET_PDEATHSIG | PR_SET_CHILD_SUBREAPER => "the parent never ends, and there are no children",
+            PR_SET_DUMPABLE | PR_SET_PTRACER | PR_SET_VMA => "they concern only debuggers",
+            PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
+            PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
+        ],
+        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM, PR_CAPBSET_READ, PR_CAPBSET_DROP, PR_CAP_AMBIENT],
+    }
+}
+
+calls! { |kernel, thread|
+    SYS_exit_group(status: Signed) => kernel.exit(status & 255);
+    SYS_getpid() => Ok(PROCESS_ID);
+    SYS_getppid() => Ok(1);
+    SYS_getpgrp() => Ok(PROCESS_ID);
+    SYS_getpgid(process: Signed) => existing(process);
+    SYS_getsid(process: Signed) => existing(process);
+    /// A program leads its session already, as under systemd.
+    SYS_setsid() => Err(Errno(EPERM));
+    /// A program leads its session already, as under systemd.
+    SYS_setpgid(process: Signed) => existing(process).and(Err(Errno(EPERM)));
+    SYS_getuid() => Ok(USER_ID.into());
+    SYS_geteuid() => Ok(USER_ID.into());
+    SYS_getgid() => Ok(USER_ID.into());
+    SYS_getegid() => Ok(USER_ID.into());
+    SYS_getresuid(real: Address, effective: Address, saved: Address) => kernel.put_ids([real, effective, saved]);
+    SYS_getresgid(real: Address, effective: Address, saved: Address) => kernel.put_ids([real, effective, saved]);
+    SYS_getgroups(room: Signed) => if room < 0 { Err(Errno(EINVAL)) } else { Ok(0) };
+    SYS_setuid(id: Signed) => keep_ids(&[id]);
+    SYS_setgid(id: Signed) => keep_ids(&[id]);
+    SYS_setreuid(real: Signed, effective: Signed) => keep_ids(&[real, effective]);
+    SYS_setregid(real: Signed, effective: Signed) => keep_ids(&[real, effective]);
+    SYS_setresuid(real: Signed, effective: Signed, saved: Signed) => keep_ids(&[real, effective, saved]);
+    SYS_setresgid(real: Signed, effective: Signed, saved: Signed) => keep_ids(&[real, effective, saved]);
+    SYS_setgroups() => Err(Errno(EPERM));
+    SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
+    SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
+    /// A limit that is ignored can be read back. A limit of memory below the machine's is refused.
+    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match existing(process)? {
+        PROCESS_ID => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
+        _ => Err(Errno(EPERM)),
+    };
+    /// A setting that is ignored can be read back.
+    SYS_prctl(option: ProcessOption, word: Dependent) => kernel.control_process(thread, option, word);
+    SYS_wait4() => Err(Errno(ECHILD));
+    SYS_waitid() => Err(Errno(ECHILD));
+}
+
+#[derive(Default)]
+pub(super) struct ProcessAttributes {
+    /// The soft and the hard limits that were changed.
+    limits: BTreeMap<u32, [u64; 2]>,
+    /// The arguments of the options of `prctl` that are only stored.
+    settings: BTreeMap<ProcessOption, usize>,
+    /// The last reading of the processor time, in nanoseconds.
+    pub(super) processor_time: u64,
+}
+
+/// Returns the process that a call names. Both processes lead their group and their session.
+fn existing(process: i32) -> CallResult {
+    match process.into() {
+        0 | PROCESS_ID => Ok(PROCESS_ID),
+        1 => Ok(1),
+        _ => Err(Errno(ESRCH)),
+    }
+}
+
+/// Without privileges, a process can only change to the ids that it has.
+fn keep_ids(ids: &[i32]) -> CallResult {
+    if ids.iter().all(|id| [-1, USER_ID as i32].contains(id)) { Ok(0) } else { Err(Errno(EPERM)) }
+}
+
+impl Kernel {
+    /// Returns the soft and the hard limit of a resource.
+    pub(super) fn limits(&self, resource: u32) -> [u64; 2] {
+        self.program.process.limits.get(&resource).copied().unwrap_or(match resource {
+            RLIMIT_NOFILE => [65_536, 1 << 20],
+            RLIMIT_SIGPENDING => [65_536; 2],
+            RLIMIT_STACK => [8 << 20, RLIM_INFINITY],
+            _ => [RLIM_INFINITY; 2],
+        })
+    }
+
+    pub(super) fn soft_limit(&self, resource: u32) -> u64 {
+        self.limits(resource)[0]
+    }
+
+    fn exchange_limit(
+        &mut self,
+        resource: LimitedResource,
+        new: Option<usize>,
+        old: Option<usize>,
+    ) -> CallResult {
+        let former = self.limits(resource as u32);
+        if let Some(new) = new {
+            let (soft, hard) = (self.get_word(new)? as u64, self.get_word(new + 8)? as u64);
+            match resource as u32 {
+                _ if soft > hard => return Err(Errno(EINVAL)),
+                _ if hard > former[1] => return Err(Errno(EPERM)),
+                RLIMIT_AS | RLIMIT_DATA if soft < super::machine::MEMORY => {
+                    return Err(Refused("a limit of memory"));
+                }
+                resource => self.program.process.limits.insert(resource, [soft, hard]),
+            };
+        }
+        old.map_or(Ok(()), |old| self.put(old, former.map(u64::to_ne_bytes).as_flattened())).map(|()| 0)
+    }
+
+    fn put_ids(&mut self, places: [usize; 3]) -> CallResult {
+        places.into_iter().try_for_each(|to| self.put(to, &USER_ID.to_ne_bytes())).map(|()| 0)
+    }
+
+    fn control_process(&mut self, thread: usize, option: ProcessOption, word: usize) -> CallResult {
+        use ProcessOption as O;
+        let stored =
+            |kernel: &Self, option| kernel.program.process.settings.get(&option).map(|word| *word as i64);
+        let put_stored = |kernel: &mut Self, option| {
+            kernel.put(word, &(stored(kernel, option).unwrap_or(0) as i32).to_ne_bytes()).map(|()| 0)
+        };
+        match option {
+            O::PR_SET_NAME => {
+                let name = self.space.string(word)?;
+                self.set_thread_name(thread, &name[..name.len().min(NAME - 1)]);
+                Ok(0)
+            }
+            O::PR_GET_NAME => {
+                let name = self.thread_name(thread).to_vec();
+                self.put_fields(word, NAME, &[(0, &name)])
+            }
+            O::PR_GET_PDEATHSIG => put_stored(self, O::PR_SET_PDEATHSIG),
+            O::PR_GET_CHILD_SUBREAPER => put_stored(self, O::PR_SET_CHILD_SUBREAPER),
+            O::PR_GET_DUMPABLE => Ok(stored(self, O::PR_SET_DUMPABLE).unwrap_or(1)),
+            O::PR_GET_KEEPCAPS => Ok(stored(self, O::PR_SET_KEEPCAPS).unwrap_or(0)),
+            O::PR_GET_NO_NEW_PRIVS => Ok(stored(self, O::PR_SET_NO_NEW_PRIVS).unwrap_or(0)),
+            O::PR_GET_THP_DISABLE => Ok(stored(self, O::PR_SET_THP_DISABLE).unwrap_or(0).min(1)),
+            O::PR_GET_TIMERSLACK => {
+                Ok(stored(self, O::PR_SET_TIMERSLACK).filter(|slack| *slack > 0).unwrap_or(50_000))
+            }
+            O::PR_GET_SECCOMP => Ok(SECCOMP_MODE_DISABLED.into()),
+            O::PR_SET_PDEATHSIG if word as u32 > SIGRTMAX() as u32 => Err(Errno(EINVAL)),
+            O::PR_SET_DUMPABLE | O::PR_SET_KEEPCAPS if word as u32 > 1 => Err(Errno(EINVAL)),
+            O::PR_SET_NO_NEW_PRIVS if word as u32 != 1 => Err(Errno(EINVAL)),
+            O::PR_SET_PDEATHSIG
+            | O::PR_SET_CHILD_SUBREAPER
+            | O::PR_SET_DUMPABLE
+            | O::PR_SET_PTRACER
+            | O::PR_SET_VMA
+            | O::PR_SET_KEEPCAPS
+            | O::PR_SET_NO_NEW_PRIVS
+            | O::PR_SET_THP_DISABLE
+            | O::PR_SET_TIMERSLACK => {
+                self.program.process.settings.insert(option, word);
+                Ok(0)
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The delivery of signals, as in `signal(7)`: a handler runs on the thread that takes the signal, at the end of a call.
+//!
+//! Such a call returns [`INTERRUPTED`]. The thread then fetches a [`SignalFrame`] with `ENTER_HANDLER`, runs the
+//! handler, and gets the true result of its call from `LEAVE_HANDLER`.
+
+use super::{SentSignal, SignalAction, bit};
+use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
+use libc::*;
+use std::mem::offset_of;
+
+/// The result of a call after which a handler has to run. No real call returns it.
+pub(crate) const INTERRUPTED: i64 = i64::MIN;
+/// The result of an interrupted call that the thread has to make again.
+pub(crate) const RESTART: i64 = i64::MIN + 1;
+
+/// The calls that fail with `EINTR` in spite of `SA_RESTART`. So does every call that has a timeout.
+const NEVER_RESTARTED: [i64; 11] = [
+    SYS_pause,
+    SYS_rt_sigsuspend,
+    SYS_rt_sigtimedwait,
+    SYS_epoll_wait,
+    SYS_epoll_pwait,
+    SYS_epoll_pwait2,
+    SYS_poll,
+    SYS_ppoll,
+    SYS_select,
+    SYS_pselect6,
+    SYS_io_uring_enter,
+];
+/// The calls that return what they have transferred so far, if that is anything.
+const TRANSFERS: [i64; 10] = [
+    SYS_write,
+    SYS_writev,
+    SYS_pwritev2,
+    SYS_sendto,
+    SYS_sendmsg,
+    SYS_recvfrom,
+    SYS_recvmsg,
+    SYS_read,
+    SYS_readv,
+    SYS_io_uring_enter,
+];
+
+/// What a thread keeps on its stack while it runs a handler.
+#[repr(C)]
+pub(crate) struct SignalFrame {
+    pub(crate) handler: usize,
+    /// The mask and the result with which the thread continues afterwards.
+    pub(crate) mask: usize,
+    pub(crate) result: usize,
+    pub(crate) info: siginfo_t,
+}
+
+/// The contents of a [`SignalFrame`] that was not fetched yet.
+pub(super) struct HandlerEntry {
+    words: [usize; 3],
+    sent: SentSignal,
+}
+
+impl Kernel {
+    /// Attempts a call of a thread, which a signal may interrupt.
+    #[inline]
+    pub(in crate::kernel) fn dispatch_with_signals(
+        &mut self,
+        thread: usize,
+        call: &SystemCall,
+    ) -> CallResult {
+        self.program.signals.caller = thread;
+        let result = self.dispatch(thread, call);
+        if self.program.signals.has_pending() || !self.program.signals.usual_masks.is_empty() {
+            return self.deliver(thread, call, result);
+        }
+        result
+    }
+
+    /// Returns the thread that takes a signal: like Linux, the main thread unless that blocks it.
+    fn recipient(&self, sent: &SentSignal) -> Option<usize> {
+        let mut willing = self
+            .program
+            .threads
+            .records()
+            .filter(|(_, own)| own.is_running() && own.mask & bit(sent.number) == 0);
+        willing.find(|(_, own)| sent.thread_id.is_none_or(|id| id == own.id)).map(|(thread, _)| thread)
+    }
+
+    /// Discards the unblocked signals that are ignored, and ends the program if another one has no handler.
+    pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
+        while let Some(index) =
+            self.program.signals.first(|sent| !self.handles(sent.number) && self.recipient(sent).is_some())
+        {
+            match self.program.signals.pending.remove(index).number {
+                signal if self.program.signals.is_ignored(signal) => {}
+                SIGKILL => return Err(self.kill("SIGKILL")),
+                signal => return Err(self.kill(&format!("signal {signal}"))),
+            }
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn deliver(&mut self, thread: usize, call: &SystemCall, result: CallResult) -> CallResult {
+        let value = match result {
+            // The thread is between two instructions, and cannot make calls of its own.
+            _ if call.number == pseudo::HELD => return result,
+            Ok(value) => Some(value),
+            Err(Errno(number)) => Some(-i64::from(number)),
+            // A wait for the disk cannot be interrupted.
+            Err(Wait) if self.call.ticket.is_none() && self.call.paused.is_none() => None,
+            Err(_) => return result,
+        };
+        if value.is_some()
+            && let Some(usual) = self.program.signals.usual_masks.remove(&thread)
+        {
+            self.replace_mask(thread, usual);
+        }
+        self.apply_default_actions()?;
+        let signals = &self.program.signals;
+        let taken = signals.first(|sent| self.recipient(sent) == Some(thread));
+        let Some(index) = taken.filter(|_| !signals.entering.contains_key(&thread)) else { return result };
+        let sent = self.program.signals.pending.remove(index);
+        let action = self.program.signals.action(sent.number);
+        let value = value.unwrap_or_else(|| self.interrupt(call, action));
+        let deferred = if action.flags.has(SA_NODEFER) { 0 } else { bit(sent.number) };
+        let mask = self.program.threads.get(thread).mask;
+        self.replace_mask(thread, mask | action.mask | deferred);
+        let signals = &mut self.program.signals;
+        if action.flags.has(SA_RESETHAND) {
+            signals.actions.insert(sent.number, SignalAction { handler: SIG_DFL, ..action });
+        }
+        let usual = signals.usual_masks.remove(&thread).unwrap_or(mask);
+        signals
+            .entering
+            .insert(thread, HandlerEntry { words: [action.handler, usual as usize, value as usize], sent });
+        Ok(INTERRUPTED)
+    }
+
+    /// Ends a call that waits, and returns its result.
+    fn interrupt(&mut self, call: &SystemCall, action: SignalAction) -> i64 {
+        self.release_held();
+        self.program.threads.get(self.program.signals.caller).futex = None;
+        if self.call.progress > 0 && TRANSFERS.contains(&call.number) {
+            return self.call.progress as i64;
+        }
+        let may_restart = self.call.deadline.is_none() && !NEVER_RESTARTED.contains(&call.number);
+        if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
+            return RESTART;
+        }
+        -i64::from(if self.put_time_left(call).is_ok() { EINTR } else { EFAULT })
+    }
+
+    pub(super) fn enter_handler(&mut self, thread: usize, frame: usize) -> CallResult {
+        let HandlerEntry { words, sent } =
+            self.program.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
+        self.put(frame, words.map(usize::to_ne_bytes).as_flattened())?;
+        self.put_signal_info(frame + offset_of!(SignalFrame, info), sent)
+    }
+
+    pub(super) fn leave_handler(&mut self, thread: usize, mask: u64, result: i64) -> CallResult {
+        self.replace_mask(thread, mask);
+        Ok(result)
+    }
+}

@@ -1,0 +1,196 @@
+//! The calls that send, block, handle and await signals.
+
+use super::{FIRST_REAL_TIME, LAST, SentSignal, SignalAction, UNBLOCKABLE, bit};
+use crate::kernel::CallStop::{Errno, Refused, Wait};
+use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::{CallResult, Kernel, PROCESS_ID, pseudo};
+use libc::*;
+
+const SA_RESTORER: i32 = 0x0400_0000;
+const SA_INTERRUPT: i32 = 0x2000_0000;
+const SS_AUTODISARM: u32 = 1 << 31;
+
+flags! {
+    pub(super) struct ActionFlags {
+        modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND],
+        ignored: [
+            SA_ONSTACK => "a handler runs on its thread's stack, whose overflow ends the run",
+            SA_NOCLDSTOP | SA_NOCLDWAIT => "there are no children",
+            SA_RESTORER => "it concerns only libc",
+            SA_INTERRUPT => "Linux ignores it too",
+        ],
+    }
+    struct SignalStackFlags {
+        modelled: [SS_DISABLE],
+        ignored: [SS_ONSTACK | SS_AUTODISARM => "no handler runs on this stack"],
+        otherwise: EINVAL,
+    }
+    struct SignalFileFlags { modelled: [SFD_NONBLOCK, SFD_CLOEXEC], otherwise: EINVAL }
+}
+
+choices! {
+    enum MaskChange { modelled: [SIG_BLOCK, SIG_UNBLOCK, SIG_SETMASK], otherwise: EINVAL }
+}
+
+calls! { |kernel, thread|
+    /// A handler runs at the end of its thread's next call, and its context has no registers. A fault of the
+    /// processor, such as `SIGSEGV`, ends the run instead of running a handler.
+    SYS_rt_sigaction(signal: Signed, new: Address, old: Address, size: Length) with [ActionFlags] =>
+        kernel.set_action(signal, new, old, size);
+    SYS_rt_sigprocmask(how: Dependent, new: Address, old: Address, size: Length) with [MaskChange] =>
+        kernel.set_mask(thread, how, new, old, size);
+    SYS_rt_sigpending(to: Address, size: Length) => {
+        let set = kernel.pending_signals() & kernel.program.threads.get(thread).mask;
+        kernel.put(to, set.to_ne_bytes().get(..size).ok_or(Errno(EINVAL))?).map(|()| 0)
+    };
+    SYS_rt_sigtimedwait(set: Address, info: Address, timeout: Address, size: Length) =>
+        kernel.wait_for_signal(set, info, timeout, size);
+    SYS_rt_sigsuspend(set: Address, size: Length) =>
+        kernel.get_signal_set(set, size).and(kernel.mask_during_call(set, size)).and(Err(Wait));
+    SYS_pause() => Err(Wait);
+    SYS_sigaltstack(new: Address, old: Address) with [SignalStackFlags] => kernel.set_signal_stack(new, old);
+    SYS_signalfd(fd: Fd, set: Address, size: Length) => kernel.signal_file(fd, set, size, SignalFileFlags::default());
+    SYS_signalfd4(fd: Fd, set: Address, size: Length, flags: SignalFileFlags) => kernel.signal_file(fd, set, size, flags);
+    /// A program that stops itself is refused.
+    SYS_kill(process: Signed, signal: Signed) => {
+        // The program is alone in its process group.
+        let process = if process == 0 || i64::from(process) == -PROCESS_ID { PROCESS_ID as i32 } else { process };
+        kernel.send_signal(process, SentSignal::own(signal, SI_USER, None))
+    };
+    SYS_tkill(id: Signed, signal: Signed) => kernel.send_signal(PROCESS_ID as i32, SentSignal::own(signal, SI_TKILL, Some(id)));
+    SYS_tgkill(process: Signed, id: Signed, signal: Signed) =>
+        kernel.send_signal(process, SentSignal::own(signal, SI_TKILL, Some(id)));
+    SYS_rt_sigqueueinfo(process: Signed, signal: Signed, info: Address) => kernel.queue_signal(process, None, signal, info);
+    SYS_rt_tgsigqueueinfo(process: Signed, id: Signed, signal: Signed, info: Address) =>
+        kernel.queue_signal(process, Some(id), signal, info);
+    pseudo::SIGNAL_THREAD(handle: Address, signal: Signed) => {
+        // A thread that has ended, but was not joined, accepts every signal.
+        let Some(id) = kernel.program.threads.id_of(kernel.program.threads.by_handle(handle)?) else { return Ok(0) };
+        kernel.send_signal(PROCESS_ID as i32, SentSignal::own(signal, SI_TKILL, Some(id)))
+    };
+    pseudo::ENTER_HANDLER(frame: Address) => kernel.enter_handler(thread, frame);
+    pseudo::LEAVE_HANDLER(mask: Dependent, result: Dependent) => kernel.leave_handler(thread, mask as u64, result as i64);
+}
+
+impl Kernel {
+    fn set_action(&mut self, signal: i32, new: usize, old: usize, size: usize) -> CallResult {
+        if size != size_of::<u64>()
+            || !(1..=LAST).contains(&signal)
+            || (new != 0 && UNBLOCKABLE & bit(signal) != 0)
+        {
+            return Err(Errno(EINVAL));
+        }
+        let former = self.program.signals.action(signal);
+        if new != 0 {
+            let action = SignalAction {
+                handler: self.get_word(new)?,
+                flags: ActionFlags::decode(self.get_word(new + 8)?)?,
+                restorer: self.get_word(new + 16)?,
+                mask: self.get_signal_set(new + 24, size)?,
+            };
+            let signals = &mut self.program.signals;
+            signals.actions.insert(signal, action);
+            if signals.is_ignored(signal) {
+                signals.pending.retain(|sent| sent.number != signal);
+            }
+        }
+        if old != 0 {
+            let words =
+                [former.handler, former.flags.bits() as u32 as usize, former.restorer, former.mask as usize];
+            self.put(old, words.map(usize::to_ne_bytes).as_flattened())?;
+        }
+        Ok(0)
+    }
+
+    fn set_mask(&mut self, thread: usize, how: usize, new: usize, old: usize, size: usize) -> CallResult {
+        let former = self.program.threads.get(thread).mask;
+        if new != 0 {
+            let set = self.get_signal_set(new, size)?;
+            let mask = match MaskChange::decode(how)? {
+                MaskChange::SIG_BLOCK => former | set,
+                MaskChange::SIG_UNBLOCK => former & !set,
+                MaskChange::SIG_SETMASK => set,
+            };
+            self.replace_mask(thread, mask);
+        }
+        if old != 0 {
+            self.put(old, &former.to_ne_bytes())?;
+        }
+        Ok(0)
+    }
+
+    fn set_signal_stack(&mut self, new: usize, old: usize) -> CallResult {
+        let id = self.caller_id().unwrap_or_default();
+        let former = self.program.signals.stacks.get(&id).copied();
+        if new != 0 {
+            let stack = self.get(new)?;
+            if SignalStackFlags::decode(self.get_word(new + 8)?)?.has(SS_DISABLE) {
+                self.program.signals.stacks.remove(&id);
+            } else if self.get_word(new + 16)? < MINSIGSTKSZ {
+                return Err(Errno(ENOMEM));
+            } else {
+                self.program.signals.stacks.insert(id, stack);
+            }
+        }
+        match former {
+            _ if old == 0 => Ok(0),
+            Some(stack) => self.put(old, &stack).map(|()| 0),
+            None => self.put_fields(old, size_of::<stack_t>(), &[(8, &SS_DISABLE.to_ne_bytes())]),
+        }
+    }
+
+    fn signal_file(&mut self, fd: i32, set: usize, size: usize, flags: SignalFileFlags) -> CallResult {
+        let set = self.get_signal_set(set, size)?;
+        if fd == -1 {
+            return self.open_object(ObjectKind::Signals(set), flags.bits());
+        }
+        let id = self.object_id(fd)?;
+        let ObjectKind::Signals(own) = &mut self.object(id)?.kind else { return Err(Errno(EINVAL)) };
+        *own = set;
+        self.edge(id);
+        Ok(fd.into())
+    }
+
+    fn queue_signal(&mut self, process: i32, thread_id: Option<i32>, number: i32, info: usize) -> CallResult {
+        let origin = [self.get_u32(info + 16)? as i32, self.get_u32(info + 20)? as i32];
+        let (code, value) = (self.get_u32(info + 8)? as i32, self.get_word(info + 24)?);
+        self.send_signal(process, SentSignal { number, code, origin, value, thread_id })
+    }
+
+    fn send_signal(&mut self, process: i32, sent: SentSignal) -> CallResult {
+        match sent.thread_id {
+            Some(id) if id <= 0 || process <= 0 => return Err(Errno(EINVAL)),
+            Some(id) => self.program.threads.by_id(id).map(drop)?,
+            // The supervisor belongs to root.
+            None if process == 1 => return Err(Errno(EPERM)),
+            None => {}
+        }
+        let is_full = self.program.signals.pending.len() as u64 >= self.soft_limit(RLIMIT_SIGPENDING);
+        match sent.number {
+            _ if i64::from(process) != PROCESS_ID => return Err(Errno(ESRCH)),
+            0 => {}
+            SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
+                if self.program.signals.action(sent.number).handler == SIG_DFL =>
+            {
+                return Err(Refused("a stop of the process"));
+            }
+            FIRST_REAL_TIME..=LAST if is_full => return Err(Errno(EAGAIN)),
+            1..=LAST => self.post_signal(sent),
+            _ => return Err(Errno(EINVAL)),
+        }
+        Ok(0)
+    }
+
+    fn wait_for_signal(&mut self, set: usize, info: usize, timeout: usize, size: usize) -> CallResult {
+        let (set, timeout) = (self.get_signal_set(set, size)?, self.get_time(timeout)?);
+        let Some(sent) = self.take_signal(set) else {
+            return self.wait_at_most(timeout).and(Err(Errno(EAGAIN)));
+        };
+        if info != 0 {
+            self.put_signal_info(info, sent)?;
+        }
+        Ok(sent.number.into())
+    }
+}

@@ -1,0 +1,212 @@
+//! Timers: those that are read through a descriptor, and those that send a signal.
+
+use super::{AnyClock, Countdown, DeadlineFlags, MICRO, NANO, SECOND, check_waitable};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Address, CallArgument, Fd, Signed, Unsigned, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::{ObjectId, ObjectKind};
+use crate::kernel::signals::SentSignal;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+use std::collections::BTreeMap;
+
+/// The key of the timer of `alarm` and `setitimer`, which no POSIX timer has.
+const ALARM: i32 = -1;
+
+choices! {
+    enum TimerFileClock {
+        modelled: [CLOCK_REALTIME, CLOCK_MONOTONIC, CLOCK_BOOTTIME],
+        refused: [CLOCK_REALTIME_ALARM, CLOCK_BOOTTIME_ALARM],
+        otherwise: EINVAL,
+    }
+    enum IntervalTimer { modelled: [ITIMER_REAL], refused: [ITIMER_VIRTUAL, ITIMER_PROF], otherwise: EINVAL }
+    enum TimerNotice { modelled: [SIGEV_SIGNAL, SIGEV_NONE, SIGEV_THREAD_ID], refused: [SIGEV_THREAD], otherwise: EINVAL }
+}
+
+flags! {
+    struct TimerFileFlags { modelled: [TFD_NONBLOCK, TFD_CLOEXEC], otherwise: EINVAL }
+    struct TimerFileSetting { modelled: [TFD_TIMER_ABSTIME, TFD_TIMER_CANCEL_ON_SET], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    SYS_timerfd_create(clock: TimerFileClock, flags: TimerFileFlags) =>
+        kernel.open_object(ObjectKind::Timer(Countdown { clock: clock as i32, ..Countdown::default() }), flags.bits());
+    SYS_timerfd_settime(fd: Fd, flags: TimerFileSetting, new: Address, old: Address) =>
+        kernel.set_timer_file(fd, flags, new, old);
+    SYS_timerfd_gettime(fd: Fd, to: Address) => {
+        let countdown = *kernel.timer_file(kernel.object_id(fd)?)?;
+        kernel.put_countdown(to, NANO, countdown)
+    };
+    SYS_alarm(seconds: Unsigned) => Ok(kernel.set_alarm(seconds.into()) as i64);
+    SYS_setitimer(_: IntervalTimer, new: Address, old: Address) => {
+        let new = if new == 0 { Countdown::default() } else { kernel.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
+        let former = kernel.program.timers.alarm().replace(new);
+        if old == 0 { Ok(0) } else { kernel.put_countdown(old, MICRO, former) }
+    };
+    SYS_getitimer(_: IntervalTimer, to: Address) => {
+        let countdown = kernel.program.timers.alarm().countdown;
+        kernel.put_countdown(to, MICRO, countdown)
+    };
+    SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.create_timer(clock, event, to);
+    SYS_timer_settime(id: Signed, flags: DeadlineFlags, new: Address, old: Address) => {
+        let clock = kernel.program.timers.get(id)?.countdown.clock;
+        let new = kernel.get_countdown(new, NANO, clock, flags.has(TIMER_ABSTIME))?;
+        let former = kernel.program.timers.get(id)?.replace(new);
+        kernel.expire_timers()?;
+        if old == 0 { Ok(0) } else { kernel.put_countdown(old, NANO, former) }
+    };
+    SYS_timer_gettime(id: Signed, to: Address) => {
+        let countdown = kernel.program.timers.get(id)?.countdown;
+        kernel.put_countdown(to, NANO, countdown)
+    };
+    SYS_timer_getoverrun(id: Signed) => Ok(kernel.program.timers.get(id)?.overruns.into());
+    SYS_timer_delete(id: Signed) => {
+        kernel.program.timers.get(id)?;
+        kernel.program.timers.by_id.remove(&id);
+        Ok(0)
+    };
+}
+
+#[derive(Default)]
+struct SignalTimer {
+    countdown: Countdown,
+    signal: Option<SentSignal>,
+    /// Number of expiries beyond the first that its last signal stands for.
+    overruns: i32,
+}
+
+impl SignalTimer {
+    fn replace(&mut self, new: Countdown) -> Countdown {
+        let period = if new.due.is_some() { new.period } else { 0 };
+        self.overruns = 0;
+        std::mem::replace(&mut self.countdown, Countdown { period, ..new })
+    }
+}
+
+/// The timers of a program that send signals.
+#[derive(Default)]
+pub(in crate::kernel) struct SignalTimers {
+    by_id: BTreeMap<i32, SignalTimer>,
+    next_id: i32,
+}
+
+impl SignalTimers {
+    fn alarm(&mut self) -> &mut SignalTimer {
+        let signal = Some(SentSignal { number: SIGALRM, code: SI_KERNEL, ..SentSignal::default() });
+        self.by_id.entry(ALARM).or_insert(SignalTimer { signal, ..SignalTimer::default() })
+    }
+
+    fn get(&mut self, id: i32) -> CallResult<&mut SignalTimer> {
+        self.by_id.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno(EINVAL))
+    }
+}
+
+impl Kernel {
+    fn timer_file(&mut self, id: ObjectId) -> CallResult<&mut Countdown> {
+        match &mut self.object(id)?.kind {
+            ObjectKind::Timer(countdown) => Ok(countdown),
+            _ => Err(Errno(EINVAL)),
+        }
+    }
+
+    fn set_timer_file(&mut self, fd: i32, flags: TimerFileSetting, new: usize, old: usize) -> CallResult {
+        let id = self.object_id(fd)?;
+        let former = *self.timer_file(id)?;
+        let new = self.get_countdown(new, NANO, former.clock, flags.has(TFD_TIMER_ABSTIME))?;
+        *self.timer_file(id)? = Countdown { cancels_on_step: flags.has(TFD_TIMER_CANCEL_ON_SET), ..new };
+        self.edge(id);
+        if old == 0 { Ok(0) } else { self.put_countdown(old, NANO, former) }
+    }
+
+    /// Fills `scratch` with the number of expiries.
+    pub(in crate::kernel) fn read_timer(&mut self, id: ObjectId, most: usize) -> CallResult<()> {
+        if most < size_of::<u64>() {
+            return Err(Errno(EINVAL));
+        }
+        let (now, countdown) = (self.now(), self.timer_file(id)?);
+        if !countdown.has_expired(now) {
+            return Err(Errno(EAGAIN));
+        }
+        let (count, is_cancelled) = (countdown.consume(now), std::mem::take(&mut countdown.is_cancelled));
+        // The next expiry is a new event for edge-triggered watches.
+        self.edge(id);
+        self.scratch.extend(count.to_ne_bytes());
+        if is_cancelled { Err(Errno(ECANCELED)) } else { Ok(()) }
+    }
+
+    /// Returns the seconds that were left, rounded, but not to zero.
+    fn set_alarm(&mut self, seconds: u64) -> u64 {
+        let now = self.now();
+        let new = Countdown { due: (seconds > 0).then_some(now + seconds * SECOND), ..Countdown::default() };
+        let left = self.program.timers.alarm().replace(new).left(now);
+        (left.saturating_add(SECOND / 2) / SECOND).max(u64::from(left > 0))
+    }
+
+    fn create_timer(&mut self, clock: i32, event: usize, to: usize) -> CallResult {
+        check_waitable(clock)?;
+        let id = self.program.timers.next_id;
+        let mut signal = SentSignal {
+            number: SIGALRM,
+            code: SI_TIMER,
+            origin: [id, 0],
+            value: id as usize,
+            thread_id: None,
+        };
+        let mut notice = TimerNotice::SIGEV_SIGNAL;
+        if event != 0 {
+            (signal.value, signal.number) = (self.get_word(event)?, self.get_u32(event + 8)? as i32);
+            notice = TimerNotice::decode(self.get_u32(event + 12)? as usize)?;
+        }
+        let signal = match notice {
+            TimerNotice::SIGEV_NONE => None,
+            _ if !(1..=SIGRTMAX()).contains(&signal.number) => return Err(Errno(EINVAL)),
+            TimerNotice::SIGEV_SIGNAL => Some(signal),
+            TimerNotice::SIGEV_THREAD_ID => {
+                let thread_id = self.get_u32(event + 16)? as i32;
+                self.program.threads.by_id(thread_id).or(Err(Errno(EINVAL)))?;
+                Some(SentSignal { thread_id: Some(thread_id), ..signal })
+            }
+        };
+        self.put(to, &id.to_ne_bytes())?;
+        let countdown = Countdown { clock, ..Countdown::default() };
+        self.program.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
+        self.program.timers.next_id += 1;
+        Ok(0)
+    }
+
+    /// Sends the signals of the timers that have expired, which may end the program.
+    #[inline]
+    pub(in crate::kernel) fn expire_timers(&mut self) -> CallResult<()> {
+        let now = self.now();
+        while let Some((id, timer)) =
+            self.program.timers.by_id.iter_mut().find(|(_, timer)| timer.countdown.has_expired(now))
+        {
+            let count = i32::try_from(timer.countdown.consume(now)).unwrap_or(i32::MAX);
+            if let Some(pending) = self.program.signals.pending_of_timer(*id) {
+                timer.overruns = timer.overruns.saturating_add(count);
+                pending.origin[1] = timer.overruns;
+            } else if let Some(mut signal) = timer.signal {
+                timer.overruns = if *id == ALARM { 0 } else { count - 1 };
+                signal.origin[1] = timer.overruns;
+                self.post_signal(signal);
+                self.apply_default_actions()?;
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub(in crate::kernel) fn timers_deadline(&self) -> Option<u64> {
+        self.program.timers.by_id.values().filter_map(|timer| self.countdown_deadline(&timer.countdown)).min()
+    }
+
+    /// Moves the timers that were set to a reading of the wall clock, which has stepped.
+    pub(in crate::kernel) fn follow_clock_step(&mut self, step: i64) {
+        self.program.timers.by_id.values_mut().for_each(|timer| timer.countdown.follow_step(step));
+        for id in self.program.descriptors.active.clone() {
+            if let Ok(countdown) = self.timer_file(id) {
+                countdown.follow_step(step);
+            }
+        }
+    }
+}

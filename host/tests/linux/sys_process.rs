@@ -1,0 +1,80 @@
+//! The process and the machine: `getrlimit(2)`, `prctl(2)`, `credentials(7)`, `exit(3)`.
+
+use crate::sys_support::*;
+
+cases![limits, settings, ids, the_machine, state_of_libc, the_order_at_exit, an_immediate_exit];
+
+unsafe fn limits() {
+    let mut old = zeroed();
+    show("lower", setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: 50, rlim_max: 100 }));
+    show("above the hard limit", setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: 101, rlim_max: 100 }));
+    show("exchange", prlimit(0, RLIMIT_NOFILE, &rlimit { rlim_cur: 60, rlim_max: 100 }, &mut old));
+    say("former, now", (old.rlim_cur, old.rlim_max, sysconf(_SC_OPEN_MAX)));
+    show("unlimited", setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: 60, rlim_max: RLIM_INFINITY }));
+    show("resource", getrlimit(99, &mut old));
+    show("process", prlimit(i32::MAX, RLIMIT_CORE, null(), &mut old));
+}
+
+unsafe fn settings() {
+    let (mut name, mut signal) = ([1u8; 16], 0);
+    prctl(PR_SET_NAME, c"a name that is too long".as_ptr());
+    prctl(PR_GET_NAME, name.as_mut_ptr());
+    say("name", name.escape_ascii().to_string());
+    show("invalid", prctl(PR_SET_DUMPABLE, 7usize));
+    say("dumpable", [prctl(PR_GET_DUMPABLE), prctl(PR_SET_DUMPABLE, 0usize), prctl(PR_GET_DUMPABLE)]);
+    prctl(PR_SET_PDEATHSIG, SIGTERM as usize);
+    prctl(PR_GET_PDEATHSIG, &mut signal);
+    say("signal", signal);
+}
+
+unsafe fn ids() {
+    std::thread::spawn(|| pause_for(1_000));
+    show("setuid", setuid(getuid()));
+    show("setegid", setegid(getegid()));
+    say("group", getpgid(0) == getpgrp());
+    show("no such process", getsid(i32::MAX));
+    show("no children", waitpid(-1, null_mut(), WNOHANG));
+}
+
+unsafe fn the_machine() {
+    let (mut usage, mut info, mut bytes) = zeroed::<(rusage, sysinfo, [u8; 9])>();
+    show("scope", getrusage(7, &mut usage));
+    getrusage(RUSAGE_SELF, &mut usage);
+    sysinfo(&mut info);
+    say("positive", (usage.ru_maxrss > 0, info.uptime > 0, info.totalram > 0, times(&mut zeroed()) != -1));
+    for flags in [GRND_NONBLOCK, GRND_RANDOM | GRND_INSECURE, 0x80] {
+        show("getrandom", getrandom(bytes.as_mut_ptr().cast(), bytes.len(), flags));
+    }
+}
+
+unsafe fn state_of_libc() {
+    say("unseeded", [rand(), rand()]);
+    srand(7);
+    say("seeded", rand());
+    let first = strtok(path("a,b").cast_mut(), c",".as_ptr());
+    say("tokens", (*first, *strtok(null_mut(), c",".as_ptr())));
+    ok("mkstemp", mkstemp(path(&"X".repeat(6)).cast_mut()));
+    printf(c"from C: %d\n".as_ptr(), 7);
+}
+
+extern "C" fn announce<const NUMBER: u8>() {
+    println!("handler {NUMBER}");
+}
+
+unsafe fn the_order_at_exit() {
+    struct Announced;
+    impl Drop for Announced {
+        fn drop(&mut self) {
+            println!("thread-local");
+        }
+    }
+    thread_local!(static LOCAL: Announced = const { Announced });
+    atexit(announce::<1>);
+    LOCAL.with(|_| ());
+    atexit(announce::<2>);
+}
+
+unsafe fn an_immediate_exit() {
+    atexit(announce::<1>);
+    _exit(256 + 4);
+}
