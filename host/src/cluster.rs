@@ -57,6 +57,8 @@ pub struct Cluster {
     pub(crate) programs: Vec<ProgramSpec>,
     pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
     pub(crate) families: Vec<FaultFamily>,
+    /// Whether thread switches are among the faults.
+    pub(crate) preempts: bool,
     pub(crate) judges: Judges,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) outer: Option<OuterScenario>,
@@ -91,6 +93,7 @@ impl Cluster {
             programs: Vec::new(),
             numbers: Vec::new(),
             families: FaultFamily::DEFAULT.to_vec(),
+            preempts: true,
             judges: Judges::default(),
             observers: Vec::new(),
             outer: None,
@@ -236,10 +239,10 @@ impl Cluster {
         self
     }
 
-    /// Replaces the families of faults.
+    /// Replaces the families of faults, including [preemption](Self::with_preemption).
     pub fn faults(mut self, families: impl IntoIterator<Item = FaultFamily>) -> Self {
         self.families = families.into_iter().collect();
-        self
+        self.without_preemption()
     }
 
     /// Removes a family of faults.

@@ -123,6 +123,7 @@ compile_error!(
 // - `kernel`: the model of Linux, in safe code
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
+// - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions that are emulated or preempted
 // - `job`, `sys_job`: the process in which one worker's runs take place
 
 mod antithesis;
@@ -135,8 +136,13 @@ mod kernel;
 mod nodes_of;
 mod place;
 mod plan;
+mod processor;
 pub mod record;
 mod scene;
+mod switches;
+mod sys_code;
+mod sys_patch;
+mod sys_spin;
 mod sys_heap;
 mod sys_job;
 mod sys_libc;

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
 use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKING_DIRECTORY};
 use crate::nodes_of::ProgramsAsNodes;
 use crate::scene::ProgramScene;
+use crate::switches::{PREEMPT, SwitchPlan};
 use crate::sys_start::Launch;
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MICRO, MILLI};
@@ -40,7 +41,7 @@ impl Cluster {
 
     /// Returns every number of the workload with its range.
     fn ranges(&self) -> BTreeMap<String, RangeInclusive<u64>> {
-        let own = [(RESTART, 1..=60_000), (SPLIT, 0..=100), (WRITE_BACK, 0..=60_000_000)];
+        let own = [(RESTART, 1..=60_000), (SPLIT, 0..=100), (PREEMPT, 0..=100), (WRITE_BACK, 0..=60_000_000)];
         let named =
             own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
         named
@@ -80,7 +81,7 @@ impl Cluster {
         }
         match ranges
             .iter()
-            .find(|(name, range)| !plan.workload.get(*name).is_some_and(|value| range.contains(value)))
+            .find(|(name, range)| !plan.workload.get(*name).map_or(*name == PREEMPT, |value| range.contains(value)))
         {
             Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
             None => Ok(()),
@@ -163,6 +164,7 @@ impl Cluster {
             allows_panics: self.allows_panics,
             syncs_names: self.syncs_names,
             allows_crash_loops: self.outer.is_some(),
+            switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };
         Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))
@@ -218,6 +220,7 @@ impl Scenario for Cluster {
         schedule.faults.sort_by_key(|timed| timed.at);
         let splits = self.families.contains(&FaultFamily::Messages);
         workload.extend([
+            (PREEMPT.to_owned(), self.draw_preemption(&draws)),
             (RESTART.to_owned(), draw.one_of(&[10, 100, 1_000])),
             (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
             (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 5_000, 500_000])),

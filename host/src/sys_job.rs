@@ -25,6 +25,8 @@ impl JobProcess {
         spin_limit: Duration,
         serve: impl FnOnce(UnixStream, Result<(), String>),
     ) -> io::Result<Self> {
+        // All jobs inherit the one scan. Each reports its failure.
+        let _ = crate::processor::sites::all();
         let (stream, theirs) = UnixStream::pair()?;
         // SAFETY: the child has only this thread. It uses the allocator, which is prepared for a fork, but no other
         // lock that a thread of the parent holds for longer than its start-up. It never returns to the caller.

@@ -5,6 +5,8 @@
 
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::{names, real, simulate};
+use crate::sys_patch::COUNTDOWNS;
+use crate::sys_space::SIMULATED;
 use crate::sys_thread::{Destructor, Fiber, call, current, end};
 use libc::{EAGAIN, EBUSY, EDEADLK, EINVAL, ETIMEDOUT, pthread_attr_t};
 use std::cell::Cell;
@@ -49,6 +51,22 @@ names! {
         libc::pthread_attr_setdetachstate(to, is_detached as c_int);
         result
     };
+    pthread_mutex_lock(fiber, [mutex, ..]) => {
+        pass_site(fiber, mutex);
+        real!(pthread_mutex_lock)(mutex, 0, 0, 0, 0, 0)
+    };
+    pthread_mutex_unlock(fiber, [mutex, ..]) => {
+        let result = real!(pthread_mutex_unlock)(mutex, 0, 0, 0, 0, 0);
+        pass_site(fiber, mutex);
+        result
+    };
+    // The callback runs with a lock of the loader, which all nodes share, so it must not be preempted.
+    dl_iterate_phdr(_, [callback, argument, ..]) => {
+        let countdowns = COUNTDOWNS.replace(ptr::null());
+        let result = real!(dl_iterate_phdr)(callback, argument, 0, 0, 0, 0);
+        COUNTDOWNS.set(countdowns);
+        result
+    };
     // glibc would spin in its own code, where no thread is preempted.
     pthread_spin_lock(fiber, [lock, ..]) => {
         while libc::pthread_spin_trylock(lock as _) != 0 {
@@ -89,6 +107,18 @@ names! {
         }
         None => real!(pthread_setspecific)(key, word, 0, 0, 0, 0),
     };
+}
+
+/// Executes an atomic instruction in place of those of glibc, which are no sites. Mutexes of the C runtime are left out,
+/// because their use depends on earlier runs.
+#[inline(always)]
+unsafe fn pass_site(fiber: *mut Fiber, mutex: usize) {
+    // SAFETY: the control block is never freed, and the instruction changes nothing but flags.
+    unsafe {
+        if SIMULATED.contains(&mutex) || (*(*fiber).control).layout.contains(mutex) {
+            std::arch::asm!("lock or dword ptr [rsp], 0");
+        }
+    }
 }
 
 unsafe fn create(

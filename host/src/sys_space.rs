@@ -6,7 +6,9 @@
 
 pub(crate) mod sys_inspect;
 
-use crate::kernel::{CallStop, SystemCall};
+use crate::kernel::{CallStop, SystemCall, pseudo};
+use crate::processor::sites::CodeSite;
+use crate::sys_patch::{CodePatches, countdowns_offset};
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
 use crate::sys_pthread::KeyTable;
 use crate::sys_stack::{StackRequest, ThreadSlot};
@@ -47,8 +49,6 @@ struct Loader {
     has_mappings: u64,
     /// Whether the global allocator has statics, so that the simulator cannot run on those of a node.
     swaps_always: bool,
-    /// The value of [`JobControl::ticks_left`] after each system call.
-    ticks: u32,
 }
 
 thread_local! {
@@ -83,17 +83,23 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
         let statics = Statics::new();
         let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
         let loader = Box::into_raw(Box::new(Loader {
-            control: JobControl { layout: statics.layout, simulator, selector: 0, ticks_left: 0 },
+            control: JobControl { layout: statics.layout, simulator, selector: 0, tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1), patches: CodePatches::new()?, vdso: crate::sys_names::vdso() },
             statics,
             stacks: BTreeMap::new(),
             has_heap: 0,
             has_mappings: 0,
             swaps_always: first.cast() != second,
-            ticks: spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32 + 1,
         }));
         LOADER.set(loader);
         sys_traps::install(&raw mut (*loader).control.selector)
     }
+}
+
+/// Returns the control block of this job. The caller must not be a simulated thread, which has it in its fiber.
+pub(crate) fn job_control() -> Option<*mut JobControl> {
+    let loader = LOADER.get();
+    // SAFETY: the loader is never freed.
+    (!loader.is_null()).then(|| unsafe { &raw mut (*loader).control })
 }
 
 /// Loads the statics of the simulator. Code that uses statics, such as a user's judge, may run only after this.
@@ -115,6 +121,8 @@ pub(crate) struct AddressSpace {
     unmapped: Range<usize>,
     /// The addresses that are left for stacks which do not fit into a slot.
     long_stacks: Range<usize>,
+    /// The countdowns to which its threads point.
+    countdowns: Option<Rc<[Cell<u32>]>>,
     launch: Option<Rc<Launch>>,
 }
 
@@ -130,7 +138,7 @@ impl AddressSpace {
             shared,
             fibers,
             unmapped: 0..0,
-            long_stacks: 0..0,
+            long_stacks: 0..0, countdowns: None,
             launch: None,
         }
     }
@@ -164,7 +172,7 @@ impl AddressSpace {
             loader.statics.reset(Statics::FIRST_NODE + self.node);
             (shared.heap, shared.keys) = (NodeHeap::new(self.part(HEAP)), KeyTable::EMPTY);
         }
-        self.long_stacks = self.part(LONG_STACKS);
+        (self.long_stacks, self.countdowns) = (self.part(LONG_STACKS), None);
         // The threads of the former program must not pass their long stacks on.
         // SAFETY: they are never resumed.
         self.fibers.iter().for_each(|fiber| unsafe { (**fiber).stack = 0..0 });
@@ -212,6 +220,7 @@ impl AddressSpace {
                 result: 0,
                 entry,
                 stack,
+                watch: Default::default(),
                 visitor: None,
             };
             match self.fibers.get(thread) {
@@ -220,6 +229,32 @@ impl AddressSpace {
             }
             Some((adopted.tls, slot.robust_list))
         }
+    }
+
+    pub(crate) fn sites(&self) -> &'static [CodeSite] {
+        // SAFETY: the loader is never freed.
+        unsafe { (*self.loader).control.patches.sites }
+    }
+
+    fn countdowns_of(&self, thread: usize) -> *mut *const Cell<u32> {
+        // SAFETY: no thread of the node runs while the space is borrowed.
+        unsafe { (*self.fibers[thread]).registers.tls.wrapping_add_signed(countdowns_offset()) as _ }
+    }
+
+    /// Makes a thread decrement the countdown of each site that it passes. All threads of a program share them.
+    pub(crate) fn count_down(&mut self, thread: usize, countdowns: &Rc<[Cell<u32>]>) {
+        assert!(countdowns.len() >= self.sites().len());
+        // SAFETY: no simulated thread is running, and the space keeps the countdowns until the next program starts.
+        unsafe {
+            (*self.loader).control.patches.add_countdowns();
+            *self.countdowns_of(thread) = self.countdowns.get_or_insert_with(|| countdowns.clone()).as_ptr();
+        }
+    }
+
+    /// Whether a thread may be preempted now.
+    pub(crate) fn is_counting(&self, thread: usize) -> bool {
+        // SAFETY: the variable is in the thread's local storage.
+        unsafe { !(*self.countdowns_of(thread)).is_null() }
     }
 
     /// Runs a thread, whose last call returned `result`, until its next call.
@@ -231,7 +266,10 @@ impl AddressSpace {
             (*loader).statics.load(Statics::FIRST_NODE + self.node);
             (*fiber).result = result;
             let control = &raw mut (*loader).control;
-            (&raw mut (*control).ticks_left).write_volatile((*loader).ticks);
+            (*fiber).watch.since_resumed = 0;
+            if !matches!((*fiber).call.number, pseudo::BEFORE_SITE..=pseudo::CYCLE) {
+                (*fiber).watch.since_call = 0;
+            }
             (&raw mut (*control).selector).write_volatile(1);
             sys_thread::switch(&raw mut (*control).simulator, &raw const (*fiber).registers);
             (&raw mut (*control).selector).write_volatile(0);

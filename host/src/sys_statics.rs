@@ -20,7 +20,7 @@ unsafe extern "C" {
 }
 
 /// The beginnings of the names of the libraries that all nodes share.
-const C_RUNTIME: [&str; 9] =
+pub(crate) const C_RUNTIME: [&str; 9] =
     ["libc.", "libm.", "libgcc_s.", "ld-linux", "linux-vdso", "libpthread.", "libdl.", "librt.", "libutil."];
 /// Maximum number of objects whose statics are swapped. Nothing may be allocated before they are copied.
 const OBJECTS: usize = 64;

@@ -6,6 +6,8 @@
 
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_heap::NodeHeap;
+use crate::sys_patch::CodePatches;
+use crate::sys_spin::CycleSearch;
 use crate::sys_pthread::KeyTable;
 use crate::sys_start::{self, ThreadEntry};
 use crate::sys_statics::ExecutableLayout;
@@ -33,8 +35,20 @@ pub(crate) struct JobControl {
     pub(crate) simulator: Registers,
     /// 1 while system calls are trapped. The real kernel reads it.
     pub(crate) selector: u8,
-    /// Number of further ticks of the watchdog for which the running thread may compute.
-    pub(crate) ticks_left: u32,
+    /// The number of ticks of the watchdog for which a thread may compute without a call.
+    pub(crate) tick_limit: u32,
+    pub(crate) patches: CodePatches,
+    /// The address of the vDSO.
+    pub(crate) vdso: usize,
+}
+
+/// What the watchdog keeps for a thread.
+#[derive(Default)]
+pub(crate) struct ThreadWatch {
+    /// The ticks since its last call, and since it was last resumed.
+    pub(crate) since_call: u32,
+    pub(crate) since_resumed: u32,
+    pub(crate) search: CycleSearch,
 }
 
 /// The clocks of a node, which its threads read without a system call.
@@ -45,6 +59,8 @@ pub(crate) struct ClockPage {
     pub(crate) wall_offset: i64,
     /// Number of calls and readings that are left until time has to pass.
     pub(crate) budget: i32,
+    /// The key of the times between readings of the cycle counter.
+    pub(crate) jitter: u64,
 }
 
 /// What the threads of one program share with each other and with their kernel.
@@ -66,6 +82,7 @@ pub(crate) struct Fiber {
     pub(crate) result: i64,
     pub(crate) entry: ThreadEntry,
     pub(crate) stack: Range<usize>,
+    pub(crate) watch: ThreadWatch,
     /// If set, the thread is resumed only to call this.
     pub(crate) visitor: Option<ptr::NonNull<dyn FnMut()>>,
 }

@@ -5,6 +5,10 @@
 #![expect(unsafe_code, reason = "signal handlers change the registers of the interrupted code")]
 
 use crate::kernel::{SystemCall, pseudo};
+use crate::sys_patch::COUNTDOWNS;
+use crate::sys_space::job_control;
+use crate::sys_spin;
+use seedfast_boundary::random::mix;
 use crate::sys_thread::{Fiber, call, current, raw_call};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
 use std::ffi::{c_int, c_void};
@@ -12,7 +16,11 @@ use std::ptr;
 use std::time::Duration;
 
 /// The processor time between two ticks of the watchdog.
-pub(crate) const TICK: Duration = Duration::from_millis(100);
+pub(crate) const TICK: Duration = Duration::from_millis(4);
+/// For each tick that a thread computes, the watchdog searches it for a cycle of this many more instructions.
+const STEPS_PER_TICK: u32 = 32;
+/// Under a debugger, which stops at each step, the search begins only after this many ticks.
+const DEBUGGED_TICKS: u32 = 512;
 const PR_SET_SYSCALL_USER_DISPATCH: usize = 59;
 const HWCAP2_FSGSBASE: u64 = 2;
 /// An upper bound of the length of the vDSO, the code that Linux maps into each process.
@@ -39,10 +47,12 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
         let stack = vec![0u8; 1 << 20].leak();
         let stack = libc::stack_t { ss_sp: stack.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.len() };
         libc::sigaltstack(&stack, ptr::null_mut());
-        for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE] {
+        for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE] {
             handle(signal, on_fault, libc::SA_ONSTACK);
         }
         handle(libc::SIGVTALRM, on_tick, libc::SA_RESTART);
+        handle(libc::SIGILL, on_invalid_instruction, 0);
+        handle(libc::SIGTRAP, on_step, 0);
         handle(libc::SIGSYS, on_system_call, 0);
         // Handlers return through a system call in libc, which must not be trapped. Unwinders recognise that code, so
         // it cannot be replaced. The third word of the kernel's `sigaction` is its address.
@@ -105,12 +115,49 @@ unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, context: *mut c_
     }
     // SAFETY: the control block is never freed. A thread that is in glibc's allocator holds its lock, so it continues.
     unsafe {
-        let control = (*fiber).control;
-        (*control).ticks_left = (*control).ticks_left.saturating_sub(1);
-        if (*control).ticks_left == 0 && (*control).selector == 1 {
+        let (control, watch) = ((*fiber).control, &raw mut (*fiber).watch);
+        let machine = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext;
+        (*watch).since_call += 1;
+        (*watch).since_resumed += 1;
+        let (ticks, patches) = ((*watch).since_resumed, &(*control).patches);
+        // A trampoline has no unwind information, so the place would be unknown.
+        if (*control).selector == 0 || patches.is_trampoline(machine.gregs[REG_RIP as usize] as usize) {
+            return;
+        }
+        let first_search = if patches.is_debugged { DEBUGGED_TICKS } else { 2 };
+        if (*watch).since_call >= (*control).tick_limit && ticks > 1 {
             // A backtrace takes each address for a return address, and looks up the byte before it.
-            (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs[REG_RIP as usize] += 1;
+            machine.gregs[REG_RIP as usize] += 1;
             stop(fiber, pseudo::SPIN, 0);
+        } else if ticks >= first_search && ticks.is_power_of_two() && !COUNTDOWNS.get().is_null() {
+            sys_spin::begin(fiber, machine, ticks * STEPS_PER_TICK);
+        }
+    }
+}
+
+unsafe extern "C" fn on_step(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+    let fiber = current();
+    // SAFETY: Linux passes the interrupted context.
+    unsafe {
+        if (*info).si_code == libc::TRAP_TRACE && !fiber.is_null() {
+            sys_spin::step(fiber, &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext);
+        } else {
+            on_fault(signal, info, context);
+        }
+    }
+}
+
+unsafe extern "C" fn on_invalid_instruction(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+    let fiber = current();
+    // SAFETY: Linux passes the interrupted context, and the control block is never freed.
+    unsafe {
+        let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
+        let control = if fiber.is_null() { job_control() } else { Some((*fiber).control) };
+        let is_patch = control.is_some_and(|control| {
+            (*control).patches.intercept(if (*control).selector == 1 { fiber } else { ptr::null_mut() }, registers)
+        });
+        if !is_patch {
+            on_fault(signal, info, context);
         }
     }
 }
@@ -132,20 +179,24 @@ unsafe extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context
                 libc::signal(signal, libc::SIG_DFL);
                 return;
             }
-            _ => return stop(fiber, pseudo::FAULT, signal as usize),
+            _ => {
+                registers[REG_RIP as usize] = (*(*fiber).control).patches.original(instruction) as i64;
+                return stop(fiber, pseudo::FAULT, signal as usize);
+            }
         };
         let cycles = if fiber.is_null() {
             trap_cycle_counter(false);
             let cycles = std::arch::x86_64::_rdtsc();
             trap_cycle_counter(true);
             cycles
-        } else if instruction.wrapping_sub(crate::sys_names::vdso()) < VDSO {
+        } else if instruction.wrapping_sub((*(*fiber).control).vdso) < VDSO {
             // The vDSO adds the counter to the real time, which it reads from a page of the real kernel.
             return stop(fiber, pseudo::REAL_CLOCK, 0);
         } else {
-            // The counter runs at 1 GHz. Each reading takes time, so that a loop that waits for it ends.
+            // The counter runs at 1 GHz. Each reading takes time, so that a loop that waits for it ends. That time
+            // varies, because generators of jitter entropy test it.
             let clock = &mut (*(*fiber).shared).clock;
-            clock.monotonic += 1_000;
+            clock.monotonic += 20 + mix(clock.monotonic ^ clock.jitter) % 1_024;
             clock.monotonic
         };
         registers[REG_RAX as usize] = (cycles & 0xffff_ffff) as i64;

@@ -74,6 +74,7 @@ pub(crate) struct ClusterState {
     pub(crate) syncs_names: bool,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub(crate) allows_crash_loops: bool,
+    pub(crate) switches: crate::switches::SwitchPlan,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,

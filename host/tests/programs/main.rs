@@ -3,9 +3,11 @@
 mod files;
 mod judges;
 mod network;
+mod races;
 mod refusals;
 mod sys_bypass;
 mod sys_clocks;
+mod sys_processor;
 mod threads;
 mod tools;
 

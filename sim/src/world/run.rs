@@ -54,6 +54,16 @@ pub trait PlanExecutor {
     /// One sentence that says why the plan cannot be run.
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String>;
 
+    /// Returns a plan for the same run whose schedule lists the faults that are otherwise drawn during the run, so that
+    /// shrinking can remove them one by one. They are commands that end with ` # ` and their description. Returns `None`
+    /// if there are no such faults.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn list_drawn_faults(&self, _seed: u64, _plan: &Plan) -> Result<Option<Plan>, String> {
+        Ok(None)
+    }
+
     /// Runs a plan with the same trace as [`execute`](Self::execute), and collects what the trace does not contain.
     /// Returns `None` if there is nothing of that kind.
     ///

@@ -2,7 +2,7 @@
 
 /// All numbers lie from this one up to [`END`].
 pub(crate) const FIRST: i64 = 1_000;
-pub(super) const END: usize = 1_100;
+pub(crate) const END: usize = 1_100;
 
 pub(crate) const SPAWN: i64 = 1_000;
 pub(crate) const SIGNAL_THREAD: i64 = 1_080;
@@ -20,6 +20,10 @@ pub(crate) const GET_NAME: i64 = 1_074;
 pub(crate) const GET_ATTRIBUTES: i64 = 1_075;
 /// What a preempted thread waits in. It returns its argument.
 pub(crate) const HELD: i64 = 1_076;
+/// A thread was stopped between two instructions: before a site, behind it, or in a loop that it cannot leave.
+pub(crate) const BEFORE_SITE: i64 = 1_077;
+pub(crate) const AFTER_SITE: i64 = 1_078;
+pub(crate) const CYCLE: i64 = 1_079;
 pub(crate) const RESOLVE: i64 = 1_004;
 pub(crate) const PANIC: i64 = 1_005;
 pub(crate) const FAULT: i64 = 1_006;

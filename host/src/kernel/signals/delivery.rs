@@ -101,8 +101,8 @@ impl Kernel {
     #[cold]
     fn deliver(&mut self, thread: usize, call: &SystemCall, result: CallResult) -> CallResult {
         let value = match result {
-            // The thread is between two instructions, and cannot make calls of its own.
-            _ if call.number == pseudo::HELD => return result,
+            // A thread that a switch holds has the result of its call already.
+            _ if call.number == pseudo::HELD && !call.may_be_preempted => return result,
             Ok(value) => Some(value),
             Err(Errno(number)) => Some(-i64::from(number)),
             // A wait for the disk cannot be interrupted.

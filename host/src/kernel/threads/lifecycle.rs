@@ -60,6 +60,7 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Loads a program and creates its main thread.
     pub(in crate::kernel) fn start_main_thread(&mut self, launch: Rc<Launch>) {
+        self.space.clock().jitter = self.random.next();
         let entry = self.space.start(launch.clone());
         let stack = StackRequest { top: None, length: DEFAULT_STACK };
         let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
@@ -90,6 +91,9 @@ impl Kernel {
         table.created += 1;
         table.slots.resize_with(table.slots.len().max(thread + 1), || None);
         table.slots[thread] = Some(record);
+        if let Some(parent) = parent {
+            self.count_passes([parent, thread]);
+        }
         Ok(thread)
     }
 

@@ -3,17 +3,20 @@
 mod futex;
 mod lifecycle;
 mod policy;
+mod preemption;
 
 use super::CallStop::{Ended, Errno, Refused, Unmodelled, Wait};
 use super::calls::CallEntry;
-use super::{CallResult, CallState, Kernel, SystemCall};
+use super::{CallResult, CallState, Kernel, SystemCall, pseudo};
 use libc::ESRCH;
 
-pub(super) const TABLES: &[&[CallEntry]] = &[futex::CALLS, lifecycle::CALLS, policy::CALLS];
+pub(super) const TABLES: &[&[CallEntry]] = &[futex::CALLS, lifecycle::CALLS, policy::CALLS, preemption::CALLS];
 
 /// The first and the longest time for which a thread that polls is preempted, in nanoseconds. It doubles in between,
 /// so that a short wait ends on time and a long one costs few turns.
 const PREEMPTION: [u64; 2] = [50_000, 6_400_000];
+/// What a call that finds nothing takes from the budget of a turn, once its thread has polled that long.
+const FRUITLESS_CALL: i32 = 100;
 
 #[derive(Clone, Copy)]
 pub(super) enum ThreadState {
@@ -44,7 +47,7 @@ pub(super) struct ThreadRecord {
     /// The address of its list of robust mutexes.
     robust_list: usize,
     scheduling: policy::SchedulingAttributes,
-    preemption: u64,
+    holds: preemption::ThreadHolds,
     /// The signals that it blocks.
     pub(super) mask: u64,
 }
@@ -66,6 +69,7 @@ pub(super) struct ThreadTable {
     tickets: u64,
     /// The commands of `membarrier` that have succeeded.
     barrier_commands: u32,
+    points: Option<preemption::PointTable>,
 }
 
 impl ThreadTable {
@@ -148,16 +152,36 @@ impl Kernel {
         loop {
             let call = self.space.resume(thread, result);
             self.call = CallState::default();
+            if matches!(call.number, pseudo::BEFORE_SITE..=pseudo::CYCLE) {
+                let Some(value) = self.reach_site(thread, &call) else { return };
+                result = value;
+                continue;
+            }
+            let has_points = self.program.threads.points.is_some() && call.may_be_preempted;
+            if has_points {
+                self.reach_call(thread, call.number);
+            }
             let clock = self.space.clock();
             // libc makes some calls only once in a process, so that its own calls must not count.
             clock.budget -= i32::from(call.may_be_preempted);
             if clock.budget < 0 && call.may_be_preempted {
                 let record = self.program.threads.get(thread);
-                let lasts = record.preemption.max(PREEMPTION[0]);
-                record.preemption = (2 * lasts).min(PREEMPTION[1]);
+                let lasts = record.holds.polling.max(PREEMPTION[0]);
+                record.holds.polling = (2 * lasts).min(PREEMPTION[1]);
                 self.pause(lasts);
             }
-            match self.attempt(thread, &call) {
+            let mut value = self.attempt(thread, &call);
+            if let Some(value @ ..=0) = value
+                && self.program.threads.get(thread).holds.polling == PREEMPTION[1]
+                && call.may_be_preempted
+                && (value == -i64::from(libc::EAGAIN) || matches!(call.number, libc::SYS_read | libc::SYS_recvfrom | libc::SYS_accept4))
+            {
+                self.space.clock().budget -= FRUITLESS_CALL;
+            }
+            if has_points {
+                value = value.and_then(|value| self.switch_if_pending(thread, value));
+            }
+            match value {
                 Some(value) if call.number == libc::SYS_sched_yield => {
                     self.program.threads.get(thread).state = ThreadState::Ready(value);
                     return;
@@ -197,7 +221,7 @@ impl Kernel {
                 let record = self.program.threads.get(thread);
                 record.state = ThreadState::Waiting(*call, self.call);
                 if self.call.paused.is_none() {
-                    record.preemption = PREEMPTION[0];
+                    record.holds = preemption::ThreadHolds::default();
                 }
             }
             Err(Refused(what)) => self.refuse(thread, call, what),

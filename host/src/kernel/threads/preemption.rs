@@ -1,0 +1,286 @@
+//! Decides where a thread that could continue is preempted: at a switch, which is a fault, or because it spins.
+//!
+//! Each site of the code and each number of a call is a *point*. Its countdown is the number of passes until the kernel has
+//! to decide again. Switches become rarer the more often a point is passed, so that a cold point gets nearly as many as a
+//! hot one. Listed switches reproduce drawn ones exactly, because drawing does not advance the kernel's generator and
+//! spinning is checked at fixed passes.
+
+use super::ThreadState;
+use crate::kernel::arguments::Dependent;
+use crate::kernel::calls::calls;
+use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
+use crate::place;
+use crate::processor::sites::{CodeOrigin, CodeSite, SiteKind};
+use crate::switches::{SwitchTrigger, ThreadSwitch};
+use seedfast_boundary::random::{Random, mix};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// A thread spins if it passes a site this often without a call. Locks and channels give up much sooner.
+const QUANTUM: u64 = 2_000;
+/// A thread that spins is held for this many nanoseconds plus a sixteenth of its wait so far. It may only be computing,
+/// so the holds are bounded, but less so while a disk stalls, which can take seconds.
+const FIRST_SPIN_HOLD: u64 = 50_000;
+const LONGEST_SPIN_HOLD: u64 = 1_600_000;
+const LONGEST_SPIN_HOLD_FOR_DISK: u64 = 100_000_000;
+/// The number of passes after which switches at a point are half as frequent as at first.
+const DECAY: u64 = 16;
+/// How much less often switches are drawn at a site of the runtime.
+const RUNTIME_DIVISOR: u64 = 8;
+/// A drawn hold is a power of two below this, in microseconds or, if it has to be short, in nanoseconds.
+const HOLD_BITS: u64 = 13;
+/// Holds are short once they add up to this many nanoseconds plus this fraction of the program's time.
+const HOLD_ALLOWANCE: u64 = 5_000_000;
+const HOLD_DIVISOR: u64 = 20;
+/// The passes of a site in which a listed switch distinguishes callers. That takes a signal for each.
+const PASSES_BY_DEPTH: u64 = 5_000;
+/// The percentage that replaces the listed switches of another build, which would otherwise pass without a test.
+const FALLBACK_PERCENT: u64 = 50;
+/// The longest list of switches for which lines of code are looked up.
+const MOST_PLACES: usize = 64;
+
+calls! { |_kernel, _|
+    pseudo::HELD(result: Dependent) => Ok(result as i64);
+}
+
+#[derive(Clone, Copy)]
+struct PointState {
+    /// The pass at which the countdown expires.
+    due: u64,
+    /// The pass of the next drawn switch.
+    drawn: u64,
+    /// The turn and its budget of calls at the last multiple of [`QUANTUM`]. Every call changes them.
+    checked: (u64, i32),
+}
+
+/// The points of a program that has had a second thread. Calls follow the sites.
+pub(super) struct PointTable {
+    sites: &'static [CodeSite],
+    countdowns: Rc<[Cell<u32>]>,
+    states: Vec<PointState>,
+    /// The passes by point and depth.
+    passes: BTreeMap<(usize, usize), u64>,
+    /// The node and the start of all triggers.
+    trigger: SwitchTrigger,
+    percent: u64,
+    build: u32,
+    /// The key that decides which points this start favours.
+    favour: u64,
+    began: u64,
+    /// The sum of the drawn holds.
+    held: u64,
+}
+
+/// What preemption keeps for one thread.
+#[derive(Default)]
+pub(super) struct ThreadHolds {
+    /// The time for which it was last held because it polls, and for which it has been held because it spins.
+    pub(super) polling: u64,
+    spinning: u64,
+    /// The switch that follows its current instruction or call.
+    pending: Option<ThreadSwitch>,
+}
+
+impl PointTable {
+    /// Draws the pass of the first switch after `passes`.
+    fn draw_pass(&self, point: usize, passes: u64, entropy: u64) -> u64 {
+        let (key, divisor) = match self.sites.get(point) {
+            _ if self.percent == 0 => return u64::MAX,
+            Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, key, .. }) => (*key, RUNTIME_DIVISOR),
+            Some(CodeSite { kind: SiteKind::Atomic, key, .. }) => (*key, 1),
+            Some(_) => return u64::MAX,
+            None => ((point - self.sites.len()) as u64, 1),
+        };
+        // A race needs one thread to stop and another to run on, so a start leaves most points alone.
+        if mix(self.favour ^ key) % (100 * divisor) >= self.percent {
+            return u64::MAX;
+        }
+        passes + 1 + mix(entropy ^ mix(key ^ passes)) % (3 + 3 * passes / DECAY)
+    }
+}
+
+impl Kernel {
+    fn points(&mut self) -> &mut PointTable {
+        self.program.threads.points.as_mut().expect("only a program with points passes one")
+    }
+
+    /// Returns bits that depend on the state of the kernel's generator, without advancing it.
+    fn switch_entropy(&self) -> u64 {
+        mix(self.random.clone().next())
+    }
+
+    /// Makes a new thread and its parent count their passes.
+    pub(super) fn count_passes(&mut self, threads: [usize; 2]) {
+        if self.program.threads.points.is_none() {
+            self.create_points();
+        }
+        let countdowns = self.points().countdowns.clone();
+        threads.into_iter().for_each(|thread| self.space.count_down(thread, &countdowns));
+    }
+
+    fn create_points(&mut self) {
+        let (cluster, node, sites) = (self.cluster.clone(), self.setup.node, self.space.sites());
+        let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
+        let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
+        let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
+        let build = if is_listing { sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32 } else { 0 };
+        let is_stale = plan.listed.values().any(|switch| switch.build != build);
+        self.program.threads.points = Some(PointTable {
+            sites,
+            countdowns: vec![Cell::new(QUANTUM as u32); count].into(),
+            states: [PointState { due: QUANTUM, drawn: u64::MAX, checked: (0, 0) }].repeat(count),
+            passes: BTreeMap::new(),
+            trigger: SwitchTrigger { node, start, ..SwitchTrigger::default() },
+            percent: if is_stale { FALLBACK_PERCENT } else { plan.percent },
+            build,
+            favour,
+            began: self.now(),
+            held: 0,
+        });
+        if plan.percent == 0 && !is_listing {
+            return;
+        }
+        for point in 0..count {
+            let drawn = self.points().draw_pass(point, 0, favour);
+            if drawn != u64::MAX || is_listing {
+                self.points().states[point].drawn = drawn;
+                self.set_countdown(point, 0);
+            }
+        }
+    }
+
+    fn set_countdown(&mut self, point: usize, passes: u64) {
+        let (plan, Some(table)) = (&self.cluster.switches, &mut self.program.threads.points) else { return };
+        let state = &mut table.states[point];
+        state.due = state.drawn.min(passes - passes % QUANTUM + QUANTUM);
+        let mut needs_depths = state.drawn != u64::MAX && plan.recorded.borrow().is_some();
+        if !plan.listed.is_empty() {
+            let first = |depth, pass| {
+                let later = SwitchTrigger { point, depth, pass, ..table.trigger }..SwitchTrigger { point: point + 1, ..table.trigger };
+                plan.listed.range(later).next().map(|(trigger, _)| trigger)
+            };
+            let listed = first(0, passes + 1).filter(|trigger| trigger.depth == 0);
+            state.due = listed.map_or(state.due, |trigger| trigger.pass.min(state.due));
+            needs_depths |= first(1, 0).is_some();
+        }
+        if needs_depths && passes < PASSES_BY_DEPTH {
+            state.due = passes + 1;
+        }
+        table.countdowns[point].set((state.due - passes) as u32);
+    }
+
+    /// Handles a countdown that has expired, and returns the switch that is due at this pass.
+    fn expire(&mut self, point: usize, depth: usize) -> Option<ThreadSwitch> {
+        let (cluster, entropy, now) = (self.cluster.clone(), self.switch_entropy(), self.now());
+        let table = self.points();
+        let PointState { due: pass, drawn, .. } = table.states[point];
+        let mut trigger = SwitchTrigger { point, pass, ..table.trigger };
+        if depth != 0 && pass <= PASSES_BY_DEPTH {
+            let pass = *table.passes.entry((point, depth)).and_modify(|pass| *pass += 1).or_insert(1);
+            trigger = SwitchTrigger { depth, pass, ..trigger };
+        }
+        let mut switch = cluster.switches.listed.get(&trigger).copied().filter(|switch| switch.build == table.build);
+        if drawn == pass {
+            let mut random = Random::from_seed(entropy ^ mix(table.held) ^ pass);
+            // A correct program must not miss its timeouts, or a deadline after the heal, because of holds.
+            let allowance = HOLD_ALLOWANCE + now.saturating_sub(table.began) / HOLD_DIVISOR;
+            let unit = if cluster.is_healed.get() || table.held > allowance { 1 } else { 1_000 };
+            let (hold, is_after) = (unit << random.below(HOLD_BITS), random.below(2) == 0);
+            table.held += hold;
+            table.states[point].drawn = table.draw_pass(point, pass, random.next());
+            switch.get_or_insert(ThreadSwitch { trigger, is_after, hold, build: table.build });
+        }
+        self.set_countdown(point, pass);
+        switch.filter(|_| !self.program.threads.is_alone())
+    }
+
+    /// Handles a thread that was stopped at a site or in a cycle. Returns `None` if it does not continue now, and 1 if it
+    /// has to stop again behind the instruction: what follows an unlock may be a plain load, which is no site.
+    pub(super) fn reach_site(&mut self, thread: usize, call: &SystemCall) -> Option<i64> {
+        match (call.number, call.arguments) {
+            (pseudo::AFTER_SITE, _) => self.switch_if_pending(thread, 0),
+            (pseudo::CYCLE, [is_unchanged, ..]) => {
+                if is_unchanged == 0 {
+                    self.program.threads.get(thread).holds.spinning = 0;
+                }
+                // It certainly does nothing but wait.
+                self.hold_spinning(thread, u64::MAX)
+            }
+            (_, [site, stack_pointer, ..]) => {
+                let progress = (self.turn.number, self.space.clock().budget);
+                let state = &mut self.points().states[site];
+                let spins = state.due.is_multiple_of(QUANTUM) && std::mem::replace(&mut state.checked, progress) == progress;
+                let depth = self.space.stack_of(thread).end.wrapping_sub(stack_pointer);
+                let switch = self.expire(site, depth);
+                if spins && !self.program.threads.is_alone() {
+                    let awaits_disk = self.program.threads.records().any(|(_, record)| {
+                        matches!(record.state, ThreadState::Waiting(_, CallState { ticket: Some(_), .. }))
+                    });
+                    return self.hold_spinning(thread, if awaits_disk { LONGEST_SPIN_HOLD_FOR_DISK } else { LONGEST_SPIN_HOLD });
+                }
+                let Some(switch) = switch else { return Some(0) };
+                self.program.threads.get(thread).holds.pending = Some(switch);
+                if switch.is_after { Some(1) } else { self.switch_if_pending(thread, 0) }
+            }
+        }
+    }
+
+    /// Counts a call as a pass. If a switch is due, the call is paused or the switch is left pending.
+    pub(super) fn reach_call(&mut self, thread: usize, number: i64) {
+        // A switch does not follow a call that had to wait.
+        self.program.threads.get(thread).holds.pending = None;
+        // Other events end the thread or the run, and gain nothing from a switch.
+        let is_point = matches!(number, 0..=pseudo::SPAWN | pseudo::THREAD_STARTED);
+        if !is_point || !self.space.is_counting(thread) {
+            return;
+        }
+        let table = self.points();
+        let point = table.sites.len() + number as usize;
+        table.countdowns[point].update(|left| left - 1);
+        if table.countdowns[point].get() == 0 {
+            match self.expire(point, 0) {
+                Some(switch) if !switch.is_after => {
+                    self.record_switch(thread, switch);
+                    self.pause(switch.hold);
+                }
+                switch => self.program.threads.get(thread).holds.pending = switch,
+            }
+        }
+    }
+
+    /// Returns `result`, unless a switch is pending. The thread continues later with that result then.
+    pub(super) fn switch_if_pending(&mut self, thread: usize, result: i64) -> Option<i64> {
+        let Some(switch) = self.program.threads.get(thread).holds.pending.take() else { return Some(result) };
+        self.record_switch(thread, switch);
+        // The result may be the request to run a handler, so no further signal is delivered.
+        let held = SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::HELD, &[result as usize]) };
+        self.hold(thread, held, switch.hold)
+    }
+
+    fn hold_spinning(&mut self, thread: usize, longest: u64) -> Option<i64> {
+        let spinning = &mut self.program.threads.get(thread).holds.spinning;
+        let nanos = (FIRST_SPIN_HOLD + *spinning / 16).min(longest);
+        *spinning += nanos;
+        self.hold(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
+    }
+
+    fn hold(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
+        self.call = CallState::default();
+        self.pause(nanos);
+        self.program.threads.get(thread).state = ThreadState::Waiting(call, self.call);
+        None
+    }
+
+    fn record_switch(&mut self, thread: usize, switch: ThreadSwitch) {
+        let (cluster, hold) = (self.cluster.clone(), Duration::from_nanos(switch.hold));
+        let Some(recorded) = &mut *cluster.switches.recorded.borrow_mut() else { return };
+        let (id, host) = (self.program.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
+        let mut remark = format!("preempt thread {id} `{}` of {host} for {hold:?}", self.thread_name(thread).escape_ascii());
+        if (1..=MOST_PLACES).contains(&cluster.switches.listed.len()) {
+            remark.extend(place::in_program(&self.space.backtrace(thread)).map(|place| format!(", {place}")));
+        }
+        recorded.push(switch.to_fault(&remark));
+    }
+}

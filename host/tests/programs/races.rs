@@ -1,0 +1,156 @@
+//! Races between threads, spin loops, and the switches that a shrunk schedule lists.
+
+use super::*;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::sync::{Condvar, Mutex};
+
+fn together(first: impl Fn() + Send, second: impl Fn() + Send) {
+    std::thread::scope(|scope| {
+        scope.spawn(first);
+        scope.spawn(second);
+    });
+}
+
+fn admission<const IS_CORRECT: bool>() {
+    let running = AtomicU32::new(0);
+    let admit = || match IS_CORRECT {
+        true => _ = running.compare_exchange(0, 1, SeqCst, SeqCst),
+        false => _ = (running.load(SeqCst) == 0).then(|| running.fetch_add(1, SeqCst)),
+    };
+    together(admit, admit);
+    assert_eq!(running.load(SeqCst), 1);
+}
+const ADMISSION_LINE: u32 = line!() - 5;
+
+fn lock_order<const IS_CORRECT: bool>() {
+    let locks = [Mutex::new(()), Mutex::new(())];
+    let take = |first: usize| drop((locks[first].lock(), locks[1 - first].lock()));
+    together(|| take(0), || take(usize::from(!IS_CORRECT)));
+}
+
+fn lost_update<const IS_CORRECT: bool>() {
+    let balance = Mutex::new(0);
+    let deposit = || {
+        let read = *balance.lock().unwrap();
+        let mut balance = balance.lock().unwrap();
+        *balance = 1 + if IS_CORRECT { *balance } else { read };
+    };
+    together(deposit, deposit);
+    assert_eq!(*balance.lock().unwrap(), 2);
+}
+
+fn lost_signal<const IS_CORRECT: bool>() {
+    let (is_set, lock, signal) = (AtomicBool::new(false), Mutex::new(()), Condvar::new());
+    let set = || {
+        let _guard = IS_CORRECT.then(|| lock.lock());
+        is_set.store(true, SeqCst);
+        signal.notify_one();
+    };
+    together(|| drop(signal.wait_while(lock.lock().unwrap(), |()| !is_set.load(SeqCst))), set);
+}
+
+fn torn_message<const IS_CORRECT: bool>() {
+    use std::io::{Read, Write};
+    let ((mut reader, writer), mut bytes) = (std::io::pipe().unwrap(), [0; 4]);
+    let send = || b"<>".chunks(1 + usize::from(IS_CORRECT)).for_each(|part| (&writer).write_all(part).unwrap());
+    together(send, send);
+    reader.read_exact(&mut bytes).unwrap();
+    assert_eq!(&bytes, b"<><>");
+}
+
+fn preempted(main: fn()) -> Cluster {
+    calm().with_preemption().clients("racer", 1, main)
+}
+
+fn first_failure(cluster: &Cluster, seeds: u64) -> Option<u64> {
+    (0..seeds).find(|seed| run(cluster, *seed).broken.is_some())
+}
+
+#[test]
+fn races_are_found_and_their_corrections_hold() {
+    let races: [[fn(); 2]; 5] = [
+        [admission::<false>, admission::<true>],
+        [lock_order::<false>, lock_order::<true>],
+        [lost_update::<false>, lost_update::<true>],
+        [lost_signal::<false>, lost_signal::<true>],
+        [torn_message::<false>, torn_message::<true>],
+    ];
+    for (index, [racy, correct]) in races.into_iter().enumerate() {
+        assert!(first_failure(&preempted(racy), 1_000).is_some(), "race {index}");
+        assert_eq!(first_failure(&preempted(correct), 50), None, "race {index}");
+    }
+}
+
+#[test]
+fn preemption_is_a_family_that_is_on_by_default() {
+    let preempts = |cluster: Cluster| {
+        let cluster = cluster.clients("idle", 1, || ());
+        (0..20).any(|seed| cluster.plan(seed).workload["preempt-percent"] > 0)
+    };
+    let clusters = [Cluster::new(), Cluster::new().without_preemption(), calm(), calm().with_preemption()];
+    assert_eq!(clusters.map(preempts), [true, false, false, true]);
+    let cluster = preempted(admission::<false>);
+    let seed = first_failure(&cluster, 1_000).unwrap();
+    let mut released = cluster.plan(seed);
+    released.workload.remove("preempt-percent");
+    assert_eq!(execute(&cluster, seed, &released).broken, None);
+}
+
+#[test]
+fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
+    fn main() {
+        let order = Mutex::new(0u64);
+        let work = |digit| {
+            for _ in 0..6_000 {
+                let mut order = order.lock().unwrap();
+                *order = order.wrapping_mul(3) ^ digit;
+            }
+        };
+        together(|| work(1), || work(2));
+        println!("{order:?}");
+    }
+    let (drawing, other) = (preempted(main), preempted(main));
+    for seed in 0..2 {
+        let mut plan = drawing.plan(seed);
+        plan.workload.insert("preempt-percent".into(), 100);
+        let listed = drawing.executor().unwrap().list_drawn_faults(seed, &plan).unwrap().unwrap();
+        assert!(listed.workload["preempt-percent"] == 0 && listed.schedule.faults.len() > 10);
+        assert_eq!(execute(&other, seed, &listed).hash, execute(&drawing, seed, &plan).hash);
+    }
+}
+
+#[test]
+fn shrinking_leaves_one_switch_with_its_thread_and_line() {
+    let cluster = Box::leak(Box::new(preempted(admission::<false>)));
+    let (seed, directory) = (first_failure(cluster, 1_000).unwrap().to_string(), tempfile::tempdir().unwrap());
+    let bundle = directory.path().join("small.repro");
+    let (_, text) = command_line(cluster, &["shrink", "--seed", &seed, "--out", bundle.to_str().unwrap()]);
+    let line = text.lines().find(|line| line.contains("preempt thread 100")).unwrap_or_else(|| panic!("{text}"));
+    assert!(text.contains("and 1 fault.") && line.contains(&format!("races.rs:{ADMISSION_LINE}")), "{text}");
+    assert_eq!(command_line(cluster, &["replay", bundle.to_str().unwrap()]).0, 1);
+}
+
+#[test]
+fn a_switch_of_another_build_is_drawn_anew_and_a_malformed_one_is_refused() {
+    let cluster = calm().clients("racer", 1, admission::<false>);
+    let command = |text: &str| Fault::Control { target: NODE_0, command: text.into() };
+    let stale = [(0, command("preempt after 4000000000 depth 0 pass 1 start 1 nanos 1 build 0"))];
+    assert!((0..1_000).any(|seed| run_with(&cluster, seed, &stale).broken.is_some()));
+    let mut plan = cluster.plan(0);
+    plan.schedule.faults.push(Timed { at: 0, fault: command("preempt soon") });
+    assert!(cluster.scene(&plan, 0).err().unwrap().contains("is not a thread switch"));
+}
+
+#[test]
+fn spin_loops_end_after_the_same_number_of_rounds_in_every_job() {
+    fn main() {
+        let lock = Mutex::new(());
+        for relax in [&std::hint::spin_loop as &(dyn Fn() + Sync), &|| drop(lock.lock())] {
+            let (is_set, began) = (AtomicBool::new(false), std::time::Instant::now());
+            let wait = || println!("{}", (0u64..).take_while(|_| !is_set.load(SeqCst)).inspect(|_| relax()).count());
+            together(wait, || _ = (sleep(2), is_set.store(true, SeqCst)));
+            assert_eq!(began.elapsed().as_millis(), 2);
+        }
+    }
+    assert_eq!(alone(main).printed(), alone(main).printed());
+}
