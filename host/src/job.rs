@@ -5,13 +5,14 @@
 
 use crate::cluster::Cluster;
 use crate::imports;
+use crate::switches;
 use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
-    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Violation, World,
+    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -25,13 +26,14 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
 const RUNS_PER_JOB: u32 = 2_000;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct JobRequest {
     seed: u64,
     plan: Plan,
     until: Option<u64>,
     wants_history: bool,
     wants_trace: bool,
+    wants_switches: bool,
 }
 
 /// The results of a run. The bytes of its trace follow.
@@ -46,6 +48,7 @@ struct JobResponse {
     probes: BTreeMap<String, u64>,
     declared: BTreeSet<String>,
     history: String,
+    switches: Vec<Timed>,
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
@@ -109,12 +112,11 @@ impl Cluster {
         trace: &mut Memory,
     ) -> Result<JobResponse, String> {
         let (mut scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
+        state.switches.recorded.replace(request.wants_switches.then(Vec::new));
+        let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
-        let run = RunRequest {
-            until,
-            history: request.wants_history,
-            ..RunRequest::whole(request.seed, &request.plan)
-        };
+        let run =
+            RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let mut sink = JobSink(request.wants_trace.then_some(trace));
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
             world.run_plan(run, &mut *scene, &mut sink);
@@ -129,6 +131,7 @@ impl Cluster {
             probes: outcome.probes,
             declared: state.findings.declared.take(),
             history,
+            switches: state.switches.recorded.take().unwrap_or_default(),
             is_cut,
             is_judged_at_end,
             is_tainted: state.findings.is_tainted.get(),
@@ -158,19 +161,11 @@ impl Cluster {
                 })?;
         Ok(ClusterJob { cluster, process, runs: 0 })
     }
-}
 
-impl PlanExecutor for Cluster {
-    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
-        let mut job = self.take_job(request.plan, request.seed)?;
-        let request = JobRequest {
-            seed: request.seed,
-            plan: request.plan.clone(),
-            until: request.until.map(Instant::as_nanos),
-            wants_history: request.history,
-            wants_trace: !trace.discards(),
-        };
-        let exchanged = send(&job.process.stream, &request, &[]).and_then(|()| receive(&job.process.stream));
+    /// Returns the results of a run and the bytes of its trace.
+    fn run_in_job(&self, request: &JobRequest) -> Result<(JobResponse, Vec<u8>), String> {
+        let mut job = self.take_job(&request.plan, request.seed)?;
+        let exchanged = send(&job.process.stream, request, &[]).and_then(|()| receive(&job.process.stream));
         let (response, bytes): (Result<JobResponse, String>, _) = exchanged.map_err(|_| {
             let how = job.process.stop();
             format!("the process of its programs ended ({how}); check whether the machine ran out of memory")
@@ -179,7 +174,27 @@ impl PlanExecutor for Cluster {
         if job.runs < RUNS_PER_JOB && !response.as_ref().is_ok_and(|response| response.is_tainted) {
             JOBS.with_borrow_mut(|jobs| jobs.push(job));
         }
-        let response = response?;
+        Ok((response?, bytes))
+    }
+}
+
+impl PlanExecutor for Cluster {
+    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
+        let request = JobRequest { seed, plan: plan.clone(), wants_switches: true, ..JobRequest::default() };
+        let listed = self.run_in_job(&request)?.0.switches;
+        Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
+    }
+
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        let request = JobRequest {
+            seed: request.seed,
+            plan: request.plan.clone(),
+            until: request.until.map(Instant::as_nanos),
+            wants_history: request.history,
+            wants_trace: !trace.discards(),
+            wants_switches: false,
+        };
+        let (response, bytes) = self.run_in_job(&request)?;
         // The run is over, so it does not matter whether the sink wants more.
         let _ = trace.write(&bytes);
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));

@@ -79,10 +79,9 @@ impl Cluster {
         if let Some(name) = plan.workload.keys().find(|name| !ranges.contains_key(*name)) {
             return Err(format!("the cluster has no number `{name}`"));
         }
-        match ranges
-            .iter()
-            .find(|(name, range)| !plan.workload.get(*name).map_or(*name == PREEMPT, |value| range.contains(value)))
-        {
+        match ranges.iter().find(|(name, range)| {
+            !plan.workload.get(*name).map_or(*name == PREEMPT, |value| range.contains(value))
+        }) {
             Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
             None => Ok(()),
         }

@@ -3,6 +3,7 @@
 use crate::cluster::Cluster;
 use seedfast_harness::sampler::Draws;
 use seedfast_sim::{Fault, Plan, Target, Timed};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -58,28 +59,49 @@ pub(crate) struct ThreadSwitch {
 impl ThreadSwitch {
     /// Returns its line of a schedule. The remark is for readers.
     pub(crate) fn to_fault(self, remark: &str) -> Timed {
-        let ThreadSwitch { trigger: SwitchTrigger { node, start, point, depth, pass }, hold, build, .. } = self;
+        let ThreadSwitch { trigger: SwitchTrigger { node, start, point, depth, pass }, hold, build, .. } =
+            self;
         let side = if self.is_after { "after" } else { "before" };
-        let command = format!("{VERB}{side} {point} depth {depth} pass {pass} start {start} nanos {hold} build {build} # {remark}");
+        let command = format!(
+            "{VERB}{side} {point} depth {depth} pass {pass} start {start} nanos {hold} build {build} # {remark}"
+        );
         Timed { at: 0, fault: Fault::Control { target: Target::Node(node), command } }
     }
 
     fn parse(timed: &Timed, nodes: u8) -> Option<Self> {
-        let Timed { at: 0, fault: Fault::Control { target: Target::Node(node), command } } = timed else { return None };
+        let Timed { at: 0, fault: Fault::Control { target: Target::Node(node), command } } = timed else {
+            return None;
+        };
         let words: Vec<&str> = command.split(' ').take_while(|word| *word != "#").collect();
-        let [_, side, point, "depth", depth, "pass", pass, "start", start, "nanos", hold, "build", build] = words[..] else {
+        let [_, side, point, "depth", depth, "pass", pass, "start", start, "nanos", hold, "build", build] =
+            words[..]
+        else {
             return None;
         };
         let (point, depth) = (point.parse::<u32>().ok()? as usize, depth.parse().ok()?);
-        let trigger = SwitchTrigger { node: *node, start: start.parse().ok()?, point, depth, pass: pass.parse().ok()? };
+        let trigger =
+            SwitchTrigger { node: *node, start: start.parse().ok()?, point, depth, pass: pass.parse().ok()? };
         let (hold, build) = (hold.parse::<u32>().ok()?.into(), build.parse().ok()?);
-        (*node < nodes && matches!(side, "before" | "after")).then_some(ThreadSwitch { trigger, is_after: side == "after", hold, build })
+        (*node < nodes && matches!(side, "before" | "after")).then_some(ThreadSwitch {
+            trigger,
+            is_after: side == "after",
+            hold,
+            build,
+        })
     }
 }
 
-/// Whether a line of a schedule is a switch. The kernels read those from the plan: as inputs they would cause turns
-/// that a run with the same switches, drawn, does not have.
-pub(crate) fn is_switch(timed: &Timed) -> bool {
+/// Returns a plan without its listed switches, which the kernels read themselves. As inputs they would cause turns that
+/// a run with the same switches, drawn, does not have.
+pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
+    if plan.schedule.faults.iter().any(is_switch) {
+        Cow::Owned(with_listed(plan, Vec::new()))
+    } else {
+        Cow::Borrowed(plan)
+    }
+}
+
+fn is_switch(timed: &Timed) -> bool {
     matches!(&timed.fault, Fault::Control { command, .. } if command.starts_with(VERB))
 }
 

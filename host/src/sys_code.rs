@@ -31,7 +31,9 @@ impl CodeFunction<'_> {
     pub(crate) fn is_named(&self, parts: &[&[u8]]) -> bool {
         let name = self.name;
         // SAFETY: both are slices with their lengths.
-        parts.iter().any(|part| unsafe { !libc::memmem(name.as_ptr().cast(), name.len(), part.as_ptr().cast(), part.len()).is_null() })
+        parts.iter().any(|part| unsafe {
+            !libc::memmem(name.as_ptr().cast(), name.len(), part.as_ptr().cast(), part.len()).is_null()
+        })
     }
 }
 
@@ -69,9 +71,14 @@ fn objects() -> Vec<(PathBuf, usize)> {
     unsafe extern "C" fn add(info: *mut libc::dl_phdr_info, _: usize, objects: *mut c_void) -> c_int {
         // SAFETY: the loader passes a valid description, and `objects` its list.
         let (name, base, objects) = unsafe {
-            (CStr::from_ptr((*info).dlpi_name), (*info).dlpi_addr, &mut *objects.cast::<Vec<(PathBuf, usize)>>())
+            (
+                CStr::from_ptr((*info).dlpi_name),
+                (*info).dlpi_addr,
+                &mut *objects.cast::<Vec<(PathBuf, usize)>>(),
+            )
         };
-        let path = Path::new(OsStr::from_bytes(if name.is_empty() { b"/proc/self/exe" } else { name.to_bytes() }));
+        let path =
+            Path::new(OsStr::from_bytes(if name.is_empty() { b"/proc/self/exe" } else { name.to_bytes() }));
         let name = path.file_name().unwrap_or_default().as_bytes();
         if !C_RUNTIME.iter().any(|shared| name.starts_with(shared.as_bytes())) {
             objects.push((path.into(), base as usize));
@@ -96,12 +103,17 @@ pub(crate) fn for_each_function(visit: &mut dyn FnMut(&CodeFunction<'_>)) -> Res
     })
 }
 
-fn visit_file(path: &Path, base: usize, visit: &mut dyn FnMut(&CodeFunction<'_>)) -> Result<(), Box<dyn Error>> {
+fn visit_file(
+    path: &Path,
+    base: usize,
+    visit: &mut dyn FnMut(&CodeFunction<'_>),
+) -> Result<(), Box<dyn Error>> {
     let file = fs::File::open(path)?;
     let length = file.metadata()?.len() as usize;
     // SAFETY: the file is being executed, so it does not change, and no reference outlasts the mapping.
     unsafe {
-        let start = libc::mmap(ptr::null_mut(), length, libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0);
+        let start =
+            libc::mmap(ptr::null_mut(), length, libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0);
         if start == libc::MAP_FAILED {
             return Err(io::Error::last_os_error().into());
         }
@@ -111,7 +123,11 @@ fn visit_file(path: &Path, base: usize, visit: &mut dyn FnMut(&CodeFunction<'_>)
     }
 }
 
-fn visit_object(file: &[u8], base: usize, visit: &mut dyn FnMut(&CodeFunction<'_>)) -> Result<(), Box<dyn Error>> {
+fn visit_object(
+    file: &[u8],
+    base: usize,
+    visit: &mut dyn FnMut(&CodeFunction<'_>),
+) -> Result<(), Box<dyn Error>> {
     let elf = ElfBytes::<NativeEndian>::minimal_parse(file)?;
     let section = |name| -> Result<(usize, &[u8]), elf::ParseError> {
         let Some(header) = elf.section_header_by_name(name)? else { return Ok((0, &[])) };
@@ -128,7 +144,8 @@ fn visit_object(file: &[u8], base: usize, visit: &mut dyn FnMut(&CodeFunction<'_
         }
     };
     // SAFETY: any bytes are a valid symbol.
-    let (symbols, names) = (unsafe { section(".symtab")?.1.align_to::<libc::Elf64_Sym>().1 }, section(".strtab")?.1);
+    let (symbols, names) =
+        (unsafe { section(".symtab")?.1.align_to::<libc::Elf64_Sym>().1 }, section(".strtab")?.1);
     for symbol in symbols {
         if symbol.st_info & 15 == abi::STT_FUNC {
             let name = CStr::from_bytes_until_nul(names.get(symbol.st_name as usize..).unwrap_or_default())?;
@@ -139,10 +156,15 @@ fn visit_object(file: &[u8], base: usize, visit: &mut dyn FnMut(&CodeFunction<'_
     if !index.starts_with(&UNWIND_INDEX) {
         // A library of data has only the few instructions that the linker adds.
         let has_unlisted_code = symbols.is_empty() && text.len() > crate::sys_space::PAGE;
-        return if has_unlisted_code { Err("it has neither `.symtab` nor `.eh_frame_hdr`".into()) } else { Ok(()) };
+        return if has_unlisted_code {
+            Err("it has neither `.symtab` nor `.eh_frame_hdr`".into())
+        } else {
+            Ok(())
+        };
     }
     // SAFETY: any bytes are valid numbers.
-    let (entries, frames) = unsafe { (index.get(12..).unwrap_or_default().align_to::<[i32; 2]>().1, frames.align_to::<u32>().1) };
+    let (entries, frames) =
+        unsafe { (index.get(12..).unwrap_or_default().align_to::<[i32; 2]>().1, frames.align_to::<u32>().1) };
     for &[start, frame] in entries {
         // The fourth word of a frame description is the length of its function.
         let frame = index_start.wrapping_add_signed(frame as isize).wrapping_sub(frames_start) / 4;

@@ -35,8 +35,8 @@ const TRAPPING_COPY: usize = 78;
 const NEARBY: [isize; 6] = [-1 << 28, 1 << 28, -1 << 29, 1 << 29, -1 << 30, 3 << 29];
 /// The registers in the order of their numbers.
 const REGISTERS: [c_int; 16] = [
-    REG_RAX, REG_RCX, REG_RDX, REG_RBX, REG_RSP, REG_RBP, REG_RSI, REG_RDI, REG_R8, REG_R9, REG_R10, REG_R11, REG_R12,
-    REG_R13, REG_R14, REG_R15,
+    REG_RAX, REG_RCX, REG_RDX, REG_RBX, REG_RSP, REG_RBP, REG_RSI, REG_RDI, REG_R8, REG_R9, REG_R10, REG_R11,
+    REG_R12, REG_R13, REG_R14, REG_R15,
 ];
 pub(crate) const ARITHMETIC_FLAGS: i64 = 0x8d5;
 const CARRY_FLAG: i64 = 1;
@@ -98,7 +98,8 @@ impl CodePatches {
             if matches!(site.kind, SiteKind::Cpuid | SiteKind::Random) {
                 continue;
             }
-            let (end, free_bytes) = (site.address + JUMP_LENGTH, site.instruction.length.min(JUMP_LENGTH) - 1);
+            let (end, free_bytes) =
+                (site.address + JUMP_LENGTH, site.instruction.length.min(JUMP_LENGTH) - 1);
             // SAFETY: at least a `ret` and the padding or the code of another function follow a site.
             let byte = |at: usize| changes.get(&at).copied().unwrap_or(unsafe { *(at as *const u8) });
             let present = std::array::from_fn(|at| byte(site.address + 1 + at));
@@ -113,7 +114,8 @@ impl CodePatches {
             if let Some(target) = target {
                 changes.extend((site.address + 1..).zip(distance(end, target)).take(free_bytes));
             }
-            let trampoline = target.or_else(|| room.near(end)).expect("there are unused addresses near the code");
+            let trampoline =
+                target.or_else(|| room.near(end)).expect("there are unused addresses near the code");
             let code = trampoline_code(site, index, trampoline);
             // SAFETY: the room was mapped for this trampoline.
             unsafe { ptr::copy_nonoverlapping(code.as_ptr(), trampoline as *mut u8, code.len()) };
@@ -172,7 +174,9 @@ impl CodePatches {
         unsafe {
             match (site.kind, offset) {
                 (SiteKind::Cpuid, _) => {
-                    let words = self.model.cpuid(registers[REG_RAX as usize] as u32, registers[REG_RCX as usize] as u32);
+                    let words = self
+                        .model
+                        .cpuid(registers[REG_RAX as usize] as u32, registers[REG_RCX as usize] as u32);
                     for (register, word) in [REG_RAX, REG_RBX, REG_RCX, REG_RDX].into_iter().zip(words) {
                         registers[register as usize] = word.into();
                     }
@@ -188,9 +192,13 @@ impl CodePatches {
                     resume_at(registers, site.address + 1);
                     // The watchdog leaves a thread that keeps being resumed to this place, where it is not in a switch.
                     if (*fiber).watch.since_call >= (*(*fiber).control).tick_limit {
-                        call(fiber, SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::SPIN, &[]) });
+                        call(
+                            fiber,
+                            SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::SPIN, &[]) },
+                        );
                     }
-                    let reached = SystemCall::new(pseudo::BEFORE_SITE, &[index, registers[REG_RSP as usize] as usize]);
+                    let reached =
+                        SystemCall::new(pseudo::BEFORE_SITE, &[index, registers[REG_RSP as usize] as usize]);
                     let copy = if call(fiber, reached) == 0 { COPY } else { TRAPPING_COPY };
                     resume_at(registers, self.trampolines[index] + copy);
                 }
@@ -208,7 +216,11 @@ unsafe fn emulate_random(fiber: *mut Fiber, site: &CodeSite, registers: &mut [i6
     let draw = SystemCall::new(SYS_getrandom, &[&raw mut value as usize, width]);
     // SAFETY: the call writes at most the eight bytes of the value.
     unsafe {
-        if fiber.is_null() { raw_call(draw.number, draw.arguments) } else { call(fiber, draw) };
+        if fiber.is_null() {
+            raw_call(draw.number, draw.arguments)
+        } else {
+            call(fiber, draw)
+        };
     }
     registers[register] = value;
     registers[REG_EFL as usize] = registers[REG_EFL as usize] & !ARITHMETIC_FLAGS | CARRY_FLAG;
@@ -227,7 +239,10 @@ fn trampoline_code(site: &CodeSite, index: usize, address: usize) -> Vec<u8> {
     let copy = |offset: usize| {
         let mut copy = site.bytes[..length].to_vec();
         if let Some(field) = site.instruction.relative_at.and_then(|at| copy[at..].first_chunk_mut()) {
-            *field = distance(address + offset, site.address.wrapping_add_signed(i32::from_le_bytes(*field) as isize));
+            *field = distance(
+                address + offset,
+                site.address.wrapping_add_signed(i32::from_le_bytes(*field) as isize),
+            );
         }
         // A `pause` would only waste real time.
         if site.kind == SiteKind::Pause { vec![0x90; length] } else { copy }
@@ -273,7 +288,9 @@ impl TrampolineRoom {
         // The lowest addresses have to stay inaccessible, for null pointers.
         let first = usize::try_from(first).ok().filter(|first| *first >= 1 << 20)?;
         let mut starts = (first.next_multiple_of(count / 2)..first + count).step_by(count / 2);
-        starts.find_map(|start| (start..first + count).step_by(PAGE).take(256).find_map(|at| self.take(at, first + count)))
+        starts.find_map(|start| {
+            (start..first + count).step_by(PAGE).take(256).find_map(|at| self.take(at, first + count))
+        })
     }
 
     /// Takes room for a jump that ends at `end`, and of whose distance only the lowest bytes can be chosen.

@@ -8,8 +8,8 @@ pub(crate) mod sys_inspect;
 
 use crate::kernel::{CallStop, SystemCall, pseudo};
 use crate::processor::sites::CodeSite;
-use crate::sys_patch::{CodePatches, countdowns_offset};
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
+use crate::sys_patch::{CodePatches, countdowns_offset};
 use crate::sys_pthread::KeyTable;
 use crate::sys_stack::{StackRequest, ThreadSlot};
 use crate::sys_start::{Launch, ThreadEntry};
@@ -83,7 +83,14 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
         let statics = Statics::new();
         let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
         let loader = Box::into_raw(Box::new(Loader {
-            control: JobControl { layout: statics.layout, simulator, selector: 0, tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1), patches: CodePatches::new()?, vdso: crate::sys_names::vdso() },
+            control: JobControl {
+                layout: statics.layout,
+                simulator,
+                selector: 0,
+                tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1),
+                patches: CodePatches::new()?,
+                vdso: crate::sys_names::vdso(),
+            },
             statics,
             stacks: BTreeMap::new(),
             has_heap: 0,
@@ -138,7 +145,8 @@ impl AddressSpace {
             shared,
             fibers,
             unmapped: 0..0,
-            long_stacks: 0..0, countdowns: None,
+            long_stacks: 0..0,
+            countdowns: None,
             launch: None,
         }
     }

@@ -66,7 +66,8 @@ unsafe fn proceed(fiber: *mut Fiber, machine: &mut mcontext_t) {
         let instruction = Instruction::decode(std::slice::from_raw_parts(next as *const u8, LONGEST));
         let is_pure = instruction.is_some_and(|instruction| {
             // These are `pushf`, `movs`, `syscall`, the cycle counter, and the `wrfsbase` of a switch.
-            !instruction.modifies_memory() && !matches!(instruction.opcode, 0x9c | 0xa4 | 0xa5 | 0x0f05 | 0x0f01 | 0x0f31 | 0x0fae)
+            !instruction.modifies_memory()
+                && !matches!(instruction.opcode, 0x9c | 0xa4 | 0xa5 | 0x0f05 | 0x0f01 | 0x0f31 | 0x0fae)
         });
         let search = &mut (*fiber).watch.search;
         if is_pure && search.steps < search.period && !(*(*fiber).control).patches.is_trampoline(next) {
@@ -86,7 +87,14 @@ pub(crate) unsafe fn begin(fiber: *mut Fiber, machine: &mut mcontext_t, period: 
     unsafe {
         if (*fiber).watch.search.phase == SearchPhase::Idle {
             let goal = state_of(machine);
-            (*fiber).watch.search = CycleSearch { phase: SearchPhase::FirstRound, goal, least: goal, digest: 0, steps: 0, period };
+            (*fiber).watch.search = CycleSearch {
+                phase: SearchPhase::FirstRound,
+                goal,
+                least: goal,
+                digest: 0,
+                steps: 0,
+                period,
+            };
             proceed(fiber, machine);
         }
     }
@@ -108,10 +116,14 @@ pub(crate) unsafe fn step(fiber: *mut Fiber, machine: &mut mcontext_t) {
                 SearchPhase::FirstRound => search.phase = SearchPhase::SecondRound(search.digest),
                 // A single instruction reads no memory, so no other thread can end its loop.
                 SearchPhase::SecondRound(first) if first == search.digest && search.steps > 1 => {
-                    (search.phase, search.goal, search.period) = (SearchPhase::Approaching, search.least, search.steps);
+                    (search.phase, search.goal, search.period) =
+                        (SearchPhase::Approaching, search.least, search.steps);
                 }
                 SearchPhase::Approaching | SearchPhase::Resumed => {
-                    call(fiber, SystemCall::new(pseudo::CYCLE, &[(search.phase == SearchPhase::Resumed).into()]));
+                    call(
+                        fiber,
+                        SystemCall::new(pseudo::CYCLE, &[(search.phase == SearchPhase::Resumed).into()]),
+                    );
                     search.phase = SearchPhase::Resumed;
                 }
                 _ => search.period = 0,

@@ -7,8 +7,8 @@
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_heap::NodeHeap;
 use crate::sys_patch::CodePatches;
-use crate::sys_spin::CycleSearch;
 use crate::sys_pthread::KeyTable;
+use crate::sys_spin::CycleSearch;
 use crate::sys_start::{self, ThreadEntry};
 use crate::sys_statics::ExecutableLayout;
 use std::arch::asm;

@@ -8,9 +8,9 @@ use crate::kernel::{SystemCall, pseudo};
 use crate::sys_patch::COUNTDOWNS;
 use crate::sys_space::job_control;
 use crate::sys_spin;
-use seedfast_boundary::random::mix;
 use crate::sys_thread::{Fiber, call, current, raw_call};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
+use seedfast_boundary::random::mix;
 use std::ffi::{c_int, c_void};
 use std::ptr;
 use std::time::Duration;
@@ -154,7 +154,9 @@ unsafe extern "C" fn on_invalid_instruction(signal: c_int, info: *mut libc::sigi
         let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
         let control = if fiber.is_null() { job_control() } else { Some((*fiber).control) };
         let is_patch = control.is_some_and(|control| {
-            (*control).patches.intercept(if (*control).selector == 1 { fiber } else { ptr::null_mut() }, registers)
+            (*control)
+                .patches
+                .intercept(if (*control).selector == 1 { fiber } else { ptr::null_mut() }, registers)
         });
         if !is_patch {
             on_fault(signal, info, context);

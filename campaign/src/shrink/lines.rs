@@ -12,6 +12,9 @@ pub(crate) fn faults(case: &Trial, trace: &[u8]) -> Vec<String> {
     let struck = struck(trace);
     let faults = &case.plan.schedule.faults;
     let line = |(number, timed): (usize, &seedfast_sim::Timed)| {
+        if let Some(description) = super::drawn::description(timed) {
+            return description.to_owned();
+        }
         let mut text = words(&timed.fault);
         if let Some(struck) = struck.get(&(number as u32)) {
             text = with_effect(&text, struck);

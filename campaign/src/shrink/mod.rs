@@ -7,6 +7,7 @@
 mod after;
 pub(crate) mod case;
 mod cast;
+mod drawn;
 mod faults;
 mod lab;
 mod lines;
@@ -116,8 +117,15 @@ pub(crate) fn shrink_case(
     let (pinned, mut goal) = (scenario.pinned(), calm.clone());
     goal.extend(case.plan.workload.clone().into_iter().filter(|(name, _)| pinned.contains(&name.as_str())));
     let mut search = Search::new(&mut lab, goal, case, seen, tick);
+    if scenario.executor().is_some() {
+        search.list_drawn_faults(scenario)?;
+    }
     search.run()?;
-    let Search { case, seen, .. } = search;
+    let Search { mut case, seen, .. } = search;
+    if case.plan.schedule.faults.iter().any(|timed| drawn::description(timed).is_some()) {
+        // The descriptions are still those of the first run.
+        case = drawn::listed(scenario, &case)?.unwrap_or(case);
+    }
     let (outcome, trace) = record(scenario, &case)?;
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);

@@ -11,9 +11,9 @@
 
 use super::case::{Cost, Trial, TrialResult, changed, cost};
 use super::lab::TrialRunner;
-use super::{cast, faults, numbers};
+use super::{cast, drawn, faults, numbers};
 use crate::user_error::UserError;
-use seedfast_sim::{Fault, Nanos, Plan, Target, Timed, Turns};
+use seedfast_sim::{Fault, Nanos, Plan, Scenario, Target, Timed, Turns};
 use std::collections::BTreeMap;
 
 /// The seeds under which a simpler plan is tried besides its own.
@@ -92,14 +92,43 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn round(&mut self) -> Result<(), UserError> {
+    /// Continues with a case that lists the faults which its run draws, if it draws any and they can be thinned out.
+    ///
+    /// # Errors
+    /// See [`TrialRunner::first`].
+    pub(crate) fn list_drawn_faults(&mut self, scenario: &dyn Scenario) -> Result<(), UserError> {
+        // A list fits only similar runs, whereas drawing finds the failure again after large changes.
+        self.large_changes()?;
+        let Some(listed) = drawn::listed(scenario, &self.case)? else { return Ok(()) };
+        let Some(hit) = self.lab.first(&mut std::iter::once(listed), &mut |_| ())? else { return Ok(()) };
+        let (case, seen) = (self.case.clone(), self.seen.clone());
+        self.take(hit.case, hit.seen);
+        self.is_deep = true;
+        self.pass(Then::Again, true, drawn::few)?;
+        if self.case.plan.schedule.faults.len() > drawn::MOST {
+            self.pass(Then::Again, true, |plan| {
+                without_chunks(plan, plan.schedule.faults.len() / PAIRS + 1)
+            })?;
+        }
+        if self.case.plan.schedule.faults.len() > drawn::MOST {
+            self.take(case, seen);
+        }
+        Ok(())
+    }
+
+    fn large_changes(&mut self) -> Result<(), UserError> {
         self.settle()?;
         self.fewer_faults()?;
         self.pass(Then::Again, true, cast::without_nodes)?;
         self.pass(Then::Again, true, cast::without_clients)?;
         self.pass(Then::Again, true, calmer)?;
         let calm = self.calm.clone();
-        self.pass(Then::Stay, true, |plan| calmer_work(plan, &calm))?;
+        self.pass(Then::Stay, true, |plan| calmer_work(plan, &calm))
+    }
+
+    fn round(&mut self) -> Result<(), UserError> {
+        self.large_changes()?;
+        let calm = self.calm.clone();
         self.pass(Then::Stay, true, simpler_faults)?;
         self.pass(Then::Stay, false, earlier)?;
         self.pass(Then::Stay, false, |plan| rounder(plan, &calm))

@@ -178,16 +178,23 @@ mod tests {
     #[test]
     fn lengths_and_relative_operands_in_glibc_are_those_of_objdump() {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
-        let path = maps.split_whitespace().find(|word| word.contains("/libc.so") || word.contains("/libc-")).unwrap();
-        let listing = std::process::Command::new("objdump").args(["-d", "--insn-width=15", path]).output().unwrap();
+        let path = maps
+            .split_whitespace()
+            .find(|word| word.contains("/libc.so") || word.contains("/libc-"))
+            .unwrap();
+        let listing =
+            std::process::Command::new("objdump").args(["-d", "--insn-width=15", path]).output().unwrap();
         let mut count = 0;
         for line in String::from_utf8(listing.stdout).unwrap().lines() {
             let [_, bytes, text] = line.split('\t').collect::<Vec<_>>()[..] else { continue };
             let bytes = bytes.as_bytes().chunks(3).take_while(|byte| byte[0] != b' ');
-            let code: Vec<u8> = bytes.map(|byte| u8::from_str_radix(str::from_utf8(&byte[..2]).unwrap(), 16).unwrap()).collect();
+            let code: Vec<u8> = bytes
+                .map(|byte| u8::from_str_radix(str::from_utf8(&byte[..2]).unwrap(), 16).unwrap())
+                .collect();
             // objdump joins `fwait` with the next instruction.
             if code[0] != 0x9b {
-                let decoded = Instruction::decode(&code).map(|decoded| (decoded.length, decoded.relative_at.is_some()));
+                let decoded =
+                    Instruction::decode(&code).map(|decoded| (decoded.length, decoded.relative_at.is_some()));
                 assert_eq!(decoded, Some((code.len(), text.contains("(%rip)"))), "{line}");
                 assert!(Instruction::decode(&code[..code.len() - 1]).is_none(), "{line}");
                 count += 1;

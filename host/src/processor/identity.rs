@@ -35,7 +35,12 @@ impl ProcessorModel {
         let ([basic, structured, extended], word) = (self.features, u32::from_le_bytes);
         match (leaf, subleaf as usize) {
             (0, _) => [0xd, word(*b"Genu"), word(*b"ntel"), word(*b"ineI")],
-            (1, _) => [0x0003_06d4, 0x0002_0800, basic[2] & 0x3ed8_3203 | RDRAND_AND_HYPERVISOR, basic[3] & 0x078b_fbfd],
+            (1, _) => [
+                0x0003_06d4,
+                0x0002_0800,
+                basic[2] & 0x3ed8_3203 | RDRAND_AND_HYPERVISOR,
+                basic[3] & 0x078b_fbfd,
+            ],
             // This refers to leaf 4 for the caches.
             (2, _) => [0xff01, 0, 0, 0],
             (4, index @ 0..4) => {
@@ -48,9 +53,9 @@ impl ProcessorModel {
             (0xd, index @ 0..3) => self.save_area[index],
             (EXTENDED, _) => [EXTENDED + 8, 0, 0, 0],
             (0x8000_0001, _) => [0, 0, extended[2] & 0x121, extended[3] & 0x2810_0800],
-            (0x8000_0002..=0x8000_0004, _) => {
-                std::array::from_fn(|index| word(BRAND.as_chunks().0[4 * (leaf - EXTENDED - 2) as usize + index]))
-            }
+            (0x8000_0002..=0x8000_0004, _) => std::array::from_fn(|index| {
+                word(BRAND.as_chunks().0[4 * (leaf - EXTENDED - 2) as usize + index])
+            }),
             // The second-level cache again, the constant rate of the cycle counter, and the widths of addresses.
             (0x8000_0006, _) => [0, 0, 0x0100_6040, 0],
             (0x8000_0007, _) => [0, 0, 0, 1 << 8],

@@ -6,7 +6,8 @@ use seedfast_boundary::random::mix;
 use std::sync::OnceLock;
 
 /// Parts of the symbols of code that runs often and is well tested.
-const RUNTIME: [&[u8]; 7] = [b"5tokio", b"tokio..", b"3mio", b"parking_lot", b"crossbeam", b"rayon_core", b"seedfast_host"];
+const RUNTIME: [&[u8]; 7] =
+    [b"5tokio", b"tokio..", b"3mio", b"parking_lot", b"crossbeam", b"rayon_core", b"seedfast_host"];
 const STANDARD_LIBRARY: [&[u8]; 3] = [b"4core", b"3std", b"5alloc"];
 /// Atomic loads and most stores are plain instructions, but unoptimised code calls these functions for them. A condition
 /// variable begins with such a load in every build.
@@ -55,7 +56,9 @@ fn scan() -> Result<Vec<CodeSite>, String> {
         // These are the prefix `lock` and both opcodes of `xchg`.
         [0xf0, 0x86, 0x87].into_iter().for_each(|first| beginnings.insert([first, second]));
     }
-    [[0xf3, 0x90], [0x0f, 0xae], [0x0f, 0xa2], [0x0f, 0xc7]].into_iter().for_each(|pair| beginnings.insert(pair));
+    [[0xf3, 0x90], [0x0f, 0xae], [0x0f, 0xa2], [0x0f, 0xc7]]
+        .into_iter()
+        .for_each(|pair| beginnings.insert(pair));
     sys_code::for_each_function(&mut |function| {
         let is_accessor = function.is_named(&[b"4sync"]) && function.is_named(&ACCESSORS);
         if is_accessor || may_have_sites(function.code, &beginnings) {
@@ -70,7 +73,8 @@ fn scan() -> Result<Vec<CodeSite>, String> {
 /// Whether any bytes look like a site. Most functions have none, and need not be decoded.
 fn may_have_sites(mut code: &[u8], beginnings: &PairSet) -> bool {
     while let Some(at) = beginnings.find(code) {
-        if Instruction::decode(&code[at..]).is_some_and(|instruction| kind_of(&instruction, false).is_some()) {
+        if Instruction::decode(&code[at..]).is_some_and(|instruction| kind_of(&instruction, false).is_some())
+        {
             return true;
         }
         code = &code[at + 1..];
@@ -101,8 +105,17 @@ fn sites_of(function: &CodeFunction<'_>, is_accessor: bool) -> Option<Vec<CodeSi
         if let Some(kind) = kind_of(&instruction, is_accessor) {
             let mut bytes = [0; LONGEST];
             bytes[..instruction.length].copy_from_slice(&function.code[at..][..instruction.length]);
-            let (origin, key) = sites.last().map_or_else(|| identify(function), |last| (last.origin, mix(!last.key)));
-            sites.push(CodeSite { object: function.object, address: function.address + at, kind, origin, instruction, bytes, key });
+            let (origin, key) =
+                sites.last().map_or_else(|| identify(function), |last| (last.origin, mix(!last.key)));
+            sites.push(CodeSite {
+                object: function.object,
+                address: function.address + at,
+                kind,
+                origin,
+                instruction,
+                bytes,
+                key,
+            });
         }
         at += instruction.length;
     }

@@ -52,7 +52,8 @@ fn lost_signal<const IS_CORRECT: bool>() {
 fn torn_message<const IS_CORRECT: bool>() {
     use std::io::{Read, Write};
     let ((mut reader, writer), mut bytes) = (std::io::pipe().unwrap(), [0; 4]);
-    let send = || b"<>".chunks(1 + usize::from(IS_CORRECT)).for_each(|part| (&writer).write_all(part).unwrap());
+    let send =
+        || b"<>".chunks(1 + usize::from(IS_CORRECT)).for_each(|part| (&writer).write_all(part).unwrap());
     together(send, send);
     reader.read_exact(&mut bytes).unwrap();
     assert_eq!(&bytes, b"<><>");
@@ -122,10 +123,12 @@ fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
 #[test]
 fn shrinking_leaves_one_switch_with_its_thread_and_line() {
     let cluster = Box::leak(Box::new(preempted(admission::<false>)));
-    let (seed, directory) = (first_failure(cluster, 1_000).unwrap().to_string(), tempfile::tempdir().unwrap());
+    let (seed, directory) =
+        (first_failure(cluster, 1_000).unwrap().to_string(), tempfile::tempdir().unwrap());
     let bundle = directory.path().join("small.repro");
-    let (_, text) = command_line(cluster, &["shrink", "--seed", &seed, "--out", bundle.to_str().unwrap()]);
-    let line = text.lines().find(|line| line.contains("preempt thread 100")).unwrap_or_else(|| panic!("{text}"));
+    let (_, text) = command_line(cluster, &["shrink", "cluster", &seed, "--out", bundle.to_str().unwrap()]);
+    let line =
+        text.lines().find(|line| line.contains("preempt thread 100")).unwrap_or_else(|| panic!("{text}"));
     assert!(text.contains("and 1 fault.") && line.contains(&format!("races.rs:{ADMISSION_LINE}")), "{text}");
     assert_eq!(command_line(cluster, &["replay", bundle.to_str().unwrap()]).0, 1);
 }
@@ -147,7 +150,8 @@ fn spin_loops_end_after_the_same_number_of_rounds_in_every_job() {
         let lock = Mutex::new(());
         for relax in [&std::hint::spin_loop as &(dyn Fn() + Sync), &|| drop(lock.lock())] {
             let (is_set, began) = (AtomicBool::new(false), std::time::Instant::now());
-            let wait = || println!("{}", (0u64..).take_while(|_| !is_set.load(SeqCst)).inspect(|_| relax()).count());
+            let wait =
+                || println!("{}", (0u64..).take_while(|_| !is_set.load(SeqCst)).inspect(|_| relax()).count());
             together(wait, || _ = (sleep(2), is_set.store(true, SeqCst)));
             assert_eq!(began.elapsed().as_millis(), 2);
         }

@@ -10,7 +10,8 @@ use super::calls::CallEntry;
 use super::{CallResult, CallState, Kernel, SystemCall, pseudo};
 use libc::ESRCH;
 
-pub(super) const TABLES: &[&[CallEntry]] = &[futex::CALLS, lifecycle::CALLS, policy::CALLS, preemption::CALLS];
+pub(super) const TABLES: &[&[CallEntry]] =
+    &[futex::CALLS, lifecycle::CALLS, policy::CALLS, preemption::CALLS];
 
 /// The first and the longest time for which a thread that polls is preempted, in nanoseconds. It doubles in between,
 /// so that a short wait ends on time and a long one costs few turns.
@@ -174,7 +175,8 @@ impl Kernel {
             if let Some(value @ ..=0) = value
                 && self.program.threads.get(thread).holds.polling == PREEMPTION[1]
                 && call.may_be_preempted
-                && (value == -i64::from(libc::EAGAIN) || matches!(call.number, libc::SYS_read | libc::SYS_recvfrom | libc::SYS_accept4))
+                && (value == -i64::from(libc::EAGAIN)
+                    || matches!(call.number, libc::SYS_read | libc::SYS_recvfrom | libc::SYS_accept4))
             {
                 self.space.clock().budget -= FRUITLESS_CALL;
             }

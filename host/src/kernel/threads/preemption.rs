@@ -88,7 +88,9 @@ impl PointTable {
     fn draw_pass(&self, point: usize, passes: u64, entropy: u64) -> u64 {
         let (key, divisor) = match self.sites.get(point) {
             _ if self.percent == 0 => return u64::MAX,
-            Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, key, .. }) => (*key, RUNTIME_DIVISOR),
+            Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, key, .. }) => {
+                (*key, RUNTIME_DIVISOR)
+            }
             Some(CodeSite { kind: SiteKind::Atomic, key, .. }) => (*key, 1),
             Some(_) => return u64::MAX,
             None => ((point - self.sites.len()) as u64, 1),
@@ -125,7 +127,8 @@ impl Kernel {
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
         let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
         let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
-        let build = if is_listing { sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32 } else { 0 };
+        let build =
+            if is_listing { sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32 } else { 0 };
         let is_stale = plan.listed.values().any(|switch| switch.build != build);
         self.program.threads.points = Some(PointTable {
             sites,
@@ -158,7 +161,10 @@ impl Kernel {
         let mut needs_depths = state.drawn != u64::MAX && plan.recorded.borrow().is_some();
         if !plan.listed.is_empty() {
             let first = |depth, pass| {
-                let later = SwitchTrigger { point, depth, pass, ..table.trigger }..SwitchTrigger { point: point + 1, ..table.trigger };
+                let later = SwitchTrigger { point, depth, pass, ..table.trigger }..SwitchTrigger {
+                    point: point + 1,
+                    ..table.trigger
+                };
                 plan.listed.range(later).next().map(|(trigger, _)| trigger)
             };
             let listed = first(0, passes + 1).filter(|trigger| trigger.depth == 0);
@@ -181,7 +187,8 @@ impl Kernel {
             let pass = *table.passes.entry((point, depth)).and_modify(|pass| *pass += 1).or_insert(1);
             trigger = SwitchTrigger { depth, pass, ..trigger };
         }
-        let mut switch = cluster.switches.listed.get(&trigger).copied().filter(|switch| switch.build == table.build);
+        let mut switch =
+            cluster.switches.listed.get(&trigger).copied().filter(|switch| switch.build == table.build);
         if drawn == pass {
             let mut random = Random::from_seed(entropy ^ mix(table.held) ^ pass);
             // A correct program must not miss its timeouts, or a deadline after the heal, because of holds.
@@ -211,14 +218,18 @@ impl Kernel {
             (_, [site, stack_pointer, ..]) => {
                 let progress = (self.turn.number, self.space.clock().budget);
                 let state = &mut self.points().states[site];
-                let spins = state.due.is_multiple_of(QUANTUM) && std::mem::replace(&mut state.checked, progress) == progress;
+                let spins = state.due.is_multiple_of(QUANTUM)
+                    && std::mem::replace(&mut state.checked, progress) == progress;
                 let depth = self.space.stack_of(thread).end.wrapping_sub(stack_pointer);
                 let switch = self.expire(site, depth);
                 if spins && !self.program.threads.is_alone() {
                     let awaits_disk = self.program.threads.records().any(|(_, record)| {
                         matches!(record.state, ThreadState::Waiting(_, CallState { ticket: Some(_), .. }))
                     });
-                    return self.hold_spinning(thread, if awaits_disk { LONGEST_SPIN_HOLD_FOR_DISK } else { LONGEST_SPIN_HOLD });
+                    return self.hold_spinning(
+                        thread,
+                        if awaits_disk { LONGEST_SPIN_HOLD_FOR_DISK } else { LONGEST_SPIN_HOLD },
+                    );
                 }
                 let Some(switch) = switch else { return Some(0) };
                 self.program.threads.get(thread).holds.pending = Some(switch);
@@ -255,18 +266,19 @@ impl Kernel {
         let Some(switch) = self.program.threads.get(thread).holds.pending.take() else { return Some(result) };
         self.record_switch(thread, switch);
         // The result may be the request to run a handler, so no further signal is delivered.
-        let held = SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::HELD, &[result as usize]) };
-        self.hold(thread, held, switch.hold)
+        let held =
+            SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::HELD, &[result as usize]) };
+        self.hold_thread(thread, held, switch.hold)
     }
 
     fn hold_spinning(&mut self, thread: usize, longest: u64) -> Option<i64> {
         let spinning = &mut self.program.threads.get(thread).holds.spinning;
         let nanos = (FIRST_SPIN_HOLD + *spinning / 16).min(longest);
         *spinning += nanos;
-        self.hold(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
+        self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
     }
 
-    fn hold(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
+    fn hold_thread(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
         self.call = CallState::default();
         self.pause(nanos);
         self.program.threads.get(thread).state = ThreadState::Waiting(call, self.call);
@@ -277,7 +289,10 @@ impl Kernel {
         let (cluster, hold) = (self.cluster.clone(), Duration::from_nanos(switch.hold));
         let Some(recorded) = &mut *cluster.switches.recorded.borrow_mut() else { return };
         let (id, host) = (self.program.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
-        let mut remark = format!("preempt thread {id} `{}` of {host} for {hold:?}", self.thread_name(thread).escape_ascii());
+        let mut remark = format!(
+            "preempt thread {id} `{}` of {host} for {hold:?}",
+            self.thread_name(thread).escape_ascii()
+        );
         if (1..=MOST_PLACES).contains(&cluster.switches.listed.len()) {
             remark.extend(place::in_program(&self.space.backtrace(thread)).map(|place| format!(", {place}")));
         }
