@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// The number of the workload that sets how often switches are drawn. A plan without it draws none.
 pub(crate) const PREEMPT: &str = "preempt-percent";
-const PERCENTS: [u64; 8] = [0, 0, 10, 25, 25, 50, 50, 100];
+const PERCENTS: [u64; 6] = [0, 25, 35, 50, 70, 100];
 const VERB: &str = "preempt ";
 
 impl Cluster {

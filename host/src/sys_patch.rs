@@ -13,13 +13,14 @@ use crate::kernel::{SystemCall, pseudo};
 use crate::processor::identity::ProcessorModel;
 use crate::processor::sites::{self, CodeOrigin, CodeSite, SiteKind};
 use crate::sys_space::{PAGE, map};
-use crate::sys_thread::{Fiber, call, raw_call, tls_base};
+use crate::sys_thread::{Fiber, call, current_offset, raw_call, tls_base};
+use crate::sys_traps::read_cycles;
 use libc::*;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::{io, ptr};
 
-/// An opcode that raises `SIGILL`. Unlike `int3`, a debugger can pass it on.
+/// An opcode that raises `SIGILL`. Unlike `int3`, a debugger can pass it on, but it is slower in a virtual machine.
 const INVALID: u8 = 0x06;
 const INT3: u8 = 0xcc;
 const JMP: u8 = 0xe9;
@@ -56,7 +57,8 @@ pub(crate) fn countdowns_offset() -> isize {
 pub(crate) struct CodePatches {
     pub(crate) sites: &'static [CodeSite],
     model: ProcessorModel,
-    /// The trampoline of each site, and the reverse. Both are empty until a program has a second thread.
+    /// The trampoline of each site, and the reverse. Both are empty until a program has a second thread or has read
+    /// the cycle counter.
     trampolines: Vec<usize>,
     owners: BTreeMap<usize, usize>,
     /// Whether a debugger was attached at that time.
@@ -91,6 +93,7 @@ impl CodePatches {
     unsafe fn build_trampolines(&mut self) -> BTreeMap<usize, u8> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         self.is_debugged = status.contains("TracerPid:") && !status.contains("TracerPid:\t0");
+        let trap = if self.is_debugged { INVALID } else { INT3 };
         self.trampolines = vec![0; self.sites.len()];
         let (mut changes, mut room) = (BTreeMap::new(), TrampolineRoom::default());
         // A jump may include bytes of the next site, so those have to be final.
@@ -110,13 +113,16 @@ impl CodePatches {
                 4 => room.near(end),
                 _ => room.within_pun(end, i32::from_le_bytes(present), free_bytes),
             };
-            changes.insert(site.address, if target.is_some() { JMP } else { INVALID });
+            changes.insert(site.address, if target.is_some() { JMP } else { trap });
             if let Some(target) = target {
                 changes.extend((site.address + 1..).zip(distance(end, target)).take(free_bytes));
             }
             let trampoline =
                 target.or_else(|| room.near(end)).expect("there are unused addresses near the code");
-            let code = trampoline_code(site, index, trampoline);
+            let code = match site.kind {
+                SiteKind::CycleCounter => cycle_counter_code(site, trampoline),
+                _ => countdown_code(site, index, trampoline, trap),
+            };
             // SAFETY: the room was mapped for this trampoline.
             unsafe { ptr::copy_nonoverlapping(code.as_ptr(), trampoline as *mut u8, code.len()) };
             self.trampolines[index] = trampoline;
@@ -125,11 +131,11 @@ impl CodePatches {
         changes
     }
 
-    /// Patches the sites that count down, unless that was done.
+    /// Patches the sites that have trampolines, unless that was done.
     ///
     /// # Safety
     /// No simulated thread may be running.
-    pub(crate) unsafe fn add_countdowns(&mut self) {
+    pub(crate) unsafe fn add_trampolines(&mut self) {
         if self.trampolines.is_empty() {
             // SAFETY: `new` made the sites writable. The loop does not allocate or free, so it passes no site that is
             // patched only in part.
@@ -154,7 +160,7 @@ impl CodePatches {
         }
     }
 
-    /// Handles `SIGILL`, and returns whether a patch raised it. This runs on the interrupted stack, so it must not
+    /// Handles `SIGILL` or `SIGTRAP`, and returns whether a patch raised it. This runs on the interrupted stack, so it must not
     /// allocate or pass a site itself.
     ///
     /// # Safety
@@ -230,10 +236,27 @@ fn distance(from: usize, to: usize) -> [u8; 4] {
     i32::try_from(to.wrapping_sub(from) as isize).expect("a trampoline is in reach of its site").to_le_bytes()
 }
 
-/// Returns the trampoline of a site. It changes no flags, and leaves the 128 bytes below the stack pointer alone.
-fn trampoline_code(site: &CodeSite, index: usize, address: usize) -> Vec<u8> {
-    // pop rcx; lea rsp, [rsp + 128]
-    const RESTORE: &[u8] = &[0x59, 0x48, 0x8d, 0xa4, 0x24, 0x80, 0, 0, 0];
+/// A trampoline changes no flags, and leaves the 128 bytes below the stack pointer alone. It begins with
+/// `lea rsp, [rsp - 128]; push rcx; mov rcx, fs:[..]`, and ends with `pop rcx; lea rsp, [rsp + 128]`.
+const SAVE_AND_LOAD: &[u8] = &[0x48, 0x8d, 0x64, 0x24, 0x80, 0x51, 0x64, 0x48, 0x8b, 0x0c, 0x25];
+const RESTORE: &[u8] = &[0x59, 0x48, 0x8d, 0xa4, 0x24, 0x80, 0, 0, 0];
+
+fn cycle_counter_code(site: &CodeSite, address: usize) -> Vec<u8> {
+    let function = (read_cycles as *const () as usize).to_le_bytes();
+    #[rustfmt::skip]
+    let code = [
+        SAVE_AND_LOAD, &(current_offset() as i32).to_le_bytes(),
+        &[0xe3, 14],                  // jrcxz to rdtsc
+        &[0x48, 0xb8], &function,     // mov rax, function
+        &[0xff, 0xd0, 0xeb, 2],       // call rax; jmp to RESTORE
+        &[0x0f, 0x31],                // rdtsc
+        RESTORE,
+    ].concat();
+    let back = distance(address + code.len() + JUMP_LENGTH, site.address + site.instruction.length);
+    [&code[..], &[JMP], &back].concat()
+}
+
+fn countdown_code(site: &CodeSite, index: usize, address: usize, trap: u8) -> Vec<u8> {
     let (countdowns, entry) = ((countdowns_offset() as i32).to_le_bytes(), (4 * index as u32).to_le_bytes());
     let length = site.instruction.length;
     let copy = |offset: usize| {
@@ -249,8 +272,7 @@ fn trampoline_code(site: &CodeSite, index: usize, address: usize) -> Vec<u8> {
     };
     #[rustfmt::skip]
     let mut code = [
-        &[0x48, 0x8d, 0x64, 0x24, 0x80, 0x51][..],     // lea rsp, [rsp - 128]; push rcx
-        &[0x64, 0x48, 0x8b, 0x0c, 0x25], &countdowns,  // mov rcx, fs:[countdowns]
+        SAVE_AND_LOAD, &countdowns,
         &[0xe3, 22],                                   // jrcxz to RESTORE
         &[0x50, 0x48, 0x89, 0xc8],                     // push rax; mov rax, rcx
         &[0x8b, 0x88], &entry,                         // mov ecx, [rax + entry]
@@ -261,7 +283,7 @@ fn trampoline_code(site: &CodeSite, index: usize, address: usize) -> Vec<u8> {
         &[JMP], &distance(address + COPY + JUMP_LENGTH, site.address),
     ].concat();
     code.resize(EXPIRED - RESTORE.len(), INT3);
-    [&code, RESTORE, &[INVALID], &copy(TRAPPING_COPY), &[INVALID]].concat()
+    [&code, RESTORE, &[trap], &copy(TRAPPING_COPY), &[trap]].concat()
 }
 
 /// For each page that was tried, a bit for each trampoline that still fits into it.

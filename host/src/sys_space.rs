@@ -89,6 +89,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
                 selector: 0,
                 tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1),
                 patches: CodePatches::new()?,
+                reads_cycles: false,
                 vdso: crate::sys_names::vdso(),
             },
             statics,
@@ -177,6 +178,9 @@ impl AddressSpace {
                 map(self.part(MAPPINGS), libc::PROT_NONE, libc::MAP_FIXED).expect("mappings can be removed");
             }
             (loader.has_heap, loader.has_mappings) = (loader.has_heap | bit, loader.has_mappings & !bit);
+            if loader.control.reads_cycles {
+                loader.control.patches.add_trampolines();
+            }
             loader.statics.reset(Statics::FIRST_NODE + self.node);
             (shared.heap, shared.keys) = (NodeHeap::new(self.part(HEAP)), KeyTable::EMPTY);
         }
@@ -254,7 +258,7 @@ impl AddressSpace {
         assert!(countdowns.len() >= self.sites().len());
         // SAFETY: no simulated thread is running, and the space keeps the countdowns until the next program starts.
         unsafe {
-            (*self.loader).control.patches.add_countdowns();
+            (*self.loader).control.patches.add_trampolines();
             *self.countdowns_of(thread) = self.countdowns.get_or_insert_with(|| countdowns.clone()).as_ptr();
         }
     }

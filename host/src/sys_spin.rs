@@ -65,9 +65,12 @@ unsafe fn proceed(fiber: *mut Fiber, machine: &mut mcontext_t) {
     unsafe {
         let instruction = Instruction::decode(std::slice::from_raw_parts(next as *const u8, LONGEST));
         let is_pure = instruction.is_some_and(|instruction| {
-            // These are `pushf`, `movs`, `syscall`, the cycle counter, and the `wrfsbase` of a switch.
+            // These are `int3`, `pushf`, `movs`, `syscall`, the cycle counter, and the `wrfsbase` of a switch.
             !instruction.modifies_memory()
-                && !matches!(instruction.opcode, 0x9c | 0xa4 | 0xa5 | 0x0f05 | 0x0f01 | 0x0f31 | 0x0fae)
+                && !matches!(
+                    instruction.opcode,
+                    0xcc | 0x9c | 0xa4 | 0xa5 | 0x0f05 | 0x0f01 | 0x0f31 | 0x0fae
+                )
         });
         let search = &mut (*fiber).watch.search;
         if is_pure && search.steps < search.period && !(*(*fiber).control).patches.is_trampoline(next) {

@@ -38,6 +38,8 @@ pub(crate) struct JobControl {
     /// The number of ticks of the watchdog for which a thread may compute without a call.
     pub(crate) tick_limit: u32,
     pub(crate) patches: CodePatches,
+    /// Whether a program has read the cycle counter, so that trampolines would speed up the next.
+    pub(crate) reads_cycles: bool,
     /// The address of the vDSO.
     pub(crate) vdso: usize,
 }
@@ -59,7 +61,7 @@ pub(crate) struct ClockPage {
     pub(crate) wall_offset: i64,
     /// Number of calls and readings that are left until time has to pass.
     pub(crate) budget: i32,
-    /// The key of the times between readings of the cycle counter.
+    /// The state of the generator of the times between readings of the cycle counter.
     pub(crate) jitter: u64,
 }
 
@@ -95,6 +97,11 @@ thread_local! {
 #[inline(always)]
 pub(crate) fn current() -> *mut Fiber {
     CURRENT.get()
+}
+
+/// Returns the distance from the base of a thread to the variable that [`current`] reads.
+pub(crate) fn current_offset() -> isize {
+    CURRENT.with(|own| own.as_ptr().addr().wrapping_sub(tls_base()) as isize)
 }
 
 /// Suspends the caller into `from` and continues at `to`.

@@ -8,10 +8,11 @@ use crate::kernel::{SystemCall, pseudo};
 use crate::sys_patch::COUNTDOWNS;
 use crate::sys_space::job_control;
 use crate::sys_spin;
-use crate::sys_thread::{Fiber, call, current, raw_call};
+use crate::sys_thread::{Fiber, NodeShared, call, current, raw_call};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
-use seedfast_boundary::random::mix;
+use std::arch::{asm, naked_asm};
 use std::ffi::{c_int, c_void};
+use std::mem::offset_of;
 use std::ptr;
 use std::time::Duration;
 
@@ -51,8 +52,8 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
             handle(signal, on_fault, libc::SA_ONSTACK);
         }
         handle(libc::SIGVTALRM, on_tick, libc::SA_RESTART);
-        handle(libc::SIGILL, on_invalid_instruction, 0);
-        handle(libc::SIGTRAP, on_step, 0);
+        handle(libc::SIGILL, on_patch, 0);
+        handle(libc::SIGTRAP, on_debug_trap, 0);
         handle(libc::SIGSYS, on_system_call, 0);
         // Handlers return through a system call in libc, which must not be trapped. Unwinders recognise that code, so
         // it cannot be replaced. The third word of the kernel's `sigaction` is its address.
@@ -135,19 +136,21 @@ unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, context: *mut c_
     }
 }
 
-unsafe extern "C" fn on_step(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+unsafe extern "C" fn on_debug_trap(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
     let fiber = current();
     // SAFETY: Linux passes the interrupted context.
     unsafe {
         if (*info).si_code == libc::TRAP_TRACE && !fiber.is_null() {
             sys_spin::step(fiber, &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext);
         } else {
-            on_fault(signal, info, context);
+            // `int3` is reported with the address behind it.
+            (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs[REG_RIP as usize] -= 1;
+            on_patch(signal, info, context);
         }
     }
 }
 
-unsafe extern "C" fn on_invalid_instruction(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+unsafe extern "C" fn on_patch(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
     let fiber = current();
     // SAFETY: Linux passes the interrupted context, and the control block is never freed.
     unsafe {
@@ -195,11 +198,10 @@ unsafe extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context
             // The vDSO adds the counter to the real time, which it reads from a page of the real kernel.
             return stop(fiber, pseudo::REAL_CLOCK, 0);
         } else {
-            // The counter runs at 1 GHz. Each reading takes time, so that a loop that waits for it ends. That time
-            // varies, because generators of jitter entropy test it.
-            let clock = &mut (*(*fiber).shared).clock;
-            clock.monotonic += 20 + mix(clock.monotonic ^ clock.jitter) % 1_024;
-            clock.monotonic
+            (*(*fiber).control).reads_cycles = true;
+            let (low, high): (u64, u64);
+            asm!("call {}", sym read_cycles, inout("rcx") fiber => _, out("rax") low, out("rdx") high);
+            high << 32 | low
         };
         registers[REG_RAX as usize] = (cycles & 0xffff_ffff) as i64;
         registers[REG_RDX as usize] = (cycles >> 32) as i64;
@@ -208,4 +210,21 @@ unsafe extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context
         }
         registers[REG_RIP as usize] += length;
     }
+}
+
+/// Does what `rdtsc` does for the fiber in `rcx`, and changes no other register and no flag.
+///
+/// The counter is the monotonic clock. Each reading takes time, so that a loop that waits for it ends: 20 to 275 ns, from
+/// a linear congruential generator, because sources of jitter entropy test that it varies.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn read_cycles() {
+    naked_asm!(
+        "pushfq", "mov rcx, [rcx + {shared}]",
+        "mov rax, 6364136223846793005", "imul rax, [rcx + {jitter}]", "inc rax", "mov [rcx + {jitter}], rax",
+        "shr rax, 56", "add rax, 20", "add rax, [rcx + {monotonic}]", "mov [rcx + {monotonic}], rax",
+        "mov rdx, rax", "shr rdx, 32", "mov eax, eax", "popfq", "ret",
+        shared = const offset_of!(Fiber, shared),
+        jitter = const offset_of!(NodeShared, clock.jitter),
+        monotonic = const offset_of!(NodeShared, clock.monotonic),
+    )
 }

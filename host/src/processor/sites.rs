@@ -6,8 +6,19 @@ use seedfast_boundary::random::mix;
 use std::sync::OnceLock;
 
 /// Parts of the symbols of code that runs often and is well tested.
-const RUNTIME: [&[u8]; 7] =
-    [b"5tokio", b"tokio..", b"3mio", b"parking_lot", b"crossbeam", b"rayon_core", b"seedfast_host"];
+const RUNTIME: [&[u8]; 11] = [
+    b"5tokio",
+    b"tokio..",
+    b"3mio",
+    b"parking_lot",
+    b"crossbeam",
+    b"rayon_core",
+    b"seedfast_host",
+    b"std..thread",
+    b"9drop_slow",
+    b"3std6thread",
+    b"3sys6thread",
+];
 const STANDARD_LIBRARY: [&[u8]; 3] = [b"4core", b"3std", b"5alloc"];
 /// Atomic loads and most stores are plain instructions, but unoptimised code calls these functions for them. A condition
 /// variable begins with such a load in every build.
@@ -18,6 +29,8 @@ pub(crate) enum SiteKind {
     /// An atomic instruction, a fence, or the beginning or the end of one of the [`ACCESSORS`].
     Atomic,
     Pause,
+    /// `rdtsc`, which Linux would trap too, but slowly.
+    CycleCounter,
     Cpuid,
     /// `rdrand` or `rdseed`.
     Random,
@@ -56,7 +69,7 @@ fn scan() -> Result<Vec<CodeSite>, String> {
         // These are the prefix `lock` and both opcodes of `xchg`.
         [0xf0, 0x86, 0x87].into_iter().for_each(|first| beginnings.insert([first, second]));
     }
-    [[0xf3, 0x90], [0x0f, 0xae], [0x0f, 0xa2], [0x0f, 0xc7]]
+    [[0xf3, 0x90], [0x0f, 0xae], [0x0f, 0x31], [0x0f, 0xa2], [0x0f, 0xc7]]
         .into_iter()
         .for_each(|pair| beginnings.insert(pair));
     sys_code::for_each_function(&mut |function| {
@@ -85,6 +98,7 @@ fn may_have_sites(mut code: &[u8], beginnings: &PairSet) -> bool {
 fn kind_of(instruction: &Instruction, is_accessor: bool) -> Option<SiteKind> {
     match (instruction.opcode, instruction.modrm, instruction.has_repeat) {
         (0x90, _, true) => Some(SiteKind::Pause),
+        (0x0f31, ..) => Some(SiteKind::CycleCounter),
         (0x0fa2, ..) => Some(SiteKind::Cpuid),
         (0x0fc7, 0xf0.., false) => Some(SiteKind::Random),
         // These are `xchg` with memory and `mfence`.
@@ -125,6 +139,8 @@ fn sites_of(function: &CodeFunction<'_>, is_accessor: bool) -> Option<Vec<CodeSi
 /// Returns the origin of a function and the key of its first site.
 fn identify(function: &CodeFunction<'_>) -> (CodeOrigin, u64) {
     let origin = match (function.is_named(&RUNTIME), function.is_named(&STANDARD_LIBRARY)) {
+        // The optimiser inlines the futures of a program into the runtime's functions that poll them.
+        (true, _) if function.is_named(&[b"4task"]) && function.is_named(&[b"4poll"]) => CodeOrigin::Program,
         (true, _) => CodeOrigin::Runtime,
         (_, true) => CodeOrigin::StandardLibrary,
         _ => CodeOrigin::Program,

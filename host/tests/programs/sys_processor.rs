@@ -35,13 +35,14 @@ fn the_processor_is_the_same_on_every_machine() {
 }
 
 #[test]
-fn the_cycle_counter_advances_by_varying_steps() {
-    let ran = alone(|| {
+fn the_cycle_counter_advances_by_the_same_varying_steps_with_and_without_a_patch() {
+    let cluster = calm().clients("timer", 1, || {
         // SAFETY: every x86-64 processor has the counter.
         let readings: Vec<u64> = (0..100).map(|_| unsafe { _rdtsc() }).collect();
-        println!("{}", readings.windows(2).map(|pair| pair[1] - pair[0]).collect::<BTreeSet<_>>().len() > 80);
+        assert!(readings.windows(2).map(|pair| pair[1] - pair[0]).collect::<BTreeSet<_>>().len() > 50);
+        println!("{readings:?}");
     });
-    assert_eq!(ran.printed(), ["true"]);
+    assert_eq!(run(&cluster, 1).printed(), run(&cluster, 1).printed());
 }
 
 static FLAG: AtomicU32 = AtomicU32::new(0);

@@ -25,12 +25,22 @@ const QUANTUM: u64 = 2_000;
 const FIRST_SPIN_HOLD: u64 = 50_000;
 const LONGEST_SPIN_HOLD: u64 = 1_600_000;
 const LONGEST_SPIN_HOLD_FOR_DISK: u64 = 100_000_000;
-/// The number of passes after which switches at a point are half as frequent as at first.
-const DECAY: u64 = 16;
-/// How much less often switches are drawn at a site of the runtime.
+/// The gap between two switches at a point may grow by one after this number of passes.
+const DECAY: u64 = 4;
+/// How much less often switches are drawn at a site of the runtime, and at a call.
 const RUNTIME_DIVISOR: u64 = 8;
-/// A drawn hold is a power of two below this, in microseconds or, if it has to be short, in nanoseconds.
-const HOLD_BITS: u64 = 13;
+const CALL_DIVISOR: u64 = 2;
+/// Each start of a program draws one of these. Short holds that overlap keep the threads abreast and interleave them
+/// finely. A hold that excludes others lets a second thread get through the whole of a window.
+const STYLES: [HoldStyle; 5] = [
+    HoldStyle { hold_bits: 2, overlaps: true },
+    HoldStyle { hold_bits: 13, overlaps: true },
+    HoldStyle { hold_bits: 2, overlaps: false },
+    HoldStyle { hold_bits: 9, overlaps: false },
+    HoldStyle { hold_bits: 13, overlaps: false },
+];
+/// Without overlaps, at most this share of the first passes have a switch.
+const EXCLUSIVE_PERCENT: u64 = 24;
 /// Holds are short once they add up to this many nanoseconds plus this fraction of the program's time.
 const HOLD_ALLOWANCE: u64 = 5_000_000;
 const HOLD_DIVISOR: u64 = 20;
@@ -43,6 +53,14 @@ const MOST_PLACES: usize = 64;
 
 calls! { |_kernel, _|
     pseudo::HELD(result: Dependent) => Ok(result as i64);
+}
+
+#[derive(Clone, Copy)]
+struct HoldStyle {
+    /// A hold is a power of two with an exponent below this, in microseconds or, if it has to be short, in nanoseconds.
+    hold_bits: u64,
+    /// Whether a thread may be preempted while another is held.
+    overlaps: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -69,8 +87,10 @@ pub(super) struct PointTable {
     /// The key that decides which points this start favours.
     favour: u64,
     began: u64,
-    /// The sum of the drawn holds.
+    style: HoldStyle,
+    /// The sum of the drawn holds, and the end of the last one.
     held: u64,
+    held_until: u64,
 }
 
 /// What preemption keeps for one thread.
@@ -84,22 +104,27 @@ pub(super) struct ThreadHolds {
 }
 
 impl PointTable {
+    fn key_of(&self, point: usize) -> u64 {
+        self.sites.get(point).map_or_else(|| (point - self.sites.len()) as u64, |site| site.key)
+    }
+
     /// Draws the pass of the first switch after `passes`.
     fn draw_pass(&self, point: usize, passes: u64, entropy: u64) -> u64 {
-        let (key, divisor) = match self.sites.get(point) {
-            _ if self.percent == 0 => return u64::MAX,
-            Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, key, .. }) => {
-                (*key, RUNTIME_DIVISOR)
-            }
-            Some(CodeSite { kind: SiteKind::Atomic, key, .. }) => (*key, 1),
+        let divisor = match self.sites.get(point) {
+            Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, .. }) => RUNTIME_DIVISOR,
+            Some(CodeSite { kind: SiteKind::Atomic, .. }) => 1,
             Some(_) => return u64::MAX,
-            None => ((point - self.sites.len()) as u64, 1),
+            None => CALL_DIVISOR,
         };
+        let key = self.key_of(point);
         // A race needs one thread to stop and another to run on, so a start leaves most points alone.
         if mix(self.favour ^ key) % (100 * divisor) >= self.percent {
             return u64::MAX;
         }
-        passes + 1 + mix(entropy ^ mix(key ^ passes)) % (3 + 3 * passes / DECAY)
+        // If the first switch excludes others, it must not always be at the first of many points.
+        let spread =
+            if self.style.overlaps { mix(!self.favour ^ key) % 3 } else { self.percent / EXCLUSIVE_PERCENT };
+        passes + 1 + mix(entropy ^ mix(key ^ passes)) % (1 + spread + passes / DECAY)
     }
 }
 
@@ -140,7 +165,9 @@ impl Kernel {
             build,
             favour,
             began: self.now(),
+            style: STYLES[favour as usize % STYLES.len()],
             held: 0,
+            held_until: 0,
         });
         if plan.percent == 0 && !is_listing {
             return;
@@ -180,7 +207,7 @@ impl Kernel {
     /// Handles a countdown that has expired, and returns the switch that is due at this pass.
     fn expire(&mut self, point: usize, depth: usize) -> Option<ThreadSwitch> {
         let (cluster, entropy, now) = (self.cluster.clone(), self.switch_entropy(), self.now());
-        let table = self.points();
+        let (is_alone, table) = (self.program.threads.is_alone(), self.points());
         let PointState { due: pass, drawn, .. } = table.states[point];
         let mut trigger = SwitchTrigger { point, pass, ..table.trigger };
         if depth != 0 && pass <= PASSES_BY_DEPTH {
@@ -190,17 +217,24 @@ impl Kernel {
         let mut switch =
             cluster.switches.listed.get(&trigger).copied().filter(|switch| switch.build == table.build);
         if drawn == pass {
-            let mut random = Random::from_seed(entropy ^ mix(table.held) ^ pass);
+            let mut random = Random::from_seed(entropy ^ mix(table.held ^ mix(table.key_of(point))) ^ pass);
             // A correct program must not miss its timeouts, or a deadline after the heal, because of holds.
             let allowance = HOLD_ALLOWANCE + now.saturating_sub(table.began) / HOLD_DIVISOR;
             let unit = if cluster.is_healed.get() || table.held > allowance { 1 } else { 1_000 };
-            let (hold, is_after) = (unit << random.below(HOLD_BITS), random.below(2) == 0);
-            table.held += hold;
+            let hold = unit << random.below(table.style.hold_bits);
             table.states[point].drawn = table.draw_pass(point, pass, random.next());
-            switch.get_or_insert(ThreadSwitch { trigger, is_after, hold, build: table.build });
+            if !is_alone && (table.style.overlaps || table.held_until <= now) {
+                (table.held, table.held_until) = (table.held + hold, now + hold);
+                switch.get_or_insert(ThreadSwitch {
+                    trigger,
+                    is_after: random.below(2) == 0,
+                    hold,
+                    build: table.build,
+                });
+            }
         }
         self.set_countdown(point, pass);
-        switch.filter(|_| !self.program.threads.is_alone())
+        switch
     }
 
     /// Handles a thread that was stopped at a site or in a cycle. Returns `None` if it does not continue now, and 1 if it
