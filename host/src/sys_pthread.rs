@@ -6,7 +6,7 @@
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::{names, real, simulate};
 use crate::sys_patch::COUNTDOWNS;
-use crate::sys_space::SIMULATED;
+use crate::sys_space::{PAGE, SIMULATED};
 use crate::sys_thread::{Destructor, Fiber, call, current, end};
 use libc::{EAGAIN, EBUSY, EDEADLK, EINVAL, ETIMEDOUT, pthread_attr_t};
 use std::cell::Cell;
@@ -43,11 +43,12 @@ names! {
     pthread_setname_np(fiber, arguments) => -simulate(fiber, pseudo::SET_NAME, &arguments);
     pthread_getname_np(fiber, arguments) => -simulate(fiber, pseudo::GET_NAME, &arguments);
     pthread_getattr_np(fiber, [thread, to, ..]) => {
-        let (mut words, to) = ([0usize; 3], to as *mut pthread_attr_t);
+        let (mut words, to) = ([0usize; 4], to as *mut pthread_attr_t);
         let result = -simulate(fiber, pseudo::GET_ATTRIBUTES, &[thread, &raw mut words as usize]);
-        let [stack, length, is_detached] = words;
+        let [stack, length, guard, is_detached] = words;
         libc::pthread_attr_init(to);
         libc::pthread_attr_setstack(to, stack as *mut c_void, length);
+        libc::pthread_attr_setguardsize(to, guard);
         libc::pthread_attr_setdetachstate(to, is_detached as c_int);
         result
     };
@@ -131,12 +132,13 @@ unsafe fn create(
     // SAFETY: the arguments are those of `pthread_create`.
     unsafe {
         if attributes.is_null() {
-            return -simulate(fiber, pseudo::SPAWN, &[to, function, argument]);
+            return -simulate(fiber, pseudo::SPAWN, &[to, function, argument, 0, 0, PAGE]);
         }
         // Both the end and the length are 0 unless the program has set them.
-        let (mut stack, mut length) = (ptr::null_mut(), 0);
+        let (mut stack, mut length, mut guard) = (ptr::null_mut(), 0, 0);
+        libc::pthread_attr_getguardsize(attributes, &mut guard);
         libc::pthread_attr_getstack(attributes, &mut stack, &mut length);
-        let spawn = [to, function, argument, stack.addr().wrapping_add(length), length];
+        let spawn = [to, function, argument, stack.addr().wrapping_add(length), length, guard];
         // The new thread must not run before it has all of its attributes.
         let result = -unpreempted(fiber, pseudo::SPAWN, &spawn);
         if result != 0 {

@@ -14,12 +14,14 @@ macro_rules! cases {
 mod sys_epoll;
 mod sys_faults;
 mod sys_files;
+mod sys_futexes;
 mod sys_process;
 mod sys_runner;
 mod sys_signals;
 mod sys_support;
 mod sys_tcp;
 mod sys_tcp_options;
+mod sys_threads;
 mod sys_time;
 mod sys_unix;
 
@@ -37,5 +39,8 @@ fn main() -> std::process::ExitCode {
         sys_process::CASES,
         sys_signals::CASES,
         sys_time::CASES,
+        // Threads.
+        sys_futexes::CASES,
+        sys_threads::CASES,
     ])
 }

@@ -5,8 +5,17 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::thread::spawn;
 
 cases![
-    invalid_futex_calls, deadlines, bitsets, order_of_waking, requeueing, wake_operations, owned_futexes,
-    kinds_of_mutexes, robust_mutexes, timed_locks, barriers_and_spin_locks
+    invalid_futex_calls,
+    deadlines,
+    bitsets,
+    order_of_waking,
+    requeueing,
+    wake_operations,
+    owned_futexes,
+    kinds_of_mutexes,
+    robust_mutexes,
+    timed_locks,
+    barriers_and_spin_locks
 ];
 
 static WORDS: [AtomicU32; 2] = [const { AtomicU32::new(0) }; 2];
@@ -87,7 +96,9 @@ unsafe fn requeueing() {
 unsafe fn wake_operations() {
     waiters(0, &[1]);
     waiters(1, &[1; 4]);
-    for (change, operand, comparison) in [(0, 5, 0), (1, -2, 1), (10, 4, 3), (3, 1, 2), (4, 7, 4), (1, 1, 5), (7, 0, 0), (0, 1, 9)] {
+    for (change, operand, comparison) in
+        [(0, 5, 0), (1, -2, 1), (10, 4, 3), (3, 1, 2), (4, 7, 4), (1, 1, 5), (7, 0, 0), (0, 1, 9)]
+    {
         show("woken", futex(0, FUTEX_WAKE_OP, 1, 1, FUTEX_OP(change, operand, comparison, 3)));
         say("word", &WORDS[1]);
     }
@@ -146,7 +157,8 @@ unsafe fn robust_mutexes() {
 
 unsafe fn timed_locks() {
     let (mutex, soon) = (mutex(0, 0, 0), || from_now(CLOCK_REALTIME, 5));
-    let (mut condition, mut shared, mut semaphore) = (PTHREAD_COND_INITIALIZER, PTHREAD_RWLOCK_INITIALIZER, zeroed());
+    let (mut condition, mut shared, mut semaphore) =
+        (PTHREAD_COND_INITIALIZER, PTHREAD_RWLOCK_INITIALIZER, zeroed());
     (0..2).for_each(|_| code("mutex", pthread_mutex_timedlock(mutex, &soon())));
     code("condition", pthread_cond_timedwait(&mut condition, mutex, &soon()));
     (0..2).for_each(|_| code("write", pthread_rwlock_wrlock(&mut shared)));

@@ -5,9 +5,23 @@ use std::hint::black_box;
 use std::thread::{Builder, spawn};
 
 cases![
-    ids, names, joining, detaching, the_last_thread_ends_the_program, stacks_have_their_size, a_small_stack_overflows,
-    the_main_stack_overflows, stack_attributes, keys, key_destructors, affinity, attributes_of_scheduling, policies,
-    niceness, priorities_of_io, barriers
+    ids,
+    names,
+    joining,
+    detaching,
+    the_last_thread_ends_the_program,
+    stacks_have_their_size,
+    a_small_stack_overflows,
+    the_main_stack_overflows,
+    stack_attributes,
+    keys,
+    key_destructors,
+    affinity,
+    attributes_of_scheduling,
+    policies,
+    niceness,
+    priorities_of_io,
+    barriers
 ];
 
 const NO_THREAD: i32 = i32::MAX;
@@ -36,7 +50,10 @@ unsafe fn ids() {
 unsafe fn names() {
     let name = |thread, room| {
         let mut name = [0; 16];
-        say("name", (pthread_getname_np(thread, name.as_mut_ptr(), room), std::ffi::CStr::from_ptr(name.as_ptr())));
+        say(
+            "name",
+            (pthread_getname_np(thread, name.as_mut_ptr(), room), std::ffi::CStr::from_ptr(name.as_ptr())),
+        );
     };
     code("set", pthread_setname_np(pthread_self(), path("parent")));
     let child = sleeper(60_000, |_| 0);
@@ -45,7 +62,12 @@ unsafe fn names() {
         name(child, 16);
     }
     name(pthread_self(), 15);
-    Builder::new().name("a name that is much too long".into()).spawn(move || name(pthread_self(), 16)).unwrap().join().unwrap();
+    Builder::new()
+        .name("a name that is much too long".into())
+        .spawn(move || name(pthread_self(), 16))
+        .unwrap()
+        .join()
+        .unwrap();
 }
 
 unsafe fn joining() {
@@ -87,7 +109,8 @@ fn descend(bytes: usize) {
 }
 
 unsafe fn stacks_have_their_size() {
-    for (size, used) in [(64 << 10, 40 << 10), (4 << 20, 3 << 20), (256 << 20, 1 << 20), (256 << 20, 1 << 20)] {
+    for (size, used) in [(64 << 10, 40 << 10), (4 << 20, 3 << 20), (256 << 20, 1 << 20), (256 << 20, 1 << 20)]
+    {
         Builder::new().stack_size(size).spawn(move || descend(used)).unwrap().join().unwrap();
     }
     descend(7 << 20);
@@ -113,8 +136,15 @@ unsafe fn stack_attributes() {
     };
     let own = vec![0u128; 1 << 14].leak().as_mut_ptr();
     say("main", stack_of(pthread_self()).contains(&(&raw const own).addr()));
-    say("sized", stack_of(sleeper(60_000, |attributes| pthread_attr_setstacksize(attributes, 1 << 20))).len());
-    say("own", stack_of(sleeper(60_000, |attributes| pthread_attr_setstack(attributes, own.cast(), 1 << 18))).start == own.addr());
+    say(
+        "sized",
+        stack_of(sleeper(60_000, |attributes| pthread_attr_setstacksize(attributes, 1 << 20))).len(),
+    );
+    say(
+        "own",
+        stack_of(sleeper(60_000, |attributes| pthread_attr_setstack(attributes, own.cast(), 1 << 18))).start
+            == own.addr(),
+    );
     stack_of(sleeper(60_000, |attributes| pthread_attr_setguardsize(attributes, 5_000)));
     sleeper(0, |attributes| pthread_attr_setstacksize(attributes, 1 << 60));
 }
@@ -166,7 +196,11 @@ unsafe fn affinity() {
 }
 
 unsafe fn attributes_of_scheduling() {
-    let pinned = |to| sleeper(60_000, |attributes| pthread_attr_setaffinity_np(attributes, size_of::<cpu_set_t>(), &only(to)));
+    let pinned = |to| {
+        sleeper(60_000, |attributes| {
+            pthread_attr_setaffinity_np(attributes, size_of::<cpu_set_t>(), &only(to))
+        })
+    };
     say("pinned", processors_of(pinned(sched_getcpu())));
     pinned(1_023);
     let (thread, mut policy) = (sleeper(60_000, |_| 0), -1);

@@ -5,6 +5,7 @@ use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Kernel};
+use crate::sys_space::PAGE;
 use libc::*;
 
 /// The bitset that matches every other.
@@ -89,6 +90,8 @@ impl Kernel {
             (_, false) => CLOCK_MONOTONIC,
         };
         let key_of = |address: usize| match address % size_of::<u32>() {
+            // A shared futex is identified by its page.
+            0 if address < PAGE && !options.has(FUTEX_PRIVATE_FLAG) => Err(Errno(EFAULT)),
             0 => Ok(FutexKey { address, is_private: options.has(FUTEX_PRIVATE_FLAG) }),
             _ => Err(Errno(EINVAL)),
         };

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Kernel, PROCESS_ID, pseudo};
-use crate::sys_space::THREADS;
+use crate::sys_space::{PAGE, THREADS};
 use crate::sys_stack::StackRequest;
 use crate::sys_start::{Launch, ThreadEntry};
 use libc::*;
@@ -19,10 +19,11 @@ const DEFAULT_STACK: usize = 8 << 20;
 calls! { |kernel, thread|
     SYS_gettid() => Ok(kernel.program.threads.get(thread).id.into());
     SYS_exit(status: Signed) => kernel.end_thread(thread, 0, status & 255);
-    pseudo::SPAWN(to: Address, function: Address, argument: Dependent, top: Address, length: Length) => {
+    pseudo::SPAWN(to: Address, function: Address, argument: Dependent, top: Address, length: Length, guard: Length) => {
         let length = if length == 0 { DEFAULT_STACK } else { length };
         let stack = StackRequest { top: (top != 0).then_some(top), length };
         let child = kernel.create_thread(Some(thread), ThreadEntry::Spawned { function, argument }, stack)?;
+        kernel.program.threads.get(child).guard = if top == 0 { guard.div_ceil(PAGE).saturating_mul(PAGE) } else { 0 };
         let handle = kernel.program.threads.get(child).handle;
         kernel.put(to, &handle.to_ne_bytes()).map(|()| 0)
     };
@@ -52,7 +53,8 @@ calls! { |kernel, thread|
     pseudo::GET_ATTRIBUTES(handle: Address, to: Address) => {
         let described = kernel.program.threads.by_handle(handle)?;
         let stack = kernel.space.stack_of(described);
-        let words = [stack.start, stack.len(), kernel.program.threads.get(described).is_detached.into()];
+        let record = kernel.program.threads.get(described);
+        let words = [stack.start, stack.len(), record.guard, record.is_detached.into()];
         kernel.put(to, words.map(usize::to_ne_bytes).as_flattened()).map(|()| 0)
     };
 }

@@ -43,6 +43,8 @@ pub(super) struct ThreadRecord {
     /// The `pthread_t`.
     handle: usize,
     is_detached: bool,
+    /// The inaccessible memory that it requested below its stack. There is at least a mebibyte.
+    guard: usize,
     /// The futex that it waits for.
     pub(super) futex: Option<futex::FutexWait>,
     /// The address of its list of robust mutexes.
