@@ -3,8 +3,9 @@
 use super::case::{Trial, changed};
 use crate::user_error::UserError;
 use seedfast_sim::{Fault, Plan, Scenario, Timed};
+use std::ops::Range;
 
-/// Maximum number of such faults that are tried alone, or removed one by one.
+/// Maximum number of such faults that are removed one by one. A case with more goes on drawing them.
 pub(super) const MOST: usize = 256;
 
 /// Returns the same run as a case that lists its drawn faults, each with its description; `None` if it has none.
@@ -20,15 +21,19 @@ pub(super) fn description(timed: &Timed) -> Option<&str> {
     command.split_once(" # ").map(|(_, description)| description)
 }
 
-/// Returns the plans that keep only the last one, two, four and so on, and then those that keep any single one.
-///
-/// Removing an early switch changes all that follows, so most subsets fail to reproduce. But a race usually needs one
-/// switch, shortly before the failure.
-pub(super) fn few(plan: &Plan) -> Vec<Plan> {
-    let (drawn, others): (Vec<_>, _) =
-        plan.schedule.faults.iter().cloned().partition(|timed| description(timed).is_some());
-    let without = changed(plan, |plan| plan.schedule.faults = others);
-    let counts = (0..).map(|power| 1 << power).take_while(|count| *count < drawn.len());
-    let kept = counts.map(|count| &drawn[drawn.len() - count..]).chain(drawn.rchunks(1).take(MOST));
-    kept.map(|kept| changed(&without, |plan| plan.schedule.faults.extend_from_slice(kept))).collect()
+pub(super) fn count(plan: &Plan) -> usize {
+    plan.schedule.faults.iter().filter_map(description).count()
+}
+
+/// Returns the plan with only this range of them.
+pub(super) fn only(plan: &Plan, kept: Range<usize>) -> Plan {
+    let mut is_kept = (0..).map(|index| kept.contains(&index));
+    changed(plan, |plan| {
+        plan.schedule.faults.retain(|timed| description(timed).is_none() || is_kept.next() == Some(true))
+    })
+}
+
+/// Returns the plan with only the last `kept` of them.
+pub(super) fn last(plan: &Plan, kept: usize) -> Plan {
+    only(plan, count(plan) - kept..usize::MAX)
 }

@@ -103,15 +103,35 @@ impl<'a> Search<'a> {
         let Some(hit) = self.lab.first(&mut std::iter::once(listed), &mut |_| ())? else { return Ok(()) };
         let (case, seen) = (self.case.clone(), self.seen.clone());
         self.take(hit.case, hit.seen);
-        self.is_deep = true;
-        self.pass(Then::Again, true, drawn::few)?;
-        if self.case.plan.schedule.faults.len() > drawn::MOST {
-            self.pass(Then::Again, true, |plan| {
-                without_chunks(plan, plan.schedule.faults.len() / PAIRS + 1)
-            })?;
+        self.shortest_prefix()?;
+        // Without an early fault all that follows is different, so most subsets hold. But a race usually needs only the
+        // last switch or one shortly before it, and another seed gives that another chance.
+        let mut count = 1;
+        while count < drawn::count(&self.case.plan) && self.lab.has_time() {
+            self.is_deep = true;
+            if self.step(&[drawn::last(&self.case.plan, count)], 0, true)?.is_some() {
+                self.shortest_prefix()?;
+                count = 1;
+            } else {
+                count *= 2;
+            }
         }
-        if self.case.plan.schedule.faults.len() > drawn::MOST {
+        if drawn::count(&self.case.plan) > drawn::MOST {
             self.take(case, seen);
+        }
+        Ok(())
+    }
+
+    /// Removes the drawn faults after the one that decides the failure, by bisection. The run up to it stays the same.
+    fn shortest_prefix(&mut self) -> Result<(), UserError> {
+        self.is_deep = false;
+        let (mut least, mut most) = (0, drawn::count(&self.case.plan));
+        while least < most {
+            let middle = least.midpoint(most);
+            match self.step(&[drawn::only(&self.case.plan, 0..middle)], 0, true)? {
+                Some(_) => most = middle,
+                None => least = middle + 1,
+            }
         }
         Ok(())
     }
@@ -276,7 +296,7 @@ fn with_merged(plan: &Plan) -> Vec<Plan> {
     let pairs =
         (0..faults.len()).flat_map(|first| (first + 1..faults.len()).map(move |second| (first, second)));
     let merged = |(first, second): (usize, usize)| {
-        let between = faults[second].at - faults[first].at;
+        let between = faults[second].at.checked_sub(faults[first].at)?;
         let fault = faults::merged(&faults[first].fault, &faults[second].fault, between)?;
         let mut plan = plan.clone();
         plan.schedule.faults[first].fault = fault;
@@ -342,7 +362,9 @@ fn simpler_faults(plan: &Plan) -> Vec<Plan> {
 
 /// Returns the plans in which one fault, and everything after it, is earlier.
 fn earlier(plan: &Plan) -> Vec<Plan> {
-    let faults = &plan.schedule.faults;
+    // Listed faults that were drawn follow the others, and have no time.
+    let faults =
+        plan.schedule.faults.chunk_by(|first, second| first.at <= second.at).next().unwrap_or_default();
     let mut found = Vec::new();
     for index in 0..=faults.len() {
         let before = index.checked_sub(1).map_or(0, |before| faults[before].at);
@@ -354,7 +376,7 @@ fn earlier(plan: &Plan) -> Vec<Plan> {
                 continue;
             }
             let mut plan = plan.clone();
-            plan.schedule.faults[index..].iter_mut().for_each(|timed| timed.at -= shift);
+            plan.schedule.faults[index..faults.len()].iter_mut().for_each(|timed| timed.at -= shift);
             plan.schedule.end = plan.schedule.end.saturating_sub(shift).max(1);
             found.push(plan);
         }
@@ -413,6 +435,14 @@ mod tests {
         assert_eq!(found[2].schedule.faults, expected);
         plan.schedule.faults.truncate(1);
         assert!(with_gathered(&plan).is_empty());
+    }
+
+    #[test]
+    fn listed_faults_behind_the_others_are_not_moved_or_merged() {
+        let mut plan = plan(0);
+        plan.schedule.end = STEP;
+        plan.schedule.faults = [STEP, 0].map(|at| Timed { at, fault: Fault::Heal }).to_vec();
+        assert_eq!((times(&earlier(&plan)), with_merged(&plan)), (vec![vec![0, 0]], vec![]));
     }
 
     #[test]
