@@ -25,8 +25,10 @@ const QUANTUM: u64 = 2_000;
 const FIRST_SPIN_HOLD: u64 = 50_000;
 const LONGEST_SPIN_HOLD: u64 = 1_600_000;
 const LONGEST_SPIN_HOLD_FOR_DISK: u64 = 100_000_000;
-/// The gap between two switches at a point may grow by one after this number of passes.
-const DECAY: u64 = 4;
+/// The longest gap between two switches at a point grows by a quarter with each pass. After the first passes it grows by
+/// one of these amounts more, so that most starts are cheap and some still switch often at hot points.
+const FIRST_PASSES: u64 = 6;
+const DECAYS: [u64; 6] = [0, 1, 1, 2, 2, 4];
 /// How much less often switches are drawn at a site of the runtime, and at a call.
 const RUNTIME_DIVISOR: u64 = 8;
 const CALL_DIVISOR: u64 = 2;
@@ -117,14 +119,16 @@ impl PointTable {
             None => CALL_DIVISOR,
         };
         let key = self.key_of(point);
-        // A race needs one thread to stop and another to run on, so a start leaves most points alone.
+        // A race needs one thread to stop and another to run on, so a start leaves many points alone.
         if mix(self.favour ^ key) % (100 * divisor) >= self.percent {
             return u64::MAX;
         }
         // If the first switch excludes others, it must not always be at the first of many points.
         let spread =
             if self.style.overlaps { mix(!self.favour ^ key) % 3 } else { self.percent / EXCLUSIVE_PERCENT };
-        passes + 1 + mix(entropy ^ mix(key ^ passes)) % (1 + spread + passes / DECAY)
+        let decay =
+            passes / 4 + passes.saturating_sub(FIRST_PASSES) * DECAYS[self.favour as usize % DECAYS.len()];
+        passes + 1 + mix(entropy ^ mix(key ^ passes)) % (1 + spread + decay)
     }
 }
 
