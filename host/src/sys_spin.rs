@@ -6,7 +6,7 @@
 #![expect(unsafe_code, reason = "the registers and the next instruction of an interrupted thread are read")]
 
 use crate::kernel::{SystemCall, pseudo};
-use crate::processor::decode::{Instruction, LONGEST};
+use crate::processor::decode::{DecodedInstruction, LONGEST};
 use crate::sys_patch::ARITHMETIC_FLAGS;
 use crate::sys_thread::{Fiber, call};
 use libc::{REG_EFL, REG_RIP, REG_RSP, mcontext_t};
@@ -16,7 +16,7 @@ const TRAP_FLAG: i64 = 0x100;
 
 /// A thread's registers. The least state of a cycle is in its outermost function.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct RegisterState {
+struct SteppedState {
     depth: i64,
     instruction: i64,
     digest: u64,
@@ -40,22 +40,22 @@ enum SearchPhase {
 pub(crate) struct CycleSearch {
     phase: SearchPhase,
     /// The state in which the current round ends.
-    goal: RegisterState,
-    least: RegisterState,
+    goal: SteppedState,
+    least: SteppedState,
     /// The digest and the steps of the current round, and the most that it may have.
     digest: u64,
     steps: u32,
     period: u32,
 }
 
-unsafe fn state_of(machine: &mcontext_t) -> RegisterState {
+unsafe fn state_of(machine: &mcontext_t) -> SteppedState {
     let registers = &machine.gregs;
     // SAFETY: Linux has saved the floating-point and vector registers there.
     let saved = unsafe { &*(&raw const (*machine.fpregs)._st).cast::<[i64; 48]>() };
     let words = registers[..REG_RIP as usize].iter().chain(saved);
     let flags = (registers[REG_EFL as usize] & ARITHMETIC_FLAGS) as u64;
     let digest = words.fold(flags, |digest, word| mix(digest) ^ *word as u64);
-    RegisterState { depth: -registers[REG_RSP as usize], instruction: registers[REG_RIP as usize], digest }
+    SteppedState { depth: -registers[REG_RSP as usize], instruction: registers[REG_RIP as usize], digest }
 }
 
 /// Steps over the next instruction if it can be part of a cycle, and otherwise ends the search.
@@ -63,7 +63,7 @@ unsafe fn proceed(fiber: *mut Fiber, machine: &mut mcontext_t) {
     let next = machine.gregs[REG_RIP as usize] as usize;
     // SAFETY: the decoder reads no byte beyond the instruction, which the thread is about to execute.
     unsafe {
-        let instruction = Instruction::decode(std::slice::from_raw_parts(next as *const u8, LONGEST));
+        let instruction = DecodedInstruction::decode(std::slice::from_raw_parts(next as *const u8, LONGEST));
         let is_pure = instruction.is_some_and(|instruction| {
             // These are `int3`, `pushf`, `movs`, `syscall`, the cycle counter, and the `wrfsbase` of a switch.
             !instruction.modifies_memory()

@@ -1,5 +1,7 @@
 //! Each service twice: a campaign finds its bug, and finds nothing without it.
 
+mod races;
+
 use example_services::{leases, orders, raft, shop, tickets};
 use seedfast_host::prelude::*;
 

@@ -49,7 +49,7 @@ const OTHER: u16 = 0xffff;
 const REX_W: u8 = 8;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Instruction {
+pub(crate) struct DecodedInstruction {
     pub(crate) length: usize,
     /// One byte, or `0x0f` and a second one.
     pub(crate) opcode: u16,
@@ -64,7 +64,7 @@ pub(crate) struct Instruction {
     rex: u8,
 }
 
-impl Instruction {
+impl DecodedInstruction {
     /// Decodes the beginning of `code`. Returns `None` if that is invalid or incomplete.
     ///
     /// A first build runs this unoptimised on megabytes, so it calls no other function.
@@ -144,7 +144,7 @@ impl Instruction {
         if at > end {
             return None;
         }
-        Some(Instruction { length: at, opcode, modrm, relative_at, has_lock, has_repeat, width, rex })
+        Some(DecodedInstruction { length: at, opcode, modrm, relative_at, has_lock, has_repeat, width, rex })
     }
 
     /// Returns the number of the register that is its only operand.
@@ -193,10 +193,10 @@ mod tests {
                 .collect();
             // objdump joins `fwait` with the next instruction.
             if code[0] != 0x9b {
-                let decoded =
-                    Instruction::decode(&code).map(|decoded| (decoded.length, decoded.relative_at.is_some()));
+                let decoded = DecodedInstruction::decode(&code)
+                    .map(|decoded| (decoded.length, decoded.relative_at.is_some()));
                 assert_eq!(decoded, Some((code.len(), text.contains("(%rip)"))), "{line}");
-                assert!(Instruction::decode(&code[..code.len() - 1]).is_none(), "{line}");
+                assert!(DecodedInstruction::decode(&code[..code.len() - 1]).is_none(), "{line}");
                 count += 1;
             }
         }

@@ -1,6 +1,6 @@
 //! Scans the code of the executable and its libraries for the instructions that are intercepted.
 
-use super::decode::{Instruction, LONGEST};
+use super::decode::{DecodedInstruction, LONGEST};
 use crate::sys_code::{self, CodeFunction, PairSet};
 use seedfast_boundary::random::mix;
 use std::sync::OnceLock;
@@ -51,7 +51,7 @@ pub(crate) struct CodeSite {
     pub(crate) address: usize,
     pub(crate) kind: SiteKind,
     pub(crate) origin: CodeOrigin,
-    pub(crate) instruction: Instruction,
+    pub(crate) instruction: DecodedInstruction,
     pub(crate) bytes: [u8; LONGEST],
     /// The key of its draws. It depends on the function's symbol, so that edits of other functions do not change it.
     pub(crate) key: u64,
@@ -86,7 +86,8 @@ fn scan() -> Result<Vec<CodeSite>, String> {
 /// Whether any bytes look like a site. Most functions have none, and need not be decoded.
 fn may_have_sites(mut code: &[u8], beginnings: &PairSet) -> bool {
     while let Some(at) = beginnings.find(code) {
-        if Instruction::decode(&code[at..]).is_some_and(|instruction| kind_of(&instruction, false).is_some())
+        if DecodedInstruction::decode(&code[at..])
+            .is_some_and(|instruction| kind_of(&instruction, false).is_some())
         {
             return true;
         }
@@ -95,7 +96,7 @@ fn may_have_sites(mut code: &[u8], beginnings: &PairSet) -> bool {
     false
 }
 
-fn kind_of(instruction: &Instruction, is_accessor: bool) -> Option<SiteKind> {
+fn kind_of(instruction: &DecodedInstruction, is_accessor: bool) -> Option<SiteKind> {
     match (instruction.opcode, instruction.modrm, instruction.has_repeat) {
         (0x90, _, true) => Some(SiteKind::Pause),
         (0x0f31, ..) => Some(SiteKind::CycleCounter),
@@ -115,7 +116,7 @@ fn kind_of(instruction: &Instruction, is_accessor: bool) -> Option<SiteKind> {
 fn sites_of(function: &CodeFunction<'_>, is_accessor: bool) -> Option<Vec<CodeSite>> {
     let (mut sites, mut at) = (Vec::<CodeSite>::new(), 0);
     while at < function.code.len() {
-        let instruction = Instruction::decode(&function.code[at..])?;
+        let instruction = DecodedInstruction::decode(&function.code[at..])?;
         if let Some(kind) = kind_of(&instruction, is_accessor) {
             let mut bytes = [0; LONGEST];
             bytes[..instruction.length].copy_from_slice(&function.code[at..][..instruction.length]);
