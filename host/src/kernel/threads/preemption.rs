@@ -106,6 +106,12 @@ pub(super) struct ThreadHolds {
 }
 
 impl PointTable {
+    /// Linux often preempts a thread for the one that it wakes. A switch anywhere in a critical section leads to such a
+    /// wake, so this point opens the window behind an unlock from many others, and every start favours it.
+    fn is_futex(&self, point: usize) -> bool {
+        self.percent > 0 && point == self.sites.len() + libc::SYS_futex as usize
+    }
+
     fn key_of(&self, point: usize) -> u64 {
         self.sites.get(point).map_or_else(|| (point - self.sites.len()) as u64, |site| site.key)
     }
@@ -120,12 +126,15 @@ impl PointTable {
         };
         let key = self.key_of(point);
         // A race needs one thread to stop and another to run on, so a start leaves many points alone.
-        if mix(self.favour ^ key) % (100 * divisor) >= self.percent {
+        if mix(self.favour ^ key) % (100 * divisor) >= self.percent && !self.is_futex(point) {
             return u64::MAX;
         }
-        // If the first switch excludes others, it must not always be at the first of many points.
-        let spread =
-            if self.style.overlaps { mix(!self.favour ^ key) % 3 } else { self.percent / EXCLUSIVE_PERCENT };
+        let spread = match self.style.overlaps {
+            _ if self.is_futex(point) => 0,
+            true => mix(!self.favour ^ key) % 3,
+            // The first switch excludes others, so it must not always be at the first of many points.
+            false => self.percent / EXCLUSIVE_PERCENT,
+        };
         let decay =
             passes / 4 + passes.saturating_sub(FIRST_PASSES) * DECAYS[self.favour as usize % DECAYS.len()];
         passes + 1 + mix(entropy ^ mix(key ^ passes)) % (1 + spread + decay)
@@ -231,7 +240,7 @@ impl Kernel {
                 (table.held, table.held_until) = (table.held + hold, now + hold);
                 switch.get_or_insert(ThreadSwitch {
                     trigger,
-                    is_after: random.below(2) == 0,
+                    is_after: random.below(if table.is_futex(point) { 8 } else { 2 }) != 0,
                     hold,
                     build: table.build,
                 });
