@@ -10,6 +10,7 @@ use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
+use seedfast_sim::draw::Branch;
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
     Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
@@ -30,6 +31,7 @@ const RUNS_PER_JOB: u32 = 2_000;
 struct JobRequest {
     seed: u64,
     plan: Plan,
+    branch: Option<Branch>,
     until: Option<u64>,
     wants_history: bool,
     wants_trace: bool,
@@ -119,7 +121,7 @@ impl Cluster {
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let mut sink = JobSink(request.wants_trace.then_some(trace));
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
-            world.run_plan(run, &mut *scene, &mut sink);
+            world.run_branch(run, request.branch, &mut *scene, &mut sink);
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
             broken: outcome.broken.map(|Broken { violation, at, event }| {
@@ -176,19 +178,23 @@ impl Cluster {
         }
         Ok((response?, bytes))
     }
-}
 
-impl PlanExecutor for Cluster {
     fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
         let request = JobRequest { seed, plan: plan.clone(), wants_switches: true, ..JobRequest::default() };
         let listed = self.run_in_job(&request)?.0.switches;
         Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
     }
 
-    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+    fn run_branch(
+        &self,
+        request: RunRequest<'_>,
+        branch: Option<Branch>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<RunOutput, String> {
         let request = JobRequest {
             seed: request.seed,
             plan: request.plan.clone(),
+            branch,
             until: request.until.map(Instant::as_nanos),
             wants_history: request.history,
             wants_trace: !trace.discards(),
@@ -220,5 +226,15 @@ impl PlanExecutor for Cluster {
         };
         let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
         Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })
+    }
+}
+
+impl PlanExecutor for Cluster {
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        self.run_branch(request, None, trace)
+    }
+
+    fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {
+        self.run_branch(request, Some(branch), &mut NoTrace)
     }
 }

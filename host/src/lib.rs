@@ -163,11 +163,12 @@ pub mod prelude {
     pub use crate::{Cluster, record};
     #[cfg(feature = "full")]
     pub use seedfast;
+    pub use seedfast_boundary::ObservationKind;
     #[cfg(not(feature = "full"))]
     pub use seedfast_campaign as seedfast;
-    pub use seedfast_harness::judges::Judged;
+    pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
     pub use seedfast_harness::sampler::generic::FaultFamily;
-    pub use seedfast_sim::Scenario;
+    pub use seedfast_sim::{Scenario, Seen, Violation};
     pub use std::time::Duration;
 }
 

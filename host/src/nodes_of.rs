@@ -101,6 +101,11 @@ impl Scene for ProgramsAsNodes {
         }
     }
 
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        self.programs.redraw(node, entropy);
+        self.outer().redraw(node, entropy);
+    }
+
     fn power_lost(&mut self, node: NodeId) {
         self.programs.power_lost(node);
         self.outer().power_lost(node);

@@ -85,6 +85,10 @@ impl Scene for ProgramScene {
         self.kernel(node).borrow_mut().lose_disk()
     }
 
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        self.kernel(node).borrow_mut().redraw(entropy);
+    }
+
     fn power_lost(&mut self, node: NodeId) {
         self.kernel(node).borrow_mut().lose_power();
     }

@@ -125,6 +125,23 @@ impl SeedKeys {
     }
 }
 
+/// The point at which a run branches off the run of its seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Branch {
+    /// The last true time, in nanoseconds, whose events have the draws of the run's own seed.
+    pub after: u64,
+    /// The seed of all later draws.
+    pub seed: u64,
+}
+
+impl Branch {
+    /// Creates a branch that has the draws of `seed` after a true time.
+    pub fn new(after: u64, seed: u64) -> Self {
+        Branch { after, seed }
+    }
+}
+
 /// The draws for one item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyedDraws(u64);

@@ -40,6 +40,10 @@ pub(crate) struct NetworkModel {
     delivered: u64,
 }
 
+fn link_key(keys: &SeedKeys, from: usize, to: usize) -> u64 {
+    keys.key(Purpose::Network, (from << 8 | to) as u64)
+}
+
 impl NetworkModel {
     /// Discards the messages and the faults of the last run, and leaves no endpoint.
     pub(crate) fn clear(&mut self) {
@@ -60,8 +64,17 @@ impl NetworkModel {
         for from in 0..endpoints {
             for to in 0..endpoints {
                 let link = &mut self.links[from * endpoints + to];
-                link.reset(keys.key(Purpose::Network, (from << 8 | to) as u64));
+                link.reset(link_key(keys, from, to));
                 link.configure(&self.settings);
+            }
+        }
+    }
+
+    /// Draws the fates of later messages from other keys.
+    pub(crate) fn rekey(&mut self, keys: &SeedKeys) {
+        for from in 0..self.endpoints {
+            for to in 0..self.endpoints {
+                self.links[from * self.endpoints + to].rekey(link_key(keys, from, to));
             }
         }
     }

@@ -36,6 +36,13 @@ impl NodeTable {
         }
     }
 
+    /// Draws the ends of later bursts from other keys.
+    pub(crate) fn rekey(&mut self, keys: &SeedKeys) {
+        for (n, node) in self.nodes[..self.count].iter_mut().enumerate() {
+            node.rekey(keys.key(Purpose::Burst, n as u64));
+        }
+    }
+
     #[inline(always)]
     pub(crate) fn count(&self) -> usize {
         self.count

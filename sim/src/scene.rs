@@ -275,6 +275,10 @@ pub trait Scene {
     /// Reports that a node lost its power, whether or not a process was running on it.
     fn power_lost(&mut self, _node: NodeId) {}
 
+    /// Reports that the run [branches](crate::draw::Branch). A scene that draws random numbers on behalf of a node
+    /// takes the later ones from `_entropy`, so that `seedfast why` can find the draw that decided a failure.
+    fn redraw(&mut self, _node: NodeId, _entropy: &[u8; 32]) {}
+
     /// Reports that the `Heal` fault struck; the liveness bound counts from this time.
     fn healed(&mut self, _at: Instant) {}
 

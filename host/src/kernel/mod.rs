@@ -168,6 +168,11 @@ impl Kernel {
         }
     }
 
+    /// Takes all later random decisions from other entropy.
+    pub(crate) fn redraw(&mut self, entropy: &[u8; 32]) {
+        self.random = Random::new(entropy);
+    }
+
     /// Processes one input of the world.
     pub(crate) fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         if matches!(input, Input::EndOfBurst) {

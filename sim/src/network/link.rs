@@ -66,6 +66,10 @@ impl Link {
         *self = Link { key, last_send: NEVER, ..Link::default() };
     }
 
+    pub(super) fn rekey(&mut self, key: u64) {
+        self.key = key;
+    }
+
     /// Makes the link behave like `network` from now on. Messages in transit are not affected.
     pub(super) fn configure(&mut self, network: &Network) {
         self.min = network.latency_min;

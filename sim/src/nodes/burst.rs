@@ -32,6 +32,10 @@ impl InputBurst {
         InputBurst { key, began_at: u64::MAX, ..InputBurst::default() }
     }
 
+    pub(super) fn rekey(&mut self, key: u64) {
+        self.key = key;
+    }
+
     /// Counts an input of `node`, and decides when the burst ends if that is its first.
     #[inline(always)]
     pub(super) fn add_input(&mut self, node: u8, turns: &Turns, cx: &mut WorldContext) {

@@ -239,6 +239,11 @@ impl Node {
         }
     }
 
+    /// Draws the ends of later bursts from another key.
+    pub(super) fn rekey(&mut self, burst_key: u64) {
+        self.burst.rekey(burst_key);
+    }
+
     /// Counts the input of the next turn as a part of the current burst.
     #[inline(always)]
     pub(crate) fn extend_burst(&mut self, turns: &Turns, cx: &mut WorldContext) {

@@ -1,12 +1,13 @@
 //! One run from its plan to its results, in this process or elsewhere.
 
 use super::World;
+use crate::draw::{Branch, SeedKeys};
 use crate::explanation::{Explanation, ExplanationRequest};
 use crate::outcome::Outcome;
 use crate::scene::{Plan, Scene};
 use crate::schedule::Schedule;
 use crate::trace::TraceSink;
-use seedfast_boundary::Instant;
+use seedfast_boundary::{Instant, NodeId};
 
 /// What to run, and which results are wanted beside the outcome.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +49,14 @@ pub struct RunOutput {
 /// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
 #[doc(hidden)]
 pub trait PlanExecutor {
+    /// Runs a plan as [`World::run_branch`] does, without keeping its trace.
+    ///
+    /// # Errors
+    /// One sentence that says why the plan cannot be run.
+    fn execute_branch(&self, _request: RunRequest<'_>, _branch: Branch) -> Result<RunOutput, String> {
+        Err("its executor cannot change the draws in the middle of a run".to_owned())
+    }
+
     /// Runs a plan as [`World::run_plan`] does.
     ///
     /// # Errors
@@ -93,7 +102,7 @@ impl World {
         scene: &mut dyn Scene,
         trace: &mut dyn TraceSink,
     ) -> Outcome {
-        self.run_at_most(None, seed, schedule, scene, trace).outcome
+        self.run_at_most(None, None, seed, schedule, scene, trace).outcome
     }
 
     /// Runs a plan as [`run`](Self::run) does, as far as it is requested.
@@ -104,10 +113,23 @@ impl World {
         scene: &mut dyn Scene,
         trace: &mut dyn TraceSink,
     ) -> RunOutput {
+        self.run_branch(request, None, scene, trace)
+    }
+
+    /// Runs a plan as [`run_plan`](Self::run_plan) does, with other draws after the branch.
+    #[doc(hidden)]
+    pub fn run_branch(
+        &mut self,
+        request: RunRequest<'_>,
+        branch: Option<Branch>,
+        scene: &mut dyn Scene,
+        trace: &mut dyn TraceSink,
+    ) -> RunOutput {
         if request.events {
             scene.collect_events();
         }
-        let output = self.run_at_most(request.until, request.seed, &request.plan.schedule, scene, trace);
+        let output =
+            self.run_at_most(branch, request.until, request.seed, &request.plan.schedule, scene, trace);
         RunOutput {
             history: if request.history { scene.history() } else { String::new() },
             events: if request.events { scene.events() } else { String::new() },
@@ -115,8 +137,19 @@ impl World {
         }
     }
 
+    /// Takes all later draws from `seed`. Messages and operations in flight keep the times that were drawn for them.
+    fn redraw(&mut self, seed: u64, scene: &mut dyn Scene) {
+        self.cx.keys = SeedKeys::new(seed);
+        self.nodes.rekey(&self.cx.keys);
+        self.network.rekey(&self.cx.keys);
+        for node in (0..self.nodes.count() as u8).map(NodeId) {
+            scene.redraw(node, &self.cx.keys.entropy(node.0, self.incarnation(node).0));
+        }
+    }
+
     fn run_at_most(
         &mut self,
+        branch: Option<Branch>,
         until: Option<Instant>,
         seed: u64,
         schedule: &Schedule,
@@ -126,6 +159,12 @@ impl World {
         let (mut is_cut, mut held_until_end) = (false, false);
         let ran = crate::panics::catch(|| {
             self.reset(seed, schedule, scene);
+            if let Some(branch) =
+                branch.filter(|branch| until.is_none_or(|until| branch.after < until.as_nanos()))
+            {
+                self.run_until(Instant::from_nanos(branch.after), scene, trace);
+                self.redraw(branch.seed, scene);
+            }
             match until {
                 Some(at) => self.run_until(at, scene, trace),
                 None => while self.step(scene, trace) {},
