@@ -15,15 +15,18 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 pub use crate::compat::names::bundle::*;
+pub use crate::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds: format 1 had no `events`.
 pub const FORMAT: i64 = 2;
+/// The format of a bundle that has a [`Bundle::rate`].
+pub const FORMAT_WITH_RATE: i64 = 3;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
-    /// [`FORMAT`].
+    /// [`FORMAT`] or [`FORMAT_WITH_RATE`].
     pub format: i64,
     /// The scenario's name.
     pub scenario: String,
@@ -32,6 +35,9 @@ pub struct Bundle {
     /// The verdict on the run; absent in a bundle that was written without running it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SavedVerdict>,
+    /// How often the campaign that found the failure saw it; absent if the seed was chosen by hand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<FailureRate>,
     /// A hash of `scenario`, `seed` and `plan` as they were written.
     pub plan_hash: String,
     /// The build that ran the seed.
@@ -86,6 +92,8 @@ struct HeadText<'a> {
     plan_hash: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<&'a SavedVerdict>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate: Option<FailureRate>,
     build: &'a BuildIdentity,
 }
 
@@ -127,6 +135,7 @@ impl Bundle {
             plan_hash: plan_hash(scenario, seed, &plan)?,
             build: BuildIdentity::current().clone(),
             plan,
+            rate: None,
             events: None,
         })
     }
@@ -134,6 +143,19 @@ impl Bundle {
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.
     pub fn with_events(self, trace: &[u8]) -> Self {
         Bundle { events: RecordedEvents::of(trace), ..self }
+    }
+
+    /// Sets the rate, and the format that can express it.
+    pub(crate) fn set_rate(&mut self, rate: Option<FailureRate>) {
+        (self.rate, self.format) = (rate, if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT });
+    }
+
+    /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same run in the former file.
+    pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
+        let former = || Bundle::read(path).ok().filter(|former| former.plan_hash == self.plan_hash)?.rate;
+        let mut bundle = self.clone();
+        bundle.set_rate(self.rate.or_else(former));
+        files::write(path, bundle.to_text()?.as_bytes())
     }
 
     /// Returns the file's name, which consists of the scenario and the seed.
@@ -152,6 +174,7 @@ impl Bundle {
             seed: self.seed,
             plan_hash: &self.plan_hash,
             verdict: self.verdict.as_ref(),
+            rate: self.rate,
             build: &self.build,
         };
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
@@ -181,12 +204,12 @@ impl Bundle {
             UserError::new(format!("{name} is not a valid bundle: {}", located(&error, text)))
         })?;
         match head.format {
-            Some(1..=FORMAT) => {}
+            Some(1..=FORMAT_WITH_RATE) => {}
             Some(other) => {
                 let commit = head.build.and_then(|build| build.commit);
                 let commit = commit.map_or_else(String::new, |commit| format!(" (commit {commit})"));
                 return Err(UserError::new(format!(
-                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT}; replay it with the \
+                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT_WITH_RATE}; replay it with the \
                      build that wrote it{commit}"
                 )));
             }
@@ -322,7 +345,7 @@ mod tests {
             ("<html>".to_owned(), "line 1"),
             (String::new(), "is not a valid bundle"),
             ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 2"),
+            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 3"),
             (text.replace("seed = 1", "sede = 1"), "sede"),
             (text.replace("\"heal\"", "\"hail\""), "hail"),
             (text[..text.len() / 2].to_owned(), "it"),

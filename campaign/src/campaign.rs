@@ -4,6 +4,7 @@
 //! that failed (unless `keep_going` is set), so that `--jobs 1` and `--jobs 8` find the same failure and the same sums.
 
 use crate::board::{Board, SeedItem};
+use crate::bundle::FailureRate;
 use crate::collect::Collector;
 use crate::conclusion::Conclusion;
 use crate::refusal::Refusals;
@@ -182,6 +183,17 @@ impl Findings {
         self
     }
 
+    /// Stores in each bundle how often its kind of failure occurred.
+    fn record_rates(&mut self) {
+        for ((scenario, _), signature) in &mut self.signatures {
+            let tally = self.scenarios.iter().find(|(name, _)| name == scenario);
+            let rate = tally.map(|(_, tally)| FailureRate { failed: signature.seeds, seeds: tally.seeds });
+            for failure in signature.examples.iter_mut().chain([&mut signature.quickest]) {
+                failure.bundle.set_rate(rate);
+            }
+        }
+    }
+
     /// Returns 0 if all invariants held, 1 if one broke, 3 if two runs of one seed differed or may differ.
     pub fn exit_code(&self) -> u8 {
         match (self.total.rerun_mismatches, self.total.failures) {
@@ -305,8 +317,12 @@ impl Campaign {
     /// Returns what is reported of a state.
     pub(crate) fn conclude(&self, state: CampaignState) -> Conclusion {
         let names: Vec<_> = self.scenarios.iter().map(|scenario| scenario.name()).collect();
-        let findings =
+        let mut findings =
             Findings::of(&names, state.sums, state.stuck, state.wall).with_unreached(&self.scenarios);
+        // A single seed was chosen because it fails, and is no sample.
+        if self.span.len() > 1 {
+            findings.record_rates();
+        }
         Conclusion { findings, refusals: state.refusals, interruption: None }
     }
 

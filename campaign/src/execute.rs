@@ -3,7 +3,8 @@
 use crate::panics::quietly;
 use crate::report::ReplayHint;
 use crate::user_error::UserError;
-use seedfast_sim::trace::TraceSink;
+use seedfast_sim::draw::Branch;
+use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
 
 /// Runs `plan`, drawn for `seed` or read from a bundle, and writes the trace to `sink`.
@@ -37,6 +38,24 @@ pub fn run(
         }
         None => Ok(world.run_plan(request, &mut *scene(scenario, request.seed, request.plan)?, sink)),
     }
+}
+
+/// Runs a plan whose draws change at a branch.
+pub(crate) fn branch(
+    world: &mut World,
+    scenario: &dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+    branch: Branch,
+) -> Result<Outcome, UserError> {
+    let request = RunRequest::whole(seed, plan);
+    let output = match scenario.executor() {
+        Some(executor) => {
+            executor.execute_branch(request, branch).map_err(|why| refused(scenario, seed, &why))?
+        }
+        None => world.run_branch(request, Some(branch), &mut *scene(scenario, seed, plan)?, &mut NoTrace),
+    };
+    Ok(output.outcome)
 }
 
 /// Returns the plan that the scenario draws for `seed`.

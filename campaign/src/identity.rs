@@ -2,6 +2,7 @@
 
 use crate::text::{shell_path, shell_word};
 use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -124,6 +125,24 @@ impl BuildIdentity {
 
 fn on_or_off(on: bool) -> &'static str {
     if on { "on" } else { "off" }
+}
+
+thread_local! {
+    /// The command that starts the test of this thread, if that test runs a subcommand.
+    static TEST_COMMAND: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Makes [`subcommand`] return commands for the test of this thread.
+pub(crate) fn set_test_command(command: String) {
+    TEST_COMMAND.set(Some(command));
+}
+
+/// Returns the command that runs this program or test with a subcommand, whose words are quoted already.
+pub(crate) fn subcommand(words: &str) -> String {
+    TEST_COMMAND.with_borrow(|test| match test {
+        Some(test) => format!("SEEDFAST={} {test}", shell_word(words)),
+        None => format!("{} {words}", invocation()),
+    })
 }
 
 /// Returns the command by which the user started this program, to which a subcommand can be appended: `cargo run

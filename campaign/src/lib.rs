@@ -58,7 +58,7 @@
 //!
 //! | feature, all on by default | adds |
 //! |---|---|
-//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show` and `merge` for your scenarios |
+//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show`, `why`, `fixed` and `merge` for your scenarios |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
@@ -72,6 +72,7 @@ pub mod campaign;
 #[cfg(feature = "cli")]
 pub mod cli;
 mod collect;
+mod commands;
 mod compat;
 mod conclusion;
 #[doc(hidden)]
@@ -81,6 +82,7 @@ pub mod execute;
 mod failure_kind;
 #[doc(hidden)]
 pub mod files;
+mod fixed;
 pub mod identity;
 mod interrupt;
 #[doc(hidden)]
@@ -92,7 +94,9 @@ pub mod names;
 pub mod options;
 #[doc(hidden)]
 pub mod panics;
+mod pool;
 pub mod prelude;
+mod rate;
 #[doc(hidden)]
 pub mod recorded;
 mod refusal;
@@ -112,6 +116,8 @@ pub mod testing;
 #[doc(hidden)]
 pub mod text;
 pub mod user_error;
+mod variation;
+mod why;
 mod worker;
 
 pub use compat::names::root::*;

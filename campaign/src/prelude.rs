@@ -2,11 +2,11 @@
 
 pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
 pub use seedfast_boundary::{
-    DeviceId, Duration, Input, NodeId, Now, Outbox, PeerSet, Process, Start, TimerId,
+    Buffer, BufferMut, DeviceId, Duration, Input, NodeId, Now, Outbox, PeerSet, Process, Start, TimerId,
 };
 pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
 pub use seedfast_harness::process_cluster::{ProcessCluster, ProcessSetup};
 pub use seedfast_harness::sampler::generic::FaultFamily;
-pub use seedfast_sim::Scenario;
+pub use seedfast_sim::{Scenario, Schedule};
 #[cfg(feature = "typed")]
 pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess};

@@ -312,8 +312,11 @@ fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserErro
         ));
     }
     let events = RecordedEvents::redacted(&replayed.trace);
-    let of_run =
-        |bundle: &Bundle| Bundle { events: events.clone(), format: bundle::FORMAT, ..bundle.clone() };
+    let of_run = |bundle: &Bundle| Bundle {
+        events: events.clone(),
+        format: bundle.format.max(bundle::FORMAT),
+        ..bundle.clone()
+    };
     match case.bundle.as_ref().filter(|bundle| !bundle.is_edited()) {
         Some(bundle) => Ok(of_run(bundle)),
         None => Bundle::new(case.scenario.name(), case.seed, case.plan.clone(), Some(&replayed.outcome))

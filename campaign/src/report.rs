@@ -29,20 +29,21 @@ pub(crate) enum ReplayHint<'a> {
 impl ReplayHint<'_> {
     /// Returns the command.
     pub(crate) fn command(self, scenario: &str, seed: u64) -> String {
-        match self {
-            ReplayHint::Test(command) => format!("SEEDFAST_SEED={seed} {command}"),
-            ReplayHint::Seed => format!("{} replay {} {seed}", identity::invocation(), shell_word(scenario)),
-            ReplayHint::File(file) => {
-                format!("{} replay {}", identity::invocation(), shell_path(Path::new(file)))
-            }
-        }
+        self.with_flags(scenario, seed, "")
     }
 
-    /// Returns the command for two runs that differed.
+    /// Returns the command for two runs that differed. A test runs such a seed twice anyway.
     pub(crate) fn check(self, scenario: &str, seed: u64) -> String {
-        let command = self.command(scenario, seed);
-        // A test runs such a seed twice anyway.
-        if matches!(self, ReplayHint::Test(_)) { command } else { format!("{command} --check") }
+        self.with_flags(scenario, seed, " --check")
+    }
+
+    fn with_flags(self, scenario: &str, seed: u64, flags: &str) -> String {
+        let run = match self {
+            ReplayHint::Test(command) => return format!("SEEDFAST_SEED={seed} {command}"),
+            ReplayHint::Seed => format!("{} {seed}", shell_word(scenario)),
+            ReplayHint::File(file) => shell_path(Path::new(file)),
+        };
+        identity::subcommand(&format!("replay {run}{flags}"))
     }
 }
 

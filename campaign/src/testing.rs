@@ -18,8 +18,13 @@
 //! | `SEEDFAST_SEED=26` | run this seed alone, twice, and write its events and its picture beside the bundle |
 //! | `SEEDFAST_SEED=a.repro` | replay this bundle, edited or not |
 //! | `SEEDFAST_SEEDS=20000` | run this number of seeds, or a range of them (`20000..40000`) |
+//! | `SEEDFAST='why 26'` | run this command instead: `run`, `merge`, `replay`, `shrink`, `show`, `why` or `fixed`, with its flags |
 //!
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
+
+mod arguments;
+mod cargo;
+mod commands;
 
 use crate::bundle::Bundle;
 use crate::campaign::{Campaign, CampaignError, Findings, processors};
@@ -32,6 +37,7 @@ use crate::seeds::{self, SeedRange, Seeds, Shard};
 use crate::text::{Console, Paint, count, shell_path};
 use crate::user_error::UserError;
 use crate::{replay, show};
+use cargo::command;
 use seedfast_harness::inert;
 use seedfast_sim::Scenario;
 use std::ops::ControlFlow;
@@ -143,6 +149,11 @@ impl Check {
     /// or if the environment is invalid, with one sentence.
     #[track_caller]
     pub fn run(self) {
+        // Scripts also use this name for the path of the program, which is no command.
+        let is_command = |line: &String| !line.is_empty() && !Path::new(line).is_file();
+        if let Some(line) = std::env::var("SEEDFAST").ok().filter(is_command) {
+            return self.run_command(&line);
+        }
         let result =
             EnvironmentSelection::read(|name| std::env::var(name).ok()).and_then(|asked| match asked {
                 EnvironmentSelection::Bundle(path) => self.replay(&path),
@@ -263,31 +274,20 @@ struct TestReport {
     text: String,
 }
 
-/// Returns the command that runs only the test `name`.
-fn command(name: &Option<String>) -> String {
-    let package =
-        std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));
-    // A test lies in `PROFILE/deps/`. The settings of this crate do not reveal the profile, because a user may optimise it.
-    let is_release = std::env::current_exe()
-        .is_ok_and(|test| test.parent().is_some_and(|deps| deps.ends_with("release/deps")));
-    let profile = if is_release { " --release" } else { "" };
-    match (name, std::env::var_os("NEXTEST").is_some()) {
-        (Some(name), true) => format!("cargo nextest run{profile}{package} -E 'test(={name})'"),
-        (None, true) => format!("cargo nextest run{profile}{package}"),
-        (Some(name), false) => format!("cargo test{profile}{package} -- --exact {name}"),
-        (None, false) => format!("cargo test{profile}{package}"),
-    }
-}
-
 /// Returns the directory for a test's bundles.
 fn directory(name: &Option<String>) -> PathBuf {
     // Cargo marks the target directory with this file. An executable elsewhere has been moved out of it.
     let target = std::env::current_exe().ok().and_then(|executable| {
         executable.ancestors().find(|above| above.join("CACHEDIR.TAG").is_file()).map(Path::to_path_buf)
     });
+    target.unwrap_or_else(std::env::temp_dir).join("seedfast").join(subdirectory(name))
+}
+
+/// Returns the relative path that separates a test's files from those of others.
+fn subdirectory(name: &Option<String>) -> PathBuf {
     let package = std::env::var("CARGO_PKG_NAME").unwrap_or_else(|_| "tests".to_owned());
     let name = name.as_deref().unwrap_or("a-test").replace("::", ".");
-    target.unwrap_or_else(std::env::temp_dir).join("seedfast").join(package).join(name)
+    Path::new(&package).join(name)
 }
 
 /// Writes the bundles. The test reports its result in any case, so an error here is only added to the report.
@@ -297,7 +297,7 @@ fn save(findings: &Findings, directory: &Path) -> (Saved, Option<UserError>) {
         let path = directory.join(bundle.file_name());
         std::fs::create_dir_all(directory)
             .map_err(|error| UserError::new(format!("cannot create {}: {error}", directory.display())))?;
-        files::write(&path, bundle.to_text()?.as_bytes())?;
+        bundle.write(&path)?;
         saved.insert(bundle.plan_hash.clone(), path);
         Ok(())
     };

@@ -204,7 +204,7 @@ fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
     let ours = seedfast(&["replay", &path]);
     let text = read_text(&foreign);
     let cut = text.split("\n# The events of the run").next().expect("it has events");
-    std::fs::write(&foreign, cut.replace("format = 2", "format = 1")).expect("a writable directory");
+    std::fs::write(&foreign, cut.replace("format = 3", "format = 1")).expect("a writable directory");
     let old = seedfast(&["replay", &foreign]);
     fakes::BUILD.store(0, std::sync::atomic::Ordering::Relaxed);
 
@@ -242,7 +242,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
     let strange = edit(&path, "scenario = \"broken\"", "scenario = \"brokne\"");
     let html = scratch.put("page.html", "<html></html>");
     let binary = scratch.put("binary", [0xff, 0, 0xfe]);
-    let future = scratch.put("future.repro", read_text(&path).replace("format = 2", "format = 3"));
+    let future = scratch.put("future.repro", read_text(&path).replace("format = ", "format = 1"));
     let senseless = scratch.put("senseless.repro", read_text(&path).replace("nodes = 3", "nodes = 99"));
     let under_a_file = format!("{path}/trace");
     let cases: &[(&[&str], &str)] = &[
@@ -253,7 +253,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
         (&["replay", &strange], "did you mean `broken`?"),
         (&["replay", &html], "is not a valid bundle"),
         (&["replay", &binary], "is not text"),
-        (&["replay", &future], "format 3, this build reads formats 1 to 2"),
+        (&["replay", &future], "this build reads formats 1 to 3"),
         (&["replay", &senseless], "plan cannot be run"),
         (&["replay", scratch.path()], "is a directory"),
         (&["replay", "pings", "1", "--trace", &under_a_file], "cannot write"),

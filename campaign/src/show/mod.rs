@@ -4,8 +4,10 @@
 //! relation, [`spans`] of faults, [`steps`] of the protocol as the scene describes them), [`columns`] encodes it
 //! compactly, and [`page`] inserts it into the template of `campaign/assets/`.
 
+mod actions;
 mod causes;
 mod columns;
+mod excerpt;
 mod messages;
 mod page;
 mod picture;
@@ -16,7 +18,7 @@ mod steps;
 mod tests;
 
 use crate::bundle;
-use crate::events::Descriptions;
+use crate::events::{self, Descriptions};
 use crate::execute;
 use crate::files;
 use crate::identity::BuildIdentity;
@@ -25,9 +27,11 @@ use crate::replay;
 use crate::text::Console;
 use crate::user_error::UserError;
 use picture::{MOST_RECORDS, Picture, RunResults};
+use seedfast_sim::explanation::{ExplanationRequest, ProgramSnapshot};
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
+use seedfast_sim::{Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// Writes the picture and returns the exit code: 0, whatever the verdict on the run.
 pub(crate) fn show(
@@ -39,17 +43,9 @@ pub(crate) fn show(
     if let Some(bundle) = &case.bundle {
         replay::warn(bundle, console);
     }
-    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
-    let drawn = replay::guarded(options.watchdog, move || draw(scenario, seed, &plan, MOST_RECORDS))?;
-    let Some(drawn) = drawn else {
-        return Err(UserError::new(format!(
-            "seed {seed} of scenario `{}` took longer than {:?}, so there is no complete run to draw; use a longer \
-             --watchdog, or find the loop with replay --until",
-            scenario.name(),
-            options.watchdog
-        )));
-    };
-    let RenderedPage { page, outcome, records, left_out } = drawn?;
+    let (scenario, seed, drawing) = (case.scenario, case.seed, Drawing::of(&case, options.watchdog)?);
+    let (page, outcome) = (drawing.page(None), &drawing.outcome);
+    let (records, left_out) = (drawing.picture.records.len(), drawing.picture.left_out);
     let path = options
         .out
         .clone()
@@ -84,21 +80,46 @@ pub(crate) fn show(
     Ok(0)
 }
 
-/// A page, with the outcome and the size of the run that it shows.
-struct RenderedPage {
-    page: String,
-    outcome: Outcome,
-    records: usize,
-    left_out: u64,
+/// A run with the contents of its picture.
+pub(crate) struct Drawing {
+    pub(crate) outcome: Outcome,
+    pub(crate) is_judged_at_end: bool,
+    /// The distinct times of all events, also of those that the picture leaves out.
+    pub(crate) instants: Vec<Nanos>,
+    picture: Picture,
+    actions: Vec<actions::ShownAction>,
+    /// The threads and files of programs at the end.
+    programs: Vec<ProgramSnapshot>,
+    names: Vec<String>,
+    title: String,
+    head: Value,
+}
+
+impl Drawing {
+    /// Runs and draws a case.
+    pub(crate) fn of(case: &replay::ReplayTarget, watchdog: Duration) -> Result<Self, UserError> {
+        let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
+        replay::guarded(watchdog, move || draw(scenario, seed, &plan, MOST_RECORDS))?.ok_or_else(|| {
+            UserError::new(format!(
+                "seed {seed} of scenario `{}` took longer than {watchdog:?}, so there is no complete run to draw; use \
+                 a longer --watchdog, or find the loop with replay --until",
+                scenario.name(),
+            ))
+        })?
+    }
+
+    /// Returns the page, with the result of `why` if there is one.
+    pub(crate) fn page(&self, why: Option<&Value>) -> String {
+        let mut data = columns::encode(&self.picture, &self.head);
+        data["actions"] = json!(self.actions);
+        data["programs"] = json!(self.programs);
+        data["why"] = why.cloned().into();
+        page::page(&self.title, &data)
+    }
 }
 
 /// Runs a plan and draws at most its last `most` records.
-fn draw(
-    scenario: &'static dyn Scenario,
-    seed: u64,
-    plan: &Plan,
-    most: usize,
-) -> Result<RenderedPage, UserError> {
+fn draw(scenario: &'static dyn Scenario, seed: u64, plan: &Plan, most: usize) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
     let request = RunRequest { events: true, ..RunRequest::whole(seed, plan) };
     let RunOutput { outcome, events: lines, is_judged_at_end, .. } =
@@ -112,11 +133,30 @@ fn draw(
         broken: outcome.broken.as_ref(),
         is_judged_at_end,
     };
-    let picture = Picture::of(&ran, most);
+    let (picture, mut actions, mut programs) = (Picture::of(&ran, most), Vec::new(), Vec::new());
+    if let Some(executor) = scenario.executor()
+        && let Some(explanation) =
+            executor.explain(ExplanationRequest::of(request), &mut NoTrace).map_err(UserError::new)?
+        && explanation.trace_hash == outcome.trace_hash
+    {
+        actions = actions::of(&explanation, &picture);
+        programs = explanation.nodes;
+    }
+    let mut instants: Vec<_> = events::read(&memory.0).map(|event| event.at.as_nanos()).collect();
+    instants.dedup();
     let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
     let title = format!("{} {seed}", scenario.name());
-    let page = page::page(&title, &columns::encode(&picture, &head));
-    Ok(RenderedPage { page, outcome, records: picture.records.len(), left_out: picture.left_out })
+    Ok(Drawing {
+        outcome,
+        is_judged_at_end,
+        instants,
+        picture,
+        actions,
+        programs,
+        names: scenario.node_names(),
+        title,
+        head,
+    })
 }
 
 /// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program

@@ -51,7 +51,8 @@ pub(crate) fn campaign(
         let shrunk = replay::guarded(Duration::MAX, move || shrink_case(scenario, case, means, &mut |_| ()));
         let Some(shrunk) = shrunk.transpose().filter(|_| interrupt::received().is_none()) else { break };
         match shrunk.unwrap_or_else(|problem| Err(problem.into())) {
-            Ok(shrunk) => {
+            Ok(mut shrunk) => {
+                shrunk.inherit_rate(&failure.bundle);
                 let path = write(&shrunk, &directory.join(shrunk.file_name()), console);
                 found.push(ShrunkFailure { shrunk, path });
             }

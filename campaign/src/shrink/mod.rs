@@ -154,6 +154,11 @@ fn record(scenario: &'static dyn Scenario, case: &Trial) -> Result<(Outcome, Vec
 }
 
 impl Shrunk {
+    /// Takes over the failure rate of the bundle that was shrunk.
+    pub(crate) fn inherit_rate(&mut self, original: &Bundle) {
+        self.bundle.set_rate(original.rate);
+    }
+
     /// Returns the default file name of the small bundle, which contains the original seed.
     pub(crate) fn file_name(&self) -> String {
         format!("{}-shrunk.repro", crate::bundle::file_stem(self.scenario, self.seed))

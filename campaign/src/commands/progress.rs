@@ -3,11 +3,13 @@
 use crate::campaign::CampaignProgress;
 use crate::duration::human;
 use crate::text::{count, grouped};
+#[cfg(feature = "cli")]
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::time::Duration;
 
 /// Shows progress on the error stream.
 pub(crate) struct Meter {
+    #[cfg(feature = "cli")]
     bar: Option<ProgressBar>,
     next_line: Duration,
 }
@@ -28,17 +30,24 @@ impl Meter {
         Meter::new(live, None, "  {spinner:.green}  {msg}")
     }
 
+    #[cfg_attr(not(feature = "cli"), expect(unused_variables, reason = "a test prints only lines"))]
     fn new(live: bool, steps: Option<u64>, template: &str) -> Self {
+        #[cfg(feature = "cli")]
         let bar = live.then(|| {
             let style = ProgressStyle::with_template(template).expect("a valid template");
             ProgressBar::with_draw_target(steps, ProgressDrawTarget::stderr_with_hz(10))
                 .with_style(style.progress_chars("━━─"))
         });
-        Meter { bar, next_line: LINE_INTERVAL }
+        Meter {
+            #[cfg(feature = "cli")]
+            bar,
+            next_line: LINE_INTERVAL,
+        }
     }
 
     /// Shows the progress of a campaign. Returns a line to print if it is time for one.
     pub(crate) fn show(&mut self, progress: &CampaignProgress) -> Option<String> {
+        #[cfg(feature = "cli")]
         if let Some(bar) = &self.bar {
             bar.set_position((share(progress) * STEPS as f64) as u64);
         }
@@ -47,6 +56,7 @@ impl Meter {
 
     /// Shows any description of progress. Returns a line to print if it is time for one.
     pub(crate) fn show_text(&mut self, elapsed: Duration, text: String) -> Option<String> {
+        #[cfg(feature = "cli")]
         if let Some(bar) = &self.bar {
             bar.set_message(text);
             bar.tick();
@@ -61,6 +71,7 @@ impl Meter {
 
     /// Removes the bar from the terminal.
     pub(crate) fn clear(&self) {
+        #[cfg(feature = "cli")]
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }

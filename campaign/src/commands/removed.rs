@@ -1,15 +1,15 @@
 //! Flags of `run` whose feature was removed. They are accepted, so that a script that passes them still runs.
 
 use crate::text::Console;
-use clap::Args;
 use std::path::PathBuf;
 
 /// The flags of guided campaigns.
-#[derive(Args)]
+#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[derive(Default)]
 pub(crate) struct RemovedFlags {
-    #[arg(long, hide = true)]
+    #[cfg_attr(feature = "cli", arg(long, hide = true))]
     guide: bool,
-    #[arg(long, value_name = "DIR", hide = true)]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "DIR", hide = true))]
     corpus: Option<PathBuf>,
 }
 

@@ -39,7 +39,7 @@ pub(crate) fn shrink(
     });
     meter.clear();
     let name = scenario.name();
-    let shrunk = match result {
+    let mut shrunk = match result {
         Ok(shrunk) => shrunk,
         Err(ShrinkError::UserError(problem)) => return Err(problem),
         Err(ShrinkError::Held) => {
@@ -55,6 +55,9 @@ pub(crate) fn shrink(
             return Ok(3);
         }
     };
+    if let Some(bundle) = &case.bundle {
+        shrunk.inherit_rate(bundle);
+    }
     let path = match &options.out {
         Some(path) => path.clone(),
         None => {

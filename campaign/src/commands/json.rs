@@ -3,8 +3,8 @@
 use super::FormerName;
 use crate::bundle;
 use crate::campaign::Stuck;
-use crate::cli::merge::Merged;
-use crate::cli::run::RunSettings;
+use crate::commands::merge::Merged;
+use crate::commands::run::RunSettings;
 use crate::conclusion::Conclusion;
 use crate::identity::BuildIdentity;
 use crate::report::{ReplayHint, Saved};

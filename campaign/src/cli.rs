@@ -17,35 +17,20 @@
 //! `Outbox::halt`, or panics. A CI job can detect such an exit, because the last line of the output, or the object of
 //! `--json`, is missing then.
 
-mod annotate;
-mod ci;
-mod json;
-mod junit;
-mod merge;
 #[doc(hidden)]
-pub mod progress;
-mod removed;
-mod run;
-mod shrink;
-mod state;
-mod summary;
-
+pub use crate::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION, banner, progress};
 pub use crate::text::Console;
-#[doc(hidden)]
-pub use run::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
 
-use crate::identity::BuildIdentity;
-use crate::options::{ReplayArgs, Show, nanoseconds};
-use crate::seeds::{Seeds, Shard};
+use crate::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs, merge, run, shrink};
+use crate::options::{ReplayArgs, Show};
 use crate::user_error::UserError;
-use crate::{panics, replay, scenarios, show};
-use clap::{Args, Parser, Subcommand};
+use crate::{fixed, panics, replay, scenarios, show, why};
+use clap::{Parser, Subcommand};
 use seedfast_sim::Scenario;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 /// Runs replicated services under seeded schedules of faults, checks every run, and replays any of them byte for byte.
 #[derive(Parser)]
@@ -70,6 +55,10 @@ enum CliCommand<E: Extension> {
     Shrink(Shrink),
     /// Draw one run, or the bundle of a failed one, as a picture in one HTML file
     Show(Show),
+    /// Find the moment at which a failure was decided
+    Why(WhyArgs),
+    /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
+    Fixed(FixedArgs),
     #[command(flatten)]
     More(E),
     /// List the scenarios
@@ -109,116 +98,6 @@ impl Extension for NoExtension {
     fn run(self, _: &mut Console<'_>) -> Result<u8, UserError> {
         match self {}
     }
-}
-
-/// [`Extension::former_probe_name`].
-type FormerName = fn(&str) -> Option<String>;
-
-/// The default of `run --rerun`.
-pub(crate) const RERUN_PERCENT: u8 = 10;
-/// The default of `run --watchdog`.
-pub(crate) const WATCHDOG: Duration = Duration::from_secs(60);
-
-/// The options of `run`.
-#[derive(Args)]
-pub(crate) struct RunArgs {
-    /// The scenarios among which the seeds are distributed
-    #[arg(value_name = "SCENARIO")]
-    pub(crate) scenarios: Vec<String>,
-    /// Number of seeds, from a base that is derived from the build (20000), or a range without its end (100..200)
-    #[arg(long, value_name = "N | A..B")]
-    pub(crate) seeds: Option<Seeds>,
-    /// Number of seeds that run in parallel [default: one for each processor]
-    #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=4096))]
-    pub(crate) jobs: Option<u16>,
-    /// Start no seed after this time (10m); can be combined with --seeds
-    #[arg(long = "for", value_name = "TIME", value_parser = nanoseconds)]
-    pub(crate) limit: Option<Duration>,
-    /// Run only the I-th of N parts of the seeds, counted from 1; `auto` reads both from Slurm, Kubernetes or CI,
-    /// `auto/N` only I
-    #[arg(long, value_name = "I/N | auto")]
-    pub(crate) shard: Option<Shard>,
-    /// Print one JSON object instead of a summary
-    #[arg(long)]
-    pub(crate) json: bool,
-    #[command(flatten)]
-    pub(crate) ci: CiOptions,
-    /// Directory for the bundles of failing seeds [default: seedfast-failures]; if given, the results of the campaign
-    /// are saved there too, for --resume and `merge`
-    #[arg(long, value_name = "DIR")]
-    pub(crate) out: Option<PathBuf>,
-    /// Continue the interrupted campaign in --out, or start it; reject the directory of another campaign
-    #[arg(long, requires = "out")]
-    pub(crate) resume: bool,
-    /// Continue after a failure instead of stopping at the lowest seed that failed
-    #[arg(long)]
-    pub(crate) keep_going: bool,
-    /// Do not shrink the first failure of each kind afterwards (30 s each at most, 90 s in all)
-    #[arg(long)]
-    pub(crate) no_shrink: bool,
-    #[command(flatten)]
-    pub(crate) removed: removed::RemovedFlags,
-    /// Percentage of seeds that are run twice and compared byte for byte; unless 0, the first of each scenario is too
-    #[arg(long, value_name = "PERCENT", default_value_t = RERUN_PERCENT, value_parser = clap::value_parser!(u8).range(0..=100))]
-    pub(crate) rerun: u8,
-    /// Maximum wall-clock time of one seed before it counts as looping forever
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds)]
-    pub(crate) watchdog: Duration,
-}
-
-/// Options for additional output in the formats of CI systems.
-#[derive(Args)]
-pub(crate) struct CiOptions {
-    /// Write the results as JUnit XML, for CI
-    #[arg(long, value_name = "FILE")]
-    pub(crate) junit: Option<PathBuf>,
-    /// Also print the failures as annotations of GitHub Actions; always done in a step of GitHub Actions
-    #[arg(long)]
-    pub(crate) annotate: bool,
-}
-
-/// The options of `merge`.
-#[derive(Args)]
-pub(crate) struct Merge {
-    /// The --out directories of the parts, or a directory that contains them
-    #[arg(value_name = "DIR", required = true)]
-    pub(crate) directories: Vec<PathBuf>,
-    /// Print one JSON object instead of a summary
-    #[arg(long)]
-    pub(crate) json: bool,
-    /// Exit with 0 if no invariant broke, even if parts are missing or were interrupted
-    #[arg(long)]
-    pub(crate) partial: bool,
-    #[command(flatten)]
-    pub(crate) ci: CiOptions,
-}
-
-/// The options of `shrink`.
-#[derive(Args)]
-pub(crate) struct Shrink {
-    /// A scenario, followed by a seed; or the bundle of a failed seed
-    #[arg(value_name = "SCENARIO | BUNDLE")]
-    pub(crate) what: String,
-    /// The seed, after a scenario
-    pub(crate) seed: Option<String>,
-    /// File for the shrunk bundle [default: seedfast-failures/SCENARIO-SEED-shrunk.repro]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
-    /// Also print the shrunk case as a test to paste
-    #[arg(long)]
-    pub(crate) test: bool,
-    /// Stop after this time and write the simplest case so far
-    #[arg(long = "for", value_name = "TIME", default_value = "2m", value_parser = nanoseconds)]
-    pub(crate) limit: Duration,
-    /// Number of cases that are tried in parallel; this does not change the result [default: one for each processor]
-    #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=4096))]
-    pub(crate) jobs: Option<u16>,
-    /// Print one JSON object
-    #[arg(long)]
-    pub(crate) json: bool,
-    /// Maximum wall-clock time of one run before it counts as looping forever
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = nanoseconds)]
-    pub(crate) watchdog: Duration,
 }
 
 /// Runs the whole program: parses the arguments of the process, runs the command, and returns the exit code.
@@ -297,27 +176,12 @@ pub fn run_extended<E: Extension>(
             shrink::shrink(scenarios, &options, console)
         }
         CliCommand::Show(options) => show::show(scenarios, &options, console),
+        CliCommand::Why(options) => why::why(scenarios, &options, console),
+        CliCommand::Fixed(options) => fixed::fixed(scenarios, &options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),
     });
     result.unwrap_or_else(|problem| {
         console.note(&format!("error: {problem}\n"));
         2
     })
-}
-
-/// Returns one line that identifies this build.
-#[doc(hidden)]
-pub fn banner() -> String {
-    let identity = BuildIdentity::current();
-    let contracts = if identity.contracts { "on" } else { "off" };
-    let (version, commit) = (env!("CARGO_PKG_VERSION"), identity.short_commit());
-    if identity.is_ours() {
-        return format!("seedfast {version}, commit {commit}, contracts {contracts}");
-    }
-    // The commit is that of Seedfast, and does not identify the user's scenarios.
-    let executable = identity.executable.as_deref().unwrap_or("unknown");
-    format!(
-        "{} (executable {executable}) with seedfast {version}, seedfast commit {commit}, contracts {contracts}",
-        identity.program
-    )
 }

@@ -4,10 +4,10 @@
 //! build, because sums over two builds describe neither of them.
 
 use crate::campaign::{Findings, Sums};
-use crate::cli::json;
-use crate::cli::state::{FILE, SavedCampaign};
-use crate::cli::{self, FormerName, Merge, summary};
 use crate::collect::MISMATCHES;
+use crate::commands::json;
+use crate::commands::state::{FILE, SavedCampaign};
+use crate::commands::{self, FormerName, Merge, summary};
 use crate::conclusion::Conclusion;
 use crate::refusal::Refusals;
 use crate::report::{self, Saved};
@@ -58,7 +58,7 @@ pub(crate) fn merge(
         console.note(&report::failures(conclusion, &saved, Paint(false)));
         console.print_json(&json::merged(&merged, &saved, code, former))?;
     } else {
-        let mut text = format!("{}\n{}\n\n", cli::banner(), opening(&merged));
+        let mut text = format!("{}\n{}\n\n", commands::banner(), opening(&merged));
         text.push_str(&summary::merged(&merged, paint));
         text.push_str(&report::failures(conclusion, &saved, paint));
         for what in missing {

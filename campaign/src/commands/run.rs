@@ -3,10 +3,10 @@
 
 use crate::bundle::Bundle;
 use crate::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signatures, processors};
-use crate::cli::json;
-use crate::cli::progress::Meter;
-use crate::cli::state::{Opened, StateFile};
-use crate::cli::{self, FormerName, RunArgs, summary};
+use crate::commands::json;
+use crate::commands::progress::Meter;
+use crate::commands::state::{Opened, StateFile};
+use crate::commands::{self, FormerName, RunArgs, summary};
 use crate::conclusion::Interruption;
 use crate::duration::human;
 use crate::files;
@@ -91,15 +91,17 @@ pub(crate) fn run(
             panic!("{}", inert::text(&message));
         }
     };
-    bundles.put_examples(&state.sums.signatures);
+    let mut conclusion = campaign.conclude(state.clone());
+    // The bundles that were written meanwhile lack their rates.
+    bundles.saved.clear();
+    bundles.put_examples(&conclusion.findings.signatures);
     if state.is_complete || state.stuck.is_some() {
-        bundles.put_quickest(&state.sums.signatures);
+        bundles.put_quickest(&conclusion.findings.signatures);
     }
     if let Some(state_file) = &mut state_file {
         state_file.keep(&state);
     }
     let BundleDirectory { saved, problem, .. } = bundles;
-    let mut conclusion = campaign.conclude(state.clone());
     let small = match options.no_shrink || interrupt::received().is_some() {
         true => Vec::new(),
         false => shrink::campaign(campaign, &conclusion.findings, directory, console),
@@ -169,8 +171,8 @@ fn resume_command(setting: &RunSettings, options: &RunArgs, directory: &Path) ->
         options.shard.map(|_| format!("--shard {shard}")),
         options.limit.map(|limit| format!("--for {}", time(limit))),
         options.jobs.map(|jobs| format!("--jobs {jobs}")),
-        (options.rerun != cli::RERUN_PERCENT).then(|| format!("--rerun {}", options.rerun)),
-        (options.watchdog != cli::WATCHDOG).then(|| format!("--watchdog {}", time(options.watchdog))),
+        (options.rerun != commands::RERUN_PERCENT).then(|| format!("--rerun {}", options.rerun)),
+        (options.watchdog != commands::WATCHDOG).then(|| format!("--watchdog {}", time(options.watchdog))),
         flag("--keep-going", options.keep_going),
         flag("--no-shrink", options.no_shrink),
         flag("--json", options.json),
@@ -236,7 +238,7 @@ fn opening(setting: &RunSettings) -> String {
     let limit = limit.map_or_else(String::new, |limit| format!(", for {}", human(limit.as_nanos())));
     format!(
         "{}\nrunning {what}, seeds from {}{base}{until}{shard}{limit}, {}\n\n",
-        cli::banner(),
+        commands::banner(),
         span.first,
         count(*jobs as u64, "job"),
     )
@@ -281,7 +283,7 @@ impl<'a> BundleDirectory<'a> {
                     directory.display()
                 ))
             })
-            .and_then(|()| files::write(&path, bundle.to_text()?.as_bytes()));
+            .and_then(|()| bundle.write(&path));
         match written {
             Ok(()) => {
                 self.saved.insert(bundle.plan_hash.clone(), path);

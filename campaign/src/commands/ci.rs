@@ -1,8 +1,8 @@
 //! Writes a campaign's findings in the formats of CI systems, in addition to the report.
 
-use crate::cli::CiOptions;
-use crate::cli::annotate;
-use crate::cli::junit;
+use crate::commands::CiOptions;
+use crate::commands::annotate;
+use crate::commands::junit;
 use crate::conclusion::Conclusion;
 use crate::files;
 use crate::report::Saved;

@@ -1,0 +1,226 @@
+//! Runs a command of `seedfast` on the scenario of a test: `SEEDFAST='why 26' cargo test NAME`.
+//!
+//! The flags are those of the command line. The test supplies the scenario, the defaults, and the directory for files.
+
+use super::arguments::CommandWords;
+use super::{Check, cargo, directory, subdirectory};
+use crate::commands::{self, CiOptions, FixedArgs, Merge, RunArgs, Shrink, WhyArgs};
+use crate::options::{ReplayArgs, Show};
+use crate::seeds::{self, Seeds, Shard};
+use crate::text::{Console, shell_word};
+use crate::user_error::UserError;
+use crate::{bundle, files, fixed, identity, panics, replay, show, why};
+use seedfast_harness::inert;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The directory, below that of a test, that has one directory for each shard.
+const SHARDS: &str = "shards";
+
+/// The run that a command is about, as the command line names it.
+struct NamedRun {
+    what: String,
+    seed: Option<String>,
+    /// The path of its files, without their endings.
+    stem: PathBuf,
+}
+
+impl NamedRun {
+    fn file(&self, ending: &str) -> PathBuf {
+        let mut path = self.stem.clone();
+        path.as_mut_os_string().push(ending);
+        path
+    }
+}
+
+impl Check {
+    /// Runs a command instead of the test's seeds, and fails the test unless its exit code is 0.
+    #[track_caller]
+    pub(super) fn run_command(&self, line: &str) {
+        // Unlike `print!`, these streams are not captured, so the output of a command that succeeds is visible.
+        let (mut out, mut err) = (io::stdout(), io::stderr());
+        let colour = out.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+        let mut console = Console { out: &mut out, err: &mut err, colour, live: false };
+        panics::prepare();
+        identity::set_test_command(cargo::command(&self.name()));
+        let problem =
+            match console.print("\n").and_then(|()| panics::escaping(|| self.dispatch(line, &mut console))) {
+                Ok(0) => return,
+                Ok(code) => format!("exit code {code}; the report is above"),
+                Err(problem) => problem.to_string(),
+            };
+        panic!("{}", inert::text(&format!("SEEDFAST={}: {problem}", shell_word(line))));
+    }
+
+    fn dispatch(&self, line: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
+        let (mut words, scenarios) = (CommandWords::split(line)?, &[self.scenario]);
+        match words.operand().unwrap_or_default().as_str() {
+            "run" => commands::run::run(scenarios, &self.run_options(words)?, |_| None, console),
+            "merge" => commands::merge::merge(scenarios, &self.merge_options(words)?, |_| None, console),
+            "replay" => replay::replay(scenarios, &self.replay_options(words)?, console),
+            "shrink" => commands::shrink::shrink(scenarios, &self.shrink_options(words)?, console),
+            "show" => show::show(scenarios, &self.show_options(words)?, console),
+            "why" => why::why(scenarios, &self.why_options(words)?, console),
+            "fixed" => fixed::fixed(scenarios, &self.fixed_options(words)?, console),
+            _ => Err(UserError::new(
+                "begin with one of the commands run, merge, replay, shrink, show, why and fixed",
+            )),
+        }
+    }
+
+    fn jobs_option(&self, words: &mut CommandWords) -> Result<Option<u16>, UserError> {
+        let jobs = words.number("--jobs", 1..=commands::MOST_JOBS)?.or(self.jobs.map(|jobs| jobs as u64));
+        Ok(jobs.map(|jobs| jobs.clamp(1, commands::MOST_JOBS) as u16))
+    }
+
+    fn watchdog_option(&self, words: &mut CommandWords) -> Result<Duration, UserError> {
+        Ok(words.time("--watchdog")?.unwrap_or(self.watchdog))
+    }
+
+    /// Returns this test's own part of a directory that all tests of one `cargo test` receive.
+    fn own_directory(&self, shared: Option<PathBuf>) -> PathBuf {
+        shared.map_or_else(|| directory(&self.name()), |shared| shared.join(subdirectory(&self.name())))
+    }
+
+    /// Reads the operands `SEED` or `BUNDLE`. The scenario's name may precede them, as on the command line.
+    fn named_run(&self, words: CommandWords) -> Result<NamedRun, UserError> {
+        let (name, directory, operands) = (self.scenario.name(), self.own_directory(None), words.finish()?);
+        let operand = match &operands[..] {
+            [operand] => operand,
+            [scenario, operand] if scenario == name => operand,
+            _ => return Err(UserError::new("name one seed or one bundle after the command")),
+        };
+        files::prepare_directory(&directory)?;
+        let path = cargo::as_typed(Path::new(operand));
+        match seeds::seed(operand) {
+            Ok(seed) => {
+                let stem = directory.join(bundle::file_stem(name, seed));
+                Ok(NamedRun { what: name.to_owned(), seed: Some(operand.clone()), stem })
+            }
+            Err(_) if path.is_file() => {
+                let stem = directory.join(path.file_stem().unwrap_or_default());
+                Ok(NamedRun { what: path.display().to_string(), seed: None, stem })
+            }
+            Err(_) => Err(UserError::new(format!(
+                "`{operand}` is not a seed, and there is no bundle {}",
+                path.display()
+            ))),
+        }
+    }
+
+    fn run_options(&self, mut words: CommandWords) -> Result<RunArgs, UserError> {
+        let (shard, limit) = (words.value::<Shard>("--shard")?, words.time("--for")?);
+        let seeds = match words.value("--seeds")?.or(limit.is_none().then_some(Seeds::Count(self.seeds))) {
+            Some(Seeds::Count(count)) => Some(Seeds::Range(self.first, self.first.saturating_add(count))),
+            other => other,
+        };
+        let mut out = self.own_directory(words.path("--out")?);
+        out.extend(shard.map(|shard| format!("{SHARDS}/{}-of-{}", shard.index + 1, shard.count)));
+        Ok(RunArgs {
+            seeds,
+            limit,
+            shard,
+            out: Some(out),
+            jobs: self.jobs_option(&mut words)?,
+            json: words.flag("--json"),
+            ci: ci_options(&mut words)?,
+            resume: words.flag("--resume"),
+            keep_going: words.flag("--keep-going"),
+            no_shrink: words.flag("--no-shrink"),
+            removed: Default::default(),
+            rerun: words.number("--rerun", 0..=100)?.map_or(self.rerun_percent, |percent| percent as u8),
+            watchdog: self.watchdog_option(&mut words)?,
+            scenarios: match words.finish()?.iter().find(|name| *name != self.scenario.name()) {
+                Some(word) => {
+                    return Err(UserError::new(format!("`{word}` is not a flag; --seeds selects the seeds")));
+                }
+                None => vec![self.scenario.name().to_owned()],
+            },
+        })
+    }
+
+    fn merge_options(&self, mut words: CommandWords) -> Result<Merge, UserError> {
+        let (json, partial, ci) = (words.flag("--json"), words.flag("--partial"), ci_options(&mut words)?);
+        let mut shared: Vec<_> =
+            words.finish()?.iter().map(|path| Some(cargo::as_typed(Path::new(path)))).collect();
+        shared.extend(shared.is_empty().then_some(None));
+        let directories = shared.into_iter().map(|shared| self.own_directory(shared).join(SHARDS)).collect();
+        Ok(Merge { directories, json, partial, ci })
+    }
+
+    fn replay_options(&self, mut words: CommandWords) -> Result<ReplayArgs, UserError> {
+        let options = ReplayArgs {
+            what: String::new(),
+            seed: None,
+            trace: words.path("--trace")?,
+            history: words.path("--history")?,
+            events: words.path("--events")?,
+            until: words.value("--until")?,
+            verbose: words.flag("--verbose"),
+            node: words.list("--node")?,
+            kind: words.list("--kind")?,
+            check: words.flag("--check"),
+            redact: words.path("--redact")?,
+            watchdog: self.watchdog_option(&mut words)?,
+        };
+        if !(options.verbose || options.node.is_empty() && options.kind.is_empty()) {
+            return Err(UserError::new(
+                "--node and --kind select among the events of --verbose; add that flag",
+            ));
+        }
+        let NamedRun { what, seed, .. } = self.named_run(words)?;
+        Ok(ReplayArgs { what, seed, ..options })
+    }
+
+    fn shrink_options(&self, mut words: CommandWords) -> Result<Shrink, UserError> {
+        let (out, test, json) = (words.path("--out")?, words.flag("--test"), words.flag("--json"));
+        let (jobs, watchdog) = (self.jobs_option(&mut words)?, self.watchdog_option(&mut words)?);
+        let limit = limit_option(&mut words, commands::SHRINK_LIMIT)?;
+        let run = self.named_run(words)?;
+        let out = out.or(Some(run.file("-shrunk.repro")));
+        Ok(Shrink { what: run.what, seed: run.seed, out, test, limit, jobs, json, watchdog })
+    }
+
+    fn show_options(&self, mut words: CommandWords) -> Result<Show, UserError> {
+        let (out, watchdog) = (words.path("--out")?, self.watchdog_option(&mut words)?);
+        let run = self.named_run(words)?;
+        Ok(Show { out: out.or(Some(run.file(".html"))), what: run.what, seed: run.seed, watchdog })
+    }
+
+    fn why_options(&self, mut words: CommandWords) -> Result<WhyArgs, UserError> {
+        let (out, json) = (words.path("--out")?, words.flag("--json"));
+        let (jobs, watchdog) = (self.jobs_option(&mut words)?, self.watchdog_option(&mut words)?);
+        let runs = words.number("--runs", commands::WHY_RUNS_RANGE)?.unwrap_or(commands::WHY_RUNS);
+        let limit = limit_option(&mut words, commands::SEARCH_LIMIT)?;
+        let run = self.named_run(words)?;
+        let out = out.or(Some(run.file("-why.html")));
+        Ok(WhyArgs { what: run.what, seed: run.seed, runs, out, limit, jobs, json, watchdog })
+    }
+
+    fn fixed_options(&self, mut words: CommandWords) -> Result<FixedArgs, UserError> {
+        Ok(FixedArgs {
+            confidence: words.parsed("--confidence", commands::confidence)?.unwrap_or(commands::CONFIDENCE),
+            rate: words.value("--rate")?,
+            variations: words.value("--variations")?.unwrap_or(commands::VARIATIONS),
+            out: Some(self.own_directory(words.path("--out")?)),
+            limit: limit_option(&mut words, commands::SEARCH_LIMIT)?,
+            jobs: self.jobs_option(&mut words)?,
+            json: words.flag("--json"),
+            watchdog: self.watchdog_option(&mut words)?,
+            // A seed stands for the bundle that the test saved when that seed failed.
+            bundle: match self.named_run(words)? {
+                NamedRun { what, seed: None, .. } => what.into(),
+                run => run.file(".repro"),
+            },
+        })
+    }
+}
+
+fn limit_option(words: &mut CommandWords, default: &str) -> Result<Duration, UserError> {
+    words.time("--for")?.map_or_else(|| crate::options::nanoseconds(default), Ok)
+}
+
+fn ci_options(words: &mut CommandWords) -> Result<CiOptions, UserError> {
+    Ok(CiOptions { junit: words.path("--junit")?, annotate: words.flag("--annotate") })
+}

@@ -1,0 +1,82 @@
+//! The `why` command: finds the moment at which a failure was decided.
+//!
+//! The [`search`] replays the run to a time, draws everything after it anew, and counts how often the failure stays.
+//! The [`curve`] finds where that share rises, and the [`answer`] lists what happened there.
+
+mod answer;
+mod curve;
+mod search;
+
+use crate::campaign::processors;
+use crate::commands::WhyArgs;
+use crate::commands::progress::Meter;
+use crate::pool::RunPool;
+use crate::show::Drawing;
+use crate::shrink::case::{FailureKind, Trial};
+use crate::text::Console;
+use crate::user_error::UserError;
+use crate::{bundle, files, replay};
+use answer::WhyAnswer;
+use search::{BranchResults, BranchSearch, ExaminedFailure};
+use seedfast_sim::Scenario;
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+/// The runs beside the search: the failure, its explanation, and its repetition.
+const OWN_RUNS: u64 = 3;
+
+/// Explains a failure and returns the exit code: 0, or 3 if two runs of it differ.
+pub(crate) fn why(
+    scenarios: &[&'static dyn Scenario],
+    options: &WhyArgs,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let target = replay::find(scenarios, &options.what, options.seed.as_deref(), "why")?;
+    if let Some(bundle) = &target.bundle {
+        replay::warn(bundle, console);
+    }
+    let drawing = Drawing::of(&target, options.watchdog)?;
+    let (scenario, name, seed) = (target.scenario, target.scenario.name(), target.seed);
+    let (Some(kind), Some(broken)) = (FailureKind::of(&drawing.outcome), &drawing.outcome.broken) else {
+        return Err(UserError::new(format!(
+            "seed {seed} of scenario `{name}` breaks nothing here, so there is nothing to explain"
+        )));
+    };
+    let case = Trial { seed, plan: target.plan };
+    let pool = RunPool::start(scenario, options.jobs.map_or_else(processors, usize::from), options.watchdog)?;
+    if pool.run(&[(case.clone(), None)])?.remove(0)?.trace_hash != drawing.outcome.trace_hash {
+        console.note(&format!(
+            "two runs of seed {seed} of scenario `{name}` differed, so it cannot be explained; `replay --check` names \
+             the first event that differs\n"
+        ));
+        return Ok(3);
+    }
+
+    let (mut meter, began) = (Meter::spinner(console.live), Instant::now());
+    let mut tick = |runs| {
+        let line = meter.show_text(began.elapsed(), format!("{runs} of at most {} runs", options.runs));
+        console.note(&line.unwrap_or_default());
+        if began.elapsed() < options.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    let Drawing { ref instants, is_judged_at_end, .. } = drawing;
+    let failure = ExaminedFailure { scenario, case: &case, kind, instants, is_judged_at_end };
+    let results = BranchResults { runs: OWN_RUNS, ..BranchResults::default() };
+    let results = BranchSearch { failure, pool, budget: options.runs, tick: &mut tick, results }.run();
+    meter.clear();
+
+    let answer = WhyAnswer { scenario: name, seed, broken, drawing: &drawing, results: results? };
+    let path =
+        options.out.clone().unwrap_or_else(|| format!("{}-why.html", bundle::file_stem(name, seed)).into());
+    let mut json = answer.json();
+    // The answer took many runs, so it is printed even if the picture cannot be written.
+    let written = files::write(&path, drawing.page(Some(&json)).as_bytes());
+    let picture = written.is_ok().then(|| path.display().to_string());
+    if options.json {
+        json["picture"] = picture.into();
+        console.print_json(&format!("{json}\n"))?;
+    } else {
+        let picture = picture.map(|path| format!("  the picture  {path}\n")).unwrap_or_default();
+        console.print(&(answer.text(console.paint()) + &picture))?;
+    }
+    written.map(|()| 0)
+}
