@@ -115,7 +115,8 @@ fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
         let mut plan = drawing.plan(seed);
         plan.workload.insert("preempt-percent".into(), 100);
         let listed = drawing.executor().unwrap().list_drawn_faults(seed, &plan).unwrap().unwrap();
-        assert!(listed.workload["preempt-percent"] == 0 && listed.schedule.faults.len() > 10);
+        assert_eq!(listed.workload["preempt-percent"], 0);
+        assert!(listed.schedule.faults.len() > plan.schedule.faults.len());
         assert_eq!(execute(&other, seed, &listed).hash, execute(&drawing, seed, &plan).hash);
     }
 }
