@@ -65,6 +65,7 @@ pub struct Cluster {
     pub(crate) times: ClusterTimes,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
+    pub(crate) crashes: crate::file_system::CrashSettings,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
 }
@@ -106,6 +107,7 @@ impl Cluster {
             },
             allows_panics: false,
             syncs_names: false,
+            crashes: Default::default(),
             declared: Arc::default(),
         }
     }

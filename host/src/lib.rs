@@ -129,6 +129,7 @@ compile_error!(
 mod antithesis;
 mod calendar;
 mod cluster;
+mod file_system;
 mod history;
 mod imports;
 mod job;
@@ -157,10 +158,11 @@ mod sys_thread;
 mod sys_traps;
 
 pub use cluster::Cluster;
+pub use file_system::FileSystem;
 
 /// Everything that a test needs, so that this crate is its only dependency.
 pub mod prelude {
-    pub use crate::{Cluster, record};
+    pub use crate::{Cluster, FileSystem, record};
     #[cfg(feature = "full")]
     pub use seedfast;
     pub use seedfast_boundary::ObservationKind;

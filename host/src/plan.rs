@@ -7,7 +7,7 @@ use crate::scene::ProgramScene;
 use crate::switches::{PREEMPT, SwitchPlan};
 use crate::sys_start::Launch;
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
-use seedfast_harness::sampler::{Draws, MICRO, MILLI};
+use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::{Fault, Loss, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene, Target, Timed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -19,7 +19,7 @@ use std::time::Duration;
 const RESTART: &str = "restart-millis";
 /// The share of writes to a stream that arrive in two pieces.
 const SPLIT: &str = "split-percent";
-/// The time after which written data goes to the disk without a sync; 0 stands for never.
+/// Whether written data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
 const WRITE_BACK: &str = "write-back-micros";
 const MOST_NODES: usize = 64;
 
@@ -159,9 +159,10 @@ impl Cluster {
             warm_up: nanos(self.times.warm_up),
             restart_delay: plan.workload[RESTART] * MILLI,
             split_percent: plan.workload[SPLIT],
-            write_back_delay: Some(plan.workload[WRITE_BACK] * MICRO).filter(|delay| *delay > 0),
+            has_write_back: plan.workload[WRITE_BACK] > 0,
             allows_panics: self.allows_panics,
-            syncs_names: self.syncs_names,
+            file_system: self.crashes.file_system,
+            crash_rules: self.crash_rules(self.crashes.file_system),
             allows_crash_loops: self.outer.is_some(),
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
@@ -222,7 +223,7 @@ impl Scenario for Cluster {
             (PREEMPT.to_owned(), self.draw_preemption(&draws)),
             (RESTART.to_owned(), draw.one_of(&[10, 100, 1_000])),
             (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
-            (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 5_000, 500_000])),
+            (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 1, 1])),
         ]);
         workload
             .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));

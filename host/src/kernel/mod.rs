@@ -85,6 +85,8 @@ struct CallState {
     stage: u8,
     /// The number of bytes that were transferred.
     progress: usize,
+    /// The length of a write that waits for its sync.
+    synced_bytes: u32,
     /// When the call's timeout expires.
     deadline: Option<u64>,
     /// The call continues only after this turn and at this time.
@@ -206,7 +208,7 @@ impl Kernel {
             }
             // An operation of a process that has crashed may complete after the restart.
             Input::Completed { op, result } if op.incarnation == self.turn.incarnation => {
-                self.files.completed(&result)
+                self.disk_completed(&result)
             }
             Input::Control(command) => self.command(&command.bytes),
             _ => {}
@@ -216,8 +218,7 @@ impl Kernel {
         self.supervise();
         self.turn.has_changed = true;
         self.run_threads();
-        let now = self.now();
-        self.files.submit(now, self.turn.incarnation, &mut self.out);
+        self.submit_to_disk();
         self.set_timer();
         std::mem::swap(&mut self.out, out);
     }
@@ -229,7 +230,6 @@ impl Kernel {
             self.descriptors_deadline(),
             self.timers_deadline(),
             self.network.deadline(),
-            self.files.deadline(),
             self.supervisor.deadline(),
         ];
         if let Some(due) = deadlines.into_iter().flatten().min()

@@ -366,7 +366,7 @@ impl Kernel {
             opcode::WRITE | opcode::WRITE_FIXED => self.write_object(object?, one, at, sync),
             opcode::WRITEV => self.write_object(object?, vector, at, sync),
             opcode::SEND | opcode::SEND_ZC => self.write_object(object?, one, None, 0),
-            opcode::FSYNC => self.sync(object?),
+            opcode::FSYNC => self.sync(object?, options != 0),
             opcode::ACCEPT => self.accept_object(object?, address, offset as usize, options as i32),
             opcode::CONNECT => self.connect_object(object?, address, offset as u32),
             opcode::CANCEL => self.cancel(id, address as u64),

@@ -2,6 +2,7 @@
 
 use super::CallStop::{self, Ended};
 use super::{CallResult, Kernel, PortDirectory, RunningProgram, SystemCall, pseudo};
+use crate::file_system::{CrashRules, FileSystem};
 use crate::place;
 use crate::sys_start::{Launch, PANICKED};
 use seedfast_sim::{Formatted, Violation};
@@ -67,11 +68,11 @@ pub(crate) struct ClusterState {
     pub(crate) restart_delay: u64,
     /// The probability that TCP cuts the data of a write in two.
     pub(crate) split_percent: u64,
-    /// The time after which written data goes to the disk without a sync, in nanoseconds.
-    pub(crate) write_back_delay: Option<u64>,
+    /// Whether written data can reach the disk without a sync.
+    pub(crate) has_write_back: bool,
     pub(crate) allows_panics: bool,
-    /// Whether a sync of any file makes all earlier changes of names durable, as on ext4.
-    pub(crate) syncs_names: bool,
+    pub(crate) file_system: FileSystem,
+    pub(crate) crash_rules: CrashRules,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub(crate) allows_crash_loops: bool,
     pub(crate) switches: crate::switches::SwitchPlan,
@@ -91,6 +92,8 @@ pub(crate) struct RunFindings {
     pub(crate) place: RefCell<Option<(u8, String)>>,
     /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
     pub(crate) is_tainted: Cell<bool>,
+    /// What power losses took that ext4 would have kept.
+    pub(crate) losses_beyond_ext4: RefCell<Vec<String>>,
 }
 
 #[derive(Default)]
@@ -121,7 +124,7 @@ impl Kernel {
         // A crash may have dropped the report of this node.
         self.cluster.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
         self.reset_connections();
-        self.files.mount(&mut self.random);
+        self.mount(false);
         let delay = match (self.turn.incarnation.0, self.setup.role) {
             (1, ProgramRole::Server) => 0,
             (1, _) => self.cluster.warm_up,
@@ -133,7 +136,7 @@ impl Kernel {
     /// Discards what a loss of power destroys.
     pub(crate) fn lose_power(&mut self) {
         self.network.lose_power();
-        self.files.lose_power();
+        self.lose_unsynced_changes();
     }
 
     /// Replaces a disk that was lost, and returns the contents of the new one.

@@ -31,7 +31,7 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // Names, metadata and locks.
     ("Paths", &[]),
     // Lengths, space and syncs.
-    ("Contents of files", &[]),
+    ("Contents of files", &[super::files::DATA_CALLS, super::files::SPACE_CALLS, super::files::SYNC_CALLS]),
     // Mappings, anonymous and of files.
     ("Memory", &[]),
     // Futexes and scheduling.

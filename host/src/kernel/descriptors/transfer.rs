@@ -183,7 +183,7 @@ impl Kernel {
         match &mut object.kind {
             ObjectKind::Console(_) | ObjectKind::Null => {}
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
-            ObjectKind::File(_) => self.read_file(id, most, at)?,
+            ObjectKind::File(_) => self.read_file(id, buffers, at)?,
             ObjectKind::Socket(_) => self.read_socket(id, most, flags & MSG_PEEK != 0)?,
             ObjectKind::Channel { .. } => self.read_channel(id, most, flags)?,
             ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),

@@ -1,90 +1,150 @@
-//! The calls that read and change the contents of files.
+//! The calls that read and write the contents of files.
 
-use super::disk::DiskTask;
-use super::{BLOCK, BLOCKS, InodeId, RegularFile};
-use crate::kernel::CallStop::Errno;
+use super::InodeId;
+use super::store::{DiskTask, FileEditor, PAGE, PageBytes, SECTOR, WHOLE_FILE, pages_of};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::arguments::{CallArgument, Dependent, Fd, Length, Offset, choices};
+use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use std::ops::Range;
 
-/// Maximum length of a file.
-const LONGEST_FILE: u64 = 1 << 36;
+/// Maximum length of a file, as on ext4.
+pub(super) const LONGEST_FILE: u64 = (1 << 44) - PAGE;
+/// The time that a change to the page cache takes, in nanoseconds.
+const CHANGE: u64 = 2_000;
 
-/// A file or a directory that is open.
-pub(in crate::kernel) struct OpenInode {
-    pub(in crate::kernel) inode: InodeId,
-    pub(in crate::kernel) flags: i32,
-    pub(super) position: u64,
-    /// The entries of a directory, as they were when it was listed from its beginning.
-    pub(super) listing: Vec<(Vec<u8>, InodeId)>,
+/// The stages of a call that changes a file.
+const AT_COMMIT_POINT: u8 = 1;
+pub(super) const SYNCING: u8 = 2;
+
+choices! {
+    enum SeekOrigin { modelled: [SEEK_SET, SEEK_CUR, SEEK_END, SEEK_DATA, SEEK_HOLE], otherwise: EINVAL }
+    enum FileAdvice {
+        modelled: [POSIX_FADV_DONTNEED],
+        ignored: [
+            POSIX_FADV_NORMAL | POSIX_FADV_RANDOM | POSIX_FADV_SEQUENTIAL | POSIX_FADV_WILLNEED | POSIX_FADV_NOREUSE
+                => "they affect only performance",
+        ],
+        otherwise: EINVAL,
+    }
 }
 
-/// Splits a range of a file into its pages, each with the range within it.
-fn pages(bytes: Range<u64>) -> impl Iterator<Item = (usize, Range<usize>)> {
-    let (start, end) = (bytes.start as usize, bytes.end as usize);
-    let touched = if start < end { start / BLOCK..end.div_ceil(BLOCK) } else { 0..0 };
-    touched.map(move |page| (page, start.saturating_sub(page * BLOCK)..(end - page * BLOCK).min(BLOCK)))
+calls! { |kernel, _|
+    SYS_lseek(fd: Fd, offset: Offset, origin: Dependent) with [SeekOrigin] => kernel.seek(fd, offset, origin);
+    /// Reads of dropped pages show damage of the disk, and what a failed sync has lost.
+    SYS_fadvise64(fd: Fd, at: Offset, length: Offset, advice: Dependent) with [FileAdvice] =>
+        kernel.advise_file(fd, at, length, advice);
+    SYS_readahead(fd: Fd, at: Offset, length: Length) => kernel.read_ahead(fd, at, length);
+}
+
+/// Returns the bytes that a call means, for which a length of 0 stands for the rest of the file.
+fn range_or_rest(at: u64, length: u64) -> Range<u64> {
+    at..if length == 0 { WHOLE_FILE.end } else { at.saturating_add(length).min(WHOLE_FILE.end) }
 }
 
 impl Kernel {
-    pub(in crate::kernel) fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
-        match &mut self.object(id)?.kind {
-            ObjectKind::File(open) => Ok(open),
-            _ => Err(Errno(EINVAL)),
-        }
+    /// Returns the inode and the status flags of a regular file that is open.
+    pub(super) fn regular_file(&mut self, id: ObjectId) -> CallResult<(InodeId, i32)> {
+        let (inode, flags) = (self.open_inode(id)?.inode, self.object(id)?.flags);
+        if self.is_directory(inode) { Err(Errno(EISDIR)) } else { Ok((inode, flags)) }
     }
 
-    /// Returns the position of an open regular file, and the file's length.
+    /// Returns the position and the length of a regular file that is open.
     pub(in crate::kernel) fn file_cursor(&mut self, id: ObjectId) -> CallResult<(&mut u64, u64)> {
-        let inode = self.open_inode(id)?.inode;
-        let length = self.regular(inode)?.layout.length;
+        let (inode, _) = self.regular_file(id)?;
+        let length = self.files.store.length(inode);
         Ok((&mut self.open_inode(id)?.position, length))
     }
 
-    fn regular(&mut self, inode: InodeId) -> CallResult<&mut RegularFile> {
-        self.files.file(inode).ok_or(Errno(EISDIR))
+    /// Returns when a call may change the file system: in a later turn than its first attempt, because only then have
+    /// the outputs before it taken effect. A change that `allocates` waits for a write of the journal, which fails on a
+    /// full disk.
+    pub(in crate::kernel) fn commit_point(&mut self, allocates: bool) -> CallResult<()> {
+        if self.call.stage >= AT_COMMIT_POINT {
+            return self.count_change();
+        }
+        self.call.stage = AT_COMMIT_POINT;
+        Err(if allocates { self.wait_for_disk(DiskTask::Journal) } else { self.pause(CHANGE) })
+    }
+
+    /// Changes a range of a file, coherently with its mappings. `edit` also receives `scratch`.
+    pub(super) fn edit_file(
+        &mut self,
+        inode: InodeId,
+        bytes: Range<u64>,
+        edit: impl FnOnce(&mut FileEditor<'_>, &[u8]),
+    ) {
+        self.collect_mapped(Some(inode));
+        edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.scratch);
+        self.refresh_mapped(inode, bytes);
+        self.touch(inode);
+    }
+
+    /// Writes what a mapping holds of a page. Returns whether that differs from the cache.
+    pub(in crate::kernel) fn store_mapped_page(
+        &mut self,
+        inode: InodeId,
+        page: u64,
+        bytes: &PageBytes,
+    ) -> bool {
+        let store = &mut self.files.store;
+        let bytes = &bytes[..store.length(inode).saturating_sub(page * PAGE).min(PAGE) as usize];
+        let differs = !store.page(inode, page).starts_with(bytes);
+        if differs {
+            store.edit(inode, &mut self.files.names.clock).write(page * PAGE, bytes);
+        }
+        differs
     }
 
     /// Returns when the pages of a range are in the cache.
-    fn load(&mut self, inode: InodeId, bytes: Range<u64>) -> CallResult<()> {
-        let file = self.regular(inode)?;
-        match pages(bytes).find(|(page, _)| file.block(*page) != 0 && !file.cache.contains_key(page)) {
-            Some((page, _)) => Err(self.wait_for_disk(DiskTask::Load(inode, page))),
+    pub(in crate::kernel) fn load(&mut self, inode: InodeId, bytes: Range<u64>) -> CallResult<()> {
+        match self.files.store.first_uncached(inode, &bytes) {
+            Some(page) => Err(self.wait_for_disk(DiskTask::Load(inode, page))),
             None => Ok(()),
         }
     }
 
-    /// Returns when the page is in the cache that has bytes before and behind an offset, if there is one.
-    fn load_around(&mut self, inode: InodeId, offset: u64) -> CallResult<()> {
-        self.load(inode, offset - offset % BLOCK as u64..offset)
+    /// Returns when the pages are in the cache of which a range covers only a part.
+    pub(super) fn load_edges(&mut self, inode: InodeId, bytes: &Range<u64>) -> CallResult<()> {
+        [bytes.start, bytes.end]
+            .into_iter()
+            .try_for_each(|offset| self.load(inode, offset - offset % PAGE..offset))
     }
 
-    /// Reads at most `most` bytes into `scratch`.
+    fn check_direct_alignment(&mut self, buffers: IoBuffers, start: u64) -> CallResult<()> {
+        let mut bits = start;
+        for index in 0..buffers.count() {
+            let (address, length) = self.buffer(buffers, index)?;
+            bits |= if length == 0 { 0 } else { (address | length) as u64 };
+        }
+        if bits.is_multiple_of(SECTOR) { Ok(()) } else { Err(Errno(EINVAL)) }
+    }
+
+    /// Reads as much into `scratch` as the buffers take.
     pub(in crate::kernel) fn read_file(
         &mut self,
         id: ObjectId,
-        most: usize,
+        buffers: IoBuffers,
         at: Option<u64>,
     ) -> CallResult<()> {
-        let &mut OpenInode { inode, flags, position, .. } = self.open_inode(id)?;
-        if flags & O_ACCMODE == O_WRONLY {
-            return Err(Errno(EBADF));
+        let ((inode, flags), most) = (self.regular_file(id)?, self.length_of(buffers)?);
+        let start = at.unwrap_or(self.open_inode(id)?.position);
+        let end = start.saturating_add(most as u64).min(self.files.store.length(inode)).max(start);
+        if flags & O_DIRECT != 0 && start < end {
+            self.check_direct_alignment(buffers, start)?;
         }
-        let start = at.unwrap_or(position);
-        let end = start.saturating_add(most as u64).min(self.regular(inode)?.layout.length).max(start);
         self.load(inode, start..end)?;
-        let file = self.files.file(inode).ok_or(Errno(EISDIR))?;
-        for (page, within) in pages(start..end) {
-            self.scratch
-                .extend_from_slice(&file.cache.get(&page).map_or(&[0; BLOCK][..], Vec::as_slice)[within]);
-        }
+        self.collect_mapped(Some(inode));
+        self.files.store.read(inode, start..end, &mut self.scratch);
         if at.is_none() {
             self.open_inode(id)?.position = end;
         }
         Ok(())
     }
 
+    /// Writes to a file. `more` are status flags that apply to this write only.
     pub(in crate::kernel) fn write_file(
         &mut self,
         id: ObjectId,
@@ -92,135 +152,102 @@ impl Kernel {
         at: Option<u64>,
         more: i32,
     ) -> CallResult {
-        const SYNCING: u8 = 2;
-        let length = self.length_of(buffers)?;
-        if self.call.stage == SYNCING || length == 0 {
-            return Ok(length as i64);
+        if self.call.stage == SYNCING {
+            let written = self.call.synced_bytes;
+            return self.report_sync_error(id).map(|_| written.into());
         }
-        let &mut OpenInode { inode, flags, position, .. } = self.open_inode(id)?;
-        if flags & O_ACCMODE == O_RDONLY {
-            return Err(Errno(EBADF));
-        }
-        let old_length = self.regular(inode)?.layout.length;
-        let start =
-            if (self.object(id)?.flags | more) & O_APPEND == 0 { at.unwrap_or(position) } else { old_length };
-        let end = start.checked_add(length as u64).filter(|end| *end <= LONGEST_FILE).ok_or(Errno(EFBIG))?;
-        [start, end, old_length].into_iter().try_for_each(|offset| self.load_around(inode, offset))?;
-        let file = self.regular(inode)?;
-        let needed = pages(start..end).filter(|(page, _)| file.block(*page) == 0).count();
-        if needed > (BLOCKS - self.files.unused_block) as usize {
-            return Err(Errno(ENOSPC));
-        }
-        self.commit_point(needed > 0)?;
-        self.gather(buffers, length)?;
-        if end > old_length {
-            self.set_length(inode, end)?;
-        }
-        self.copy_to_cache(inode, start..end)?;
-        if at.is_none() {
-            self.open_inode(id)?.position = end;
-        }
-        if (flags | more) & O_DSYNC == 0 {
-            return Ok(length as i64);
-        }
-        self.call.stage = SYNCING;
-        Err(self.wait_for_disk(DiskTask::Sync { inode, with_names: self.cluster.syncs_names }))
-    }
-
-    /// Copies `scratch` to a range of a file.
-    fn copy_to_cache(&mut self, inode: InodeId, range: Range<u64>) -> CallResult<()> {
-        let mut unused_block = self.files.unused_block;
-        let file = self.files.file(inode).ok_or(Errno(EISDIR))?;
-        let mut rest = &self.scratch[..];
-        for (page, within) in pages(range) {
-            let bytes = rest.split_off(..within.len()).expect("the range has the length of the bytes");
-            if file.block(page) == 0 {
-                // Programs fill large files with zeros to allocate them. A hole reads the same.
-                if *bytes == [0; BLOCK][..bytes.len()] {
-                    continue;
-                }
-                let blocks = &mut file.change_layout().blocks;
-                blocks.resize(blocks.len().max(page + 1), 0);
-                blocks[page] = unused_block;
-                unused_block += 1;
-            }
-            file.cache.entry(page).or_insert_with(|| vec![0; BLOCK])[within].copy_from_slice(bytes);
-            file.dirty.insert(page);
-        }
-        self.files.unused_block = unused_block;
-        self.touch(inode)
-    }
-
-    /// Notes a change of a file.
-    fn touch(&mut self, inode: InodeId) -> CallResult<()> {
-        let clock = *self.space.clock();
-        self.regular(inode)?.modified = clock.monotonic as i64 + clock.wall_offset;
-        if let Some(delay) = self.cluster.write_back_delay {
-            self.files.disk.write_back_at.get_or_insert(clock.monotonic + delay);
-        }
-        Ok(())
-    }
-
-    /// Sets the length of a file, whose page at the shorter of the two lengths is in the cache.
-    pub(super) fn set_length(&mut self, inode: InodeId, length: u64) -> CallResult<()> {
-        let file = self.regular(inode)?;
-        if length == file.layout.length {
-            return Ok(());
-        }
-        let (kept, count) = (length.min(file.layout.length) as usize, length.div_ceil(BLOCK as u64) as usize);
-        let layout = file.change_layout();
-        layout.length = length;
-        layout.blocks.truncate(count);
-        file.cache.split_off(&count);
-        file.dirty.split_off(&count);
-        // The disk may have bytes behind the end, which must not become part of the file.
-        if let Some(page) = file.cache.get_mut(&(kept / BLOCK)).filter(|_| kept % BLOCK != 0) {
-            page[kept % BLOCK..].fill(0);
-            file.dirty.insert(kept / BLOCK);
-        }
-        self.touch(inode)
-    }
-
-    /// Implements `ftruncate`, and `fallocate`, which never shortens.
-    pub(in crate::kernel) fn resize(&mut self, fd: i32, length: u64, may_shorten: bool) -> CallResult {
-        let &mut OpenInode { inode, flags, .. } = self.open_inode(self.object_id(fd)?)?;
-        if flags & O_ACCMODE == O_RDONLY || length > LONGEST_FILE {
-            return Err(Errno(if length > LONGEST_FILE { EFBIG } else { EINVAL }));
-        }
-        let old_length = self.regular(inode)?.layout.length;
-        self.load_around(inode, length.min(old_length))?;
-        self.commit_point(!may_shorten)?;
-        self.set_length(inode, if may_shorten { length } else { length.max(old_length) }).map(|()| 0)
-    }
-
-    pub(in crate::kernel) fn sync(&mut self, id: ObjectId) -> CallResult {
-        let inode = self.open_inode(id)?.inode;
-        if std::mem::replace(&mut self.call.stage, 1) > 0 {
+        let ((inode, flags), length) = (self.regular_file(id)?, self.length_of(buffers)? as u64);
+        if length == 0 {
             return Ok(0);
         }
-        Err(self.wait_for_disk(DiskTask::Sync { inode, with_names: self.cluster.syncs_names }))
+        let (flags, position) = (flags | more, self.open_inode(id)?.position);
+        let start =
+            if flags & O_APPEND == 0 { at.unwrap_or(position) } else { self.files.store.length(inode) };
+        // A write that crosses a limit is short, and the next one fails.
+        let limit = self.check_length(start.saturating_add(1))?;
+        let bytes = start..limit.min(start + length);
+        if flags & O_DIRECT != 0 {
+            self.check_direct_alignment(buffers, start)?;
+        }
+        if !self.files.store.has_memory_for(length) {
+            return Err(Refused("an amount of data in files (over 2 GiB on one node)"));
+        }
+        self.load_edges(inode, &bytes)?;
+        let pages = pages_of(&bytes);
+        let is_copied = self.cluster.crash_rules.copies_on_write
+            && self.files.store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
+        self.commit_point(self.needs_space(inode, &bytes)? || is_copied)?;
+        let written = self.gather(buffers, (bytes.end - start) as usize)?;
+        self.edit_file(inode, bytes.clone(), |file, data| {
+            file.write(start, data);
+            if flags & O_DIRECT != 0 {
+                file.start_write_back(true);
+            }
+        });
+        if at.is_none() {
+            self.open_inode(id)?.position = bytes.end;
+        }
+        if flags & O_DSYNC == 0 {
+            return Ok(written as i64);
+        }
+        self.call.synced_bytes = written as u32;
+        Err(self.start_sync(Some(inode), bytes, flags & O_SYNC != O_SYNC))
     }
 
-    pub(in crate::kernel) fn seek(&mut self, fd: i32, offset: i64, from: i32) -> CallResult {
-        let id = self.object_id(fd)?;
-        let &mut OpenInode { inode, position, .. } = self.open_inode(id).map_err(|_| Errno(ESPIPE))?;
-        let base = match from {
-            SEEK_SET => 0,
-            SEEK_CUR => position,
-            SEEK_END => self.regular(inode)?.layout.length,
-            _ => return Err(Errno(EINVAL)),
+    fn seek(&mut self, fd: i32, offset: i64, origin: usize) -> CallResult {
+        let (id, origin) = (self.object_id(fd)?, SeekOrigin::decode(origin)?);
+        let ObjectKind::File(open) = &self.object(id)?.kind else {
+            // Devices and objects without an inode accept the call, and have no position.
+            let is_stream = matches!(self.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK);
+            return if is_stream { Err(Errno(ESPIPE)) } else { Ok(0) };
         };
-        let position =
-            (base as i64).checked_add(offset).filter(|position| *position >= 0).ok_or(Errno(EINVAL))?;
-        self.open_inode(id)?.position = position as u64;
-        Ok(position)
+        let (inode, position) = (open.inode, open.position);
+        let length = self.files.store.length(inode);
+        let target = match origin {
+            SeekOrigin::SEEK_SET => u64::try_from(offset).ok(),
+            SeekOrigin::SEEK_CUR => position.checked_add_signed(offset),
+            SeekOrigin::SEEK_END => length.checked_add_signed(offset),
+            SeekOrigin::SEEK_DATA | SeekOrigin::SEEK_HOLE => {
+                let from = u64::try_from(offset).ok().filter(|from| *from < length).ok_or(Errno(ENXIO))?;
+                self.collect_mapped(Some(inode));
+                let mut written = self.files.store.written_pages(inode, from / PAGE);
+                let page = match origin {
+                    SeekOrigin::SEEK_DATA => written.next(),
+                    _ => (from / PAGE..).find(|page| written.next() != Some(*page)),
+                };
+                Some((page.ok_or(Errno(ENXIO))? * PAGE).clamp(from, length))
+            }
+        };
+        let target = target.filter(|target| *target <= LONGEST_FILE).ok_or(Errno(EINVAL))?;
+        self.open_inode(id)?.position = target;
+        Ok(target as i64)
     }
 
-    pub(in crate::kernel) fn advise(&mut self, fd: i32, advice: i32) -> CallResult {
-        let inode = self.open_inode(self.object_id(fd)?)?.inode;
-        if advice == POSIX_FADV_DONTNEED && !self.files.is_writing() {
-            self.regular(inode)?.drop_clean_pages();
+    fn advise_file(&mut self, fd: i32, at: i64, length: i64, advice: usize) -> CallResult {
+        let id = self.object_id(fd)?;
+        if self.object_mode(id) & S_IFMT == S_IFIFO {
+            return Err(Errno(ESPIPE));
+        }
+        let bytes = range_or_rest(at.max(0) as u64, u64::try_from(length).map_err(|_| Errno(EINVAL))?);
+        if FileAdvice::decode(advice)? == FileAdvice::POSIX_FADV_DONTNEED
+            && let Ok((inode, _)) = self.regular_file(id)
+        {
+            // Pages that the range covers only in part stay, except for the last of the file.
+            let first = bytes.start.div_ceil(PAGE);
+            let end = if bytes.end >= self.files.store.length(inode) { u64::MAX } else { bytes.end / PAGE };
+            self.collect_mapped(Some(inode));
+            self.files.store.evict(inode, first..end.max(first));
+            self.refresh_mapped(inode, bytes);
         }
         Ok(0)
+    }
+
+    fn read_ahead(&mut self, fd: i32, at: i64, length: usize) -> CallResult {
+        let id = self.object_id(fd)?;
+        if self.object(id)?.flags & O_ACCMODE == O_WRONLY {
+            return Err(Errno(EBADF));
+        }
+        let (inode, _) = self.regular_file(id).ok().filter(|_| length as isize >= 0).ok_or(Errno(EINVAL))?;
+        self.load(inode, range_or_rest(at.max(0) as u64, length as u64)).map(|()| 0)
     }
 }

@@ -1,6 +1,10 @@
 //! The entries of all directories, and which of their changes are durable.
+//!
+//! Each change is atomic. A power loss leaves a prefix of those that were not synced or, under POSIX, any subset in which
+//! no change lacks an earlier one that it builds on.
 
-use seedfast_boundary::random::Random;
+use super::store::{PowerCut, SyncRequest};
+use crate::file_system::{CrashRules, NamesOnSync};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An inode, by number.
@@ -9,26 +13,81 @@ pub(super) const ROOT: InodeId = 0;
 
 /// A directory and a name in it.
 pub(super) type EntryKey = (InodeId, Vec<u8>);
-/// The new targets of entries that change atomically, such as the two of a rename. `None` removes an entry.
-type NameChange = Vec<(EntryKey, Option<InodeId>)>;
+/// A time, as the number of earlier changes to the names and the contents of a node's files.
+pub(super) type ChangeStamp = u64;
 
-#[derive(Default)]
-pub(super) struct Namespace {
-    visible: BTreeMap<EntryKey, InodeId>,
-    durable: BTreeMap<EntryKey, InodeId>,
-    /// The changes that are not durable, in order, each with its number.
-    unsynced: Vec<(u64, NameChange)>,
-    /// Number of changes so far.
-    pub(super) changes: u64,
+struct EntryChange {
+    key: EntryKey,
+    old: Option<InodeId>,
+    new: Option<InodeId>,
 }
 
-fn apply(entries: &mut BTreeMap<EntryKey, InodeId>, change: NameChange) {
-    for (key, target) in change {
-        match target {
-            Some(inode) => entries.insert(key, inode),
-            None => entries.remove(&key),
-        };
+/// Entries that change atomically, such as the two of a rename.
+struct NameChange {
+    stamp: ChangeStamp,
+    entries: Vec<EntryChange>,
+}
+
+impl NameChange {
+    fn directories(&self) -> impl Iterator<Item = InodeId> {
+        self.entries.iter().map(|entry| entry.key.0)
     }
+
+    fn inodes(&self) -> impl Iterator<Item = InodeId> {
+        self.entries.iter().flat_map(|entry| [entry.old, entry.new]).flatten()
+    }
+
+    /// Returns the file that this change renames over another one.
+    fn replacement(&self) -> Option<InodeId> {
+        let [EntryChange { new: None, .. }, to] = &self.entries[..] else { return None };
+        to.old.and(to.new)
+    }
+}
+
+/// The entries and the inodes that some changes concern. Two changes that share one keep their order.
+#[derive(Default)]
+struct NameFootprint<'a> {
+    keys: BTreeSet<&'a EntryKey>,
+    inodes: BTreeSet<InodeId>,
+}
+
+impl<'a> NameFootprint<'a> {
+    fn add(&mut self, change: &'a NameChange) {
+        self.keys.extend(change.entries.iter().map(|entry| &entry.key));
+        self.inodes.extend(change.inodes());
+    }
+
+    fn overlaps(&self, change: &NameChange) -> bool {
+        change.entries.iter().any(|entry| self.keys.contains(&entry.key))
+            || change.inodes().any(|inode| self.inodes.contains(&inode))
+    }
+}
+
+/// A change of names that a power loss has undone.
+pub(super) struct NameLoss {
+    /// For example, "the creation of /data/log".
+    pub(super) what: String,
+    /// The directory whose sync would have kept it.
+    pub(super) directory: String,
+    /// Whether ext4 would have kept it.
+    pub(super) exceeds_ext4: bool,
+}
+
+#[derive(Default)]
+pub(in crate::kernel) struct Namespace {
+    visible: BTreeMap<EntryKey, InodeId>,
+    /// The same entries, by their inode.
+    by_inode: BTreeSet<(InodeId, EntryKey)>,
+    /// The changes that are not durable, in order.
+    unsynced: Vec<NameChange>,
+    /// When each file was renamed over another one, if that is durable.
+    replacements: BTreeMap<InodeId, ChangeStamp>,
+    /// The directories in which an entry has changed.
+    changed_directories: BTreeSet<InodeId>,
+    pub(super) clock: ChangeStamp,
+    /// The time up to which syncs have committed the journal, and up to which they would have on ext4.
+    pub(super) journal: ChangeStamp,
+    pub(super) ext4_journal: ChangeStamp,
 }
 
 impl Namespace {
@@ -41,43 +100,177 @@ impl Namespace {
         entries.map(|((_, name), inode)| (&name[..], *inode))
     }
 
-    /// Returns the entry that refers to a directory, unless it is the root or was removed.
-    pub(super) fn entry_of(&self, directory: InodeId) -> Option<&EntryKey> {
-        self.visible.iter().find(|(_, inode)| **inode == directory).map(|(key, _)| key)
+    fn entries_of(&self, inode: InodeId) -> impl Iterator<Item = &EntryKey> {
+        self.by_inode
+            .range((inode, EntryKey::default())..(inode + 1, EntryKey::default()))
+            .map(|(_, key)| key)
     }
 
-    pub(super) fn change(&mut self, change: NameChange) {
-        apply(&mut self.visible, change.clone());
-        self.unsynced.push((self.changes, change));
-        self.changes += 1;
+    /// Returns an entry that refers to an inode, unless it is the root or was removed.
+    pub(super) fn entry_of(&self, inode: InodeId) -> Option<&EntryKey> {
+        self.entries_of(inode).next()
+    }
+
+    /// Counts the entries that refer to an inode.
+    pub(super) fn links(&self, inode: InodeId) -> u32 {
+        self.entries_of(inode).count() as u32
+    }
+
+    /// Returns an absolute path of an inode, if it has one.
+    pub(in crate::kernel) fn path_of(&self, inode: InodeId) -> Option<String> {
+        if inode == ROOT { Some("/".into()) } else { self.path_of_entry(self.entry_of(inode)?) }
+    }
+
+    fn path_of_entry(&self, (directory, name): &EntryKey) -> Option<String> {
+        Some(format!("{}/{}", self.path_of(*directory)?.trim_end_matches('/'), String::from_utf8_lossy(name)))
+    }
+
+    /// Sets or removes an entry, and returns what it referred to.
+    fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
+        let old = match target {
+            Some(inode) => self.visible.insert(key.clone(), inode),
+            None => self.visible.remove(key),
+        };
+        if let Some(old) = old {
+            self.by_inode.remove(&(old, key.clone()));
+        }
+        self.by_inode.extend(target.map(|inode| (inode, key.clone())));
+        old
+    }
+
+    /// Adds an entry that is durable at once.
+    pub(super) fn install(&mut self, key: EntryKey, inode: InodeId) {
+        self.set(&key, Some(inode));
+    }
+
+    /// Gives entries new targets, atomically. `None` removes an entry, and a rename lists its source first.
+    pub(super) fn change(&mut self, targets: Vec<(EntryKey, Option<InodeId>)>) {
+        let entries =
+            targets.into_iter().map(|(key, new)| EntryChange { old: self.set(&key, new), key, new });
+        let change = NameChange { entries: entries.collect(), stamp: self.clock };
+        self.changed_directories.extend(change.directories());
+        self.unsynced.push(change);
+        self.clock += 1;
     }
 
     pub(super) fn commit_all(&mut self) {
-        self.durable.clone_from(&self.visible);
         self.unsynced.clear();
     }
 
-    /// Makes those of the first `count` changes durable that concern a directory, or any if there is none.
-    pub(super) fn commit(&mut self, directory: Option<InodeId>, count: u64) {
-        // A rename between two directories is atomic, so it takes the earlier changes of the other directory with it.
-        let mut directories = BTreeSet::from_iter(directory);
-        let mut chosen = BTreeSet::new();
-        for (number, change) in self.unsynced.iter().rev().filter(|(number, _)| *number < count) {
-            let touched = change.iter().map(|((directory, _), _)| *directory);
-            if directory.is_none() || touched.clone().any(|directory| directories.contains(&directory)) {
-                directories.extend(touched);
-                chosen.insert(*number);
+    pub(super) fn entry_count(&self) -> u64 {
+        self.visible.len() as u64
+    }
+
+    /// Whether a power loss can give a removed file a name again.
+    pub(super) fn can_return(&self, inode: InodeId) -> bool {
+        self.unsynced.iter().flat_map(NameChange::inodes).any(|own| own == inode)
+    }
+
+    pub(super) fn replaced_at(&self, inode: InodeId) -> Option<ChangeStamp> {
+        self.replacements.get(&inode).copied()
+    }
+
+    pub(super) fn unsynced_stamps(&self) -> impl Iterator<Item = ChangeStamp> {
+        self.unsynced.iter().map(|change| change.stamp)
+    }
+
+    /// Makes the chosen changes durable, with those that they build on.
+    fn commit(&mut self, mut is_chosen: impl FnMut(&NameChange) -> bool) {
+        let (mut needed, mut stamps) = (NameFootprint::default(), BTreeSet::new());
+        let (mut emptied, mut moves_directory) = (BTreeSet::new(), false);
+        for change in self.unsynced.iter().rev() {
+            // A directory is empty before it is removed, and moves of directories in another order could form a cycle.
+            let is_move = change.entries.len() > 1 && change.inodes().any(|inode| self.is_parent(inode));
+            let is_needed = needed.overlaps(change)
+                || change.directories().any(|directory| emptied.contains(&directory))
+                || (is_move && moves_directory);
+            if is_chosen(change) || is_needed {
+                needed.add(change);
+                emptied.extend(
+                    change
+                        .inodes()
+                        .filter(|inode| change.entries.iter().all(|entry| entry.new != Some(*inode))),
+                );
+                moves_directory |= is_move;
+                stamps.insert(change.stamp);
             }
         }
-        for (_, change) in self.unsynced.extract_if(.., |(number, _)| chosen.contains(number)) {
-            apply(&mut self.durable, change);
+        for change in self.unsynced.extract_if(.., |change| stamps.contains(&change.stamp)) {
+            self.replacements.extend(change.replacement().map(|inode| (inode, change.stamp)));
         }
     }
 
-    pub(super) fn lose_power(&mut self, random: &mut Random) {
-        let count = self.unsynced.len() as u64;
-        let kept = [0, random.below(count + 1), count][random.below(3) as usize];
-        self.unsynced.drain(..).take(kept as usize).for_each(|(_, change)| apply(&mut self.durable, change));
-        self.visible.clone_from(&self.durable);
+    /// Whether an inode is a directory that has or had entries.
+    fn is_parent(&self, inode: InodeId) -> bool {
+        self.changed_directories.contains(&inode) || self.entries(inode).next().is_some()
+    }
+
+    /// Applies a sync whose contents need the journal up to a time. Returns whether any name became durable.
+    pub(super) fn sync(&mut self, request: &SyncRequest, contents: ChangeStamp, rules: CrashRules) -> bool {
+        let (before, count) = (request.before, self.unsynced.len());
+        let Some(inode) = request.inode else {
+            (self.journal, self.ext4_journal) = (before, before);
+            self.commit(|change| change.stamp < before);
+            return self.unsynced.len() < count;
+        };
+        let is_in_directory = |change: &NameChange| change.directories().any(|own| own == inode);
+        // `fdatasync` waits for the creation of a file, but not for its rename.
+        let is_own = |change: &NameChange| {
+            change.inodes().any(|own| own == inode) && (change.entries.len() == 1 || !request.is_data_only)
+        };
+        let needed = |committed: ChangeStamp| {
+            let least = committed.max(contents);
+            let mut later = self.unsynced.iter().rev().take_while(|change| change.stamp >= least);
+            let last =
+                later.find(|change| change.stamp < before && (is_own(change) || is_in_directory(change)));
+            last.map_or(least, |change| change.stamp + 1)
+        };
+        let is_directory = self.is_parent(inode);
+        let ext4_journal = if is_directory { before } else { needed(self.ext4_journal) };
+        let journal = match rules.names_on_sync {
+            NamesOnSync::All => before,
+            NamesOnSync::RunningTransaction => ext4_journal,
+            NamesOnSync::UpToLastChange => needed(self.journal),
+            NamesOnSync::OwnPath | NamesOnSync::None => self.journal,
+        };
+        let mut path = Vec::new();
+        if rules.names_on_sync == NamesOnSync::OwnPath {
+            path.extend(std::iter::successors(Some(inode), |inode| Some(self.entry_of(*inode)?.0)));
+        }
+        if is_directory || journal > self.journal || !path.is_empty() {
+            self.commit(|change| {
+                let is_on_path = change.inodes().any(|own| path.contains(&own));
+                change.stamp < journal || (change.stamp < before && (is_in_directory(change) || is_on_path))
+            });
+        }
+        (self.journal, self.ext4_journal) = (journal, ext4_journal);
+        self.unsynced.len() < count
+    }
+
+    /// Draws the changes that survive, and undoes the others.
+    pub(super) fn lose_power(&mut self, cut: &PowerCut) -> Vec<NameLoss> {
+        let mut random = cut.draws(ROOT as u64);
+        let is_reordered = !cut.rules.orders_names && random.below(3) == 0;
+        self.commit(|change| change.stamp < cut.journal && !(is_reordered && random.below(2) == 0));
+        let (on_ext4, mut losses) = (cut.journal.max(self.ext4_journal), Vec::new());
+        while let Some(change) = self.unsynced.pop() {
+            losses.extend(self.describe(&change, change.stamp < on_ext4));
+            for entry in change.entries.iter().rev() {
+                self.set(&entry.key, entry.old);
+            }
+        }
+        losses.reverse();
+        losses
+    }
+
+    fn describe(&self, change: &NameChange, exceeds_ext4: bool) -> Option<NameLoss> {
+        let (first, last) = (change.entries.first()?, change.entries.last()?);
+        let path = self.path_of_entry(&last.key)?;
+        let what = match (change.entries.len(), last.new) {
+            (1, Some(_)) => format!("the creation of {path}"),
+            (1, None) => format!("the removal of {path}"),
+            _ => format!("the rename of {} to {path}", self.path_of_entry(&first.key)?),
+        };
+        Some(NameLoss { what, directory: self.path_of(last.key.0)?, exceeds_ext4 })
     }
 }

@@ -2,7 +2,7 @@
 //! threads have run in between.
 
 use super::names::{EntryKey, ROOT};
-use super::{BLOCK, BLOCKS, Inode, InodeId, OpenInode, RegularFile, UMASK, WORKING_DIRECTORY};
+use super::{Inode, InodeId, OpenInode, UMASK, WORKING_DIRECTORY};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::{CallResult, Kernel};
@@ -13,7 +13,7 @@ use std::mem::offset_of;
 type PathArgument = (i32, usize);
 
 impl Kernel {
-    fn is_directory(&self, inode: InodeId) -> bool {
+    pub(super) fn is_directory(&self, inode: InodeId) -> bool {
         matches!(self.files.inodes[inode], Inode::Directory)
     }
 
@@ -57,12 +57,17 @@ impl Kernel {
             (_, None) if flags & O_CREAT == 0 => return Err(Errno(ENOENT)),
             ((directory, name), None) => {
                 self.commit_point(true)?;
-                let inode = self.files.create(directory, &name, Inode::File(RegularFile::default()));
+                let inode = self.files.create(directory, &name, Inode::File { modified: 0 });
                 self.set_permissions(inode, mode & !UMASK);
                 inode
             }
         };
-        let open = ObjectKind::File(OpenInode { inode, flags, position: 0, listing: Vec::new() });
+        let open = ObjectKind::File(OpenInode {
+            inode,
+            position: 0,
+            seen_errors: self.files.store.open(inode),
+            listing: Vec::new(),
+        });
         let kind = match &mut self.files.inodes[inode] {
             Inode::Directory if flags & O_ACCMODE != O_RDONLY => return Err(Errno(EISDIR)),
             Inode::Directory => open,
@@ -70,11 +75,9 @@ impl Kernel {
             Inode::Console(console) => ObjectKind::Console(*console),
             Inode::Null => ObjectKind::Null,
             Inode::Random => ObjectKind::Random,
-            Inode::File(file) => {
-                file.is_direct |= flags & O_DIRECT != 0;
-                if flags & O_TRUNC != 0 && file.layout.length > 0 {
-                    self.commit_point(false)?;
-                    self.set_length(inode, 0)?;
+            Inode::File { .. } => {
+                if flags & O_TRUNC != 0 && self.files.store.length(inode) > 0 {
+                    self.truncate_inode(inode, 0)?;
                 }
                 open
             }
@@ -205,7 +208,7 @@ impl Kernel {
     fn mode(&self, inode: InodeId) -> u32 {
         let (kind, usual) = match self.files.inodes[inode] {
             Inode::Directory => (S_IFDIR, 0o755),
-            Inode::File(_) => (S_IFREG, 0o644),
+            Inode::File { .. } => (S_IFREG, 0o644),
             _ => (S_IFCHR, 0o666),
         };
         kind | self.files.permissions.get(&inode).unwrap_or(&usual)
@@ -226,13 +229,15 @@ impl Kernel {
             false => Some(self.find(fd, path)?),
         };
         let (mode, number) = inode.map_or((S_IFIFO | 0o600, 0), |inode| (self.mode(inode), inode + 1));
-        let file = inode.and_then(|inode| self.files.file(inode));
-        let (length, modified) = file.map_or((0, 0), |file| (file.layout.length, file.modified));
+        let store = &self.files.store;
+        let (length, sectors, modified) = match inode.map(|inode| (inode, &self.files.inodes[inode])) {
+            Some((inode, Inode::File { modified })) => (store.length(inode), store.sectors(inode), *modified),
+            _ => (0, 0, 0),
+        };
         let time = [modified / 1_000_000_000, modified % 1_000_000_000].map(i64::to_ne_bytes);
         let (time, user) = (time.as_flattened(), &1_000u32.to_ne_bytes()[..]);
-        let (block, sector) = (&(BLOCK as u32).to_ne_bytes()[..], &512u32.to_ne_bytes()[..]);
-        let (number, sectors, length) =
-            (number.to_ne_bytes(), length.div_ceil(512).to_ne_bytes(), length.to_ne_bytes());
+        let (block, sector) = (&(super::store::PAGE as u32).to_ne_bytes()[..], &512u32.to_ne_bytes()[..]);
+        let (number, sectors, length) = (number.to_ne_bytes(), sectors.to_ne_bytes(), length.to_ne_bytes());
         if is_extended {
             let fields = [
                 (offset_of!(statx, stx_mask), &(STATX_BASIC_STATS | STATX_DIOALIGN).to_ne_bytes()[..]),
@@ -260,20 +265,6 @@ impl Kernel {
             (offset_of!(stat, st_mtime), time),
         ];
         self.put_fields(to, size_of::<stat>(), &fields)
-    }
-
-    pub(in crate::kernel) fn file_system_status(&mut self, to: usize) -> CallResult {
-        let (block, free) = (BLOCK.to_ne_bytes(), (BLOCKS - self.files.unused_block).to_ne_bytes());
-        let fields = [
-            (offset_of!(statfs, f_type), &EXT4_SUPER_MAGIC.to_ne_bytes()[..]),
-            (offset_of!(statfs, f_bsize), &block),
-            (offset_of!(statfs, f_frsize), &block),
-            (offset_of!(statfs, f_blocks), &BLOCKS.to_ne_bytes()),
-            (offset_of!(statfs, f_bfree), &free),
-            (offset_of!(statfs, f_bavail), &free),
-            (offset_of!(statfs, f_namelen), &[255]),
-        ];
-        self.put_fields(to, size_of::<statfs>(), &fields)
     }
 
     pub(in crate::kernel) fn working_directory(&mut self, to: usize, room: usize) -> CallResult {

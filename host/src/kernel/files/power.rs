@@ -1,0 +1,75 @@
+//! A loss of power, and the account of what it took from which file.
+
+use super::NodeFiles;
+use super::names::NameLoss;
+use super::store::{FileLoss, PAGE, PowerCut};
+use crate::kernel::Kernel;
+
+/// Maximum number of lines in the account of one power loss.
+const LONGEST_ACCOUNT: usize = 12;
+
+impl FileLoss {
+    fn describe(&self, path: &str) -> String {
+        let mut parts = Vec::new();
+        if self.length != self.length_before {
+            parts.push(format!("has {} bytes instead of {}", self.length, self.length_before));
+        }
+        match self.pages[..] {
+            [] => {}
+            [page] => parts.push(format!("lost writes to the page at offset {}", page * PAGE)),
+            [first, ..] => {
+                parts.push(format!(
+                    "lost writes to {} pages from offset {} on",
+                    self.pages.len(),
+                    first * PAGE
+                ));
+            }
+        }
+        parts.extend(self.has_stale_data.then(|| "shows stale data of its new blocks".to_owned()));
+        let cause = match (self.has_failed_sync, self.was_writing_back) {
+            (true, _) => "a sync of the file had failed",
+            (_, true) => "no sync of these changes had completed",
+            _ => "the file was not synced",
+        };
+        format!("{path} {}; {cause}", parts.join(" and "))
+    }
+}
+
+impl Kernel {
+    /// Draws what a power loss leaves of the files.
+    pub(in crate::kernel) fn lose_unsynced_changes(&mut self) {
+        self.collect_mapped(None);
+        let NodeFiles { names, store, .. } = &mut self.files;
+        let mut stamps: Vec<_> = names.unsynced_stamps().chain(store.journalled_stamps()).collect();
+        stamps.retain(|stamp| *stamp >= names.journal);
+        stamps.sort_unstable();
+        let cut = PowerCut {
+            rules: self.cluster.crash_rules,
+            key: self.random.next(),
+            journal: PowerCut::first_lost(&stamps, &mut self.random),
+            has_write_back: self.cluster.has_write_back,
+        };
+        let mut lines = Vec::new();
+        for NameLoss { what, directory, exceeds_ext4 } in names.lose_power(&cut) {
+            lines.push((format!("undid {what}; the directory {directory} was not synced"), exceeds_ext4));
+        }
+        for loss in store.lose_power(&cut, names) {
+            lines.extend(names.path_of(loss.inode).map(|path| (loss.describe(&path), loss.exceeds_ext4)));
+        }
+        let host = &self.cluster.names[usize::from(self.setup.node)];
+        let harsh = lines.iter().filter(|(_, exceeds_ext4)| *exceeds_ext4);
+        let findings = &self.cluster.findings.losses_beyond_ext4;
+        findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {line}")));
+        let omitted = lines.len().saturating_sub(LONGEST_ACCOUNT);
+        store.account.extend(lines.into_iter().take(LONGEST_ACCOUNT).map(|(line, _)| line));
+        store.account.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    }
+
+    /// Prepares the file system after a crash, and logs what was lost.
+    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
+        self.files.store.abandon_tasks(is_same_incarnation);
+        for line in std::mem::take(&mut self.files.store.account) {
+            self.notice(format_args!("power loss: {line}"));
+        }
+    }
+}

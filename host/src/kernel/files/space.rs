@@ -1,0 +1,196 @@
+//! The calls that set the lengths of files, and that allocate, free and report space.
+
+use super::InodeId;
+use super::data::{LONGEST_FILE, SYNCING};
+use super::names::ROOT;
+use super::store::{CAPACITY, PAGE, WHOLE_FILE};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Offset, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+use seedfast_boundary::Range as DiskRange;
+use std::mem::offset_of;
+use std::ops::Range;
+
+const FALLOC_FL_WRITE_ZEROES: i32 = 0x80;
+/// The number of inodes that `statfs` reports.
+const INODES: u64 = CAPACITY / 4;
+/// The flag of `statfs` without which glibc reads the others from `/proc/mounts`.
+const ST_VALID: u64 = 0x20;
+const PIPEFS_MAGIC: i64 = 0x5049_5045;
+const SOCKFS_MAGIC: i64 = 0x534f_434b;
+const ANON_INODE_FS_MAGIC: i64 = 0x0904_1934;
+
+flags! {
+    struct AllocationMode {
+        modelled: [
+            FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, FALLOC_FL_COLLAPSE_RANGE,
+            FALLOC_FL_INSERT_RANGE, FALLOC_FL_UNSHARE_RANGE, FALLOC_FL_WRITE_ZEROES,
+        ],
+        otherwise: EOPNOTSUPP,
+    }
+}
+
+calls! { |kernel, _|
+    SYS_ftruncate(fd: Fd, length: Offset) => kernel.truncate_open_file(fd, length);
+    /// As on ext4 with an ordinary disk, unsharing and `FALLOC_FL_WRITE_ZEROES` fail with `EOPNOTSUPP`.
+    SYS_fallocate(fd: Fd, mode: Dependent, at: Offset, length: Offset) with [AllocationMode] =>
+        kernel.allocate_file(fd, mode, at, length);
+    /// The file system has 128 GiB.
+    SYS_fstatfs(fd: Fd, to: Address) => kernel.file_system_status_of(fd, to);
+}
+
+impl Kernel {
+    /// Checks that a file may grow to a length, and returns the maximum.
+    pub(super) fn check_length(&mut self, length: u64) -> CallResult<u64> {
+        let limit = self.soft_limit(RLIMIT_FSIZE);
+        if length > limit {
+            self.raise(SIGXFSZ)?;
+        }
+        Some(limit.min(LONGEST_FILE)).filter(|most| length <= *most).ok_or(Errno(EFBIG))
+    }
+
+    /// Returns whether a range of a file needs more space, if there is enough.
+    pub(super) fn needs_space(&self, inode: InodeId, bytes: &Range<u64>) -> CallResult<bool> {
+        let needed = self.files.store.unallocated(inode, bytes);
+        if needed > self.files.store.free_pages() { Err(Errno(ENOSPC)) } else { Ok(needed > 0) }
+    }
+
+    pub(super) fn truncate_inode(&mut self, inode: InodeId, length: u64) -> CallResult<()> {
+        let old_length = self.files.store.length(inode);
+        if length > old_length {
+            self.check_length(length)?;
+        }
+        let bytes = length.min(old_length)..length.max(old_length);
+        self.load_edges(inode, &bytes)?;
+        self.commit_point(false)?;
+        self.edit_file(inode, bytes, |file, _| file.set_length(length));
+        Ok(())
+    }
+
+    fn truncate_open_file(&mut self, fd: i32, length: i64) -> CallResult {
+        let length = u64::try_from(length).map_err(|_| Errno(EINVAL))?;
+        match self.regular_file(self.object_id(fd)?) {
+            Ok((inode, flags)) if matches!(flags & O_ACCMODE, O_WRONLY | O_RDWR) => {
+                self.truncate_inode(inode, length).map(|()| 0)
+            }
+            _ => Err(Errno(EINVAL)),
+        }
+    }
+
+    fn allocate_file(&mut self, fd: i32, mode: usize, at: i64, length: i64) -> CallResult {
+        let id = self.object_id(fd)?;
+        if self.call.stage == SYNCING {
+            return self.report_sync_error(id);
+        }
+        if at < 0 || length <= 0 {
+            return Err(Errno(EINVAL));
+        }
+        let mode = AllocationMode::decode(mode)?;
+        let (operation, keeps_size) = (mode.bits() & !FALLOC_FL_KEEP_SIZE, mode.has(FALLOC_FL_KEEP_SIZE));
+        let is_shift = match (operation, keeps_size) {
+            (0 | FALLOC_FL_ZERO_RANGE, _) | (FALLOC_FL_PUNCH_HOLE, true) => false,
+            (FALLOC_FL_COLLAPSE_RANGE | FALLOC_FL_INSERT_RANGE, false) => true,
+            _ => return Err(Errno(EOPNOTSUPP)),
+        };
+        if !matches!(self.object(id)?.flags & O_ACCMODE, O_WRONLY | O_RDWR) {
+            return Err(Errno(EBADF));
+        }
+        let Ok((inode, flags)) = self.regular_file(id) else {
+            return Err(Errno(if self.object_mode(id) & S_IFMT == S_IFIFO { ESPIPE } else { ENODEV }));
+        };
+        let bytes = at as u64..at as u64 + length as u64;
+        match is_shift {
+            _ if bytes.end > LONGEST_FILE => return Err(Errno(EFBIG)),
+            true => self.shift_range(inode, &bytes, operation == FALLOC_FL_INSERT_RANGE)?,
+            false => self.allocate_range(inode, &bytes, mode)?,
+        }
+        if flags & O_DSYNC == 0 { Ok(0) } else { Err(self.start_sync(Some(inode), bytes, false)) }
+    }
+
+    /// Allocates a range, frees it, or does both to fill it with zeros.
+    fn allocate_range(&mut self, inode: InodeId, bytes: &Range<u64>, mode: AllocationMode) -> CallResult<()> {
+        let (allocates, old_length) = (!mode.has(FALLOC_FL_PUNCH_HOLE), self.files.store.length(inode));
+        let clears = mode.has(FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
+        let grows = !mode.has(FALLOC_FL_KEEP_SIZE) && bytes.end > old_length;
+        if grows {
+            self.check_length(bytes.end)?;
+        }
+        if clears {
+            self.load_edges(inode, bytes)?;
+        }
+        self.commit_point(allocates && self.needs_space(inode, bytes)?)?;
+        self.edit_file(inode, bytes.start.min(old_length)..bytes.end, |file, _| {
+            if clears {
+                file.punch(bytes);
+            }
+            if allocates {
+                file.allocate(bytes);
+            }
+            if grows {
+                file.set_length(bytes.end);
+            }
+        });
+        Ok(())
+    }
+
+    /// Removes a range from the middle of a file, or inserts a hole there.
+    fn shift_range(&mut self, inode: InodeId, bytes: &Range<u64>, inserts: bool) -> CallResult<()> {
+        let (from, to) = if inserts { (bytes.start, bytes.end) } else { (bytes.end, bytes.start) };
+        let length = self.files.store.length(inode);
+        if !(from | to).is_multiple_of(PAGE) || from >= length {
+            return Err(Errno(EINVAL));
+        }
+        if length - from + to > LONGEST_FILE {
+            return Err(Errno(EFBIG));
+        }
+        self.load(inode, from..length)?;
+        self.commit_point(false)?;
+        self.edit_file(inode, bytes.start..WHOLE_FILE.end, |file, _| file.shift(from, to));
+        Ok(())
+    }
+
+    /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
+    pub(crate) fn offsets_in_file(&self, path: &str, range: DiskRange) -> Option<Vec<DiskRange>> {
+        let mut names = path.split('/').filter(|name| !name.is_empty());
+        let inode =
+            names.try_fold(ROOT, |directory, name| self.files.names.get(directory, name.as_bytes()))?;
+        self.files.store.offsets_in(inode, range)
+    }
+
+    fn file_system_status_of(&mut self, fd: i32, to: usize) -> CallResult {
+        let id = self.path_object_id(fd)?;
+        let magic = match self.object_mode(id) & S_IFMT {
+            _ if self.open_inode(id).is_ok() => return self.file_system_status(to),
+            S_IFIFO => PIPEFS_MAGIC,
+            S_IFSOCK => SOCKFS_MAGIC,
+            S_IFCHR => TMPFS_MAGIC,
+            _ => ANON_INODE_FS_MAGIC,
+        };
+        self.put_file_system_status(to, magic, [0; 5])
+    }
+
+    pub(in crate::kernel) fn file_system_status(&mut self, to: usize) -> CallResult {
+        let (free, free_inodes) = (self.files.store.free_pages(), INODES - self.files.names.entry_count());
+        self.put_file_system_status(
+            to,
+            self.cluster.file_system.magic(),
+            [CAPACITY, free, free, INODES, free_inodes],
+        )
+    }
+
+    /// Writes a `statfs`, whose fields from `f_blocks` to `f_ffree` are `counts`.
+    fn put_file_system_status(&mut self, to: usize, magic: i64, counts: [u64; 5]) -> CallResult {
+        let counts = counts.map(u64::to_ne_bytes);
+        let fields = [
+            (offset_of!(statfs64, f_type), &magic.to_ne_bytes()[..]),
+            (offset_of!(statfs64, f_bsize), &PAGE.to_ne_bytes()),
+            (offset_of!(statfs64, f_frsize), &PAGE.to_ne_bytes()),
+            (offset_of!(statfs64, f_blocks), counts.as_flattened()),
+            (offset_of!(statfs64, f_namelen), &[u8::MAX]),
+            (offset_of!(statfs64, f_flags), &(ST_VALID | ST_RELATIME).to_ne_bytes()),
+        ];
+        self.put_fields(to, size_of::<statfs64>(), &fields)
+    }
+}

@@ -1,0 +1,278 @@
+//! The contents of a node's regular files: the page cache, and the disk below it.
+//!
+//! Each file has a visible image, a durable one, and the list of changes that lead from the second to the first. A sync
+//! applies them ([`disk`]), and a power loss applies those that it draws ([`survival`]). That draw stands for every
+//! write-back that Linux could have done in the meantime, so none is simulated.
+//!
+//! The simulated disk supplies the duration and the errors of syncs, and damage: a page that a sync has written is read
+//! from its block once it has left the cache. A page that became durable in another way stays in memory.
+
+mod disk;
+mod file;
+mod image;
+mod survival;
+
+pub(super) use disk::{DiskTask, SyncRequest};
+pub(super) use file::WHOLE_FILE;
+pub(super) use image::{PAGE, PageBytes, SECTOR, pages_of};
+pub(super) use survival::{FileLoss, PowerCut};
+
+use super::InodeId;
+use super::names::ChangeStamp;
+use disk::DiskQueue;
+use file::{DiskBlock, RegularFile};
+use image::{FileChange, ZEROS, split_into_pages};
+use seedfast_boundary::Geometry;
+use seedfast_sim::Formatted;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// The size of the file system in pages: 128 GiB.
+pub(super) const CAPACITY: u64 = 1 << 25;
+/// Maximum number of pages that are written and not only allocated: 2 GiB. They take real memory.
+const MOST_WRITTEN: u64 = 1 << 19;
+/// The number of changes of one file at which the older half is written back, so that memory is bounded.
+const MOST_UNSYNCED: usize = 1 << 14;
+
+/// The use of the disk. Block 0 receives the writes that stand for those of the journal.
+#[derive(Default)]
+struct DiskSpace {
+    allocated_pages: u64,
+    written_pages: u64,
+    last_block: u32,
+    freed_blocks: BTreeSet<u32>,
+}
+
+impl DiskSpace {
+    fn take_block(&mut self) -> u32 {
+        self.freed_blocks.pop_first().unwrap_or_else(|| {
+            self.last_block += 1;
+            self.last_block
+        })
+    }
+
+    /// Changes the visible image of a file, and accounts for the space that this takes or frees.
+    fn account(&mut self, file: &mut RegularFile, change: impl FnOnce(&mut RegularFile)) {
+        self.allocated_pages -= file.visible.allocated.count();
+        self.written_pages -= file.visible.pages.len() as u64;
+        change(file);
+        self.allocated_pages += file.visible.allocated.count();
+        self.written_pages += file.visible.pages.len() as u64;
+    }
+
+    /// Frees the blocks of pages that a file no longer has.
+    fn release(&mut self, file: &mut RegularFile, is_gone: impl Fn(&u64) -> bool) {
+        self.freed_blocks
+            .extend(file.blocks.iter().filter(|(page, _)| is_gone(page)).map(|(_, block)| block.number));
+        file.blocks.retain(|page, _| !is_gone(page));
+        file.uncached.retain(|page| !is_gone(page));
+    }
+}
+
+#[derive(Default)]
+pub(in crate::kernel) struct FileStore {
+    /// A file that is not here is empty.
+    files: BTreeMap<InodeId, RegularFile>,
+    /// The files that were removed, as long as a power loss can bring them back.
+    removed: Vec<InodeId>,
+    space: DiskSpace,
+    disk: DiskQueue,
+    /// What the last power loss took, until the next boot logs it.
+    pub(super) account: Vec<String>,
+    /// Whether a sync of any file has failed since `syncfs` last reported that.
+    pub(super) has_failed_sync: bool,
+    /// The contents of the disk at the beginning.
+    formatted: Vec<(u64, Vec<u8>)>,
+}
+
+/// Makes the changes of one call to one file. Pages that change in part have to be in the cache.
+pub(super) struct FileEditor<'a> {
+    file: &'a mut RegularFile,
+    space: &'a mut DiskSpace,
+    clock: &'a mut ChangeStamp,
+}
+
+impl FileEditor<'_> {
+    fn record(&mut self, change: FileChange) {
+        self.space.account(self.file, |file| file.visible.apply(&change));
+        if let Some(pages) = change.discarded() {
+            self.space.release(self.file, |page| pages.contains(page));
+        }
+        self.file.unsynced.push((*self.clock, change));
+        *self.clock += 1;
+        if self.file.unsynced.len() >= MOST_UNSYNCED {
+            self.file.commit(&WHOLE_FILE, self.file.unsynced[MOST_UNSYNCED / 2].0);
+        }
+    }
+
+    pub(super) fn write(&mut self, at: u64, mut bytes: &[u8]) {
+        for (page, within) in split_into_pages(at..at + bytes.len() as u64) {
+            let part = bytes.split_off(..within.len()).expect("the range has the length of the bytes");
+            self.file.uncached.remove(&page);
+            self.record(FileChange::Write(page, self.file.visible.written(page, within.start, part)));
+            let end = page * PAGE + within.end as u64;
+            if end > self.file.visible.length {
+                self.record(FileChange::Grow(end));
+            }
+        }
+    }
+
+    /// Notes that the changes so far are on their way to the disk.
+    pub(super) fn start_write_back(&mut self, is_direct: bool) {
+        self.file.is_writing_back = true;
+        self.file.is_direct |= is_direct;
+    }
+
+    /// Overwrites a range within one page with zeros, unless that is a hole.
+    fn clear(&mut self, bytes: Range<u64>) {
+        for (page, within) in split_into_pages(bytes) {
+            if self.file.visible.pages.contains_key(&page) {
+                self.record(FileChange::Write(
+                    page,
+                    self.file.visible.written(page, within.start, &ZEROS[within]),
+                ));
+            }
+        }
+    }
+
+    pub(super) fn set_length(&mut self, length: u64) {
+        if length > self.file.visible.length {
+            return self.record(FileChange::Extend(length));
+        }
+        self.record(FileChange::Shorten(length));
+        self.clear(length..length.next_multiple_of(PAGE));
+    }
+
+    pub(super) fn allocate(&mut self, bytes: &Range<u64>) {
+        self.record(FileChange::Allocate(pages_of(bytes)));
+    }
+
+    pub(super) fn punch(&mut self, bytes: &Range<u64>) {
+        let start = bytes.start.next_multiple_of(PAGE).min(bytes.end);
+        let end = (bytes.end - bytes.end % PAGE).max(start);
+        self.clear(bytes.start..start);
+        self.clear(end..bytes.end);
+        self.record(FileChange::Punch(pages_of(&(start..end))));
+    }
+
+    /// Moves the end of the file from one aligned offset to another. Linux writes the dirty pages back first.
+    pub(super) fn shift(&mut self, from: u64, to: u64) {
+        self.file.commit(&(from.min(to)..WHOLE_FILE.end), *self.clock);
+        self.record(FileChange::Shift { from: from / PAGE, to: to / PAGE });
+    }
+}
+
+impl FileStore {
+    pub(super) fn edit<'a>(&'a mut self, inode: InodeId, clock: &'a mut ChangeStamp) -> FileEditor<'a> {
+        FileEditor { file: self.files.entry(inode).or_default(), space: &mut self.space, clock }
+    }
+
+    /// Replaces the contents of a file that is not on the disk.
+    pub(in crate::kernel) fn generate(&mut self, inode: InodeId, contents: &[u8]) {
+        let mut clock = 0;
+        let mut editor = self.edit(inode, &mut clock);
+        editor.set_length(0);
+        editor.write(0, contents);
+        editor.file.commit(&WHOLE_FILE, ChangeStamp::MAX);
+    }
+
+    /// Puts a file on a disk that is yet to be [formatted](Self::formatted).
+    pub(super) fn install(&mut self, inode: InodeId, contents: &[u8]) {
+        self.generate(inode, contents);
+        self.formatted.push((u64::from(self.space.last_block + 1) * PAGE, contents.to_vec()));
+        let file = self.files.entry(inode).or_default();
+        for (page, version) in &file.durable.pages {
+            file.blocks
+                .insert(*page, DiskBlock { number: self.space.take_block(), holds: Some(version.clone()) });
+            file.uncached.insert(*page);
+        }
+    }
+
+    pub(super) fn formatted(&mut self) -> Formatted {
+        vec![(Geometry::disk(2 * MOST_WRITTEN * PAGE), std::mem::take(&mut self.formatted))]
+    }
+
+    /// Frees the space of a file that has no name, descriptor or mapping any more.
+    pub(in crate::kernel) fn reclaim(&mut self, inode: InodeId) {
+        if let Some(file) = self.files.get_mut(&inode) {
+            self.space.account(file, |file| file.visible = Default::default());
+            self.space.release(file, |_| true);
+            self.removed.push(inode);
+        }
+    }
+
+    pub(in crate::kernel) fn length(&self, inode: InodeId) -> u64 {
+        self.files.get(&inode).map_or(0, |file| file.visible.length)
+    }
+
+    /// Returns the space that a file takes, in sectors.
+    pub(super) fn sectors(&self, inode: InodeId) -> u64 {
+        self.files.get(&inode).map_or(0, |file| file.visible.allocated.count() * (PAGE / SECTOR))
+    }
+
+    pub(super) fn free_pages(&self) -> u64 {
+        CAPACITY.saturating_sub(self.space.allocated_pages)
+    }
+
+    pub(super) fn has_memory_for(&self, bytes: u64) -> bool {
+        self.space.written_pages + bytes / PAGE <= MOST_WRITTEN
+    }
+
+    /// Counts the pages of a range that have no space yet.
+    pub(super) fn unallocated(&self, inode: InodeId, bytes: &Range<u64>) -> u64 {
+        let pages = pages_of(bytes);
+        self.files.get(&inode).map_or(pages.end - pages.start, |file| file.visible.allocated.missing(pages))
+    }
+
+    /// Returns the pages from `first` on that are not holes.
+    pub(super) fn written_pages(&self, inode: InodeId, first: u64) -> impl Iterator<Item = u64> {
+        let pages =
+            self.files.get(&inode).into_iter().flat_map(move |file| file.visible.pages.range(first..));
+        pages.map(|(page, _)| *page)
+    }
+
+    pub(super) fn first_uncached(&self, inode: InodeId, bytes: &Range<u64>) -> Option<u64> {
+        self.files.get(&inode)?.uncached.range(pages_of(bytes)).next().copied()
+    }
+
+    pub(in crate::kernel) fn page(&self, inode: InodeId, page: u64) -> &PageBytes {
+        self.files.get(&inode).map_or(ZEROS, |file| file.visible.page(page))
+    }
+
+    pub(super) fn read(&self, inode: InodeId, bytes: Range<u64>, to: &mut Vec<u8>) {
+        split_into_pages(bytes)
+            .for_each(|(page, within)| to.extend_from_slice(&self.page(inode, page)[within]));
+    }
+
+    pub(super) fn evict(&mut self, inode: InodeId, pages: Range<u64>) {
+        self.files.entry(inode).and_modify(|file| file.evict(pages));
+    }
+
+    /// Returns the number of failed syncs that a new descriptor does not report, because another one has.
+    pub(super) fn open(&self, inode: InodeId) -> u32 {
+        self.files.get(&inode).map_or(0, |file| file.reported_errors)
+    }
+
+    /// Returns the number of failed syncs, which count as reported from now on.
+    pub(super) fn report_errors(&mut self, inode: InodeId) -> u32 {
+        self.files.entry(inode).and_modify(|file| file.reported_errors = file.errors);
+        self.open(inode)
+    }
+
+    /// Translates a range of the disk to ranges of a file, if that holds all of it.
+    pub(super) fn offsets_in(
+        &self,
+        inode: InodeId,
+        range: seedfast_boundary::Range,
+    ) -> Option<Vec<seedfast_boundary::Range>> {
+        let blocks = &self.files.get(&inode)?.blocks;
+        let translate = |(number, within): (u64, Range<usize>)| {
+            let (page, _) = blocks.iter().find(|(_, block)| u64::from(block.number) == number)?;
+            Some(seedfast_boundary::Range {
+                at: page * PAGE + within.start as u64,
+                length: within.len() as u64,
+            })
+        };
+        split_into_pages(range.at..range.at + range.length).map(translate).collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! The calls that make changes durable.
+
+use super::InodeId;
+use super::data::SYNCING;
+use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
+use crate::kernel::CallStop::{self, Errno};
+use crate::kernel::arguments::{Fd, Offset, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+use std::ops::Range;
+
+flags! {
+    struct WriteBackFlags {
+        modelled: [SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, SYNC_FILE_RANGE_WAIT_AFTER],
+        otherwise: EINVAL,
+    }
+}
+
+calls! { |kernel, _|
+    /// A failure is reported once to each open file. The next sync succeeds, although data may be lost.
+    SYS_fsync(fd: Fd) => kernel.sync(kernel.object_id(fd)?, false);
+    SYS_fdatasync(fd: Fd) => kernel.sync(kernel.object_id(fd)?, true);
+    SYS_sync() => kernel.wait_for_sync(None, WHOLE_FILE, false).map(|()| 0);
+    SYS_syncfs(fd: Fd) => kernel.sync_file_system(fd);
+    /// As on Linux, it makes nothing durable.
+    SYS_sync_file_range(fd: Fd, at: Offset, length: Offset, flags: WriteBackFlags) =>
+        kernel.write_back(fd, at, length, flags);
+}
+
+impl Kernel {
+    /// Continues the call in the stage [`SYNCING`] when a sync of one inode, or of all, has ended.
+    pub(super) fn start_sync(
+        &mut self,
+        inode: Option<InodeId>,
+        bytes: Range<u64>,
+        is_data_only: bool,
+    ) -> CallStop {
+        self.collect_mapped(inode);
+        self.call.stage = SYNCING;
+        let before = self.files.names.clock;
+        self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }))
+    }
+
+    fn wait_for_sync(
+        &mut self,
+        inode: Option<InodeId>,
+        bytes: Range<u64>,
+        is_data_only: bool,
+    ) -> CallResult<()> {
+        if self.call.stage == SYNCING { Ok(()) } else { Err(self.start_sync(inode, bytes, is_data_only)) }
+    }
+
+    /// Fails if a sync of the inode has failed since this open file last reported that.
+    pub(super) fn report_sync_error(&mut self, id: ObjectId) -> CallResult {
+        let inode = self.open_inode(id)?.inode;
+        let errors = self.files.store.report_errors(inode);
+        if std::mem::replace(&mut self.open_inode(id)?.seen_errors, errors) == errors {
+            Ok(0)
+        } else {
+            Err(Errno(EIO))
+        }
+    }
+
+    pub(in crate::kernel) fn sync(&mut self, id: ObjectId, is_data_only: bool) -> CallResult {
+        let inode = self.open_inode(id)?.inode;
+        self.wait_for_sync(Some(inode), WHOLE_FILE, is_data_only)?;
+        self.report_sync_error(id)
+    }
+
+    /// Implements `msync`.
+    pub(in crate::kernel) fn sync_range(&mut self, inode: InodeId, bytes: Range<u64>) -> CallResult {
+        self.wait_for_sync(Some(inode), bytes, true)?;
+        let store = &mut self.files.store;
+        if store.open(inode) == store.report_errors(inode) { Ok(0) } else { Err(Errno(EIO)) }
+    }
+
+    fn sync_file_system(&mut self, fd: i32) -> CallResult {
+        // Other objects belong to file systems without a disk.
+        if self.open_inode(self.object_id(fd)?).is_err() {
+            return Ok(0);
+        }
+        self.wait_for_sync(None, WHOLE_FILE, false)?;
+        if std::mem::take(&mut self.files.store.has_failed_sync) { Err(Errno(EIO)) } else { Ok(0) }
+    }
+
+    fn write_back(&mut self, fd: i32, at: i64, length: i64, flags: WriteBackFlags) -> CallResult {
+        let id = self.object_id(fd)?;
+        if at < 0 || length < 0 || at.checked_add(length).is_none() {
+            return Err(Errno(EINVAL));
+        }
+        let inode = self.open_inode(id).map_err(|_| Errno(ESPIPE))?.inode;
+        if flags.has(SYNC_FILE_RANGE_WRITE) {
+            self.collect_mapped(Some(inode));
+            self.files.store.edit(inode, &mut self.files.names.clock).start_write_back(false);
+        }
+        let waits = flags.has(SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WAIT_AFTER);
+        if waits { self.report_sync_error(id) } else { Ok(0) }
+    }
+}
