@@ -63,6 +63,7 @@ pub struct Cluster {
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) outer: Option<OuterScenario>,
     pub(crate) times: ClusterTimes,
+    pub(crate) root_certificates: String,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
     pub(crate) crashes: crate::file_system::CrashSettings,
@@ -98,6 +99,7 @@ impl Cluster {
             judges: Judges::default(),
             observers: Vec::new(),
             outer: None,
+            root_certificates: String::new(),
             times: ClusterTimes {
                 date: None,
                 warm_up: Duration::from_millis(100),

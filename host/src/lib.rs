@@ -128,6 +128,7 @@ compile_error!(
 
 mod antithesis;
 mod calendar;
+mod certificates;
 mod cluster;
 mod file_system;
 mod history;
@@ -145,6 +146,7 @@ mod sys_code;
 mod sys_heap;
 mod sys_job;
 mod sys_libc;
+mod sys_mappings;
 mod sys_names;
 mod sys_patch;
 mod sys_pthread;
@@ -156,6 +158,7 @@ mod sys_start;
 mod sys_statics;
 mod sys_thread;
 mod sys_traps;
+mod sys_users;
 
 pub use cluster::Cluster;
 pub use file_system::FileSystem;

@@ -160,6 +160,7 @@ impl Cluster {
             restart_delay: plan.workload[RESTART] * MILLI,
             split_percent: plan.workload[SPLIT],
             has_write_back: plan.workload[WRITE_BACK] > 0,
+            root_certificates: self.root_certificates.clone(),
             allows_panics: self.allows_panics,
             file_system: self.crashes.file_system,
             crash_rules: self.crash_rules(self.crashes.file_system),

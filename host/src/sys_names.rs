@@ -78,6 +78,7 @@ system_calls! {
     read = SYS_read, write = SYS_write, readv = SYS_readv, writev = SYS_writev, close = SYS_close,
     pread64 = SYS_pread64, pwrite64 = SYS_pwrite64, open64 = SYS_open, statx = SYS_statx, lseek64 = SYS_lseek,
     fsync = SYS_fsync, fdatasync = SYS_fdatasync, fcntl = SYS_fcntl, ioctl = SYS_ioctl,
+    fcntl64 = SYS_fcntl, pread = SYS_pread64, pwrite = SYS_pwrite64, lseek = SYS_lseek, msync = SYS_msync,
     socket = SYS_socket, socketpair = SYS_socketpair, bind = SYS_bind, listen = SYS_listen, accept4 = SYS_accept4,
     connect = SYS_connect, shutdown = SYS_shutdown, setsockopt = SYS_setsockopt, getsockopt = SYS_getsockopt,
     getsockname = SYS_getsockname, getpeername = SYS_getpeername,

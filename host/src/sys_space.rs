@@ -6,9 +6,10 @@
 
 pub(crate) mod sys_inspect;
 
-use crate::kernel::{CallStop, SystemCall, pseudo};
+use crate::kernel::{CallStop, MappingTable, SystemCall, pseudo};
 use crate::processor::sites::CodeSite;
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
+use crate::sys_mappings::{MAPPED, MappingArea};
 use crate::sys_patch::{CodePatches, countdowns_offset};
 use crate::sys_pthread::KeyTable;
 use crate::sys_stack::{StackRequest, ThreadSlot};
@@ -132,6 +133,7 @@ pub(crate) struct AddressSpace {
     /// The countdowns to which its threads point.
     countdowns: Option<Rc<[Cell<u32>]>>,
     launch: Option<Rc<Launch>>,
+    pub(crate) mappings: MappingTable,
 }
 
 impl AddressSpace {
@@ -149,6 +151,7 @@ impl AddressSpace {
             long_stacks: 0..0,
             countdowns: None,
             launch: None,
+            mappings: MappingTable::default(),
         }
     }
 
@@ -168,6 +171,7 @@ impl AddressSpace {
         assert!(!self.loader.is_null(), "programs run only through `Scenario::executor`, in a job process");
         let (bit, writable) = (1 << self.node, libc::PROT_READ | libc::PROT_WRITE);
         self.unmapped = self.part(MAPPINGS);
+        self.mappings = MappingTable::default();
         // SAFETY: the ranges belong to this node, whose former threads are never resumed.
         unsafe {
             let (loader, shared) = (&mut *self.loader, &mut *self.shared);
@@ -301,6 +305,7 @@ impl AddressSpace {
         if address < PAGE || length > isize::MAX as usize {
             return Err(CallStop::Errno(libc::EFAULT));
         }
+        self.mappings.check_access(address, length, !libc::PROT_NONE)?;
         // SAFETY: the program lends this memory for the call, and none of its threads runs during the borrow.
         unsafe {
             let address = (*self.loader).statics.translate(Statics::FIRST_NODE + self.node, address);
@@ -327,20 +332,37 @@ impl AddressSpace {
         }
     }
 
-    /// Changes the protection of mappings that the program made. Other memory is left as it is.
-    pub(crate) fn protect(&mut self, start: usize, length: usize, protection: i32) {
-        if let Some(range) = self.mapping(start, length) {
-            // SAFETY: the range belongs to this node.
-            unsafe { libc::mprotect(start as *mut c_void, range.len(), protection) };
-        }
+    /// Returns the addresses for the program's own mappings, which are its share in a cluster of this size.
+    pub(crate) fn mapping_area(&mut self, nodes: usize) -> Result<&mut MappingArea, CallStop> {
+        let (share, heap) = (MAPPED.len() / nodes / HEAP.len() * HEAP.len(), self.part(HEAP));
+        let start = MAPPED.start + self.node * share;
+        // SAFETY: a program has started, so its heap is mapped.
+        let reserve = || unsafe { MappingArea::reserve(start..start + share, heap) };
+        let area = self.mappings.area.take().map_or_else(reserve, Ok);
+        Ok(self
+            .mappings
+            .area
+            .insert(area.map_err(|_| CallStop::Refused("a mapping under a limit of `ulimit -v`"))?))
     }
 
-    /// Replaces the pages of mappings that the program made with zeros.
-    pub(crate) fn discard(&mut self, start: usize, length: usize) {
-        if let Some(range) = self.mapping(start, length) {
-            // SAFETY: the range belongs to this node.
-            unsafe { libc::madvise(start as *mut c_void, range.len(), libc::MADV_DONTNEED) };
-        }
+    /// Like [`Self::bytes`], for memory that the call writes to.
+    #[inline]
+    pub(crate) fn writable(&mut self, address: usize, length: usize) -> Result<&mut [u8], CallStop> {
+        self.mappings.check_access(address, length, libc::PROT_WRITE)?;
+        self.bytes(address, length)
+    }
+
+    pub(crate) fn executable_extent(&self) -> Range<usize> {
+        // SAFETY: the loader is never freed.
+        unsafe { (*self.loader).control.layout.executable_extent() }
+    }
+
+    pub(crate) fn heap_range(&self) -> Range<usize> {
+        self.part(HEAP)
+    }
+
+    pub(crate) fn launch(&self) -> &Launch {
+        self.launch.as_ref().expect("a program has started")
     }
 
     fn mapping(&self, start: usize, length: usize) -> Option<Range<usize>> {

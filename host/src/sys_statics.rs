@@ -87,6 +87,11 @@ pub(crate) struct ExecutableLayout {
 }
 
 impl ExecutableLayout {
+    /// Returns the addresses of the executable itself.
+    pub(crate) fn executable_extent(&self) -> Range<usize> {
+        self.objects[0].0.clone()
+    }
+
     fn find() -> Self {
         unsafe extern "C" fn add(info: *mut libc::dl_phdr_info, _: usize, layout: *mut c_void) -> c_int {
             // SAFETY: the loader passes a valid description, and `find` its layout.

@@ -8,12 +8,14 @@ use super::{CallResult, Kernel};
 use libc::*;
 use std::mem::offset_of;
 
+/// The version of Linux that programs see.
+pub(super) const RELEASE: &str = "6.1.0";
 /// The memory of every node, in bytes.
 pub(super) const MEMORY: u64 = 16 << 30;
 /// The resident memory that every program reports, in bytes. The true amount depends on earlier runs.
-const RESIDENT: u64 = 16 << 20;
+pub(super) const RESIDENT: u64 = 16 << 20;
 /// The unit of `times`, in nanoseconds.
-const CLOCK_TICK: u64 = 10_000_000;
+pub(super) const CLOCK_TICK: u64 = 10_000_000;
 
 flags! {
     struct RandomFlags {
@@ -58,7 +60,7 @@ impl Kernel {
         let fields = [
             (offset_of!(utsname, sysname), &b"Linux"[..]),
             (offset_of!(utsname, nodename), name.as_bytes()),
-            (offset_of!(utsname, release), b"6.1.0"),
+            (offset_of!(utsname, release), RELEASE.as_bytes()),
             (offset_of!(utsname, version), b"#1 SMP"),
             (offset_of!(utsname, machine), b"x86_64"),
             (offset_of!(utsname, domainname), b"(none)"),

@@ -15,6 +15,7 @@ mod console;
 mod descriptors;
 mod files;
 mod machine;
+mod memory;
 mod network;
 mod poll;
 mod process;
@@ -27,6 +28,7 @@ mod time;
 pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
+pub(crate) use memory::MappingTable;
 pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
 pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
 pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
@@ -117,7 +119,7 @@ struct RunningProgram {
     process: process::ProcessAttributes,
     /// The incomplete last line of each kind of console.
     lines: [Vec<u8>; 3],
-    working_directory: files::InodeId,
+    files: files::ProgramFiles,
 }
 
 /// The state of the current turn.
@@ -129,6 +131,8 @@ struct KernelTurn {
     incarnation: Incarnation,
     /// Whether a call that waits might complete now.
     has_changed: bool,
+    /// Whether it ends although a thread is ready, so that the next one has to follow at once.
+    is_cut_short: bool,
     /// When the node's only timer is due.
     timer: Option<u64>,
 }
@@ -231,6 +235,7 @@ impl Kernel {
             self.timers_deadline(),
             self.network.deadline(),
             self.supervisor.deadline(),
+            std::mem::take(&mut self.turn.is_cut_short).then(|| self.now() + 1),
         ];
         if let Some(due) = deadlines.into_iter().flatten().min()
             && self.turn.timer.is_none_or(|set| due < set)
@@ -296,13 +301,13 @@ impl Kernel {
     /// Writes to the program's memory.
     #[inline]
     fn put(&mut self, address: usize, bytes: &[u8]) -> CallResult<()> {
-        self.space.bytes(address, bytes.len())?.copy_from_slice(bytes);
+        self.space.writable(address, bytes.len())?.copy_from_slice(bytes);
         Ok(())
     }
 
     /// Writes a structure of `length` bytes that consists of zeros and of these values at their offsets.
     fn put_fields(&mut self, address: usize, length: usize, fields: &[(usize, &[u8])]) -> CallResult {
-        self.space.bytes(address, length)?.fill(0);
+        self.space.writable(address, length)?.fill(0);
         fields.iter().try_for_each(|(offset, bytes)| self.put(address + offset, bytes))?;
         Ok(0)
     }

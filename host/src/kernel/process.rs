@@ -14,10 +14,10 @@ const NAME: usize = 16;
 
 choices! {
     enum LimitedResource {
-        modelled: [RLIMIT_NOFILE, RLIMIT_FSIZE, RLIMIT_NPROC, RLIMIT_SIGPENDING, RLIMIT_AS, RLIMIT_DATA],
+        modelled: [RLIMIT_NOFILE, RLIMIT_FSIZE, RLIMIT_NPROC, RLIMIT_SIGPENDING, RLIMIT_AS, RLIMIT_DATA, RLIMIT_MEMLOCK],
         ignored: [
             RLIMIT_CPU | RLIMIT_RTTIME | RLIMIT_NICE | RLIMIT_RTPRIO => "computation takes no simulated time",
-            RLIMIT_CORE | RLIMIT_MSGQUEUE | RLIMIT_MEMLOCK => "there are no core files, message queues or swapping",
+            RLIMIT_CORE | RLIMIT_MSGQUEUE => "there are no core files or message queues",
             RLIMIT_STACK => "the stacks were sized at the start",
             RLIMIT_RSS | RLIMIT_LOCKS => "Linux ignores them too",
         ],

@@ -60,6 +60,8 @@ pub(crate) struct NodeSetup {
 pub(crate) struct ClusterState {
     /// The host name of each node.
     pub(crate) names: Vec<String>,
+    /// The certificates that the test adds to the roots of every node, in PEM format.
+    pub(crate) root_certificates: String,
     pub(crate) calendar: crate::calendar::RunCalendar,
     pub(crate) ports: RefCell<PortDirectory>,
     /// The time for which clients let the servers start, in nanoseconds.
@@ -163,7 +165,7 @@ impl Kernel {
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
             self.start_main_thread(preparation.unwrap_or(launch));
-            self.program.working_directory = self.files.home();
+
             self.open_console();
             let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
             self.notice(format_args!("started{purpose}"));
@@ -244,6 +246,7 @@ impl Kernel {
 
     fn end_program(&mut self, restarts: bool) {
         self.flush_console();
+        self.release_files();
         self.close_all();
         self.program = RunningProgram::default();
         let start_at = restarts.then_some(self.now() + self.cluster.restart_delay);
@@ -276,7 +279,8 @@ impl Kernel {
             }
             (_, libc::SIGABRT) if self.cluster.allows_panics => return self.kill("SIGABRT"),
             (_, libc::SIGABRT) => ("crash", "the program aborted"),
-            (_, libc::SIGSEGV | libc::SIGBUS) => ("crash", "a segmentation fault or a stack overflow"),
+            (_, libc::SIGBUS) => ("crash", "an access to a mapping beyond the end of its file (SIGBUS)"),
+            (_, libc::SIGSEGV) => ("crash", "a segmentation fault or a stack overflow"),
             _ => ("crash", "an illegal instruction"),
         };
         self.cluster.findings.is_tainted.set(true);

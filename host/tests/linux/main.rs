@@ -15,6 +15,9 @@ mod sys_epoll;
 mod sys_faults;
 mod sys_files;
 mod sys_futexes;
+mod sys_memory;
+mod sys_metadata;
+mod sys_paths;
 mod sys_process;
 mod sys_runner;
 mod sys_signals;
@@ -35,6 +38,9 @@ fn main() -> std::process::ExitCode {
         sys_tcp_options::CASES,
         // Files and memory.
         sys_files::CASES,
+        sys_memory::CASES,
+        sys_metadata::CASES,
+        sys_paths::CASES,
         // The process.
         sys_process::CASES,
         sys_signals::CASES,

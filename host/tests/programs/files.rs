@@ -30,7 +30,7 @@ fn the_calls_of_the_standard_library_work() {
         println!("{:?}", errors.map(|result| result.unwrap_err().kind()));
         fs::remove_dir_all("a")?;
         File::open("/dev/urandom")?.read_exact(&mut [0; 9])?;
-        println!("{} {}", fs::exists("a")?, fs::exists("/etc/passwd")?);
+        println!("{} {}", fs::exists("a")?, fs::exists("/bin/sh")?);
         Ok(())
     }
     let ran = run(&calm().clients("a", 1, main).file("/etc/shop.toml", "port = 1"), 1);

@@ -7,6 +7,7 @@ mod races;
 mod refusals;
 mod sys_bypass;
 mod sys_clocks;
+mod sys_mapped;
 mod sys_processor;
 mod threads;
 mod tools;

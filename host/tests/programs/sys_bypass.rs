@@ -61,20 +61,6 @@ fn the_real_clock_is_reported_with_its_line_and_exit_code_3() {
 }
 
 #[test]
-fn a_mapped_file_is_refused() {
-    let ran = alone(|| {
-        let fd = std::os::fd::IntoRawFd::into_raw_fd(std::fs::File::open("/etc/hosts").unwrap());
-        // SAFETY: the mapping is not used.
-        unsafe { libc::mmap(null_mut(), 1, libc::PROT_READ, libc::MAP_SHARED, fd, 0) };
-    });
-    assert!(
-        ran.failure().contains("a mapped file") && ran.failure().contains("sys_bypass.rs:"),
-        "{}",
-        ran.failure()
-    );
-}
-
-#[test]
 fn a_server_that_handles_sigterm_and_does_not_exit_is_killed() {
     extern "C" fn handler(signal: i32) {
         println!("handled {signal}");

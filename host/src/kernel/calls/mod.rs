@@ -29,11 +29,11 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // TCP, UDP and Unix sockets.
     ("Sockets", &[]),
     // Names, metadata and locks.
-    ("Paths", &[]),
+    ("Paths", super::files::PATH_TABLES),
     // Lengths, space and syncs.
     ("Contents of files", &[super::files::DATA_CALLS, super::files::SPACE_CALLS, super::files::SYNC_CALLS]),
     // Mappings, anonymous and of files.
-    ("Memory", &[]),
+    ("Memory", &[super::memory::CALLS, super::memory::paging::CALLS]),
     // Futexes and scheduling.
     ("Threads", super::threads::TABLES),
     // Clocks, sleeps and timers.

@@ -92,7 +92,7 @@ impl Kernel {
             let bytes = &self.scratch[done..self.scratch.len().min(done + length - skipped)];
             match buffers {
                 IoBuffers::Staged(_) => bytes.clone_into(&mut self.program.descriptors.staged),
-                _ => self.space.bytes(address + skipped, bytes.len())?.copy_from_slice(bytes),
+                _ => self.space.writable(address + skipped, bytes.len())?.copy_from_slice(bytes),
             }
             done += bytes.len();
         }

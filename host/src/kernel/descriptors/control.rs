@@ -123,10 +123,12 @@ impl Kernel {
             }
             _ if entry.is_path => Err(Errno(EBADF)),
             Command::F_SETFL => self.set_status(id, StatusFlags::decode(argument & SETTABLE as usize)?),
-            Command::F_GETLK | Command::F_OFD_GETLK => {
-                self.put(argument, &(F_UNLCK as i16).to_ne_bytes()).map(|()| 0)
-            }
-            Command::F_SETLK | Command::F_SETLKW | Command::F_OFD_SETLK | Command::F_OFD_SETLKW => Ok(0),
+            Command::F_GETLK
+            | Command::F_SETLK
+            | Command::F_SETLKW
+            | Command::F_OFD_GETLK
+            | Command::F_OFD_SETLK
+            | Command::F_OFD_SETLKW => self.lock_record(id, command as i32, argument),
             Command::F_GETPIPE_SZ => match self.object(id)?.kind {
                 ObjectKind::Console(_) => Ok(PIPE_CAPACITY as i64),
                 _ => Ok(self.pipe_of(id)?.borrow().capacity as i64),
@@ -136,7 +138,8 @@ impl Kernel {
             Command::F_GETOWN | Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
             Command::F_GETOWN_EX => self.put_fields(argument, 8, &[]),
             Command::F_GETLEASE => Ok(F_UNLCK.into()),
-            Command::F_GET_SEALS | Command::F_ADD_SEALS => Err(Errno(EINVAL)),
+            Command::F_GET_SEALS => self.seals(id),
+            Command::F_ADD_SEALS => self.add_seals(id, argument),
         }
     }
 

@@ -14,7 +14,8 @@ impl Kernel {
     pub(in crate::kernel) fn describe_object(&self, id: ObjectId) -> String {
         let Some(kind) = self.kind_of(id) else { return "a closed descriptor".into() };
         match kind {
-            ObjectKind::File(_) => "a file".into(),
+            ObjectKind::File(open) => self.path_of(open.inode),
+            ObjectKind::Zero { is_full } => if *is_full { "/dev/full" } else { "/dev/zero" }.into(),
             ObjectKind::Console(ConsoleKind::Output) => "standard output".into(),
             ObjectKind::Console(ConsoleKind::Errors) => "standard error".into(),
             ObjectKind::Console(_) => "the device for observations".into(),

@@ -30,6 +30,10 @@ pub(super) type ObjectId = usize;
 pub(super) enum ObjectKind {
     Console(ConsoleKind),
     Null,
+    /// `/dev/zero`, or `/dev/full`.
+    Zero {
+        is_full: bool,
+    },
     Random,
     File(OpenInode),
     Socket(SocketObject),
@@ -289,6 +293,7 @@ impl Kernel {
         let table = &mut self.program.descriptors;
         table.descriptors[fd as usize] = None;
         table.first_free = table.first_free.min(fd as usize);
+        self.drop_process_locks(id);
         self.release(id);
         Ok(0)
     }
@@ -338,6 +343,7 @@ impl Kernel {
     fn destroy(&mut self, id: ObjectId) {
         let Some(object) = self.program.descriptors.objects[id].take() else { return };
         self.program.descriptors.active.retain(|active| *active != id);
+        self.release_inode(id);
         self.turn.has_changed = true;
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),

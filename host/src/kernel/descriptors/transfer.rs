@@ -182,6 +182,7 @@ impl Kernel {
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
         match &mut object.kind {
             ObjectKind::Console(_) | ObjectKind::Null => {}
+            ObjectKind::Zero { .. } => self.scratch.resize(most, 0),
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, buffers, at)?,
             ObjectKind::Socket(_) => self.read_socket(id, most, flags & MSG_PEEK != 0)?,
@@ -212,7 +213,8 @@ impl Kernel {
             _ if !object.is_writable() => Err(Errno(EBADF)),
             ObjectKind::File(_) => self.write_file(id, buffers, at, flags),
             ObjectKind::Socket(_) => self.write_socket(id, buffers, None),
-            ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
+            ObjectKind::Zero { is_full: true } => Err(Errno(ENOSPC)),
+            ObjectKind::Zero { .. } | ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
             ObjectKind::Console(console) => {
                 let count = self.gather(buffers, length)?;
                 self.print(console);

@@ -1,6 +1,7 @@
 //! The calls that read and write the contents of files.
 
 use super::InodeId;
+use super::inodes::InodeKind;
 use super::store::{DiskTask, FileEditor, PAGE, PageBytes, SECTOR, WHOLE_FILE, pages_of};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Length, Offset, choices};
@@ -48,7 +49,7 @@ impl Kernel {
     /// Returns the inode and the status flags of a regular file that is open.
     pub(super) fn regular_file(&mut self, id: ObjectId) -> CallResult<(InodeId, i32)> {
         let (inode, flags) = (self.open_inode(id)?.inode, self.object(id)?.flags);
-        if self.is_directory(inode) { Err(Errno(EISDIR)) } else { Ok((inode, flags)) }
+        if self.files.is_directory(inode) { Err(Errno(EISDIR)) } else { Ok((inode, flags)) }
     }
 
     /// Returns the position and the length of a regular file that is open.
@@ -76,10 +77,11 @@ impl Kernel {
         bytes: Range<u64>,
         edit: impl FnOnce(&mut FileEditor<'_>, &[u8]),
     ) {
-        self.collect_mapped(Some(inode));
+        self.collect_mapped(inode, bytes.clone());
         edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.scratch);
         self.refresh_mapped(inode, bytes);
         self.touch(inode);
+        self.files.inode_mut(inode).drop_set_id_bits();
     }
 
     /// Writes what a mapping holds of a page. Returns whether that differs from the cache.
@@ -131,13 +133,23 @@ impl Kernel {
     ) -> CallResult<()> {
         let ((inode, flags), most) = (self.regular_file(id)?, self.length_of(buffers)?);
         let start = at.unwrap_or(self.open_inode(id)?.position);
-        let end = start.saturating_add(most as u64).min(self.files.store.length(inode)).max(start);
+        if start == 0 {
+            self.generate(inode);
+        }
+        let end = start.saturating_add(most as u64).min(self.files.length(inode)).max(start);
         if flags & O_DIRECT != 0 && start < end {
             self.check_direct_alignment(buffers, start)?;
         }
         self.load(inode, start..end)?;
-        self.collect_mapped(Some(inode));
-        self.files.store.read(inode, start..end, &mut self.scratch);
+        self.collect_mapped(inode, start..end);
+        match &self.files.inode(inode).kind {
+            InodeKind::Executable(real) => {
+                self.scratch.resize((end - start) as usize, 0);
+                real.read(start, &mut self.scratch);
+            }
+            _ => self.files.store.read(inode, start..end, &mut self.scratch),
+        }
+        self.note_access(inode, flags);
         if at.is_none() {
             self.open_inode(id)?.position = end;
         }
@@ -172,6 +184,7 @@ impl Kernel {
         if !self.files.store.has_memory_for(length) {
             return Err(Refused("an amount of data in files (over 2 GiB on one node)"));
         }
+        self.check_seals(inode, bytes.end.max(self.files.store.length(inode)), true)?;
         self.load_edges(inode, &bytes)?;
         let pages = pages_of(&bytes);
         let is_copied = self.cluster.crash_rules.copies_on_write
@@ -202,14 +215,14 @@ impl Kernel {
             return if is_stream { Err(Errno(ESPIPE)) } else { Ok(0) };
         };
         let (inode, position) = (open.inode, open.position);
-        let length = self.files.store.length(inode);
+        let length = self.files.size(inode);
         let target = match origin {
             SeekOrigin::SEEK_SET => u64::try_from(offset).ok(),
             SeekOrigin::SEEK_CUR => position.checked_add_signed(offset),
             SeekOrigin::SEEK_END => length.checked_add_signed(offset),
             SeekOrigin::SEEK_DATA | SeekOrigin::SEEK_HOLE => {
                 let from = u64::try_from(offset).ok().filter(|from| *from < length).ok_or(Errno(ENXIO))?;
-                self.collect_mapped(Some(inode));
+                self.collect_mapped(inode, WHOLE_FILE);
                 let mut written = self.files.store.written_pages(inode, from / PAGE);
                 let page = match origin {
                     SeekOrigin::SEEK_DATA => written.next(),
@@ -218,7 +231,11 @@ impl Kernel {
                 Some((page.ok_or(Errno(ENXIO))? * PAGE).clamp(from, length))
             }
         };
-        let target = target.filter(|target| *target <= LONGEST_FILE).ok_or(Errno(EINVAL))?;
+        let target = target
+            .filter(|target| {
+                *target <= if self.files.is_directory(inode) { i64::MAX as u64 } else { LONGEST_FILE }
+            })
+            .ok_or(Errno(EINVAL))?;
         self.open_inode(id)?.position = target;
         Ok(target as i64)
     }
@@ -235,9 +252,9 @@ impl Kernel {
             // Pages that the range covers only in part stay, except for the last of the file.
             let first = bytes.start.div_ceil(PAGE);
             let end = if bytes.end >= self.files.store.length(inode) { u64::MAX } else { bytes.end / PAGE };
-            self.collect_mapped(Some(inode));
-            self.files.store.evict(inode, first..end.max(first));
-            self.refresh_mapped(inode, bytes);
+            if self.drop_mapped_copy(inode) {
+                self.files.store.evict(inode, first..end.max(first));
+            }
         }
         Ok(0)
     }

@@ -126,7 +126,7 @@ impl Namespace {
     }
 
     /// Sets or removes an entry, and returns what it referred to.
-    fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
+    pub(super) fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
         let old = match target {
             Some(inode) => self.visible.insert(key.clone(), inode),
             None => self.visible.remove(key),
@@ -151,10 +151,6 @@ impl Namespace {
         self.changed_directories.extend(change.directories());
         self.unsynced.push(change);
         self.clock += 1;
-    }
-
-    pub(super) fn commit_all(&mut self) {
-        self.unsynced.clear();
     }
 
     pub(super) fn entry_count(&self) -> u64 {

@@ -1,284 +1,298 @@
-//! The calls that take paths. A call that changes names checks them again after its commit point, because other
-//! threads have run in between.
+//! From paths to inodes, and back. Sources: `path_resolution(7)`, `openat2(2)`.
 
+use super::inodes::{InodeKind, LinkTarget};
 use super::names::{EntryKey, ROOT};
-use super::{Inode, InodeId, OpenInode, UMASK, WORKING_DIRECTORY};
+use super::{InodeId, WORKING_DIRECTORY};
 use crate::kernel::CallStop::Errno;
-use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::arguments::{Address, Fd, Length, Signed, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectId;
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
-use std::mem::offset_of;
+
+flags! {
+    pub(super) struct ResolveFlags {
+        modelled: [RESOLVE_BENEATH, RESOLVE_IN_ROOT, RESOLVE_NO_MAGICLINKS, RESOLVE_NO_SYMLINKS, RESOLVE_NO_XDEV],
+        ignored: [RESOLVE_CACHED => "all names are cached"],
+        otherwise: EINVAL,
+    }
+}
+
+calls! { |kernel, _|
+    SYS_readlink(path: Address, to: Address, room: Signed) => kernel.read_link((AT_FDCWD, path), to, room);
+    SYS_readlinkat(fd: Fd, path: Address, to: Address, room: Signed) => kernel.read_link((fd, path), to, room);
+    SYS_getcwd(to: Address, room: Length) => kernel.working_directory(to, room);
+    SYS_chdir(path: Address) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.change_directory(file));
+    SYS_fchdir(fd: Fd) => kernel.change_directory(kernel.file_of(kernel.path_object_id(fd)?));
+}
+
+/// Maximum length of a name in a directory.
+pub(super) const LONGEST_NAME: usize = 255;
+/// Maximum number of symbolic links in the resolution of one path.
+const MOST_LINKS: u32 = 40;
 
 /// A descriptor of a directory or `AT_FDCWD`, and the address of a path that is relative to it.
-type PathArgument = (i32, usize);
+pub(super) type PathArgument = (i32, usize);
+
+/// What a path or a descriptor refers to.
+#[derive(Clone, Copy)]
+pub(super) enum ResolvedFile {
+    Inode(InodeId),
+    /// An object that was not opened by a path, such as a pipe.
+    Anonymous(ObjectId),
+}
+
+impl ResolvedFile {
+    pub(super) fn inode(self) -> Option<InodeId> {
+        if let ResolvedFile::Inode(inode) = self { Some(inode) } else { None }
+    }
+}
+
+/// The last component of a path.
+pub(super) struct PathTarget {
+    pub(super) directory: InodeId,
+    /// This is empty for the root.
+    pub(super) name: Vec<u8>,
+    pub(super) inode: Option<InodeId>,
+    /// Whether a slash follows, so that it has to be a directory.
+    pub(super) has_slash: bool,
+}
+
+impl PathTarget {
+    pub(super) fn entry(&self) -> EntryKey {
+        (self.directory, self.name.clone())
+    }
+
+    /// Whether the name is one that can be created and removed.
+    pub(super) fn is_ordinary(&self) -> bool {
+        !matches!(&self.name[..], b"" | b"." | b"..")
+    }
+}
+
+/// The state of one resolution.
+struct PathWalk {
+    rules: ResolveFlags,
+    start: InodeId,
+    root: InodeId,
+    links_left: u32,
+}
 
 impl Kernel {
-    pub(super) fn is_directory(&self, inode: InodeId) -> bool {
-        matches!(self.files.inodes[inode], Inode::Directory)
+    pub(super) fn get_path(&mut self, address: usize) -> CallResult<Vec<u8>> {
+        let path = self.space.string(address)?;
+        if path.len() < PATH_MAX as usize { Ok(path) } else { Err(Errno(ENAMETOOLONG)) }
     }
 
-    fn step(&self, directory: InodeId, name: &[u8]) -> CallResult<Option<InodeId>> {
-        Ok(match name {
-            _ if !self.is_directory(directory) => return Err(Errno(ENOTDIR)),
+    pub(in crate::kernel) fn inode_of_object(&self, id: ObjectId) -> Option<InodeId> {
+        self.files.opened.get(&id).copied()
+    }
+
+    pub(super) fn file_of(&self, id: ObjectId) -> ResolvedFile {
+        self.inode_of_object(id).map_or(ResolvedFile::Anonymous(id), ResolvedFile::Inode)
+    }
+
+    /// Returns the file of a descriptor that was not opened with `O_PATH`.
+    pub(super) fn open_file(&self, fd: i32) -> CallResult<ResolvedFile> {
+        Ok(self.file_of(self.object_id(fd)?))
+    }
+
+    fn origin(&self, fd: i32) -> CallResult<ResolvedFile> {
+        match fd {
+            AT_FDCWD => Ok(ResolvedFile::Inode(self.program.files.working_directory)),
+            _ => Ok(self.file_of(self.path_object_id(fd)?)),
+        }
+    }
+
+    pub(super) fn parent(&self, directory: InodeId) -> InodeId {
+        self.files.last_entry(directory).map_or(ROOT, |(parent, _)| *parent)
+    }
+
+    fn check_searchable(&self, directory: InodeId) -> CallResult<()> {
+        let inode = self.files.inode(directory);
+        if inode.file_type() == S_IFDIR { inode.check_access(X_OK) } else { Err(Errno(ENOTDIR)) }
+    }
+
+    fn step(&mut self, walk: &PathWalk, directory: InodeId, name: &[u8]) -> CallResult<Option<InodeId>> {
+        self.check_searchable(directory)?;
+        let found = match name {
             b"" | b"." => Some(directory),
-            b".." => Some(self.files.names.entry_of(directory).map_or(ROOT, |(parent, _)| *parent)),
-            _ => self.files.names.get(directory, name),
-        })
+            b".." if directory != walk.root => Some(self.parent(directory)),
+            b".." if walk.rules.has(RESOLVE_BENEATH) => return Err(Errno(EXDEV)),
+            b".." => Some(directory),
+            _ if name.len() > LONGEST_NAME => return Err(Errno(ENAMETOOLONG)),
+            _ => self.child(directory, name),
+        };
+        let is_elsewhere = |inode| self.files.inode(inode).mount != self.files.inode(walk.start).mount;
+        if walk.rules.has(RESOLVE_NO_XDEV) && found.is_some_and(is_elsewhere) {
+            Err(Errno(EXDEV))
+        } else {
+            Ok(found)
+        }
     }
 
-    /// Returns the entry that a path names, and what that refers to.
-    fn look_up(&mut self, (fd, path): PathArgument) -> CallResult<(EntryKey, Option<InodeId>)> {
-        let path = self.space.string(path)?;
-        let mut directory = match path.first() {
-            None => return Err(Errno(ENOENT)),
-            Some(b'/') => ROOT,
-            Some(_) if fd == AT_FDCWD => self.program.working_directory,
-            Some(_) => self.open_inode(self.object_id(fd)?)?.inode,
+    fn walk(
+        &mut self,
+        walk: &mut PathWalk,
+        from: InodeId,
+        path: &[u8],
+        follows: bool,
+    ) -> CallResult<PathTarget> {
+        let mut directory = match path.starts_with(b"/") {
+            true if walk.rules.has(RESOLVE_BENEATH) => return Err(Errno(EXDEV)),
+            true => walk.root,
+            false => from,
         };
         let mut names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty());
         let last = names.next_back().unwrap_or_default();
         for name in names {
-            directory = self.step(directory, name)?.ok_or(Errno(ENOENT))?;
+            let inode = self.step(walk, directory, name)?;
+            let target = PathTarget { directory, name: Vec::new(), inode, has_slash: true };
+            directory = self.follow(walk, target)?.inode.ok_or(Errno(ENOENT))?;
         }
-        Ok(((directory, last.to_vec()), self.step(directory, last)?))
+        let inode = self.step(walk, directory, last)?;
+        let target = PathTarget { directory, name: last.to_vec(), inode, has_slash: path.ends_with(b"/") };
+        if follows { self.follow(walk, target) } else { Ok(target) }
     }
 
-    pub(in crate::kernel) fn find(&mut self, fd: i32, path: usize) -> CallResult<InodeId> {
-        self.look_up((fd, path))?.1.ok_or(Errno(ENOENT))
-    }
-
-    pub(in crate::kernel) fn open(&mut self, fd: i32, path: usize, flags: i32, mode: u32) -> CallResult {
-        if flags & O_TMPFILE == O_TMPFILE {
-            return Err(Errno(EOPNOTSUPP));
+    /// Follows symbolic links. It stops at a link of `/proc/self/fd` whose object has no inode.
+    fn follow(&mut self, walk: &mut PathWalk, from: PathTarget) -> CallResult<PathTarget> {
+        let Some(InodeKind::Link(link)) = from.inode.map(|inode| &self.files.inode(inode).kind) else {
+            return Ok(from);
+        };
+        let is_magic = !matches!(link, LinkTarget::Path(_));
+        if walk.rules.has(RESOLVE_NO_SYMLINKS) || (is_magic && walk.rules.has(RESOLVE_NO_MAGICLINKS)) {
+            return Err(Errno(ELOOP));
         }
-        let inode = match self.look_up((fd, path))? {
-            (_, Some(_)) if flags & (O_CREAT | O_EXCL) == O_CREAT | O_EXCL => return Err(Errno(EEXIST)),
-            (_, Some(inode)) => inode,
-            (_, None) if flags & O_CREAT == 0 => return Err(Errno(ENOENT)),
-            ((directory, name), None) => {
-                self.commit_point(true)?;
-                let inode = self.files.create(directory, &name, Inode::File { modified: 0 });
-                self.set_permissions(inode, mode & !UMASK);
-                inode
+        walk.links_left = walk.links_left.checked_sub(1).ok_or(Errno(ELOOP))?;
+        let fd = match link.clone() {
+            _ if is_magic && walk.rules.has(RESOLVE_BENEATH | RESOLVE_IN_ROOT) => return Err(Errno(EXDEV)),
+            LinkTarget::Descriptor(fd) => fd,
+            LinkTarget::WorkingDirectory => AT_FDCWD,
+            LinkTarget::Executable => {
+                return Ok(PathTarget { inode: Some(self.executable().ok_or(Errno(ENOENT))?), ..from });
+            }
+            LinkTarget::Path(path) => {
+                let target = self.walk(walk, from.directory, &path, true)?;
+                return Ok(PathTarget { has_slash: target.has_slash || from.has_slash, ..target });
             }
         };
-        let open = ObjectKind::File(OpenInode {
-            inode,
-            position: 0,
-            seen_errors: self.files.store.open(inode),
-            listing: Vec::new(),
-        });
-        let kind = match &mut self.files.inodes[inode] {
-            Inode::Directory if flags & O_ACCMODE != O_RDONLY => return Err(Errno(EISDIR)),
-            Inode::Directory => open,
-            _ if flags & O_DIRECTORY != 0 => return Err(Errno(ENOTDIR)),
-            Inode::Console(console) => ObjectKind::Console(*console),
-            Inode::Null => ObjectKind::Null,
-            Inode::Random => ObjectKind::Random,
-            Inode::File { .. } => {
-                if flags & O_TRUNC != 0 && self.files.store.length(inode) > 0 {
-                    self.truncate_inode(inode, 0)?;
-                }
-                open
-            }
-        };
-        self.open_object(kind, flags)
+        Ok(PathTarget { inode: self.origin(fd)?.inode().or(from.inode), ..from })
     }
 
-    pub(in crate::kernel) fn make_directory(&mut self, fd: i32, path: usize, mode: u32) -> CallResult {
-        let ((directory, name), None) = self.look_up((fd, path))? else { return Err(Errno(EEXIST)) };
-        self.commit_point(true)?;
-        let inode = self.files.create(directory, &name, Inode::Directory);
-        Ok(self.set_permissions(inode, mode & !UMASK))
-    }
-
-    pub(in crate::kernel) fn inode_of(&mut self, fd: i32) -> CallResult<InodeId> {
-        Ok(self.open_inode(self.object_id(fd)?)?.inode)
-    }
-
-    /// Stores permissions, which programs check for their keys. They are durable at once, and restrict nothing.
-    pub(in crate::kernel) fn set_permissions(&mut self, inode: InodeId, mode: u32) -> i64 {
-        self.files.permissions.insert(inode, mode & 0o7777);
-        0
-    }
-
-    /// Implements `readlink`. The only link is that to the executable, which itself does not exist.
-    pub(in crate::kernel) fn read_link(
-        &mut self,
-        (fd, path): PathArgument,
-        to: usize,
-        room: usize,
-    ) -> CallResult {
-        if self.space.string(path)? != b"/proc/self/exe" {
-            return self.find(fd, path).and(Err(Errno(EINVAL)));
-        }
-        let program = self.setup.launch.as_ref().map_or("", |launch| &launch.arguments[0]);
-        let target = format!("{WORKING_DIRECTORY}/{program}").into_bytes();
-        let length = target.len().min(room);
-        self.put(to, &target[..length]).map(|()| length as i64)
-    }
-
-    /// Checks that an inode can be removed or replaced by a call that expects a directory, or a file.
-    fn check_removal(&self, inode: InodeId, expects_directory: bool) -> CallResult<()> {
-        match (self.is_directory(inode), expects_directory) {
-            (true, false) => Err(Errno(EISDIR)),
-            (false, true) => Err(Errno(ENOTDIR)),
-            _ if self.files.names.entries(inode).next().is_some() => Err(Errno(ENOTEMPTY)),
-            _ => Ok(()),
-        }
-    }
-
-    pub(in crate::kernel) fn remove(&mut self, fd: i32, path: usize, is_directory: bool) -> CallResult {
-        let (entry, inode) = self.look_up((fd, path))?;
-        self.check_removal(inode.ok_or(Errno(ENOENT))?, is_directory)?;
-        self.commit_point(false)?;
-        self.files.names.change(vec![(entry, None)]);
-        Ok(0)
-    }
-
-    pub(in crate::kernel) fn rename(
-        &mut self,
-        from: PathArgument,
-        to: PathArgument,
-        flags: u32,
-    ) -> CallResult {
-        let ((from, moved), (to, replaced)) = (self.look_up(from)?, self.look_up(to)?);
-        let moved = moved.ok_or(Errno(ENOENT))?;
-        let parent = |directory: &InodeId| self.files.names.entry_of(*directory).map(|(parent, _)| *parent);
-        match replaced {
-            _ if flags & !RENAME_NOREPLACE != 0 => return Err(Errno(EINVAL)),
-            _ if std::iter::successors(Some(to.0), parent).any(|above| above == moved) => {
-                return Err(Errno(EINVAL));
-            }
-            Some(_) if flags != 0 => return Err(Errno(EEXIST)),
-            Some(replaced) if replaced == moved => return Ok(0),
-            Some(replaced) => self.check_removal(replaced, self.is_directory(moved))?,
-            None => {}
-        }
-        self.commit_point(true)?;
-        self.files.names.change(vec![(from, None), (to, Some(moved))]);
-        Ok(0)
-    }
-
-    pub(in crate::kernel) fn link(&mut self, (fd, from): PathArgument, to: PathArgument) -> CallResult {
-        let inode = self.find(fd, from)?;
-        let (entry, None) = self.look_up(to)? else { return Err(Errno(EEXIST)) };
-        if self.is_directory(inode) {
-            return Err(Errno(EPERM));
-        }
-        self.commit_point(true)?;
-        self.files.names.change(vec![(entry, Some(inode))]);
-        Ok(0)
-    }
-
-    /// Implements `getdents64`. The order of the entries is drawn, because programs must not rely on it.
-    pub(in crate::kernel) fn list(&mut self, fd: i32, to: usize, room: usize) -> CallResult {
-        let id = self.object_id(fd)?;
-        let &mut OpenInode { inode, position, .. } = self.open_inode(id)?;
-        if position == 0 {
-            let mut listing: Vec<_> =
-                self.files.names.entries(inode).map(|(name, inode)| (name.to_vec(), inode)).collect();
-            (1..listing.len())
-                .for_each(|last| listing.swap(last, self.random.below(last as u64 + 1) as usize));
-            self.open_inode(id)?.listing = listing;
-        }
-        let mut written = 0;
-        loop {
-            let open = self.open_inode(id)?;
-            let Some((name, inode)) = open.listing.get(open.position as usize).cloned() else { break };
-            let length = (offset_of!(dirent64, d_name) + name.len() + 1).next_multiple_of(8);
-            if written + length > room {
-                break;
-            }
-            open.position += 1;
-            let (next, kind) = (open.position, (self.mode(inode) >> 12) as u8);
-            let fields = [
-                (offset_of!(dirent64, d_ino), &(inode + 1).to_ne_bytes()[..]),
-                (offset_of!(dirent64, d_off), &next.to_ne_bytes()),
-                (offset_of!(dirent64, d_reclen), &(length as u16).to_ne_bytes()),
-                (offset_of!(dirent64, d_type), &[kind]),
-                (offset_of!(dirent64, d_name), &name),
-            ];
-            self.put_fields(to + written, length, &fields)?;
-            written += length;
-        }
-        Ok(written as i64)
-    }
-
-    fn mode(&self, inode: InodeId) -> u32 {
-        let (kind, usual) = match self.files.inodes[inode] {
-            Inode::Directory => (S_IFDIR, 0o755),
-            Inode::File { .. } => (S_IFREG, 0o644),
-            _ => (S_IFCHR, 0o666),
-        };
-        kind | self.files.permissions.get(&inode).unwrap_or(&usual)
-    }
-
-    /// Implements `stat` and, if `is_extended`, `statx`. A null or empty path stands for the descriptor itself.
-    pub(in crate::kernel) fn status(
+    /// Resolves a path whose last component need not exist.
+    pub(super) fn resolve_path(
         &mut self,
         fd: i32,
-        path: usize,
-        to: usize,
-        is_extended: bool,
-    ) -> CallResult {
-        // The standard library passes null pointers to find out whether the call exists.
-        self.space.bytes(to, 1)?;
-        let inode = match path == 0 || (fd != AT_FDCWD && self.get(path)? == [0]) {
-            true => self.open_inode(self.object_id(fd)?).ok().map(|open| open.inode),
-            false => Some(self.find(fd, path)?),
+        path: &[u8],
+        follows: bool,
+        rules: ResolveFlags,
+    ) -> CallResult<PathTarget> {
+        self.files.plant_tree();
+        let start = match path.first() {
+            None => return Err(Errno(ENOENT)),
+            Some(b'/') if !rules.has(RESOLVE_IN_ROOT) => ROOT,
+            Some(_) => self.origin(fd)?.inode().ok_or(Errno(ENOTDIR))?,
         };
-        let (mode, number) = inode.map_or((S_IFIFO | 0o600, 0), |inode| (self.mode(inode), inode + 1));
-        let store = &self.files.store;
-        let (length, sectors, modified) = match inode.map(|inode| (inode, &self.files.inodes[inode])) {
-            Some((inode, Inode::File { modified })) => (store.length(inode), store.sectors(inode), *modified),
-            _ => (0, 0, 0),
-        };
-        let time = [modified / 1_000_000_000, modified % 1_000_000_000].map(i64::to_ne_bytes);
-        let (time, user) = (time.as_flattened(), &1_000u32.to_ne_bytes()[..]);
-        let (block, sector) = (&(super::store::PAGE as u32).to_ne_bytes()[..], &512u32.to_ne_bytes()[..]);
-        let (number, sectors, length) = (number.to_ne_bytes(), sectors.to_ne_bytes(), length.to_ne_bytes());
-        if is_extended {
-            let fields = [
-                (offset_of!(statx, stx_mask), &(STATX_BASIC_STATS | STATX_DIOALIGN).to_ne_bytes()[..]),
-                (offset_of!(statx, stx_blksize), block),
-                (offset_of!(statx, stx_nlink), &[1]),
-                (offset_of!(statx, stx_uid), user),
-                (offset_of!(statx, stx_mode), &(mode as u16).to_ne_bytes()),
-                (offset_of!(statx, stx_ino), &number),
-                (offset_of!(statx, stx_size), &length),
-                (offset_of!(statx, stx_blocks), &sectors),
-                (offset_of!(statx, stx_mtime), time),
-                (offset_of!(statx, stx_dio_mem_align), sector),
-                (offset_of!(statx, stx_dio_offset_align), sector),
-            ];
-            return self.put_fields(to, size_of::<statx>(), &fields);
-        }
-        let fields = [
-            (offset_of!(stat, st_blksize), block),
-            (offset_of!(stat, st_nlink), &[1]),
-            (offset_of!(stat, st_uid), user),
-            (offset_of!(stat, st_mode), &mode.to_ne_bytes()),
-            (offset_of!(stat, st_ino), &number),
-            (offset_of!(stat, st_size), &length),
-            (offset_of!(stat, st_blocks), &sectors),
-            (offset_of!(stat, st_mtime), time),
-        ];
-        self.put_fields(to, size_of::<stat>(), &fields)
+        let root = if rules.has(RESOLVE_BENEATH | RESOLVE_IN_ROOT) { start } else { ROOT };
+        self.walk(&mut PathWalk { rules, start, root, links_left: MOST_LINKS }, start, path, follows)
     }
 
-    pub(in crate::kernel) fn working_directory(&mut self, to: usize, room: usize) -> CallResult {
-        let (mut path, mut directory) = (vec![0], self.program.working_directory);
-        while let Some((parent, name)) = self.files.names.entry_of(directory) {
-            (path, directory) = ([b"/", &name[..], &path].concat(), *parent);
-        }
-        let path = if path == [0] { b"/\0" } else { &path[..] };
-        if path.len() > room { Err(Errno(ERANGE)) } else { self.put(to, path).map(|()| path.len() as i64) }
+    /// Returns the entry that a path names, for a call that creates or removes it.
+    pub(super) fn look_up(&mut self, (fd, path): PathArgument) -> CallResult<PathTarget> {
+        let path = self.get_path(path)?;
+        self.resolve_path(fd, &path, false, ResolveFlags::default())
     }
 
-    pub(in crate::kernel) fn change_directory(&mut self, path: usize) -> CallResult {
-        let inode = self.find(AT_FDCWD, path)?;
-        self.program.working_directory = self.step(inode, b".")?.ok_or(Errno(ENOENT))?;
+    /// Returns the file at the end of a resolution.
+    pub(super) fn existing(&self, target: &PathTarget, follows: bool) -> CallResult<ResolvedFile> {
+        let inode = target.inode.ok_or(Errno(ENOENT))?;
+        match self.files.inode(inode).kind {
+            _ if target.has_slash && !self.files.is_directory(inode) => Err(Errno(ENOTDIR)),
+            InodeKind::Link(LinkTarget::Descriptor(fd)) if follows => self.origin(fd),
+            _ => Ok(ResolvedFile::Inode(inode)),
+        }
+    }
+
+    /// Returns the file at a path. Of `flags`, this heeds `AT_SYMLINK_NOFOLLOW` and `AT_EMPTY_PATH`.
+    pub(super) fn find(&mut self, (fd, path): PathArgument, flags: i32) -> CallResult<ResolvedFile> {
+        let path = self.get_path(path)?;
+        self.find_path(fd, &path, flags)
+    }
+
+    pub(super) fn find_path(&mut self, fd: i32, path: &[u8], flags: i32) -> CallResult<ResolvedFile> {
+        if path.is_empty() && flags & AT_EMPTY_PATH != 0 {
+            self.files.plant_tree();
+            return self.origin(fd);
+        }
+        let follows = flags & AT_SYMLINK_NOFOLLOW == 0 || path.ends_with(b"/");
+        let target = self.resolve_path(fd, path, follows, ResolveFlags::default())?;
+        self.existing(&target, follows)
+    }
+
+    fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
+        let entries =
+            std::iter::successors(self.files.last_entry(inode), |(parent, _)| self.files.last_entry(*parent));
+        // After a power loss, the former entries of lost directories may form a cycle.
+        let entries = entries.take(PATH_MAX as usize);
+        let path = entries.fold(Vec::new(), |below, (_, name)| [b"/", &name[..], &below].concat());
+        match path.is_empty() {
+            _ if self.files.is_removed(inode) => [&path[..], b" (deleted)"].concat(),
+            true => b"/".to_vec(),
+            false => path,
+        }
+    }
+
+    /// Returns the path of an inode as `/proc/self/fd` shows it.
+    pub(in crate::kernel) fn path_of(&self, inode: InodeId) -> String {
+        String::from_utf8_lossy(&self.absolute_path(inode)).into_owned()
+    }
+
+    fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
+        let file = match link {
+            LinkTarget::Path(path) => return Ok(path.to_vec()),
+            LinkTarget::Executable => {
+                return Ok(format!("{WORKING_DIRECTORY}/{}", self.space.launch().arguments[0]).into());
+            }
+            LinkTarget::Descriptor(fd) => self.origin(*fd)?,
+            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD)?,
+        };
+        Ok(match file {
+            ResolvedFile::Inode(inode) => self.absolute_path(inode),
+            ResolvedFile::Anonymous(id) => self.object_link(id).into(),
+        })
+    }
+
+    fn read_link(&mut self, path: PathArgument, to: usize, room: i32) -> CallResult {
+        if room <= 0 {
+            return Err(Errno(EINVAL));
+        }
+        let inode = self.find(path, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH)?.inode().ok_or(Errno(ENOENT))?;
+        let InodeKind::Link(link) = self.files.inode(inode).kind.clone() else {
+            return Err(Errno(if self.get(path.1)? == [0] { ENOENT } else { EINVAL }));
+        };
+        self.note_access(inode, 0);
+        let text = self.link_text(&link)?;
+        let length = text.len().min(room as usize);
+        self.put(to, &text[..length]).map(|()| length as i64)
+    }
+
+    fn working_directory(&mut self, to: usize, room: usize) -> CallResult {
+        self.files.plant_tree();
+        let directory = self.program.files.working_directory;
+        let mut path = self.absolute_path(directory);
+        path.push(0);
+        match path.len() {
+            _ if self.files.is_removed(directory) => Err(Errno(ENOENT)),
+            length if length > PATH_MAX as usize => Err(Errno(ENAMETOOLONG)),
+            length if length > room => Err(Errno(ERANGE)),
+            length => self.put(to, &path).map(|()| length as i64),
+        }
+    }
+
+    fn change_directory(&mut self, file: ResolvedFile) -> CallResult {
+        let directory = file.inode().ok_or(Errno(ENOTDIR))?;
+        self.check_searchable(directory)?;
+        self.program.files.working_directory = directory;
         Ok(0)
     }
 }

@@ -38,7 +38,9 @@ impl FileLoss {
 impl Kernel {
     /// Draws what a power loss leaves of the files.
     pub(in crate::kernel) fn lose_unsynced_changes(&mut self) {
-        self.collect_mapped(None);
+        self.release_files();
+        self.files.power_losses += 1;
+        self.empty_directory(super::system::SHARED_MEMORY);
         let NodeFiles { names, store, .. } = &mut self.files;
         let mut stamps: Vec<_> = names.unsynced_stamps().chain(store.journalled_stamps()).collect();
         stamps.retain(|stamp| *stamp >= names.journal);
@@ -67,6 +69,8 @@ impl Kernel {
 
     /// Prepares the file system after a crash, and logs what was lost.
     pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
+        self.release_files();
+        self.finish_format();
         self.files.store.abandon_tasks(is_same_incarnation);
         for line in std::mem::take(&mut self.files.store.account) {
             self.notice(format_args!("power loss: {line}"));

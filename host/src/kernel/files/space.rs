@@ -2,7 +2,9 @@
 
 use super::InodeId;
 use super::data::{LONGEST_FILE, SYNCING};
+use super::inodes::Mount;
 use super::names::ROOT;
+use super::paths::ResolvedFile;
 use super::store::{CAPACITY, PAGE, WHOLE_FILE};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Offset, flags};
@@ -38,7 +40,7 @@ calls! { |kernel, _|
     SYS_fallocate(fd: Fd, mode: Dependent, at: Offset, length: Offset) with [AllocationMode] =>
         kernel.allocate_file(fd, mode, at, length);
     /// The file system has 128 GiB.
-    SYS_fstatfs(fd: Fd, to: Address) => kernel.file_system_status_of(fd, to);
+    SYS_fstatfs(fd: Fd, to: Address) => kernel.mount_status(kernel.file_of(kernel.path_object_id(fd)?), to);
 }
 
 impl Kernel {
@@ -62,6 +64,7 @@ impl Kernel {
         if length > old_length {
             self.check_length(length)?;
         }
+        self.check_seals(inode, length, false)?;
         let bytes = length.min(old_length)..length.max(old_length);
         self.load_edges(inode, &bytes)?;
         self.commit_point(false)?;
@@ -109,11 +112,17 @@ impl Kernel {
         if flags & O_DSYNC == 0 { Ok(0) } else { Err(self.start_sync(Some(inode), bytes, false)) }
     }
 
+    /// Implements `MADV_REMOVE`.
+    pub(in crate::kernel) fn punch_hole(&mut self, inode: InodeId, bytes: &Range<u64>) -> CallResult<()> {
+        self.allocate_range(inode, bytes, AllocationMode((FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE) as u32))
+    }
+
     /// Allocates a range, frees it, or does both to fill it with zeros.
     fn allocate_range(&mut self, inode: InodeId, bytes: &Range<u64>, mode: AllocationMode) -> CallResult<()> {
         let (allocates, old_length) = (!mode.has(FALLOC_FL_PUNCH_HOLE), self.files.store.length(inode));
         let clears = mode.has(FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
         let grows = !mode.has(FALLOC_FL_KEEP_SIZE) && bytes.end > old_length;
+        self.check_seals(inode, if allocates { bytes.end.max(old_length) } else { old_length }, clears)?;
         if grows {
             self.check_length(bytes.end)?;
         }
@@ -159,16 +168,23 @@ impl Kernel {
         self.files.store.offsets_in(inode, range)
     }
 
-    fn file_system_status_of(&mut self, fd: i32, to: usize) -> CallResult {
-        let id = self.path_object_id(fd)?;
-        let magic = match self.object_mode(id) & S_IFMT {
-            _ if self.open_inode(id).is_ok() => return self.file_system_status(to),
-            S_IFIFO => PIPEFS_MAGIC,
-            S_IFSOCK => SOCKFS_MAGIC,
-            S_IFCHR => TMPFS_MAGIC,
-            _ => ANON_INODE_FS_MAGIC,
+    pub(super) fn mount_status(&mut self, file: ResolvedFile, to: usize) -> CallResult {
+        let magic = match file {
+            ResolvedFile::Inode(inode) => match self.files.inode(inode).mount {
+                Mount::Disk => return self.file_system_status(to),
+                Mount::Memory => TMPFS_MAGIC,
+                Mount::Proc => PROC_SUPER_MAGIC,
+                Mount::Sys => SYSFS_MAGIC,
+            },
+            ResolvedFile::Anonymous(id) => match self.object_mode(id) & S_IFMT {
+                S_IFIFO => PIPEFS_MAGIC,
+                S_IFSOCK => SOCKFS_MAGIC,
+                S_IFCHR => TMPFS_MAGIC,
+                _ => ANON_INODE_FS_MAGIC,
+            },
         };
-        self.put_file_system_status(to, magic, [0; 5])
+        let count = if magic == TMPFS_MAGIC { crate::kernel::machine::MEMORY / 2 / PAGE } else { 0 };
+        self.put_file_system_status(to, magic, [count; 5])
     }
 
     pub(in crate::kernel) fn file_system_status(&mut self, to: usize) -> CallResult {

@@ -37,7 +37,10 @@ impl Kernel {
         bytes: Range<u64>,
         is_data_only: bool,
     ) -> CallStop {
-        self.collect_mapped(inode);
+        match inode {
+            Some(inode) => self.collect_mapped(inode, bytes.clone()),
+            None => self.collect_all_mapped(),
+        }
         self.call.stage = SYNCING;
         let before = self.files.names.clock;
         self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }))
@@ -92,7 +95,7 @@ impl Kernel {
         }
         let inode = self.open_inode(id).map_err(|_| Errno(ESPIPE))?.inode;
         if flags.has(SYNC_FILE_RANGE_WRITE) {
-            self.collect_mapped(Some(inode));
+            self.collect_mapped(inode, WHOLE_FILE);
             self.files.store.edit(inode, &mut self.files.names.clock).start_write_back(false);
         }
         let waits = flags.has(SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WAIT_AFTER);

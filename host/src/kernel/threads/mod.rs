@@ -131,6 +131,7 @@ impl Kernel {
                 self.attempt_waiting();
             }
             match self.draw_thread(|record| matches!(record.state, ThreadState::Ready(_))) {
+                Some(_) if self.has_outputs_before_stores() => return self.turn.is_cut_short = true,
                 Some(thread) => self.run_thread(thread),
                 // Acknowledgements are sent last, because the program's data may carry them.
                 None if self.flush_connections() => {}
@@ -186,7 +187,10 @@ impl Kernel {
                 value = value.and_then(|value| self.switch_if_pending(thread, value));
             }
             match value {
-                Some(value) if call.number == libc::SYS_sched_yield => {
+                Some(value)
+                    if call.number == libc::SYS_sched_yield
+                        || (self.has_outputs_before_stores() && call.may_be_preempted) =>
+                {
                     self.program.threads.get(thread).state = ThreadState::Ready(value);
                     return;
                 }

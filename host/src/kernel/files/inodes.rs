@@ -1,0 +1,223 @@
+//! Inodes: what a file is, who may use it, and when it was used. Source: `inode(7)`.
+
+use super::names::{EntryKey, ROOT};
+use super::system::FileGenerator;
+use super::{InodeId, NodeFiles};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::console::ConsoleKind;
+use crate::kernel::{CallResult, Kernel, USER_ID};
+use libc::*;
+use std::collections::BTreeMap;
+
+pub(super) const SECOND: i128 = 1_000_000_000;
+/// The age from which a read updates the access time even of a file that has not changed.
+const STALE_ACCESS: i128 = 24 * 3_600 * SECOND;
+
+#[derive(Clone, Copy)]
+pub(super) enum CharacterDevice {
+    Null,
+    Zero,
+    Full,
+    Random,
+    Urandom,
+    Console(ConsoleKind),
+}
+
+#[derive(Clone)]
+pub(super) enum InodeKind {
+    Directory,
+    File,
+    /// A regular file whose contents the kernel writes when they are read.
+    Generated(FileGenerator),
+    /// The real file behind `/proc/self/exe`.
+    Executable(std::rc::Rc<crate::sys_mappings::SharedPages>),
+    Link(LinkTarget),
+    Device(CharacterDevice),
+    Fifo,
+    Socket,
+}
+
+/// Where a symbolic link leads.
+#[derive(Clone)]
+pub(super) enum LinkTarget {
+    Path(std::borrow::Cow<'static, [u8]>),
+    Descriptor(i32),
+    WorkingDirectory,
+    Executable,
+}
+
+/// A mounted file system. The value is its device number.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mount {
+    Disk = 0x801,
+    /// `/dev` with `/dev/shm`, and the files of `memfd_create`.
+    Memory = 5,
+    Proc = 22,
+    Sys = 23,
+}
+
+/// The times of a file, in nanoseconds since 1970.
+#[derive(Clone, Copy, Default)]
+pub(super) struct FileTimes {
+    pub(super) accessed: i128,
+    pub(super) modified: i128,
+    pub(super) changed: i128,
+    pub(super) created: i128,
+}
+
+impl FileTimes {
+    pub(super) fn at(now: i128) -> Self {
+        FileTimes { accessed: now, modified: now, changed: now, created: now }
+    }
+}
+
+pub(super) struct Inode {
+    pub(super) kind: InodeKind,
+    pub(super) mount: Mount,
+    pub(super) permissions: u32,
+    /// The user and the group: those of the program, or root.
+    pub(super) owner: u32,
+    pub(super) times: FileTimes,
+    pub(super) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The number of open files that refer to it. A mapping keeps its file open.
+    pub(super) opens: u32,
+    /// The name that was removed last.
+    pub(super) former_entry: Option<EntryKey>,
+    /// Whether it can get a name although it has none, as after `O_TMPFILE`.
+    pub(super) is_linkable: bool,
+    /// Whether it is a directory of the initial tree whose entries have not been created yet.
+    pub(super) is_unpopulated: bool,
+    pub(super) seals: i32,
+}
+
+impl Inode {
+    pub(super) fn new(kind: InodeKind, mount: Mount, permissions: u32, now: i128) -> Self {
+        Inode {
+            kind,
+            mount,
+            permissions,
+            owner: USER_ID,
+            times: FileTimes::at(now),
+            attributes: BTreeMap::new(),
+            opens: 0,
+            former_entry: None,
+            is_linkable: false,
+            is_unpopulated: false,
+            seals: F_SEAL_SEAL,
+        }
+    }
+
+    /// The bits of `S_IFMT`.
+    pub(super) fn file_type(&self) -> u32 {
+        match self.kind {
+            InodeKind::Directory => S_IFDIR,
+            InodeKind::File | InodeKind::Executable(_) | InodeKind::Generated(_) => S_IFREG,
+            InodeKind::Link(_) => S_IFLNK,
+            InodeKind::Device(_) => S_IFCHR,
+            InodeKind::Fifo => S_IFIFO,
+            InodeKind::Socket => S_IFSOCK,
+        }
+    }
+
+    /// Checks that the program has these of the permissions `R_OK`, `W_OK` and `X_OK`.
+    pub(super) fn check_access(&self, wanted: i32) -> CallResult<()> {
+        let granted = if self.owner == USER_ID { self.permissions >> 6 } else { self.permissions };
+        if wanted as u32 & !granted == 0 { Ok(()) } else { Err(Errno(EACCES)) }
+    }
+
+    /// Removes the privileges that a file loses when its contents or its owner change.
+    pub(super) fn drop_set_id_bits(&mut self) {
+        if self.file_type() != S_IFDIR {
+            self.permissions &= !(S_ISUID | if self.permissions & S_IXGRP != 0 { S_ISGID } else { 0 });
+        }
+    }
+
+    pub(super) fn check_owner(&self) -> CallResult<()> {
+        if self.owner == USER_ID { Ok(()) } else { Err(Errno(EPERM)) }
+    }
+}
+
+impl NodeFiles {
+    pub(super) fn inode(&self, inode: InodeId) -> &Inode {
+        &self.inodes[&inode]
+    }
+
+    pub(super) fn inode_mut(&mut self, inode: InodeId) -> &mut Inode {
+        self.inodes.get_mut(&inode).expect("inodes are kept, because a power loss may restore their names")
+    }
+
+    pub(super) fn add_inode(&mut self, inode: Inode) -> InodeId {
+        self.last_inode += 1;
+        if inode.mount == Mount::Memory && inode.file_type() == S_IFREG {
+            self.store.generate(self.last_inode, &[]);
+        }
+        self.inodes.insert(self.last_inode, inode);
+        self.last_inode
+    }
+
+    pub(in crate::kernel) fn is_directory(&self, inode: InodeId) -> bool {
+        self.inode(inode).file_type() == S_IFDIR
+    }
+
+    pub(super) fn is_removed(&self, inode: InodeId) -> bool {
+        inode != ROOT && self.names.links(inode) == 0
+    }
+
+    /// Returns an entry that refers to an inode, or else the last one that did.
+    pub(super) fn last_entry(&self, inode: InodeId) -> Option<&EntryKey> {
+        self.names.entry_of(inode).or(self.inode(inode).former_entry.as_ref())
+    }
+
+    /// The size that `stat` reports.
+    pub(super) fn size(&self, id: InodeId) -> u64 {
+        let inode = self.inode(id);
+        match &inode.kind {
+            _ if inode.mount == Mount::Proc => 0,
+            InodeKind::Directory => crate::sys_space::PAGE as u64,
+            InodeKind::Link(LinkTarget::Path(path)) => path.len() as u64,
+            _ => self.length(id),
+        }
+    }
+
+    /// The number of bytes that can be read from a regular file.
+    pub(super) fn length(&self, id: InodeId) -> u64 {
+        match &self.inode(id).kind {
+            InodeKind::Executable(real) => real.length(),
+            _ => self.store.length(id),
+        }
+    }
+
+    /// Frees the space of a file that has no name and is not open.
+    pub(super) fn reclaim_if_unused(&mut self, inode: InodeId) {
+        if self.inode(inode).opens == 0 && self.is_removed(inode) {
+            self.store.reclaim(inode);
+        }
+    }
+}
+
+impl Kernel {
+    /// Notes a change of the contents of a file or directory.
+    pub(super) fn touch(&mut self, inode: InodeId) {
+        let times = &mut self.change_inode(inode).times;
+        times.modified = times.changed;
+    }
+
+    /// Returns an inode for a change of its metadata.
+    pub(super) fn change_inode(&mut self, inode: InodeId) -> &mut Inode {
+        let now = self.wall_clock().into();
+        let inode = self.files.inode_mut(inode);
+        inode.times.changed = now;
+        inode
+    }
+
+    /// Notes a read, as the mount option `relatime` does.
+    pub(super) fn note_access(&mut self, inode: InodeId, open_flags: i32) {
+        let now = i128::from(self.wall_clock());
+        let times = &mut self.files.inode_mut(inode).times;
+        if open_flags & O_NOATIME == 0
+            && times.accessed <= times.modified.max(times.changed).max(now - STALE_ACCESS)
+        {
+            times.accessed = now;
+        }
+    }
+}

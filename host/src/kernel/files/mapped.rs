@@ -1,0 +1,146 @@
+//! Keeps mapped files coherent with the page cache.
+//!
+//! All mappings of a file share one copy of it ([`SharedPages`]), on which programs work at the speed of the machine.
+//! A call that changes the file changes that copy too. Stores are found by comparing the copy with the cache, wherever
+//! they could be observed: before a read, a write, a sync, and the end of a mapping, of the program or of the power.
+//! From there on they are unsynced writes like any other.
+
+use super::InodeId;
+use super::inodes::{InodeKind, Mount};
+use super::store::{PAGE, WHOLE_FILE, pages_of};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::memory::MappingSource;
+use crate::kernel::{CallResult, Kernel};
+use crate::sys_mappings::SharedPages;
+use libc::*;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// Number of pages that are compared at a time.
+const BATCH: u64 = 16;
+
+/// The copy of a file. It is kept until the file is closed, because programs map a growing file again and again.
+pub(super) struct MappedFile {
+    pages: Rc<SharedPages>,
+    mappings: u32,
+    /// Whether a mapping is or was writable, so that the copy may be newer than the cache.
+    has_stores: bool,
+}
+
+impl Kernel {
+    /// Prepares an open file for a mapping, which keeps it open.
+    pub(in crate::kernel) fn open_mapping(
+        &mut self,
+        object: ObjectId,
+        is_shared: bool,
+        writes: bool,
+    ) -> CallResult<MappingSource> {
+        let inode = self.inode_of_object(object).ok_or(Errno(ENODEV))?;
+        let file = self.files.inode(inode);
+        let is_sealed = file.seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0;
+        let pages = match file.kind {
+            _ if file.file_type() != S_IFREG || matches!(file.mount, Mount::Proc | Mount::Sys) => {
+                return Err(Errno(ENODEV));
+            }
+            _ if is_sealed && is_shared && writes => return Err(Errno(EPERM)),
+            InodeKind::Executable(ref pages) => pages.clone(),
+            _ => self.share_pages(inode)?,
+        };
+        let may_write = is_shared && !is_sealed && self.object(object)?.is_writable();
+        let source = MappingSource { object, inode, pages, may_write };
+        if is_shared && writes {
+            self.expect_stores(&source)?;
+        }
+        self.retain(object);
+        Ok(source)
+    }
+
+    fn share_pages(&mut self, inode: InodeId) -> CallResult<Rc<SharedPages>> {
+        if let Some(file) = self.files.mapped.get_mut(&inode) {
+            file.mappings += 1;
+            return Ok(file.pages.clone());
+        }
+        self.load(inode, WHOLE_FILE)?;
+        let pages = Rc::new(SharedPages::new().ok_or(Refused("more mapped files than `ulimit -Hn` allows"))?);
+        self.files.mapped.insert(inode, MappedFile { pages: pages.clone(), mappings: 1, has_stores: false });
+        self.refresh_mapped(inode, WHOLE_FILE);
+        Ok(pages)
+    }
+
+    /// Whether threads have to wait for the next turn. A crash may drop the outputs of this one, but not a later store.
+    #[inline]
+    pub(in crate::kernel) fn has_outputs_before_stores(&self) -> bool {
+        self.program.files.stores_to_files && !self.out.outputs().is_empty()
+    }
+
+    /// Notes that a shared mapping becomes writable, if it may.
+    pub(in crate::kernel) fn expect_stores(&mut self, source: &MappingSource) -> CallResult<()> {
+        self.files
+            .mapped
+            .get_mut(&source.inode)
+            .filter(|_| source.may_write)
+            .ok_or(Errno(EACCES))?
+            .has_stores = true;
+        self.program.files.stores_to_files = true;
+        Ok(())
+    }
+
+    pub(in crate::kernel) fn close_mapping(&mut self, source: &MappingSource) {
+        self.collect_mapped(source.inode, WHOLE_FILE);
+        if let Some(file) = self.files.mapped.get_mut(&source.inode) {
+            file.mappings -= 1;
+            file.has_stores &= file.mappings > 0;
+        }
+        self.release(source.object);
+    }
+
+    /// Drops the copy of a file before its pages leave the cache. Returns false if it is mapped, so that they stay.
+    pub(super) fn drop_mapped_copy(&mut self, inode: InodeId) -> bool {
+        self.files.mapped.retain(|own, file| *own != inode || file.mappings > 0);
+        !self.files.mapped.contains_key(&inode)
+    }
+
+    /// Brings the stores to the pages of a range into the cache.
+    pub(in crate::kernel) fn collect_mapped(&mut self, inode: InodeId, bytes: Range<u64>) {
+        let Some(MappedFile { pages, has_stores: true, .. }) = self.files.mapped.get(&inode) else { return };
+        let (copy, wanted, mut batch) = (pages.clone(), pages_of(&bytes), Vec::new());
+        let mut next = wanted.start;
+        while next < wanted.end
+            && let Some(data) = copy.next_data(next * PAGE)
+        {
+            let data = pages_of(&data);
+            next = data.end.min(wanted.end);
+            for first in (data.start..next).step_by(BATCH as usize) {
+                batch.resize(((next - first).min(BATCH) * PAGE) as usize, 0);
+                copy.read(first * PAGE, &mut batch);
+                for (page, contents) in (first..).zip(batch.as_chunks().0) {
+                    if self.store_mapped_page(inode, page, contents) {
+                        self.touch(inode);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn collect_all_mapped(&mut self) {
+        for inode in self.files.mapped.keys().copied().collect::<Vec<_>>() {
+            self.collect_mapped(inode, WHOLE_FILE);
+        }
+    }
+
+    /// Shows mappings the length of a file and the pages of a range, after a call has changed them.
+    pub(super) fn refresh_mapped(&mut self, inode: InodeId, bytes: Range<u64>) {
+        let Some(MappedFile { pages: copy, .. }) = self.files.mapped.get(&inode) else { return };
+        let (store, changed) = (&self.files.store, pages_of(&bytes));
+        let (length, mut next) = (store.length(inode), changed.start);
+        copy.set_length(length);
+        let end = changed.end.min(length.div_ceil(PAGE));
+        for page in store.written_pages(inode, changed.start).take_while(|page| *page < end) {
+            copy.clear(next * PAGE..page * PAGE);
+            copy.write(page * PAGE, &store.page(inode, page)[..(length - page * PAGE).min(PAGE) as usize]);
+            next = page + 1;
+        }
+        copy.clear(next * PAGE..end * PAGE);
+    }
+}

@@ -1,0 +1,190 @@
+//! The calls that change the permissions, the owner, the times, the seals or, by its path, the length of a file.
+
+use super::InodeId;
+use super::inodes::{Inode, InodeKind, Mount, SECOND};
+use super::paths::{PathArgument, ResolvedFile};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::arguments::{Address, CallArgument, Fd, Offset, Unsigned, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::{CallResult, Kernel, USER_ID};
+use libc::*;
+
+flags! {
+    struct PathFlags { modelled: [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH], otherwise: EINVAL }
+    pub(in crate::kernel) struct FileSeals {
+        modelled: [F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE, F_SEAL_FUTURE_WRITE],
+        refused: [F_SEAL_EXEC],
+        otherwise: EINVAL,
+    }
+}
+
+calls! { |kernel, _|
+    SYS_umask(mask: Unsigned) => Ok(std::mem::replace(&mut kernel.program.files.umask, mask & 0o777).into());
+    SYS_chmod(path: Address, mode: Unsigned) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_mode(file, mode));
+    SYS_fchmod(fd: Fd, mode: Unsigned) => kernel.set_mode(kernel.open_file(fd)?, mode);
+    SYS_fchmodat(fd: Fd, path: Address, mode: Unsigned) =>
+        kernel.find((fd, path), 0).and_then(|file| kernel.set_mode(file, mode));
+    SYS_fchmodat2(fd: Fd, path: Address, mode: Unsigned, flags: PathFlags) =>
+        kernel.find((fd, path), flags.bits()).and_then(|file| kernel.set_mode(file, mode));
+    /// A program has no privilege, so it cannot give a file away.
+    SYS_chown(path: Address, user: Unsigned, group: Unsigned) =>
+        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_owner(file, [user, group]));
+    SYS_lchown(path: Address, user: Unsigned, group: Unsigned) =>
+        kernel.find((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW).and_then(|file| kernel.set_owner(file, [user, group]));
+    SYS_fchown(fd: Fd, user: Unsigned, group: Unsigned) => kernel.set_owner(kernel.open_file(fd)?, [user, group]);
+    SYS_fchownat(fd: Fd, path: Address, user: Unsigned, group: Unsigned, flags: PathFlags) =>
+        kernel.find((fd, path), flags.bits()).and_then(|file| kernel.set_owner(file, [user, group]));
+    SYS_utimensat(fd: Fd, path: Address, times: Address, flags: PathFlags) =>
+        kernel.set_times((fd, path), flags.bits(), times, TimeLayout::Timespec);
+    SYS_futimesat(fd: Fd, path: Address, times: Address) => kernel.set_times((fd, path), 0, times, TimeLayout::Timeval);
+    SYS_utimes(path: Address, times: Address) => kernel.set_times((AT_FDCWD, path), 0, times, TimeLayout::Timeval);
+    SYS_utime(path: Address, times: Address) => kernel.set_times((AT_FDCWD, path), 0, times, TimeLayout::Seconds);
+    SYS_truncate(path: Address, length: Offset) => kernel.truncate_path(path, length);
+}
+
+/// The earliest and the latest second that ext4 can store.
+const TIME_LIMITS: [i128; 2] = [i32::MIN as i128, i32::MAX as i128 + (3 << 32)];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TimeLayout {
+    Timespec,
+    Timeval,
+    Seconds,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TimeChange {
+    Keep,
+    Now,
+    To(i128),
+}
+
+impl Kernel {
+    /// Returns an inode when its metadata may change.
+    pub(super) fn commit_metadata(&mut self, inode: InodeId) -> CallResult<&mut Inode> {
+        self.commit_point(false)?;
+        Ok(self.change_inode(inode))
+    }
+
+    fn set_mode(&mut self, file: ResolvedFile, mode: u32) -> CallResult {
+        let id = file.inode().ok_or(Refused("a change of the permissions of a pipe or socket"))?;
+        let inode = self.files.inode(id);
+        if inode.file_type() == S_IFLNK {
+            return Err(Errno(EOPNOTSUPP));
+        }
+        if inode.owner != USER_ID
+            || (inode.seals & F_SEAL_EXEC != 0 && (inode.permissions ^ mode) & 0o111 != 0)
+        {
+            return Err(Errno(EPERM));
+        }
+        self.commit_metadata(id)?.permissions = mode & 0o7777;
+        Ok(0)
+    }
+
+    fn set_owner(&mut self, file: ResolvedFile, ids: [u32; 2]) -> CallResult {
+        let owner = file.inode().map_or(USER_ID, |inode| self.files.inode(inode).owner);
+        if ids.into_iter().any(|id| id != u32::MAX && (id, owner) != (USER_ID, USER_ID)) {
+            return Err(Errno(EPERM));
+        }
+        if let Some(inode) = file.inode() {
+            self.commit_metadata(inode)?.drop_set_id_bits();
+        }
+        Ok(0)
+    }
+
+    /// Reads the first or the second of a pair of times.
+    fn get_time_change(&mut self, pair: usize, index: usize, layout: TimeLayout) -> CallResult<TimeChange> {
+        let (seconds, fraction) = match layout {
+            _ if pair == 0 => return Ok(TimeChange::Now),
+            TimeLayout::Seconds => (self.get_word(pair + 8 * index)?, 0),
+            _ => (self.get_word(pair + 16 * index)?, self.get_word(pair + 16 * index + 8)? as i64),
+        };
+        let nanos = match (layout, fraction) {
+            (TimeLayout::Timespec, UTIME_NOW) => return Ok(TimeChange::Now),
+            (TimeLayout::Timespec, UTIME_OMIT) => return Ok(TimeChange::Keep),
+            (TimeLayout::Timespec, 0..1_000_000_000) => fraction,
+            (_, 0..1_000_000) => fraction * 1_000,
+            _ => return Err(Errno(EINVAL)),
+        };
+        let [earliest, latest] = TIME_LIMITS.map(|seconds| seconds * SECOND);
+        Ok(TimeChange::To((i128::from(seconds as i64) * SECOND + i128::from(nanos)).clamp(earliest, latest)))
+    }
+
+    fn set_times(
+        &mut self,
+        (fd, path): PathArgument,
+        flags: i32,
+        pair: usize,
+        layout: TimeLayout,
+    ) -> CallResult {
+        let changes = [self.get_time_change(pair, 0, layout)?, self.get_time_change(pair, 1, layout)?];
+        let file = match path == 0 && fd != AT_FDCWD {
+            _ if changes == [TimeChange::Keep; 2] => return Ok(0),
+            true if flags != 0 => return Err(Errno(EINVAL)),
+            true => self.open_file(fd)?,
+            false => self.find((fd, path), flags)?,
+        };
+        let id = file.inode().ok_or(Refused("a change of the times of a pipe or socket"))?;
+        let inode = self.files.inode(id);
+        inode.check_owner().or_else(|stop| {
+            if changes == [TimeChange::Now; 2] { inode.check_access(W_OK) } else { Err(stop) }
+        })?;
+        let times = &mut self.commit_metadata(id)?.times;
+        for (time, change) in [&mut times.accessed, &mut times.modified].into_iter().zip(changes) {
+            match change {
+                TimeChange::Keep => {}
+                TimeChange::Now => *time = times.changed,
+                TimeChange::To(given) => *time = given,
+            }
+        }
+        Ok(0)
+    }
+
+    fn truncate_path(&mut self, path: usize, length: i64) -> CallResult {
+        let length = u64::try_from(length).map_err(|_| Errno(EINVAL))?;
+        let id = self.find((AT_FDCWD, path), 0)?.inode().ok_or(Errno(EINVAL))?;
+        match self.files.inode(id).file_type() {
+            S_IFREG => self.files.inode(id).check_access(W_OK)?,
+            S_IFDIR => return Err(Errno(EISDIR)),
+            _ => return Err(Errno(EINVAL)),
+        }
+        self.truncate_inode(id, length).map(|()| 0)
+    }
+
+    fn sealable(&self, id: ObjectId) -> CallResult<InodeId> {
+        let is_in_memory = |inode: &InodeId| {
+            matches!(self.files.inode(*inode), Inode { mount: Mount::Memory, kind: InodeKind::File, .. })
+        };
+        self.inode_of_object(id).filter(is_in_memory).ok_or(Errno(EINVAL))
+    }
+
+    pub(in crate::kernel) fn seals(&self, id: ObjectId) -> CallResult {
+        Ok(self.files.inode(self.sealable(id)?).seals.into())
+    }
+
+    pub(in crate::kernel) fn add_seals(&mut self, id: ObjectId, word: usize) -> CallResult {
+        if self.object(id)?.flags & O_ACCMODE == O_RDONLY {
+            return Err(Errno(EPERM));
+        }
+        let (seals, inode) = (FileSeals::decode(word)?, self.sealable(id)?);
+        let held = &mut self.files.inode_mut(inode).seals;
+        if *held & F_SEAL_SEAL != 0 {
+            return Err(Errno(EPERM));
+        }
+        if seals.has(F_SEAL_WRITE) && self.space.mappings.may_write_to(inode) {
+            return Err(Errno(EBUSY));
+        }
+        *held |= seals.bits();
+        Ok(0)
+    }
+
+    /// Checks that the seals of a file allow it this length and, if `writes`, other contents.
+    pub(super) fn check_seals(&self, inode: InodeId, length: u64, writes: bool) -> CallResult<()> {
+        let seals = self.files.inode(inode).seals;
+        let is_broken = (writes && seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0)
+            || (seals & F_SEAL_GROW != 0 && length > self.files.size(inode))
+            || (seals & F_SEAL_SHRINK != 0 && length < self.files.size(inode));
+        if is_broken { Err(Errno(EPERM)) } else { Ok(()) }
+    }
+}

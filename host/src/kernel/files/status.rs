@@ -1,0 +1,217 @@
+//! The calls that report on a file: `stat`, `statx`, `statfs` and `access`.
+
+use super::InodeId;
+use super::inodes::{CharacterDevice, FileTimes, InodeKind, Mount, SECOND};
+use super::paths::{PathArgument, ResolvedFile};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::sys_space::PAGE;
+use libc::*;
+use std::mem::offset_of;
+
+flags! {
+    struct StatFlags {
+        modelled: [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH],
+        ignored: [AT_NO_AUTOMOUNT | AT_STATX_FORCE_SYNC | AT_STATX_DONT_SYNC => "all file systems are local and mounted"],
+        otherwise: EINVAL,
+    }
+    struct AccessWanted { modelled: [R_OK, W_OK, X_OK], otherwise: EINVAL }
+    struct AccessFlags {
+        modelled: [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH],
+        ignored: [AT_EACCESS => "the real and the effective user are the same"],
+        otherwise: EINVAL,
+    }
+}
+
+calls! { |kernel, _|
+    SYS_stat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), 0, to);
+    SYS_lstat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW, to);
+    SYS_fstat(fd: Fd, to: Address) => kernel.put_status(kernel.file_of(kernel.path_object_id(fd)?), to);
+    SYS_newfstatat(fd: Fd, path: Address, to: Address, flags: StatFlags) => kernel.status_at((fd, path), flags.bits(), to);
+    /// `stx_mask` reports the basic fields, the mount, and on request the time of birth and the alignment of `O_DIRECT`.
+    SYS_statx(fd: Fd, path: Address, flags: StatFlags, mask: Unsigned, to: Address) =>
+        kernel.extended_status((fd, path), flags, mask, to);
+    SYS_statfs(path: Address, to: Address) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.mount_status(file, to));
+    SYS_access(path: Address, wanted: AccessWanted) => kernel.access((AT_FDCWD, path), wanted, 0);
+    SYS_faccessat(fd: Fd, path: Address, wanted: AccessWanted) => kernel.access((fd, path), wanted, 0);
+    SYS_faccessat2(fd: Fd, path: Address, wanted: AccessWanted, flags: AccessFlags) =>
+        kernel.access((fd, path), wanted, flags.bits());
+}
+
+/// The unit of `st_blocks`, and the alignment that `O_DIRECT` needs.
+const SECTOR: u32 = 512;
+/// The length from which the text of a symbolic link needs a block on ext4.
+const LONG_LINK: u64 = 60;
+/// The device number of the objects that are in no directory.
+const ANONYMOUS_DEVICE: u64 = 14;
+
+/// Returns the number that programs see. The root has 2, as on ext4.
+pub(in crate::kernel) fn inode_number(inode: InodeId) -> u64 {
+    inode as u64 + 2
+}
+
+#[derive(Default)]
+struct FileStatus {
+    device: u64,
+    number: u64,
+    mode: u32,
+    links: u32,
+    owner: u32,
+    /// The device that a device file stands for.
+    special: u64,
+    size: u64,
+    sectors: u64,
+    times: FileTimes,
+}
+
+/// Returns a `timespec`, which is also a `statx_timestamp`.
+fn encode_time(time: i128) -> [u8; 16] {
+    (time.rem_euclid(SECOND) << 64 | i128::from(time.div_euclid(SECOND) as u64)).to_le_bytes()
+}
+
+fn device_number(device: CharacterDevice) -> u64 {
+    match device {
+        CharacterDevice::Null => makedev(1, 3),
+        CharacterDevice::Zero => makedev(1, 5),
+        CharacterDevice::Full => makedev(1, 7),
+        CharacterDevice::Random => makedev(1, 8),
+        CharacterDevice::Urandom => makedev(1, 9),
+        // This major number is reserved for local use.
+        CharacterDevice::Console(console) => makedev(240, console as u32),
+    }
+}
+
+impl Kernel {
+    fn file_status(&mut self, file: ResolvedFile) -> FileStatus {
+        let id = match file {
+            ResolvedFile::Inode(inode) => inode,
+            ResolvedFile::Anonymous(id) => {
+                let (number, mode) = (self.object_inode_number(id), self.object_mode(id));
+                let times = FileTimes::at(self.files.formatted_at);
+                // The only device without an inode is the standard input.
+                let special = if mode & S_IFMT == S_IFCHR { device_number(CharacterDevice::Null) } else { 0 };
+                return FileStatus {
+                    device: ANONYMOUS_DEVICE,
+                    special,
+                    number,
+                    mode,
+                    links: 1,
+                    owner: USER_ID,
+                    times,
+                    ..FileStatus::default()
+                };
+            }
+        };
+        if self.files.inode(id).mount != Mount::Proc {
+            self.generate(id);
+        }
+        let links = match self.files.is_directory(id) && !self.files.is_removed(id) {
+            true => {
+                2 + self.children(id).iter().filter(|(_, child)| self.files.is_directory(*child)).count()
+                    as u32
+            }
+            false => self.files.names.links(id),
+        };
+        let (inode, size) = (self.files.inode(id), self.files.size(id));
+        let sectors = match inode.kind {
+            InodeKind::File => self.files.store.sectors(id),
+            InodeKind::Link(_) if size < LONG_LINK => 0,
+            _ => size.next_multiple_of(PAGE as u64) / u64::from(SECTOR),
+        };
+        FileStatus {
+            device: inode.mount as u64,
+            number: inode_number(id),
+            mode: inode.file_type() | inode.permissions,
+            links,
+            owner: inode.owner,
+            special: if let InodeKind::Device(device) = inode.kind { device_number(device) } else { 0 },
+            size,
+            sectors,
+            times: inode.times,
+        }
+    }
+
+    /// Like [`find`](Self::find), but with `AT_EMPTY_PATH` a null pointer counts as an empty path.
+    fn find_for_status(&mut self, (fd, path): PathArgument, flags: i32) -> CallResult<ResolvedFile> {
+        if path == 0 && flags & AT_EMPTY_PATH != 0 {
+            self.find_path(fd, b"", flags)
+        } else {
+            self.find((fd, path), flags)
+        }
+    }
+
+    fn status_at(&mut self, path: PathArgument, flags: i32, to: usize) -> CallResult {
+        let file = self.find_for_status(path, flags)?;
+        self.put_status(file, to)
+    }
+
+    fn put_status(&mut self, file: ResolvedFile, to: usize) -> CallResult {
+        let status = self.file_status(file);
+        let fields = [
+            (offset_of!(stat, st_dev), &status.device.to_ne_bytes()[..]),
+            (offset_of!(stat, st_ino), &status.number.to_ne_bytes()),
+            (offset_of!(stat, st_nlink), &status.links.to_ne_bytes()),
+            (offset_of!(stat, st_mode), &status.mode.to_ne_bytes()),
+            (offset_of!(stat, st_uid), &status.owner.to_ne_bytes()),
+            (offset_of!(stat, st_gid), &status.owner.to_ne_bytes()),
+            (offset_of!(stat, st_rdev), &status.special.to_ne_bytes()),
+            (offset_of!(stat, st_size), &status.size.to_ne_bytes()),
+            (offset_of!(stat, st_blksize), &PAGE.to_ne_bytes()),
+            (offset_of!(stat, st_blocks), &status.sectors.to_ne_bytes()),
+            (offset_of!(stat, st_atime), &encode_time(status.times.accessed)),
+            (offset_of!(stat, st_mtime), &encode_time(status.times.modified)),
+            (offset_of!(stat, st_ctime), &encode_time(status.times.changed)),
+        ];
+        self.put_fields(to, size_of::<stat>(), &fields)
+    }
+
+    fn extended_status(&mut self, path: PathArgument, flags: StatFlags, mask: u32, to: usize) -> CallResult {
+        if mask & STATX__RESERVED as u32 != 0 || flags.bits() & AT_STATX_SYNC_TYPE == AT_STATX_SYNC_TYPE {
+            return Err(Errno(EINVAL));
+        }
+        let file = self.find_for_status(path, flags.bits())?;
+        let status = self.file_status(file);
+        let optional = match status.device {
+            device if device == Mount::Disk as u64 && status.mode & S_IFMT == S_IFREG => {
+                STATX_BTIME | STATX_DIOALIGN
+            }
+            device if device == Mount::Disk as u64 || device == Mount::Memory as u64 => STATX_BTIME,
+            _ => 0,
+        };
+        let mask = STATX_BASIC_STATS | STATX_MNT_ID | mask & optional;
+        let alignment = if mask & STATX_DIOALIGN != 0 { SECTOR } else { 0 };
+        let fields = [
+            (offset_of!(statx, stx_mask), &mask.to_ne_bytes()[..]),
+            (offset_of!(statx, stx_blksize), &(PAGE as u32).to_ne_bytes()),
+            (offset_of!(statx, stx_nlink), &status.links.to_ne_bytes()),
+            (offset_of!(statx, stx_uid), &status.owner.to_ne_bytes()),
+            (offset_of!(statx, stx_gid), &status.owner.to_ne_bytes()),
+            (offset_of!(statx, stx_mode), &(status.mode as u16).to_ne_bytes()),
+            (offset_of!(statx, stx_ino), &status.number.to_ne_bytes()),
+            (offset_of!(statx, stx_size), &status.size.to_ne_bytes()),
+            (offset_of!(statx, stx_blocks), &status.sectors.to_ne_bytes()),
+            (offset_of!(statx, stx_atime), &encode_time(status.times.accessed)),
+            (offset_of!(statx, stx_btime), &encode_time(status.times.created)),
+            (offset_of!(statx, stx_ctime), &encode_time(status.times.changed)),
+            (offset_of!(statx, stx_mtime), &encode_time(status.times.modified)),
+            (offset_of!(statx, stx_rdev_major), &major(status.special).to_ne_bytes()),
+            (offset_of!(statx, stx_rdev_minor), &minor(status.special).to_ne_bytes()),
+            (offset_of!(statx, stx_dev_major), &major(status.device).to_ne_bytes()),
+            (offset_of!(statx, stx_dev_minor), &minor(status.device).to_ne_bytes()),
+            (offset_of!(statx, stx_mnt_id), &status.device.to_ne_bytes()),
+            (offset_of!(statx, stx_dio_mem_align), &alignment.to_ne_bytes()),
+            (offset_of!(statx, stx_dio_offset_align), &alignment.to_ne_bytes()),
+        ];
+        self.put_fields(to, size_of::<statx>(), &fields)
+    }
+
+    fn access(&mut self, path: PathArgument, wanted: AccessWanted, flags: i32) -> CallResult {
+        match self.find(path, flags)? {
+            ResolvedFile::Inode(inode) => self.files.inode(inode).check_access(wanted.bits()).map(|()| 0),
+            ResolvedFile::Anonymous(id) if wanted.has(!(self.object_mode(id) >> 6)) => Err(Errno(EACCES)),
+            ResolvedFile::Anonymous(_) => Ok(0),
+        }
+    }
+}

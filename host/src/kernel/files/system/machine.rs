@@ -1,0 +1,122 @@
+//! The contents of the files that describe a node. Sources: `proc(5)`, `hosts(5)`, `tzfile(5)`.
+
+use super::process::thread_ids;
+use crate::kernel::Kernel;
+use crate::kernel::files::inodes::{Mount, SECOND};
+use crate::kernel::machine::{CLOCK_TICK, MEMORY, RESIDENT};
+use crate::kernel::network::node_address;
+use seedfast_boundary::random::Random;
+
+const PROCESSORS: u64 = 2;
+
+pub(super) fn host_name(kernel: &mut Kernel) -> String {
+    format!("{}\n", kernel.cluster.names[usize::from(kernel.setup.node)])
+}
+
+pub(super) fn hosts(kernel: &mut Kernel) -> String {
+    let nodes =
+        kernel.cluster.names.iter().zip(0..).map(|(name, node)| format!("{} {name}\n", node_address(node)));
+    format!("127.0.0.1 localhost\n{}", nodes.collect::<String>())
+}
+
+/// Returns UTC in version 2 of the format, which has the header and the data twice: one type of time, and its name.
+pub(super) fn time_zone(_: &mut Kernel) -> String {
+    let header = format!("TZif2{}\0\0\0\x01\0\0\0\x04", "\0".repeat(15 + 4 * 4));
+    format!("{header}\0\0\0\0\0\0UTC\0").repeat(2) + "\nUTC0\n"
+}
+
+/// Returns the certificates of the test behind one whose key was discarded, because libraries reject an empty store.
+pub(super) fn root_certificates(kernel: &mut Kernel) -> String {
+    [include_str!("root.pem"), &kernel.cluster.root_certificates].concat()
+}
+
+pub(super) fn uuid(random: &mut Random) -> String {
+    let [a, b, c, d, e] = [32, 16, 12, 12, 48].map(|bits| random.next() >> (64 - bits));
+    format!("{a:08x}-{b:04x}-4{c:03x}-8{d:03x}-{e:012x}\n")
+}
+
+pub(super) fn machine_id(kernel: &mut Kernel) -> String {
+    uuid(&mut Random::from_seed(kernel.files.salt)).replace('-', "")
+}
+
+pub(super) fn boot_id(kernel: &mut Kernel) -> String {
+    uuid(&mut Random::from_seed(!kernel.files.salt ^ kernel.files.power_losses))
+}
+
+pub(super) fn processors(_: &mut Kernel) -> String {
+    let describe = |number| {
+        format!(
+            "processor\t: {number}\nvendor_id\t: GenuineIntel\nmodel name\t: Simulated processor\ncpu MHz\t\t: 1000.000\n\
+             physical id\t: 0\nsiblings\t: {PROCESSORS}\ncore id\t\t: {number}\ncpu cores\t: {PROCESSORS}\n\
+             flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm\n\n"
+        )
+    };
+    (0..PROCESSORS).map(describe).collect()
+}
+
+pub(super) fn memory(_: &mut Kernel) -> String {
+    let free = MEMORY - RESIDENT;
+    let used = [
+        ("MemTotal", MEMORY),
+        ("MemFree", free),
+        ("MemAvailable", free),
+        ("Active", RESIDENT),
+        ("Committed_AS", RESIDENT),
+    ];
+    let unused = "Buffers Cached SwapCached Inactive SwapTotal SwapFree Dirty Writeback Mapped Shmem Slab \
+                  SReclaimable VmallocTotal VmallocUsed VmallocChunk";
+    let amounts = used.into_iter().chain(unused.split(' ').map(|name| (name, 0)));
+    amounts.map(|(name, bytes)| format!("{:<16}{:>8} kB\n", format!("{name}:"), bytes >> 10)).collect()
+}
+
+pub(super) fn load(kernel: &mut Kernel) -> String {
+    let ids = thread_ids(kernel);
+    format!("0.00 0.00 0.00 1/{} {}\n", ids.len(), ids.iter().max().unwrap_or(&1))
+}
+
+/// Returns `/proc/stat`. Computation takes no simulated time, so the processors were always idle.
+pub(super) fn activity(kernel: &mut Kernel) -> String {
+    let (idle, booted) = (kernel.now() / CLOCK_TICK, i128::from(kernel.space.clock().wall_offset) / SECOND);
+    let each: String =
+        (0..PROCESSORS).map(|number| format!("cpu{number} 0 0 0 {idle} 0 0 0 0 0 0\n")).collect();
+    let all = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * PROCESSORS);
+    format!("{all}{each}intr 0\nctxt 0\nbtime {booted}\nprocesses 2\nprocs_running 1\nprocs_blocked 0\n")
+}
+
+pub(super) fn uptime(kernel: &mut Kernel) -> String {
+    let [up, idle] = [1, PROCESSORS].map(|factor| factor * kernel.now() / CLOCK_TICK);
+    format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
+}
+
+/// Returns each file system with its source, its path and its type.
+fn mount_table(kernel: &Kernel) -> [(Mount, &'static str, &'static str, &'static str); 4] {
+    let disk = match kernel.cluster.file_system.magic() {
+        libc::XFS_SUPER_MAGIC => "xfs",
+        libc::BTRFS_SUPER_MAGIC => "btrfs",
+        _ => "ext4",
+    };
+    [
+        (Mount::Disk, "/dev/sda1", "/", disk),
+        (Mount::Memory, "tmpfs", "/dev", "tmpfs"),
+        (Mount::Proc, "proc", "/proc", "proc"),
+        (Mount::Sys, "sysfs", "/sys", "sysfs"),
+    ]
+}
+
+pub(super) fn mounts(kernel: &mut Kernel) -> String {
+    mount_table(kernel)
+        .map(|(_, source, path, kind)| format!("{source} {path} {kind} rw,relatime 0 0\n"))
+        .concat()
+}
+
+pub(super) fn mount_details(kernel: &mut Kernel) -> String {
+    let lines = mount_table(kernel).map(|(mount, source, path, kind)| {
+        let (id, parent) = (mount as u64, Mount::Disk as u64);
+        format!(
+            "{id} {parent} {}:{} / {path} rw,relatime - {kind} {source} rw\n",
+            libc::major(id),
+            libc::minor(id)
+        )
+    });
+    lines.concat()
+}

@@ -1,0 +1,323 @@
+//! The initial tree: the directories, devices and files that libraries expect.
+//!
+//! The entries of a directory are created when it is first used, so that a new node costs almost nothing. Their inode
+//! numbers are fixed, because libc reads some files only once in a process, which must not show in a later run.
+
+mod machine;
+mod process;
+
+use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
+use super::names::ROOT;
+use super::{InodeId, NodeFiles};
+use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
+use crate::kernel::machine::RELEASE;
+use crate::kernel::{Kernel, PROCESS_ID};
+use InodeKind::{Device, Directory, Generated, Link};
+use std::borrow::Cow;
+
+/// Writes the contents of a file.
+#[derive(Clone, Copy)]
+pub(super) enum FileGenerator {
+    Text(&'static str),
+    OfNode(fn(&mut Kernel) -> String),
+    /// The contents concern the thread with this id.
+    OfThread(ThreadReport, i32),
+}
+
+type ThreadReport = fn(&mut Kernel, i32) -> String;
+
+const fn text(text: &'static str) -> InodeKind {
+    Generated(FileGenerator::Text(text))
+}
+
+const fn of_node(generate: fn(&mut Kernel) -> String) -> InodeKind {
+    Generated(FileGenerator::OfNode(generate))
+}
+
+const fn of_main_thread(generate: ThreadReport) -> InodeKind {
+    Generated(FileGenerator::OfThread(generate, PROCESS_ID as i32))
+}
+
+const fn link(path: &'static str) -> InodeKind {
+    Link(LinkTarget::Path(Cow::Borrowed(path.as_bytes())))
+}
+
+/// The inodes that the kernel refers to, which are the first of [`TREE`].
+pub(super) const HOME: InodeId = 1;
+const DESCRIPTORS: InodeId = 2;
+const TASKS: InodeId = 3;
+pub(super) const SHARED_MEMORY: InodeId = 4;
+/// The inode behind `/proc/self/exe`. Those of programs' files follow it.
+pub(super) const EXECUTABLE: InodeId = TREE.len();
+/// The inodes in `/proc/self/fd` and `/proc/self/task` are numbered from these.
+const FIRST_DESCRIPTOR: InodeId = 1 << 32;
+const FIRST_TASK: InodeId = 1 << 33;
+
+const THREAD_FILES: [(&str, ThreadReport); 3] =
+    [("comm", process::name), ("stat", process::stat), ("status", process::status)];
+const INODES_PER_TASK: usize = 1 + THREAD_FILES.len();
+
+/// The index of an entry is its inode.
+const TREE: &[(&str, InodeKind)] = &[
+    ("", Directory),
+    (super::WORKING_DIRECTORY, Directory),
+    ("/proc/1000/fd", Directory),
+    ("/proc/1000/task", Directory),
+    ("/dev/shm", Directory),
+    ("/data", Directory),
+    ("/run", Directory),
+    ("/tmp", Directory),
+    ("/var", Directory),
+    ("/var/lib", Directory),
+    ("/var/log", Directory),
+    ("/var/run", Directory),
+    ("/var/tmp", Directory),
+    ("/dev", Directory),
+    ("/dev/fd", link("/proc/self/fd")),
+    ("/dev/full", Device(CharacterDevice::Full)),
+    ("/dev/null", Device(CharacterDevice::Null)),
+    ("/dev/random", Device(CharacterDevice::Random)),
+    ("/dev/stderr", link("/proc/self/fd/2")),
+    ("/dev/stdin", link("/proc/self/fd/0")),
+    ("/dev/stdout", link("/proc/self/fd/1")),
+    ("/dev/urandom", Device(CharacterDevice::Urandom)),
+    ("/dev/zero", Device(CharacterDevice::Zero)),
+    (ANTITHESIS_PATH, Device(CharacterDevice::Console(ConsoleKind::Antithesis))),
+    (OBSERVATIONS_PATH, Device(CharacterDevice::Console(ConsoleKind::Observations))),
+    ("/etc", Directory),
+    ("/etc/group", text("root:x:0:\nservice:x:1000:\n")),
+    ("/etc/hostname", of_node(machine::host_name)),
+    ("/etc/hosts", of_node(machine::hosts)),
+    ("/etc/localtime", of_node(machine::time_zone)),
+    ("/etc/machine-id", of_node(machine::machine_id)),
+    ("/etc/mtab", link("../proc/self/mounts")),
+    ("/etc/os-release", text("PRETTY_NAME=\"Seedfast\"\nNAME=\"Seedfast\"\nID=seedfast\nVERSION_ID=\"1\"\n")),
+    ("/etc/passwd", text("root:x:0:0:root:/root:/bin/sh\nservice:x:1000:1000::/srv:/bin/sh\n")),
+    ("/etc/resolv.conf", text("nameserver 127.0.0.1\n")),
+    ("/etc/timezone", text("Etc/UTC\n")),
+    ("/etc/ssl", Directory),
+    ("/etc/ssl/cert.pem", link("certs/ca-certificates.crt")),
+    ("/etc/ssl/certs", Directory),
+    ("/etc/ssl/certs/ca-certificates.crt", of_node(machine::root_certificates)),
+    ("/etc/pki", Directory),
+    ("/etc/pki/tls", Directory),
+    ("/etc/pki/tls/cert.pem", link("/etc/ssl/cert.pem")),
+    ("/usr", Directory),
+    ("/usr/lib", Directory),
+    ("/usr/lib/ssl", Directory),
+    ("/usr/lib/ssl/cert.pem", link("/etc/ssl/cert.pem")),
+    ("/proc", Directory),
+    ("/proc/cpuinfo", of_node(machine::processors)),
+    ("/proc/loadavg", of_node(machine::load)),
+    ("/proc/meminfo", of_node(machine::memory)),
+    ("/proc/mounts", link("self/mounts")),
+    ("/proc/self", link("1000")),
+    ("/proc/stat", of_node(machine::activity)),
+    ("/proc/uptime", of_node(machine::uptime)),
+    ("/proc/version", of_node(|_| format!("Linux version {RELEASE} (seedfast) #1 SMP\n"))),
+    ("/proc/1000", Directory),
+    ("/proc/1000/cgroup", text("0::/\n")),
+    ("/proc/1000/cmdline", of_node(|kernel| kernel.space.launch().arguments.join("\0") + "\0")),
+    ("/proc/1000/comm", of_main_thread(process::name)),
+    ("/proc/1000/cwd", Link(LinkTarget::WorkingDirectory)),
+    ("/proc/1000/environ", of_node(|kernel| kernel.space.launch().environment.join("\0") + "\0")),
+    ("/proc/1000/exe", Link(LinkTarget::Executable)),
+    ("/proc/1000/limits", of_node(process::limits)),
+    ("/proc/1000/maps", of_node(process::maps)),
+    ("/proc/1000/mountinfo", of_node(machine::mount_details)),
+    ("/proc/1000/mounts", of_node(machine::mounts)),
+    ("/proc/1000/root", link("/")),
+    ("/proc/1000/stat", of_main_thread(process::stat)),
+    ("/proc/1000/statm", of_node(process::memory)),
+    ("/proc/1000/status", of_main_thread(process::status)),
+    ("/proc/sys", Directory),
+    ("/proc/sys/fs", Directory),
+    ("/proc/sys/fs/file-max", text("9223372036854775807\n")),
+    ("/proc/sys/fs/nr_open", text("1048576\n")),
+    ("/proc/sys/fs/pipe-max-size", text("1048576\n")),
+    ("/proc/sys/kernel", Directory),
+    ("/proc/sys/kernel/hostname", of_node(machine::host_name)),
+    ("/proc/sys/kernel/osrelease", of_node(|_| format!("{RELEASE}\n"))),
+    ("/proc/sys/kernel/ostype", text("Linux\n")),
+    ("/proc/sys/kernel/pid_max", text("4194304\n")),
+    ("/proc/sys/kernel/random", Directory),
+    ("/proc/sys/kernel/random/boot_id", of_node(machine::boot_id)),
+    ("/proc/sys/kernel/random/uuid", of_node(|kernel| machine::uuid(&mut kernel.random))),
+    ("/proc/sys/net", Directory),
+    ("/proc/sys/net/core", Directory),
+    ("/proc/sys/net/core/somaxconn", text("4096\n")),
+    ("/proc/sys/net/ipv4", Directory),
+    ("/proc/sys/net/ipv4/ip_local_port_range", text("32768\t60999\n")),
+    ("/proc/sys/vm", Directory),
+    ("/proc/sys/vm/max_map_count", text("65530\n")),
+    ("/proc/sys/vm/overcommit_memory", text("0\n")),
+    ("/sys", Directory),
+    ("/sys/devices", Directory),
+    ("/sys/devices/system", Directory),
+    ("/sys/devices/system/cpu", Directory),
+    ("/sys/devices/system/cpu/cpu0", Directory),
+    ("/sys/devices/system/cpu/cpu1", Directory),
+    ("/sys/devices/system/cpu/online", text("0-1\n")),
+    ("/sys/devices/system/cpu/possible", text("0-1\n")),
+    ("/sys/devices/system/cpu/present", text("0-1\n")),
+    ("/sys/fs", Directory),
+    ("/sys/fs/cgroup", Directory),
+    ("/sys/fs/cgroup/cgroup.controllers", text("cpu memory\n")),
+    ("/sys/fs/cgroup/cpu.max", text("max 100000\n")),
+    ("/sys/fs/cgroup/memory.max", text("max\n")),
+];
+
+impl NodeFiles {
+    /// Creates an inode of the initial tree. The program owns the directories on the disk, so it can write anywhere.
+    fn add_system_inode(&mut self, id: InodeId, path: &str, kind: InodeKind) {
+        let mount = match path.split('/').nth(1) {
+            Some("dev") => Mount::Memory,
+            Some("proc") => Mount::Proc,
+            Some("sys") => Mount::Sys,
+            _ => Mount::Disk,
+        };
+        let permissions = match (&kind, mount) {
+            _ if id == SHARED_MEMORY || path.ends_with("/tmp") => 0o1777,
+            (Link(_), _) => 0o777,
+            (Device(_), _) => 0o666,
+            (Directory, Mount::Disk | Mount::Memory) => 0o755,
+            (Directory, _) => 0o555,
+            (_, Mount::Disk) => 0o644,
+            _ => 0o444,
+        };
+        let mut inode = Inode::new(kind, mount, permissions, self.formatted_at);
+        inode.is_unpopulated = matches!(inode.kind, Directory) && id < TREE.len();
+        if !(inode.is_unpopulated && mount == Mount::Disk) {
+            inode.owner = 0;
+        }
+        self.inodes.insert(id, inode);
+    }
+
+    /// Creates the root and its entries, before the first path is resolved.
+    pub(super) fn plant_tree(&mut self) {
+        if !self.inodes.contains_key(&ROOT) {
+            self.add_system_inode(ROOT, "", Directory);
+            self.populate(ROOT);
+        }
+    }
+
+    fn populate(&mut self, directory: InodeId) {
+        if !std::mem::take(&mut self.inode_mut(directory).is_unpopulated) {
+            return;
+        }
+        for (id, (path, kind)) in TREE.iter().enumerate() {
+            if let Some([b'/', name @ ..]) = path.as_bytes().strip_prefix(TREE[directory].0.as_bytes())
+                && !name.contains(&b'/')
+            {
+                self.add_system_inode(id, path, kind.clone());
+                self.names.install((directory, name.to_vec()), id);
+            }
+        }
+    }
+
+    fn add_process_entry(&mut self, directory: InodeId, name: impl ToString, id: InodeId, kind: InodeKind) {
+        if !self.inodes.contains_key(&id) {
+            self.add_system_inode(id, "/proc", kind);
+            self.names.install((directory, name.to_string().into()), id);
+        }
+    }
+
+    /// Puts a file of the test under an absolute path, and creates the directories that lead to it.
+    pub(super) fn install(&mut self, path: &str, contents: &[u8]) {
+        self.plant_tree();
+        let mut names =
+            path.split('/').filter(|name| !matches!(*name, "" | ".")).map(str::as_bytes).peekable();
+        let mut inode = ROOT;
+        while let Some(name) = names.next() {
+            self.populate(inode);
+            let (kind, permissions) = match self.names.get(inode, name) {
+                _ if names.peek().is_none() => (InodeKind::File, 0o644),
+                Some(directory) if self.is_directory(directory) => {
+                    inode = directory;
+                    continue;
+                }
+                _ => (Directory, 0o755),
+            };
+            let entry = (inode, name.to_vec());
+            inode = self.add_inode(Inode::new(kind, Mount::Disk, permissions, self.formatted_at));
+            self.names.install(entry, inode);
+        }
+        self.store.install(inode, contents);
+    }
+}
+
+impl Kernel {
+    /// Creates the entries that a directory should have by now.
+    fn update_directory(&mut self, directory: InodeId) {
+        match directory {
+            DESCRIPTORS => {
+                for (fd, _) in self.open_descriptors().collect::<Vec<_>>() {
+                    self.files.add_process_entry(
+                        directory,
+                        fd,
+                        FIRST_DESCRIPTOR + fd as usize,
+                        Link(LinkTarget::Descriptor(fd)),
+                    );
+                }
+            }
+            TASKS => {
+                for thread in process::thread_ids(self) {
+                    let task = FIRST_TASK + thread as usize * INODES_PER_TASK;
+                    self.files.add_process_entry(directory, thread, task, Directory);
+                    for (id, (name, generate)) in (task + 1..).zip(THREAD_FILES) {
+                        self.files.add_process_entry(
+                            task,
+                            name,
+                            id,
+                            Generated(FileGenerator::OfThread(generate, thread)),
+                        );
+                    }
+                }
+            }
+            _ => self.files.populate(directory),
+        }
+    }
+
+    /// Whether an inode is visible. Those of closed descriptors and ended threads are not.
+    fn is_current(&self, inode: InodeId) -> bool {
+        match inode {
+            FIRST_TASK.. => {
+                process::thread_ids(self).contains(&(((inode - FIRST_TASK) / INODES_PER_TASK) as i32))
+            }
+            FIRST_DESCRIPTOR..FIRST_TASK => self.path_object_id((inode - FIRST_DESCRIPTOR) as i32).is_ok(),
+            _ => true,
+        }
+    }
+
+    pub(super) fn child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
+        self.update_directory(directory);
+        self.files.names.get(directory, name).filter(|inode| self.is_current(*inode))
+    }
+
+    pub(super) fn children(&mut self, directory: InodeId) -> Vec<(Vec<u8>, InodeId)> {
+        self.update_directory(directory);
+        let current = self.files.names.entries(directory).filter(|(_, inode)| self.is_current(*inode));
+        current.map(|(name, inode)| (name.to_vec(), inode)).collect()
+    }
+
+    /// Writes the current contents of a file, if it is a generated one.
+    pub(super) fn generate(&mut self, inode: InodeId) {
+        let contents = match self.files.inode(inode).kind {
+            Generated(FileGenerator::Text(text)) => text.to_owned(),
+            Generated(FileGenerator::OfNode(generate)) => generate(self),
+            Generated(FileGenerator::OfThread(generate, thread)) => generate(self, thread),
+            _ => return,
+        };
+        self.files.store.generate(inode, contents.as_bytes());
+    }
+
+    /// Returns the inode of the test's own executable, from which backtraces take their names.
+    pub(super) fn executable(&mut self) -> Option<InodeId> {
+        if !self.files.inodes.contains_key(&EXECUTABLE) {
+            let kind = InodeKind::Executable(crate::sys_mappings::SharedPages::of_executable()?.into());
+            let inode = Inode::new(kind, Mount::Disk, 0o755, self.files.formatted_at);
+            self.files.inodes.insert(EXECUTABLE, Inode { owner: 0, ..inode });
+        }
+        Some(EXECUTABLE)
+    }
+}

@@ -1,0 +1,243 @@
+//! The calls that create, move, protect and remove mappings. Sources: `mmap(2)`, `mremap(2)`, `mprotect(2)`.
+//!
+//! The table has what a program maps itself. Its heap, stacks, statics and rings lie elsewhere, and stay mapped.
+
+pub(super) mod paging;
+mod regions;
+
+pub(super) use regions::MappingSource;
+pub(crate) use regions::MappingTable;
+
+use super::CallStop::{Errno, Refused};
+use super::arguments::{Address, Fd, Length, Offset, flags};
+use super::calls::calls;
+use super::descriptors::ObjectKind;
+use super::{CallResult, Kernel};
+use crate::sys_mappings::{MAPPED, MappingArea};
+use crate::sys_space::PAGE;
+use libc::*;
+use regions::MappedRegion;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// The bits that select the size of huge pages.
+const MAP_HUGE_SIZES: i32 = MAP_HUGE_MASK << MAP_HUGE_SHIFT;
+
+flags! {
+    struct PageProtection { modelled: [PROT_READ, PROT_WRITE, PROT_EXEC], refused: [PROT_GROWSDOWN, PROT_GROWSUP] }
+    struct MapFlags {
+        modelled: [
+            MAP_SHARED, MAP_PRIVATE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_LOCKED, MAP_NORESERVE,
+            MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE,
+        ],
+        ignored: [MAP_STACK | MAP_DENYWRITE | MAP_EXECUTABLE => "they have no visible effect on Linux either"],
+        refused: [MAP_32BIT, MAP_GROWSDOWN],
+    }
+    struct RemapFlags { modelled: [MREMAP_MAYMOVE, MREMAP_FIXED], refused: [MREMAP_DONTUNMAP], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    /// The machine has no huge pages and no persistent memory. `MAP_FIXED` needs an address that `mmap` has returned.
+    SYS_mmap(at: Address, length: Length, protection: PageProtection, flags: MapFlags, fd: Fd, offset: Offset) =>
+        kernel.map(at, length, protection, flags, (fd, offset));
+    SYS_munmap(at: Address, length: Length) => kernel.unmap(at, length);
+    /// The protection of stacks and statics cannot change.
+    SYS_mprotect(at: Address, length: Length, protection: PageProtection) => kernel.protect(pages(at, length, ENOMEM)?, protection);
+    SYS_mremap(at: Address, length: Length, new_length: Length, flags: RemapFlags, to: Address) =>
+        kernel.remap(pages(at, length, EINVAL)?, pages(0, new_length, EINVAL)?.end, flags, to);
+}
+
+/// The addresses that Linux gives to programs.
+const USER_ADDRESSES: Range<usize> = 1 << 16..1 << 47;
+/// The length from which writable memory needs `MAP_NORESERVE`, as under the heuristic against overcommitment.
+const MOST_COMMITTED: usize = 128 << 30;
+
+/// Returns the pages of a range that begins at the start of one, or `error` if they cannot exist.
+fn pages(at: usize, length: usize, error: i32) -> CallResult<Range<usize>> {
+    if !at.is_multiple_of(PAGE) {
+        return Err(Errno(EINVAL));
+    }
+    let end = at.checked_add(length).filter(|end| *end <= USER_ADDRESSES.end).ok_or(Errno(error))?;
+    Ok(at..end.next_multiple_of(PAGE))
+}
+
+impl Kernel {
+    fn area(&mut self) -> CallResult<&mut MappingArea> {
+        self.space.mapping_area(self.cluster.names.len())
+    }
+
+    fn check_mapped(&self, range: &Range<usize>) -> CallResult<()> {
+        let is_mapped = match MAPPED.contains(&range.start) {
+            true => self.space.mappings.covers(range, |_| true),
+            false => range.is_empty() || crate::sys_mappings::is_mapped(range),
+        };
+        if is_mapped { Ok(()) } else { Err(Errno(ENOMEM)) }
+    }
+
+    fn is_free(&mut self, range: &Range<usize>) -> CallResult<bool> {
+        Ok(self.area()?.contains(range) && self.space.mappings.within(range).next().is_none())
+    }
+
+    /// Chooses the addresses of a new mapping.
+    fn place(&mut self, at: usize, length: usize, flags: MapFlags) -> CallResult<Range<usize>> {
+        if !flags.has(MAP_FIXED | MAP_FIXED_NOREPLACE) {
+            let area = self.area()?.range();
+            return match pages(at - at % PAGE, length, ENOMEM) {
+                Ok(hinted) if self.is_free(&hinted)? => Ok(hinted),
+                _ => self.space.mappings.find_free(area, pages(0, length, ENOMEM)?.end).ok_or(Errno(ENOMEM)),
+            };
+        }
+        match pages(at, length, ENOMEM)? {
+            _ if at < USER_ADDRESSES.start => Err(Errno(EPERM)),
+            range if flags.has(MAP_FIXED_NOREPLACE) && !self.is_free(&range)? => Err(Errno(EEXIST)),
+            range if self.area()?.contains(&range) => Ok(range),
+            _ => Err(Refused("a fixed mapping outside the addresses that `mmap` returns")),
+        }
+    }
+
+    /// Checks that the program's limits allow further mapped bytes.
+    fn check_growth(&self, bytes: usize, is_locked: bool) -> CallResult<()> {
+        let limit = self.soft_limit(RLIMIT_AS);
+        let mapped = || self.space.mappings.regions().map(|region| region.range.len()).sum::<usize>();
+        if limit != RLIM_INFINITY && (mapped() + bytes) as u64 > limit {
+            return Err(Errno(ENOMEM));
+        }
+        if is_locked && !self.may_lock(bytes) { Err(Errno(EAGAIN)) } else { Ok(()) }
+    }
+
+    fn map(
+        &mut self,
+        at: usize,
+        length: usize,
+        protection: PageProtection,
+        flags: MapFlags,
+        (fd, offset): (i32, i64),
+    ) -> CallResult {
+        let object = (!flags.has(MAP_ANONYMOUS)).then(|| self.object_id(fd)).transpose()?;
+        let is_shared = match (flags.bits() & MAP_TYPE, object) {
+            _ if length == 0 || offset % PAGE as i64 != 0 => return Err(Errno(EINVAL)),
+            _ if flags.has(MAP_HUGETLB) => return Err(Errno(if object.is_some() { EINVAL } else { ENOMEM })),
+            (_, Some(_)) if flags.has(MAP_SYNC) => return Err(Errno(EOPNOTSUPP)),
+            (MAP_PRIVATE, _) | (MAP_DROPPABLE, None) => false,
+            (MAP_SHARED, _) | (MAP_SHARED_VALIDATE, Some(_)) => true,
+            _ => return Err(Errno(EINVAL)),
+        };
+        let (range, writes) = (self.place(at, length, flags)?, protection.has(PROT_WRITE));
+        let is_locked = flags.has(MAP_LOCKED) || self.space.mappings.locks_new;
+        self.check_growth(range.len(), is_locked)?;
+        if writes && length > MOST_COMMITTED && !(flags.has(MAP_NORESERVE) || (is_shared && object.is_some()))
+        {
+            return Err(Errno(ENOMEM));
+        }
+        let mut source = None;
+        if let Some(id) = object {
+            let open = self.object(id)?;
+            match open.kind {
+                _ if !open.is_readable() || (is_shared && writes && !open.is_writable()) => {
+                    return Err(Errno(EACCES));
+                }
+                ObjectKind::Ring(_) => return self.ring_memory(fd, offset as usize)?.ok_or(Errno(EINVAL)),
+                ObjectKind::Zero { is_full: false } => {}
+                _ if offset < 0 || offset.checked_add(range.len() as i64).is_none() => {
+                    return Err(Errno(EOVERFLOW));
+                }
+                _ => source = Some(Rc::new(self.open_mapping(id, is_shared, writes)?)),
+            }
+        }
+        let (protection, offset) = (protection.bits(), if source.is_some() { offset as u64 } else { 0 });
+        let file = source.as_ref().map(|source| (&*source.pages, offset));
+        self.area()?
+            .map(&range, protection, is_shared, file)
+            .map_err(|_| Refused("more mappings than this machine allows"))?;
+        let is_populated = flags.has(MAP_POPULATE) && !flags.has(MAP_NONBLOCK);
+        Ok(self.replace_regions(MappedRegion {
+            range,
+            protection,
+            is_shared,
+            is_locked,
+            is_populated,
+            source,
+            offset,
+        }))
+    }
+
+    /// Enters a region in place of what was there, and returns its address.
+    fn replace_regions(&mut self, region: MappedRegion) -> i64 {
+        let start = region.range.start;
+        self.remove_regions(&region.range);
+        self.space.mappings.insert(region);
+        start as i64
+    }
+
+    fn remove_regions(&mut self, range: &Range<usize>) {
+        for region in self.space.mappings.remove(range) {
+            if let Some(source) = region.source.and_then(Rc::into_inner) {
+                self.close_mapping(&source);
+            }
+        }
+    }
+
+    fn unmap(&mut self, at: usize, length: usize) -> CallResult {
+        let (range, area) = (pages(at, length, EINVAL)?, self.area()?);
+        if range.is_empty() {
+            return Err(Errno(EINVAL));
+        }
+        if area.is_heap(&range) {
+            return Err(Refused("the removal of memory that `malloc` has returned"));
+        }
+        area.unmap(&(range.start.max(area.range().start)..range.end.min(area.range().end)))?;
+        self.remove_regions(&range);
+        Ok(0)
+    }
+
+    fn protect(&mut self, range: Range<usize>, protection: PageProtection) -> CallResult {
+        self.check_mapped(&range)?;
+        let shared =
+            self.space.mappings.within(&range).filter(|part| part.is_shared && protection.has(PROT_WRITE));
+        for source in shared.filter_map(|part| part.source).collect::<Vec<_>>() {
+            self.expect_stores(&source)?;
+        }
+        match self.area()? {
+            area if area.contains(&range) || area.is_heap(&range) => {
+                area.protect(&range, protection.bits())?
+            }
+            _ if range.is_empty() || protection.bits() == PROT_READ | PROT_WRITE => {}
+            _ => return Err(Refused("another protection of a stack or a static")),
+        }
+        self.space.mappings.update(&range, |part| part.protection = protection.bits());
+        Ok(0)
+    }
+
+    fn remap(&mut self, old: Range<usize>, length: usize, flags: RemapFlags, to: usize) -> CallResult {
+        let (is_fixed, may_move) = (flags.has(MREMAP_FIXED), flags.has(MREMAP_MAYMOVE));
+        if length == 0 || (is_fixed && (!may_move || (to < old.end && old.start < to + length))) {
+            return Err(Errno(EINVAL));
+        }
+        let first = self.space.mappings.within(&(old.start..old.start + PAGE)).next().ok_or(Errno(EFAULT))?;
+        // An old length of 0 asks for a second mapping of the same pages.
+        if old.is_empty() && !first.is_shared {
+            return Err(Errno(EINVAL));
+        }
+        let in_place = old.start..old.start + length;
+        if length < old.len() {
+            self.unmap(in_place.end, old.end - in_place.end)?;
+        }
+        if length <= old.len() && !is_fixed {
+            return Ok(old.start as i64);
+        }
+        let (kept, table) = (old.start..old.end.min(in_place.end), &self.space.mappings);
+        if !table.covers(&kept, |_| true) || !table.within(&kept).is_sorted_by(MappedRegion::continues_in) {
+            return Err(Errno(EFAULT));
+        }
+        self.check_growth(length - kept.len(), first.is_locked)?;
+        let range = match is_fixed {
+            true => self.place(to, length, MapFlags(MAP_FIXED as u32))?,
+            false if self.is_free(&(kept.end..in_place.end))? => in_place,
+            false if may_move => self.place(0, length, MapFlags::default())?,
+            false => return Err(Errno(ENOMEM)),
+        };
+        self.area()?.remap(&kept, &range)?;
+        self.remove_regions(&kept);
+        Ok(self.replace_regions(MappedRegion { range, ..first }))
+    }
+}

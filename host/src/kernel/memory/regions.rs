@@ -1,0 +1,147 @@
+//! The table of a program's mappings.
+
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::files::InodeId;
+use crate::kernel::{CallResult, CallStop};
+use crate::sys_mappings::{MAPPED, MappingArea, SharedPages};
+use crate::sys_space::PAGE;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// The file of one call of `mmap`. It stays open until the last part of that mapping is removed.
+pub(in crate::kernel) struct MappingSource {
+    pub(in crate::kernel) object: ObjectId,
+    pub(in crate::kernel) inode: InodeId,
+    pub(in crate::kernel) pages: Rc<SharedPages>,
+    /// Whether stores reach the file, or would after `mprotect`.
+    pub(in crate::kernel) may_write: bool,
+}
+
+/// Adjacent pages with the same properties.
+#[derive(Clone)]
+pub(in crate::kernel) struct MappedRegion {
+    pub(in crate::kernel) range: Range<usize>,
+    pub(in crate::kernel) protection: i32,
+    pub(in crate::kernel) is_shared: bool,
+    pub(in crate::kernel) is_locked: bool,
+    /// Whether all pages were made resident.
+    pub(super) is_populated: bool,
+    pub(in crate::kernel) source: Option<Rc<MappingSource>>,
+    /// The offset of the first page in the file.
+    pub(in crate::kernel) offset: u64,
+}
+
+impl MappedRegion {
+    /// Returns the part that lies within a range.
+    fn clipped(&self, to: &Range<usize>) -> Self {
+        let range = self.range.start.max(to.start)..self.range.end.min(to.end);
+        MappedRegion { offset: self.offset + (range.start - self.range.start) as u64, range, ..self.clone() }
+    }
+
+    pub(super) fn bytes_of_file(&self) -> Range<u64> {
+        self.offset..self.offset + self.range.len() as u64
+    }
+
+    /// Whether no page lies beyond the end of the file.
+    pub(super) fn is_backed(&self) -> bool {
+        let end_of = |source: &Rc<MappingSource>| source.pages.length().next_multiple_of(PAGE as u64);
+        self.source.as_ref().is_none_or(|source| self.bytes_of_file().end <= end_of(source))
+    }
+
+    /// Whether Linux would join this region and the next into one.
+    pub(super) fn continues_in(&self, next: &Self) -> bool {
+        let properties = |region: &Self| {
+            (
+                region.protection,
+                region.is_shared,
+                region.is_locked,
+                region.source.as_ref().map(|source| source.object),
+            )
+        };
+        properties(self) == properties(next)
+            && (self.source.is_none() || self.bytes_of_file().end == next.offset)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct MappingTable {
+    /// It is reserved for the first mapping, because most programs make none.
+    pub(crate) area: Option<MappingArea>,
+    /// The regions by their end. They do not overlap.
+    regions: BTreeMap<usize, MappedRegion>,
+    /// Whether `MCL_FUTURE` is in effect.
+    pub(super) locks_new: bool,
+}
+
+impl MappingTable {
+    pub(in crate::kernel) fn regions(&self) -> impl Iterator<Item = &MappedRegion> {
+        self.regions.values()
+    }
+
+    /// Returns the mapped parts of a range, in order.
+    pub(super) fn within(&self, range: &Range<usize>) -> impl Iterator<Item = MappedRegion> {
+        let later = self.regions.range(range.start + 1..).map(|(_, region)| region.clipped(range));
+        later.take_while(|part| !part.range.is_empty())
+    }
+
+    /// Whether all of a range is mapped, in parts that have a property.
+    pub(super) fn covers(&self, range: &Range<usize>, is_suitable: impl Fn(&MappedRegion) -> bool) -> bool {
+        self.within(range).filter(is_suitable).map(|part| part.range.len()).sum::<usize>() == range.len()
+    }
+
+    /// Checks that memory of a call has one of these protections, if it lies among the mappings.
+    #[inline]
+    pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
+        let is_allowed = |part: &MappedRegion| part.protection & protections != 0 && part.is_backed();
+        match !MAPPED.contains(&address)
+            || self.covers(&(address..address.saturating_add(length)), is_allowed)
+        {
+            true => Ok(()),
+            false => Err(CallStop::Errno(libc::EFAULT)),
+        }
+    }
+
+    pub(in crate::kernel) fn may_write_to(&self, inode: InodeId) -> bool {
+        self.regions()
+            .flat_map(|region| &region.source)
+            .any(|source| source.inode == inode && source.may_write)
+    }
+
+    /// Returns the highest free range of a length, as Linux chooses it.
+    pub(super) fn find_free(&self, area: Range<usize>, length: usize) -> Option<Range<usize>> {
+        let mut end = area.end;
+        for region in self.regions.values().rev() {
+            if end - region.range.end >= length {
+                break;
+            }
+            end = region.range.start;
+        }
+        (end - area.start >= length).then(|| end - length..end)
+    }
+
+    pub(super) fn insert(&mut self, region: MappedRegion) {
+        if !region.range.is_empty() {
+            self.regions.insert(region.range.end, region);
+        }
+    }
+
+    /// Removes the mapped parts of a range, and returns them.
+    pub(super) fn remove(&mut self, range: &Range<usize>) -> Vec<MappedRegion> {
+        let parts: Vec<_> = self.within(range).collect();
+        for part in &parts {
+            let (_, whole) =
+                self.regions.extract_if(part.range.end.., |_, _| true).next().expect("it has this part");
+            self.insert(whole.clipped(&(0..range.start)));
+            self.insert(whole.clipped(&(range.end..usize::MAX)));
+        }
+        parts
+    }
+
+    pub(super) fn update(&mut self, range: &Range<usize>, change: impl Fn(&mut MappedRegion)) {
+        for mut part in self.remove(range) {
+            change(&mut part);
+            self.insert(part);
+        }
+    }
+}
