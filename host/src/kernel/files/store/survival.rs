@@ -192,7 +192,7 @@ impl RegularFile {
                     image.apply_sectors(page, version, |sector| *stamp < first_lost[sector]);
                 }
                 _ if *stamp >= kept.metadata => detached.extend(change.discarded()),
-                FileChange::Grow(length) if kept.shows_stale_data => {
+                FileChange::Grow(length) if kept.shows_stale_data && length.is_multiple_of(PAGE) => {
                     let page = (length - 1) / PAGE;
                     if page * PAGE >= image.length && image.allocated.missing(page..page + 1) > 0 {
                         let stale = Vec::from_iter((0..PAGE / 8).flat_map(|_| random.next().to_le_bytes()));
