@@ -179,12 +179,6 @@ impl Cluster {
         Ok((response?, bytes))
     }
 
-    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
-        let request = JobRequest { seed, plan: plan.clone(), wants_switches: true, ..JobRequest::default() };
-        let listed = self.run_in_job(&request)?.0.switches;
-        Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
-    }
-
     fn run_branch(
         &self,
         request: RunRequest<'_>,
@@ -230,6 +224,12 @@ impl Cluster {
 }
 
 impl PlanExecutor for Cluster {
+    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
+        let request = JobRequest { seed, plan: plan.clone(), wants_switches: true, ..JobRequest::default() };
+        let listed = self.run_in_job(&request)?.0.switches;
+        Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
+    }
+
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
         self.run_branch(request, None, trace)
     }
