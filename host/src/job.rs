@@ -6,6 +6,7 @@
 use crate::cluster::Cluster;
 use crate::imports;
 use crate::switches;
+use crate::sys_coverage::{self, CoverageCounts};
 use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
 use seedfast_boundary::Instant;
@@ -54,6 +55,7 @@ struct JobResponse {
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
+    coverage: CoverageCounts,
 }
 
 /// Keeps the trace, if it is wanted.
@@ -97,6 +99,8 @@ fn receive<T: DeserializeOwned>(from: &UnixStream) -> io::Result<(T, Vec<u8>)> {
 impl Cluster {
     /// Runs in the job process until the worker closes the stream.
     fn serve(&self, stream: &UnixStream, is_ready: &Result<(), String>) {
+        // The parent keeps the counts that the fork inherited.
+        sys_coverage::take();
         let mut world = World::new();
         while let Ok((request, _)) = receive::<JobRequest>(stream) {
             let mut trace = Memory::default();
@@ -137,6 +141,7 @@ impl Cluster {
             is_cut,
             is_judged_at_end,
             is_tainted: state.findings.is_tainted.get(),
+            coverage: sys_coverage::take(),
         })
     }
 
@@ -173,6 +178,7 @@ impl Cluster {
             format!("the process of its programs ended ({how}); check whether the machine ran out of memory")
         })?;
         job.runs += 1;
+        response.iter().for_each(|response| sys_coverage::add(&response.coverage));
         if job.runs < RUNS_PER_JOB && !response.as_ref().is_ok_and(|response| response.is_tainted) {
             JOBS.with_borrow_mut(|jobs| jobs.push(job));
         }

@@ -143,6 +143,7 @@ pub mod record;
 mod scene;
 mod switches;
 mod sys_code;
+mod sys_coverage;
 mod sys_heap;
 mod sys_job;
 mod sys_libc;

@@ -58,6 +58,7 @@ unsafe extern "C" fn before_main(_: c_int, arguments: *const *const c_char, _: *
             libc::readlink(c"/proc/self/exe".as_ptr(), path.as_mut_ptr(), path.len() - 1);
             libc::execv(path.as_ptr(), arguments);
         }
+        crate::sys_coverage::register_writer();
         let pristine = libc::malloc(size_of::<PristineStatics>()).cast::<PristineStatics>();
         let layout = ExecutableLayout::find();
         let length = layout.segments().map(|segment| segment.len()).sum();
@@ -134,7 +135,17 @@ impl ExecutableLayout {
         let mut layout = ExecutableLayout { objects, count: 0, tls_image: 0..0, tls: (0, 0) };
         // SAFETY: the callback uses the pointer as a layout, and only during this call.
         unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut layout).cast()) };
+        layout.exclude(crate::sys_coverage::section());
         layout
+    }
+
+    /// Leaves a part of the executable's statics to all owners. Those behind it become an object without code.
+    fn exclude(&mut self, shared: Range<usize>) {
+        if self.objects[0].1.contains(&shared.start) && self.count < OBJECTS {
+            let end = std::mem::replace(&mut self.objects[0].1.end, shared.start);
+            self.objects[self.count] = (0..0, shared.end..end);
+            self.count += 1;
+        }
     }
 
     /// Whether code belongs to the programs, and not to the C runtime.

@@ -11,6 +11,7 @@ mod sys_mapped;
 mod sys_processor;
 mod threads;
 mod tools;
+mod why;
 
 use seedfast::text::Console;
 use seedfast_host::prelude::*;
