@@ -24,6 +24,7 @@ mod signals;
 mod supervisor;
 mod threads;
 mod time;
+mod unix;
 
 pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};

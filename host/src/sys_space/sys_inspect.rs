@@ -24,6 +24,13 @@ pub(crate) fn resolve(backtrace: &Backtrace) -> String {
 }
 
 impl AddressSpace {
+    /// Reads an aligned word of memory that the kernel has mapped and shares with the program.
+    #[inline]
+    pub(crate) fn mapped_word(&self, address: usize) -> u32 {
+        // SAFETY: the kernel keeps this memory mapped, and none of the program's threads is running.
+        unsafe { (address as *const u32).read() }
+    }
+
     /// Calls `visitor` on the stack of a thread that is suspended in a call, with the simulator's thread-local storage.
     fn on_stack_of(&mut self, thread: usize, visitor: &mut dyn FnMut()) {
         let fiber = self.fibers[thread];

@@ -11,6 +11,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_descriptors;
 mod sys_epoll;
 mod sys_faults;
 mod sys_files;
@@ -18,7 +19,9 @@ mod sys_futexes;
 mod sys_memory;
 mod sys_metadata;
 mod sys_paths;
+mod sys_pipes;
 mod sys_process;
+mod sys_rings;
 mod sys_runner;
 mod sys_signals;
 mod sys_support;
@@ -31,7 +34,10 @@ mod sys_unix;
 fn main() -> std::process::ExitCode {
     sys_runner::run(&[
         // Descriptors.
+        sys_descriptors::CASES,
+        sys_pipes::CASES,
         sys_epoll::CASES,
+        sys_rings::CASES,
         sys_unix::CASES,
         // The network.
         sys_tcp::CASES,

@@ -23,7 +23,13 @@ cases![
     timeout_and_wake_up,
     poll_of_odd_descriptors,
     poll_for_normal_data,
-    select_for_reading
+    select_for_reading,
+    invalid_arguments,
+    nesting_is_limited,
+    events_are_in_the_order_of_their_arrival,
+    an_edge_concerns_only_its_direction,
+    an_expiry_is_an_edge_of_a_nested_instance,
+    select_changes_its_sets_and_its_timeout
 ];
 
 unsafe fn control(epoll: i32, operation: i32, fd: i32, events: i32) -> i32 {
@@ -241,4 +247,100 @@ unsafe fn select_for_reading() {
     let (counter, mut readable) = (eventfd(1, 0), zeroed());
     FD_SET(counter, &mut readable);
     show("select", select(counter + 1, &mut readable, null_mut(), null_mut(), &mut micros(10)));
+}
+
+unsafe fn invalid_arguments() {
+    let (epoll, counter) = (epoll_create(1), eventfd(1, 0));
+    show("size", epoll_create(0));
+    show("flag", epoll_create1(O_NONBLOCK));
+    show("itself", control(epoll, EPOLL_CTL_ADD, epoll, EPOLLIN));
+    show("no instance", control(counter, EPOLL_CTL_ADD, epoll, EPOLLIN));
+    show("operation", control(epoll, 9, counter, EPOLLIN));
+    show("no event", epoll_ctl(epoll, EPOLL_CTL_ADD, counter, null_mut()));
+    show("exclusive once", control(epoll, EPOLL_CTL_ADD, counter, EPOLLEXCLUSIVE | EPOLLONESHOT));
+    show("exclusive instance", control(epoll, EPOLL_CTL_ADD, epoll_create(1), EPOLLEXCLUSIVE));
+    show("exclusive", control(epoll, EPOLL_CTL_ADD, counter, EPOLLEXCLUSIVE | EPOLLIN | EPOLLET));
+    show("modify exclusive", control(epoll, EPOLL_CTL_MOD, counter, EPOLLIN));
+    show("no buffer", epoll_wait(epoll, null_mut(), 1, 0));
+    events("kept", epoll);
+}
+
+unsafe fn nesting_is_limited() {
+    let chain = [(); 7].map(|()| epoll_create(1));
+    chain.windows(2).for_each(|two| show("add", control(two[1], EPOLL_CTL_ADD, two[0], EPOLLIN)));
+}
+
+unsafe fn events_are_in_the_order_of_their_arrival() {
+    for mode in [0, EPOLLET] {
+        let (epoll, counters) = (epoll_create(1), [(); 3].map(|()| eventfd(0, 0)));
+        counters.iter().for_each(|counter| _ = control(epoll, EPOLL_CTL_ADD, *counter, EPOLLIN | mode));
+        [2, 0, 1].iter().for_each(|index| _ = eventfd_write(counters[*index], 1));
+        for _ in 0..3 {
+            let mut list: [epoll_event; 2] = zeroed();
+            let count = epoll_wait(epoll, list.as_mut_ptr(), 2, 0) as usize;
+            say(
+                "order",
+                list[..count]
+                    .iter()
+                    .map(|event| counters.binary_search(&(event.u64 as i32)))
+                    .collect::<Vec<_>>(),
+            );
+        }
+    }
+}
+
+unsafe fn an_edge_concerns_only_its_direction() {
+    let counter = eventfd(0, EFD_SEMAPHORE);
+    for (near, far) in [pair(SOCK_STREAM), pair(SOCK_DGRAM), new_pipe(0), (counter, counter), connection()] {
+        let all = [near, far].map(|fd| [EPOLLIN, EPOLLOUT].map(|interest| watching(fd, interest | EPOLLET)));
+        let report = |label| {
+            pause_for(10);
+            say(label, all.map(|two| two.map(|epoll| epoll_wait(epoll, &mut zeroed(), 1, 0))));
+        };
+        report("new");
+        for _ in 0..2 {
+            eventfd_write(far, 1);
+            report("written");
+        }
+        drain(near, 8);
+        report("read");
+        close(far);
+        report("closed");
+    }
+}
+
+unsafe fn an_expiry_is_an_edge_of_a_nested_instance() {
+    let timer = timerfd_create(CLOCK_MONOTONIC, 0);
+    let outer = watching(watching(timer, EPOLLIN), EPOLLIN | EPOLLET);
+    timerfd_settime(timer, 0, &itimerspec { it_interval: nanos(10), it_value: nanos(10) }, null_mut());
+    for _ in 0..3 {
+        show("wait", epoll_wait(outer, &mut zeroed(), 1, 5_000));
+        drain(timer, 8);
+    }
+}
+
+unsafe fn select_changes_its_sets_and_its_timeout() {
+    let (reader, writer) = new_pipe(0);
+    let ask = |label, fds: &[i32], mut time: timeval| {
+        let mut sets: [fd_set; 3] = zeroed();
+        sets.iter_mut().for_each(|set| fds.iter().for_each(|fd| FD_SET(*fd, set)));
+        show(label, select(FD_SETSIZE as i32, &mut sets[0], &mut sets[1], &mut sets[2], &mut time));
+        say("sets", sets.map(|set| [reader, writer].map(|fd| FD_ISSET(fd, &set))));
+        say("left", (time.tv_sec / 10, time.tv_usec > 0));
+    };
+    ask("timeout", &[reader], micros(10));
+    ask("negative", &[reader], micros(-1_000));
+    std::thread::spawn(move || {
+        settle();
+        put(writer, b"x")
+    });
+    ask("woken", &[reader], micros(25_000));
+    ask("both", &[reader, writer], micros(0));
+    close(reader);
+    ask("error", &[writer], micros(0));
+    ask("closed", &[reader, writer], micros(0));
+    show("count", select(-1, null_mut(), null_mut(), null_mut(), null_mut()));
+    show("pselect", pselect(0, null_mut(), null_mut(), null_mut(), &nanos(1), &zeroed()));
+    show("ppoll", ppoll(null_mut(), 0, &nanos(1), &zeroed()));
+    show("ppoll", ppoll(null_mut(), 0, &nanos(-1), null()));
 }

@@ -19,7 +19,18 @@ cases![
     pair_of_streams,
     pair_of_datagrams,
     pair_with_a_timeout,
-    pair_closed_with_unread_data
+    pair_closed_with_unread_data,
+    each_state_of_each_type,
+    each_way_to_end,
+    only_a_stream_raises_sigpipe,
+    abstract_names,
+    a_name_follows_its_file,
+    a_connected_datagram_socket_accepts_only_its_peer,
+    the_send_buffer_limits_what_is_unread,
+    peeking_and_truncation,
+    rights_keep_objects_open_and_end_a_read,
+    messages_carry_credentials,
+    errors_of_socketpair
 ];
 
 unsafe fn exchange_over_a_path() {
@@ -118,4 +129,202 @@ unsafe fn pair_closed_with_unread_data() {
     put(first, b"unread");
     close(second);
     get("read", first, 1);
+}
+
+const TYPES: [i32; 3] = [SOCK_STREAM, SOCK_DGRAM, SOCK_SEQPACKET];
+
+unsafe fn unix(kind: i32) -> i32 {
+    socket(AF_UNIX, kind | SOCK_NONBLOCK, 0)
+}
+
+/// Calls `bind` or `connect` with a `sun_path`.
+unsafe fn at(call: unsafe extern "C" fn(i32, *const sockaddr, u32) -> i32, fd: i32, name: &[u8]) -> i32 {
+    let address = [&(AF_UNIX as u16).to_ne_bytes(), name].concat();
+    call(fd, address.as_ptr().cast(), address.len() as u32)
+}
+
+/// Returns the `sun_path` from `getsockname` or `getpeername`.
+unsafe fn name(call: unsafe extern "C" fn(i32, *mut sockaddr, *mut u32) -> i32, fd: i32) -> Option<Vec<u8>> {
+    let (mut address, mut length) = ([0u8; 128], 128);
+    (call(fd, address.as_mut_ptr().cast(), &mut length) == 0).then(|| address[2..length as usize].to_vec())
+}
+
+unsafe fn send_rights(fd: i32, bytes: &[u8], rights: &[i32]) -> isize {
+    let mut control = [&[16 + 4 * rights.len() as i32, 0, SOL_SOCKET, SCM_RIGHTS], rights].concat();
+    let mut buffer = vector(bytes.to_vec().leak());
+    sendmsg(
+        fd,
+        &msghdr {
+            msg_control: control.as_mut_ptr().cast(),
+            msg_controllen: 4 * control.len(),
+            ..message(&mut buffer)
+        },
+        0,
+    )
+}
+
+/// Receives with this much room for control messages, and returns the data of the first.
+unsafe fn receive_control(fd: i32, room: usize, flags: i32) -> [i32; 3] {
+    let (mut control, mut buffer) = ([0; 16], vector(vec![0; 99].leak()));
+    let mut header =
+        msghdr { msg_control: control.as_mut_ptr().cast(), msg_controllen: room, ..message(&mut buffer) };
+    show("recvmsg", recvmsg(fd, &mut header, flags | MSG_DONTWAIT));
+    say("control", (header.msg_controllen, header.msg_flags, &control[..4]));
+    [control[4], control[5], control[6]]
+}
+
+/// Prints how a socket responds to transfers.
+unsafe fn probe(label: &str, fd: i32) {
+    let mut count = -1;
+    ready(label, fd);
+    say(label, (ioctl(fd, FIONREAD, &mut count), count, name(getsockname, fd), name(getpeername, fd)));
+    for _ in 0..2 {
+        get(&format!("read {label}"), fd, 9);
+        show(&format!("write {label}"), put(fd, b"x"));
+    }
+}
+
+unsafe fn each_state_of_each_type() {
+    for kind in TYPES {
+        let (server, client, path) = (unix(kind), unix(kind), [b'0' + kind as u8]);
+        probe("new", client);
+        show("listen without a name", listen(server, 1));
+        show("bind", at(bind, server, &path));
+        show("bind again", at(bind, server, b"other"));
+        show("accept", take(server));
+        show("not listening", at(connect, client, &path));
+        show("listen", listen(server, 1));
+        show(
+            "other type",
+            at(connect, unix(if kind == SOCK_STREAM { SOCK_DGRAM } else { SOCK_STREAM }), &path),
+        );
+        (0..2).for_each(|_| show("connect", at(connect, client, &path)));
+        let waiting = [unix(kind), unix(kind)];
+        waiting.iter().for_each(|fd| show("backlog", at(connect, *fd, &path)));
+        probe("client", client);
+        probe("server", server);
+        probe("accepted", accept4(server, null_mut(), null_mut(), SOCK_NONBLOCK));
+        close(server);
+        probe("never accepted", waiting[0]);
+    }
+}
+
+unsafe fn each_way_to_end() {
+    for kind in TYPES {
+        for how in [Some(SHUT_RD), Some(SHUT_WR), Some(SHUT_RDWR), None] {
+            let (near, far) = pair(kind | SOCK_NONBLOCK);
+            put(near, b"out");
+            put(far, b"in");
+            show("end", how.map_or_else(|| close(near), |how| shutdown(near, how)));
+            probe(&format!("far {kind} {how:?}"), far);
+            probe(&format!("near {kind} {how:?}"), near);
+        }
+    }
+}
+
+unsafe fn only_a_stream_raises_sigpipe() {
+    signal(SIGPIPE, SIG_DFL);
+    for kind in TYPES.into_iter().rev() {
+        let (near, _) = pair(kind);
+        shutdown(near, SHUT_WR);
+        show("write", put(near, b"x"));
+    }
+}
+
+unsafe fn abstract_names() {
+    let (first, second) = (unix(SOCK_DGRAM), unix(SOCK_DGRAM));
+    show("autobind", at(bind, first, b""));
+    let chosen = name(getsockname, first).unwrap();
+    say("name", (chosen.len(), chosen[0]));
+    show("in use", at(bind, second, &chosen));
+    show("connect", at(connect, second, &chosen));
+    close(first);
+    show("free again", at(bind, second, &chosen));
+    show("too long", at(bind, unix(SOCK_DGRAM), &[b'a'; 109]));
+    show("longest", at(bind, unix(SOCK_DGRAM), &[b'a'; 108]));
+}
+
+unsafe fn a_name_follows_its_file() {
+    let _listener = UnixListener::bind("s").unwrap();
+    show("open", open_with("s", O_RDONLY));
+    fs::rename("s", "t").unwrap();
+    file("f", b"");
+    for path in ["s", "t", "f", "f/s"] {
+        io(path, UnixStream::connect(path).and_then(|stream| stream.peer_addr()));
+    }
+    io("bind to a file", UnixListener::bind("f").map(drop));
+}
+
+unsafe fn a_connected_datagram_socket_accepts_only_its_peer() {
+    let [a, b, c] = ["a", "b", "c"].map(|name| UnixDatagram::bind(name).unwrap());
+    a.connect("b").unwrap();
+    io("other", c.send_to(b"x", "a"));
+    io("connect", c.connect("a"));
+    io("peer", b.send_to(b"", "a"));
+    io("receive", a.recv_from(&mut [0]));
+    show("disconnect", connect(a.as_raw_fd(), &zeroed(), 16));
+    io("other", c.send_to(b"x", "a"));
+}
+
+unsafe fn the_send_buffer_limits_what_is_unread() {
+    for kind in TYPES {
+        for length in [1_000, 30_000, 70_000] {
+            let ((near, far), bytes) = (pair(kind | SOCK_NONBLOCK), vec![0; length]);
+            set(near, SOL_SOCKET, SO_SNDBUF, 32_768);
+            let total = std::iter::from_fn(|| usize::try_from(put(near, &bytes)).ok()).sum();
+            say("full", (error_name(errno()), total));
+            ready("full", near);
+            drain(far, total);
+            ready("drained", near);
+        }
+    }
+}
+
+unsafe fn peeking_and_truncation() {
+    for kind in TYPES {
+        let (near, far) = pair(kind | SOCK_NONBLOCK);
+        [&b"abc"[..], b"defg", b"hi"].iter().for_each(|bytes| _ = put(near, bytes));
+        receive("peek", far, 5, MSG_PEEK);
+        receive("length", far, 1, MSG_PEEK | MSG_TRUNC);
+        set(far, SOL_SOCKET, SO_PEEK_OFF, 1);
+        [MSG_PEEK, MSG_PEEK, 0, MSG_PEEK, 0]
+            .into_iter()
+            .for_each(|flags| receive("with an offset", far, 2, flags));
+    }
+}
+
+unsafe fn rights_keep_objects_open_and_end_a_read() {
+    for kind in TYPES {
+        let ((near, far), (reader, writer)) = (pair(kind), new_pipe(0));
+        show("closed", send_rights(near, b"a", &[900]));
+        show("too many", send_rights(near, b"a", &[writer; 254]));
+        (0..4).for_each(|_| _ = send_rights(near, b"bc", &[writer; 2]));
+        close(writer);
+        for (room, flags) in [(20, MSG_PEEK), (20, MSG_CMSG_CLOEXEC)] {
+            let [fd, ..] = receive_control(far, room, flags);
+            say("received", (fcntl(fd, F_GETFD), put(fd, b"x"), close(fd)));
+        }
+        receive_control(far, 0, 0);
+        get("plain read", far, 9);
+        ready("in flight", reader);
+        close(far);
+        ready("discarded", reader);
+    }
+}
+
+unsafe fn messages_carry_credentials() {
+    for kind in TYPES {
+        let (near, far) = pair(kind);
+        set(far, SOL_SOCKET, SO_PASSCRED, 1);
+        put(near, b"x");
+        say("own", receive_control(far, 64, 0) == [getpid(), getuid() as i32, getgid() as i32]);
+    }
+}
+
+unsafe fn errors_of_socketpair() {
+    for (domain, kind, protocol) in
+        [(AF_INET, SOCK_STREAM, 0), (AF_UNIX, SOCK_RDM, 0), (AF_UNIX, SOCK_STREAM, 6), (AF_UNIX, 99, 0)]
+    {
+        show("socketpair", socketpair(domain, kind, protocol, [0; 2].as_mut_ptr()));
+    }
 }

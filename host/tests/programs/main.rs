@@ -8,6 +8,7 @@ mod refusals;
 mod sys_bypass;
 mod sys_clocks;
 mod sys_mapped;
+mod sys_descriptors;
 mod sys_processor;
 mod threads;
 mod tools;

@@ -24,10 +24,11 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
             super::descriptors::counter::CALLS,
             super::poll::epoll::CALLS,
             super::poll::select::CALLS,
+            super::ring::CALLS,
         ],
     ),
     // TCP, UDP and Unix sockets.
-    ("Sockets", &[]),
+    ("Sockets", &[super::sockets::CALLS, super::unix::CALLS]),
     // Names, metadata and locks.
     ("Paths", super::files::PATH_TABLES),
     // Lengths, space and syncs.

@@ -12,12 +12,6 @@ impl Kernel {
         let [a, b, c, d, e, f] = call.arguments;
         let fd = a as i32;
         match call.number {
-            SYS_socketpair => self.pipe(d, b as i32, b as i32 & 0xf != SOCK_STREAM),
-
-            SYS_io_uring_setup => self.ring_setup(a as u32, b),
-            SYS_io_uring_enter => self.ring_enter(fd, b as u32, c as u32, d as u32, e),
-            SYS_io_uring_register => self.ring_register(fd, b as u32, c),
-
             SYS_socket => self.socket(a as i32, b as i32),
             SYS_bind => self.bind(fd, b, c as u32),
             SYS_listen => self.listen(fd),

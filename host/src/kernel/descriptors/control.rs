@@ -62,7 +62,8 @@ calls! { |kernel, _|
     SYS_dup2(fd: Fd, new: Fd) => kernel.duplicate_to(fd, new, false);
     SYS_dup3(fd: Fd, new: Fd, flags: DuplicateFlags) =>
         if fd == new { Err(Errno(EINVAL)) } else { kernel.duplicate_to(fd, new, flags.has(O_CLOEXEC)) };
-    SYS_fcntl(fd: Fd, command: FileCommand, word: Dependent) with [StatusFlags] => kernel.fcntl(fd, command, word);
+    SYS_fcntl(fd: Fd, command: Dependent, word: Dependent) with [FileCommand, StatusFlags] =>
+        kernel.fcntl(fd, command, word);
     /// No descriptor is a terminal or a block device. Files have no generations, attributes, clones or extent maps
     /// (`EOPNOTSUPP`). `FIOASYNC` can only be turned off.
     SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest] =>
@@ -103,9 +104,11 @@ impl Kernel {
         self.add_descriptor(id, new as usize, closes_on_exec)
     }
 
-    fn fcntl(&mut self, fd: i32, command: FileCommand, argument: usize) -> CallResult {
+    fn fcntl(&mut self, fd: i32, command: usize, argument: usize) -> CallResult {
         use FileCommand as Command;
         let entry = self.program.descriptors.entry(fd)?;
+        let command =
+            Command::decode(command).map_err(|stop| if entry.is_path { Errno(EBADF) } else { stop })?;
         let (id, number) = (entry.object, argument as i32);
         match command {
             Command::F_DUPFD | Command::F_DUPFD_CLOEXEC => {
@@ -172,6 +175,8 @@ impl Kernel {
         let is_for_files = FILE_REQUEST_TYPES.contains(&request.to_le_bytes()[1]);
         let value = match (&self.object(id)?.kind, request.into()) {
             (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
+            (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
+            (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
             (ObjectKind::Console(_), FIONREAD) => 0,
             (ObjectKind::File(_), FIONREAD | FIOQSIZE) => self.file_ioctl(id, request)?,
             (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => self.file_ioctl(id, request)?,

@@ -24,7 +24,7 @@ impl Kernel {
             ObjectKind::Socket(_) => "a socket".into(),
             ObjectKind::Pipe(_) if self.fifo_inode(id).is_some() => "a FIFO".into(),
             ObjectKind::Pipe(_) => "a pipe".into(),
-            ObjectKind::Channel { .. } => "a Unix socket".into(),
+            ObjectKind::Unix(socket) => socket.describe(),
             ObjectKind::Counter(_) => "an eventfd".into(),
             ObjectKind::Timer { .. } => "a timerfd".into(),
             ObjectKind::Signals(_) => "a signalfd".into(),

@@ -1,7 +1,6 @@
 //! The table of file descriptors, and the open objects that they refer to.
 
 mod buffers;
-mod channel;
 pub(super) mod control;
 pub(super) mod counter;
 mod describe;
@@ -17,9 +16,10 @@ use super::files::OpenInode;
 use super::network::SocketObject;
 use super::poll::{EpollObject, READABLE, WRITABLE};
 use super::ring::RingObject;
+use super::unix::{UnixName, UnixSocket};
 use super::{CallResult, Kernel};
 use libc::*;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 /// The kernel's `O_LARGEFILE`, which `open` always adds. libc defines that name as 0.
 const LARGE_FILE: i32 = 0o100_000;
@@ -37,14 +37,7 @@ pub(super) enum ObjectKind {
     Random,
     File(OpenInode),
     Socket(SocketObject),
-    /// One end of a pair of sockets, with the bytes that it can read.
-    Channel {
-        unread: VecDeque<u8>,
-        other: ObjectId,
-        is_ended: bool,
-        /// For datagrams, the length of each one in `unread`.
-        lengths: Option<VecDeque<usize>>,
-    },
+    Unix(Box<UnixSocket>),
     Pipe(pipes::PipeEnd),
     Counter(counter::EventCounter),
     /// A `timerfd`.
@@ -57,7 +50,7 @@ pub(super) enum ObjectKind {
 
 impl ObjectKind {
     pub(super) fn is_socket(&self) -> bool {
-        matches!(self, Self::Socket(_) | Self::Channel { .. })
+        matches!(self, Self::Socket(_) | Self::Unix(_))
     }
 
     /// Whether Linux gives it an anonymous inode.
@@ -119,8 +112,10 @@ pub(super) struct DescriptorTable {
     /// All descriptors below this one are open.
     first_free: usize,
     pub(super) objects: Vec<Option<OpenObject>>,
-    /// The options of sockets by level and name, so that programs read what they have set.
-    pub(super) options: BTreeMap<(ObjectId, i32, i32), Vec<u8>>,
+    /// The Unix sockets that are bound.
+    pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
+    /// The rings that threads have registered, by thread and index. Each entry holds a reference.
+    pub(super) registered_rings: BTreeMap<(usize, u32), ObjectId>,
     /// The timers and rings, which make progress without a call.
     pub(super) active: Vec<ObjectId>,
     /// The last sequence number. They order the events that `epoll` reports.
@@ -347,7 +342,7 @@ impl Kernel {
         self.turn.has_changed = true;
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),
-            ObjectKind::Channel { other, .. } => self.end_channel(other),
+            ObjectKind::Unix(socket) => self.close_unix(*socket),
             ObjectKind::Pipe(end) => self.close_pipe(id, &end),
             ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
             _ => {}

@@ -80,7 +80,7 @@ impl Kernel {
         let (most, source) = (most.min(room?), self.pipe_of(from.id).ok());
         let staged = match &source {
             Some(pipe) => self.peek_pipe(&pipe.borrow(), Staged(most), most),
-            None => self.read_object(from.id, Staged(most), from_at, 0),
+            None => self.read_object(from.id, Staged(most), from_at),
         };
         let count = match staged {
             Ok(0) => return Ok(0),
@@ -186,7 +186,7 @@ impl Kernel {
             ObjectKind::Pipe(_) | ObjectKind::Console(_) if object.is_writable() => {
                 self.write_once(id, buffers, None, TransferFlags::default())
             }
-            ObjectKind::Pipe(_) => self.read_object(id, buffers, None, 0),
+            ObjectKind::Pipe(_) => self.read_object(id, buffers, None),
             _ => Err(Errno(EBADF)),
         };
         if result == Err(Errno(EAGAIN)) && !flags.has(SPLICE_F_NONBLOCK) { Err(Wait) } else { result }

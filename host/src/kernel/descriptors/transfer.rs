@@ -2,9 +2,11 @@
 
 use super::IoBuffers::{self, One};
 use super::{ObjectId, ObjectKind};
-use crate::kernel::CallStop::{Errno, Refused, Wait};
-use crate::kernel::arguments::{Address, Fd, Length, Offset, flags};
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Offset, flags};
 use crate::kernel::calls::calls;
+use crate::kernel::poll::WRITABLE;
+use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
@@ -51,8 +53,8 @@ impl Kernel {
         if !matches!(result, Err(Errno(EAGAIN))) || self.object(id)?.is_nonblocking {
             return result;
         }
-        let ObjectKind::Socket(socket) = &self.object(id)?.kind else { return Err(Wait) };
-        let timeout = socket.timeouts[usize::from(is_write)];
+        let timeout =
+            self.socket_options(id).ok().and_then(|options| options.timeouts[usize::from(is_write)]);
         self.wait_at_most(timeout).and(result)
     }
 
@@ -82,8 +84,14 @@ impl Kernel {
         flags: TransferFlags,
     ) -> CallResult {
         let id = self.object_at(fd, buffers, at)?;
-        let result = self.read_object(id, buffers, at, 0);
-        let result = if flags.has(RWF_NOWAIT) { result } else { self.blocking(id, false, result) };
+        let result = if flags.has(RWF_NOWAIT) {
+            self.read_object(id, buffers, at)
+        } else if self.object(id)?.kind.is_socket() {
+            self.read_socket(id, buffers)
+        } else {
+            let result = self.read_object(id, buffers, at);
+            self.blocking(id, false, result)
+        };
         self.holding(fd, result)
     }
 
@@ -104,7 +112,10 @@ impl Kernel {
         if flags.has(RWF_NOWAIT) || self.object(id)?.kind.is_seekable() {
             return self.write_once(id, buffers, at, flags);
         }
-        let result = self.write_fully(id, buffers, |kernel| kernel.write_once(id, buffers, at, flags));
+        let result = match self.object(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
+            true => self.write_socket(id, buffers),
+            false => self.write_fully(id, buffers, flags),
+        };
         self.holding(fd, result)
     }
 
@@ -117,13 +128,19 @@ impl Kernel {
         at: Option<u64>,
         flags: TransferFlags,
     ) -> CallResult {
+        if self.object(id)?.kind.is_socket() {
+            let flags =
+                MessageFlags::decode(if flags.has(RWF_NOSIGNAL) { MSG_NOSIGNAL as usize } else { 0 })?;
+            return self.try_send(id, &OutgoingMessage::new(buffers, flags));
+        }
         let status = if flags.bits() == 0 { 0 } else { self.status_for_write(id, flags)? };
+        let object = self.object(id)?;
+        let suspended = if flags.has(RWF_NOAPPEND) { object.flags & O_APPEND } else { 0 };
+        object.flags &= !suspended;
         let result = self.write_object(id, buffers, at, status);
+        self.object(id)?.flags |= suspended;
         if matches!(result, Err(Errno(EPIPE))) && !flags.has(RWF_NOSIGNAL) {
-            // A socket that has taken some bytes reports its error to the next write.
-            if self.call.progress == 0 || self.object(id)?.kind.is_pipe() {
-                self.raise_sigpipe();
-            }
+            self.raise_sigpipe();
         }
         result
     }
@@ -134,9 +151,6 @@ impl Kernel {
         if flags.has(RWF_NOAPPEND) && flags.has(RWF_APPEND) {
             return Err(Errno(EINVAL));
         }
-        if flags.has(RWF_NOAPPEND) && object.flags & O_APPEND != 0 {
-            return Err(Refused("`RWF_NOAPPEND` on a file with `O_APPEND`"));
-        }
         if flags.has(RWF_NOWAIT) && matches!(object.kind, ObjectKind::File(_)) && object.flags & O_DIRECT == 0
         {
             return Err(Errno(EOPNOTSUPP));
@@ -145,15 +159,10 @@ impl Kernel {
         Ok(pairs.iter().filter(|(flag, _)| flags.has(*flag)).fold(0, |all, (_, status)| all | status))
     }
 
-    /// Continues a write with `attempt`. If the object blocks, it ends only when all bytes were taken, or on an error.
+    /// Continues a write. If the object blocks, it ends only when all bytes were taken, or on an error.
     #[inline]
-    pub(in crate::kernel) fn write_fully(
-        &mut self,
-        id: ObjectId,
-        buffers: IoBuffers,
-        attempt: impl FnOnce(&mut Self) -> CallResult,
-    ) -> CallResult {
-        let mut result = attempt(self);
+    fn write_fully(&mut self, id: ObjectId, buffers: IoBuffers, flags: TransferFlags) -> CallResult {
+        let mut result = self.write_once(id, buffers, None, flags);
         if self.call.progress == 0 && self.object(id)?.is_nonblocking {
             return result;
         }
@@ -168,51 +177,51 @@ impl Kernel {
         }
     }
 
-    /// Reads without waiting for a peer. `flags` are those of `recv`.
+    /// Reads without waiting for a peer.
     pub(in crate::kernel) fn read_object(
         &mut self,
         id: ObjectId,
         buffers: IoBuffers,
         at: Option<u64>,
-        flags: i32,
     ) -> CallResult {
         let most = self.length_of(buffers)?;
         self.scratch.clear();
         let object = self.program.descriptors.objects[id].as_mut();
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
         match &mut object.kind {
+            ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
+            _ if most == 0 && matches!(buffers, IoBuffers::Vector(..)) => {}
             ObjectKind::Console(_) | ObjectKind::Null => {}
             ObjectKind::Zero { .. } => self.scratch.resize(most, 0),
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, buffers, at)?,
-            ObjectKind::Socket(_) => self.read_socket(id, most, flags & MSG_PEEK != 0)?,
-            ObjectKind::Channel { .. } => self.read_channel(id, most, flags)?,
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) if most == 0 => {}
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) => {
+                return self.try_receive(
+                    id,
+                    buffers,
+                    MessageFlags::default(),
+                    &mut ReceivedMessage::default(),
+                );
+            }
             ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
             ObjectKind::Counter(counter) => {
                 self.scratch.extend(counter.take(most)?.to_ne_bytes());
-                self.wake(id, crate::kernel::poll::WRITABLE);
+                self.wake(id, WRITABLE);
             }
             ObjectKind::Timer(_) => self.read_timer(id, most)?,
             &mut ObjectKind::Signals(set) => self.read_signals(set, most)?,
-            ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
         }
         self.scatter(buffers)
     }
 
-    /// Writes without waiting for a peer. `flags` are those of `open` that apply to this write only.
-    pub(in crate::kernel) fn write_object(
-        &mut self,
-        id: ObjectId,
-        buffers: IoBuffers,
-        at: Option<u64>,
-        flags: i32,
-    ) -> CallResult {
+    /// Attempts a write to an object that is no socket. `flags` are those of `open` that apply to this write only.
+    fn write_object(&mut self, id: ObjectId, buffers: IoBuffers, at: Option<u64>, flags: i32) -> CallResult {
         let length = self.length_of(buffers)?;
         let object = self.object(id)?;
         match object.kind {
             _ if !object.is_writable() => Err(Errno(EBADF)),
             ObjectKind::File(_) => self.write_file(id, buffers, at, flags),
-            ObjectKind::Socket(_) => self.write_socket(id, buffers, None),
             ObjectKind::Zero { is_full: true } => Err(Errno(ENOSPC)),
             ObjectKind::Zero { .. } | ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
             ObjectKind::Console(console) => {
@@ -220,7 +229,6 @@ impl Kernel {
                 self.print(console);
                 Ok(count as i64)
             }
-            ObjectKind::Channel { other, .. } => self.write_channel(other, buffers),
             ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.call.progress),
             ObjectKind::Counter(_) => self.write_counter(id, buffers),
             _ => Err(Errno(EINVAL)),

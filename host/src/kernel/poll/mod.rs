@@ -62,12 +62,12 @@ impl Kernel {
                 (with_normal(state), edges)
             }
             ObjectKind::Pipe(end) => (with_normal(end.readiness()), 0),
-            ObjectKind::Channel { .. } => (with_normal(self.channel_readiness(&object.kind)), 0),
+            ObjectKind::Unix(socket) => (with_normal(self.unix_readiness(id, socket)), 0),
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
             ObjectKind::Timer(countdown) => passive(countdown.has_expired(now)),
             ObjectKind::Signals(set) => passive(self.pending_signals() & set != 0),
             ObjectKind::Epoll(epoll) => self.epoll_readiness(epoll, now),
-            ObjectKind::Ring(_) => (with_normal(READABLE), 0),
+            ObjectKind::Ring(ring) => (with_normal(self.ring_readiness(ring)), 0),
             ObjectKind::Console(_) => (with_normal(WRITABLE), 0),
             _ => (with_normal(READABLE | WRITABLE), 0),
         };

@@ -174,7 +174,7 @@ impl Kernel {
                 record.holds.polling = (2 * lasts).min(PREEMPTION[1]);
                 self.pause(lasts);
             }
-            let mut value = self.attempt(thread, &call);
+            let mut value = self.attempt(thread, &call).filter(|_| self.run_task_work());
             if let Some(value @ ..=0) = value
                 && self.program.threads.get(thread).holds.polling == PREEMPTION[1]
                 && call.may_be_preempted

@@ -1,0 +1,360 @@
+//! Unix sockets: their names, connections and readiness.
+//!
+//! Both ends are objects of one program. A connection's second end exists from `connect` on, and gets its descriptor
+//! from `accept`.
+
+mod messages;
+
+use super::CallStop::Errno;
+use super::arguments::{Address, Dependent};
+use super::calls::calls;
+use super::descriptors::{ObjectId, ObjectKind};
+use super::files::InodeId;
+use super::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
+use super::sockets::{EncodedAddress, SocketOperations, SocketOptions, SocketType, decode_socket_type};
+use super::{CallResult, Kernel};
+use libc::*;
+use messages::UnixMessage;
+use std::collections::VecDeque;
+
+const FAMILY: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
+
+calls! { |kernel, _|
+    /// Unix sockets pass descriptors and credentials. Out-of-band data is refused.
+    SYS_socketpair(domain: Dependent, kind: Dependent, protocol: Dependent, to: Address) with [SocketType] =>
+        kernel.socket_pair(domain as i32, kind, protocol, to);
+}
+
+pub(super) const OPERATIONS: SocketOperations = SocketOperations {
+    options: |kernel, id| Ok(&mut kernel.unix(id)?.options),
+    bind: Kernel::bind_unix,
+    listen: Kernel::listen_unix,
+    accept: Kernel::accept_unix,
+    connect: Kernel::connect_unix,
+    shutdown: Kernel::shutdown_unix,
+    name: Kernel::unix_address,
+    send: Kernel::send_unix,
+    receive: Kernel::receive_unix,
+};
+
+/// What leads to a bound socket.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum UnixName {
+    File(InodeId),
+    /// A type of socket and a name. Each type has its own abstract names.
+    Abstract(i32, Vec<u8>),
+}
+
+pub(super) struct UnixSocket {
+    options: SocketOptions,
+    /// The `sun_path` that it reports, which is empty until it is bound.
+    path: Vec<u8>,
+    name: Option<UnixName>,
+    /// The socket to which it is connected. That may have been closed.
+    peer: Option<ObjectId>,
+    /// The peer's path at the time of the connection.
+    peer_path: Vec<u8>,
+    is_read_shut: bool,
+    is_write_shut: bool,
+    received: VecDeque<UnixMessage>,
+    /// The memory of the messages that it has sent and that are unread, which `SO_SNDBUF` limits.
+    charged: usize,
+    /// The senders that found its queue of datagrams full.
+    blocked_senders: Vec<ObjectId>,
+    backlog: usize,
+    /// The connections that have not been accepted.
+    pending: VecDeque<ObjectId>,
+}
+
+impl UnixSocket {
+    fn new(kind: i32, peer: Option<ObjectId>) -> Box<Self> {
+        Box::new(UnixSocket {
+            options: SocketOptions::new(AF_UNIX, kind, 0),
+            path: Vec::new(),
+            name: None,
+            peer,
+            peer_path: Vec::new(),
+            is_read_shut: false,
+            is_write_shut: false,
+            received: VecDeque::new(),
+            charged: 0,
+            blocked_senders: Vec::new(),
+            backlog: 0,
+            pending: VecDeque::new(),
+        })
+    }
+
+    fn has_connections(&self) -> bool {
+        self.options.kind != SOCK_DGRAM
+    }
+
+    fn passes_credentials(&self) -> bool {
+        self.options.is_on(SOL_SOCKET, SO_PASSCRED)
+    }
+
+    /// Whether `poll` finds its send buffer writable, for which three quarters have to be free.
+    fn has_room(&self) -> bool {
+        !self.options.is_listening && 4 * self.charged < self.options.send_buffer
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let shown = |path: &[u8]| String::from_utf8_lossy(path).trim_end_matches('\0').replace('\0', "@");
+        match (&self.path[..], &self.peer_path[..]) {
+            ([], []) => "a Unix socket".into(),
+            ([], peer) => format!("a Unix socket to {}", shown(peer)),
+            (own, _) => format!("the Unix socket {}", shown(own)),
+        }
+    }
+}
+
+fn check_type(kind: SocketType, protocol: usize) -> CallResult<i32> {
+    match (kind, protocol as i32) {
+        (SocketType::SOCK_RDM, 0 | PF_UNIX) => Err(Errno(ESOCKTNOSUPPORT)),
+        (_, 0 | PF_UNIX) => Ok(kind as i32),
+        _ => Err(Errno(EPROTONOSUPPORT)),
+    }
+}
+
+/// Returns the abstract name in a `sockaddr_un` with its leading zero, or the path without its terminator.
+fn decode_path(address: &[u8]) -> CallResult<&[u8]> {
+    match address.strip_prefix(&FAMILY).filter(|_| address.len() <= size_of::<sockaddr_un>()) {
+        None | Some([]) => Err(Errno(EINVAL)),
+        Some(name @ [0, ..]) => Ok(name),
+        Some(path) => Ok(path.split(|byte| *byte == 0).next().unwrap_or(path)),
+    }
+}
+
+fn encode_path(path: &[u8]) -> EncodedAddress {
+    [&FAMILY, path].concat()
+}
+
+impl Kernel {
+    fn unix(&mut self, id: ObjectId) -> CallResult<&mut UnixSocket> {
+        match &mut self.object(id)?.kind {
+            ObjectKind::Unix(socket) => Ok(socket),
+            _ => Err(Errno(ENOTSOCK)),
+        }
+    }
+
+    fn unix_peer(&self, socket: &UnixSocket) -> Option<&UnixSocket> {
+        match &self.peek_object(socket.peer?)?.kind {
+            ObjectKind::Unix(peer) => Some(peer),
+            _ => None,
+        }
+    }
+
+    pub(super) fn unix_socket(&mut self, kind: SocketType, protocol: usize, flags: i32) -> CallResult {
+        self.open_object(ObjectKind::Unix(UnixSocket::new(check_type(kind, protocol)?, None)), flags)
+    }
+
+    fn socket_pair(&mut self, domain: i32, kind: usize, protocol: usize, to: usize) -> CallResult {
+        let (kind, flags) = decode_socket_type(kind)?;
+        self.put_free_pair(to)?;
+        let kind = match domain {
+            AF_UNIX => check_type(kind, protocol)?,
+            AF_INET | AF_INET6 => return Err(Errno(EOPNOTSUPP)),
+            _ => return Err(Errno(EAFNOSUPPORT)),
+        };
+        for peer in [self.next_object_id() + 1, self.next_object_id()] {
+            self.open_object(ObjectKind::Unix(UnixSocket::new(kind, Some(peer))), flags.bits())?;
+        }
+        Ok(0)
+    }
+
+    fn bind_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        if address == FAMILY {
+            return self.autobind(id);
+        }
+        let (path, socket) = (decode_path(address)?, self.unix(id)?);
+        let (kind, is_bound) = (socket.options.kind, !socket.path.is_empty());
+        let (name, path) = match path {
+            [1..=u8::MAX, ..] if is_bound && self.find_socket_file(path).is_ok() => {
+                return Err(Errno(EADDRINUSE));
+            }
+            _ if is_bound => return Err(Errno(EINVAL)),
+            [0, ..] => (UnixName::Abstract(kind, path.to_vec()), path.to_vec()),
+            _ => (UnixName::File(self.create_socket_file(path)?), [path, &[0]].concat()),
+        };
+        if *self.program.descriptors.unix_names.entry(name.clone()).or_insert(id) != id {
+            return Err(Errno(EADDRINUSE));
+        }
+        let socket = self.unix(id)?;
+        (socket.name, socket.path) = (Some(name), path);
+        Ok(())
+    }
+
+    /// Gives a socket without a name an abstract one of five hexadecimal digits.
+    fn autobind(&mut self, id: ObjectId) -> CallResult<()> {
+        while self.unix(id)?.path.is_empty() {
+            let address = encode_path(format!("\0{:05x}", self.random.below(1 << 20)).as_bytes());
+            // If the name is in use, another is drawn.
+            let _ = self.bind_unix(id, &address);
+        }
+        Ok(())
+    }
+
+    /// Returns the socket that a socket reaches under an address.
+    fn find_unix(&mut self, from: ObjectId, address: &[u8]) -> CallResult<ObjectId> {
+        let kind = self.unix(from)?.options.kind;
+        let name = match decode_path(address)? {
+            name @ [0, ..] => UnixName::Abstract(kind, name.to_vec()),
+            path => UnixName::File(self.find_socket_file(path)?),
+        };
+        if self.unix(from)?.passes_credentials() {
+            self.autobind(from)?;
+        }
+        let found = *self.program.descriptors.unix_names.get(&name).ok_or(Errno(ECONNREFUSED))?;
+        if self.unix(found)?.options.kind == kind { Ok(found) } else { Err(Errno(EPROTOTYPE)) }
+    }
+
+    fn listen_unix(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
+        let socket = self.unix(id)?;
+        if !socket.has_connections() {
+            return Err(Errno(EOPNOTSUPP));
+        }
+        if socket.path.is_empty() || socket.peer.is_some() {
+            return Err(Errno(EINVAL));
+        }
+        (socket.options.is_listening, socket.backlog) = (true, backlog);
+        self.turn.has_changed = true;
+        Ok(())
+    }
+
+    fn connect_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        if !self.unix(id)?.has_connections() {
+            return self.connect_unix_datagrams(id, address);
+        }
+        let (found, second) = (self.find_unix(id, address)?, self.next_object_id());
+        let listener = self.unix(found)?;
+        if !listener.options.is_listening || listener.is_read_shut {
+            return Err(Errno(ECONNREFUSED));
+        }
+        if listener.pending.len() > listener.backlog {
+            return Err(Errno(EAGAIN));
+        }
+        let mut end = UnixSocket::new(listener.options.kind, Some(id));
+        end.path.clone_from(&listener.path);
+        end.options.store(SOL_SOCKET, SO_PASSCRED, listener.passes_credentials().into());
+        let socket = self.unix(id)?;
+        if socket.peer.is_some() || socket.options.is_listening {
+            return Err(Errno(if socket.peer.is_some() { EISCONN } else { EINVAL }));
+        }
+        (socket.peer, socket.peer_path, end.peer_path) =
+            (Some(second), end.path.clone(), socket.path.clone());
+        self.create_object(ObjectKind::Unix(end), 0);
+        self.retain(second);
+        self.unix(found)?.pending.push_back(second);
+        self.wake(found, READABLE);
+        Ok(())
+    }
+
+    fn connect_unix_datagrams(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        if address.starts_with(&(AF_UNSPEC as u16).to_ne_bytes()) {
+            return self.change_peer(id, None);
+        }
+        let found = self.find_unix(id, address)?;
+        let peer = self.unix(found)?;
+        if peer.peer.is_some_and(|other| other != id) {
+            return Err(Errno(EPERM));
+        }
+        self.unix(id)?.peer_path = peer.path.clone();
+        self.change_peer(id, Some(found))
+    }
+
+    /// Changes the peer of a datagram socket, and discards what it has received from the former one.
+    fn change_peer(&mut self, id: ObjectId, peer: Option<ObjectId>) -> CallResult<()> {
+        let socket = self.unix(id)?;
+        let former = std::mem::replace(&mut socket.peer, peer);
+        if let Some(former) = former.filter(|_| former != peer && !socket.received.is_empty()) {
+            std::mem::take(&mut socket.received).into_iter().for_each(|message| self.free_message(message));
+            if let Some(other) = self.unix(former).ok().filter(|other| other.peer == Some(id)) {
+                other.options.error = Some(ECONNRESET);
+                self.edge(former);
+            }
+        }
+        Ok(())
+    }
+
+    fn accept_unix(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
+        self.check_free_descriptor()?;
+        let is_nonblocking = self.object(id)?.is_nonblocking;
+        let listener = self.unix(id)?;
+        let end = match listener.pending.pop_front() {
+            Some(end) => end,
+            None if !listener.has_connections() => return Err(Errno(EOPNOTSUPP)),
+            None if listener.options.is_listening && (is_nonblocking || !listener.is_read_shut) => {
+                return Err(Errno(EAGAIN));
+            }
+            None => return Err(Errno(EINVAL)),
+        };
+        self.object(end)?.is_nonblocking = flags & SOCK_NONBLOCK != 0;
+        let fd = self.add_descriptor(end, 0, flags & SOCK_CLOEXEC != 0)?;
+        self.release(end);
+        self.turn.has_changed = true;
+        Ok((fd, self.unix_address(end, true)?))
+    }
+
+    fn shutdown_unix(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
+        let socket = self.unix(id)?;
+        if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
+            self.shut_end(peer, writing, reading);
+        }
+        self.shut_end(id, reading, writing);
+        Ok(())
+    }
+
+    fn shut_end(&mut self, id: ObjectId, reading: bool, writing: bool) {
+        if let Ok(socket) = self.unix(id) {
+            socket.is_read_shut |= reading;
+            socket.is_write_shut |= writing;
+            self.edge(id);
+        }
+    }
+
+    fn unix_address(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
+        let named = if of_peer { self.unix(id)?.peer.ok_or(Errno(ENOTCONN))? } else { id };
+        match self.unix(named) {
+            Ok(socket) => Ok(encode_path(&socket.path)),
+            Err(_) => Ok(encode_path(&self.unix(id)?.peer_path)),
+        }
+    }
+
+    pub(super) fn close_unix(&mut self, socket: UnixSocket) {
+        if let Some(name) = &socket.name {
+            self.program.descriptors.unix_names.remove(name);
+        }
+        if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
+            if !socket.received.is_empty() {
+                self.reset_unix(peer);
+            }
+            self.shut_end(peer, true, true);
+        }
+        for end in socket.pending {
+            if let Ok(&mut UnixSocket { peer: Some(client), .. }) = self.unix(end) {
+                self.reset_unix(client);
+            }
+            self.release(end);
+        }
+        socket.received.into_iter().for_each(|message| self.free_message(message));
+        socket.blocked_senders.into_iter().for_each(|sender| self.wake(sender, WRITABLE));
+    }
+
+    fn reset_unix(&mut self, id: ObjectId) {
+        if let Ok(socket) = self.unix(id) {
+            socket.options.error = Some(ECONNRESET);
+        }
+    }
+
+    #[inline]
+    pub(super) fn unix_readiness(&self, id: ObjectId, socket: &UnixSocket) -> u32 {
+        let is_unconnected =
+            socket.has_connections() && socket.peer.is_none() && !socket.options.is_listening;
+        let is_held_back =
+            !socket.has_connections() && self.unix_peer(socket).is_some_and(|peer| peer.is_full_for(id));
+        when(!socket.received.is_empty() || !socket.pending.is_empty(), READABLE)
+            | when(socket.is_read_shut, READABLE | READ_ENDED)
+            | when(socket.has_room() && !is_held_back, WRITABLE | EPOLLWRBAND as u32)
+            | when(is_unconnected || (socket.is_read_shut && socket.is_write_shut), HUNG_UP)
+            | when(socket.options.error.is_some(), FAILED)
+    }
+}
