@@ -21,6 +21,7 @@ mod poll;
 mod process;
 mod ring;
 mod signals;
+mod sockets;
 mod supervisor;
 mod threads;
 mod time;
@@ -96,6 +97,8 @@ struct CallState {
     paused: Option<(u64, u64)>,
     /// The call continues only when this task of the disk has ended.
     ticket: Option<u64>,
+    /// When the timeout of `recvmmsg` expires.
+    batch_end: Option<u64>,
     /// The object that stays open for the call, and the descriptor by which the call named it.
     held: Option<(Option<i32>, descriptors::ObjectId)>,
 }

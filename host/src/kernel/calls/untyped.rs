@@ -12,23 +12,6 @@ impl Kernel {
         let [a, b, c, d, e, f] = call.arguments;
         let fd = a as i32;
         match call.number {
-            SYS_socket => self.socket(a as i32, b as i32),
-            SYS_bind => self.bind(fd, b, c as u32),
-            SYS_listen => self.listen(fd),
-            SYS_accept => self.accept(fd, b, c, 0),
-            SYS_accept4 => self.accept(fd, b, c, d as i32),
-            SYS_connect => self.connect(fd, b, c as u32),
-            SYS_shutdown => self.shutdown(fd, b as i32),
-            SYS_getsockname => self.socket_name(fd, b, c, false),
-            SYS_getpeername => self.socket_name(fd, b, c, true),
-            SYS_setsockopt => self.set_option(fd, b as i32, c as i32, d, e as u32),
-            SYS_getsockopt => self.get_option(fd, b as i32, c as i32, d, e),
-            SYS_sendto => self.send(fd, IoBuffers::One(b, c), d as i32, (e, f as u32)),
-            SYS_recvfrom => self.recv(fd, IoBuffers::One(b, c), d as i32, (e, f)),
-            SYS_sendmsg => self.transfer_message(fd, b, c as i32, true),
-            SYS_recvmsg => self.transfer_message(fd, b, c as i32, false),
-            SYS_sendmmsg => self.transfer_first_message(fd, b, d as i32, true),
-            SYS_recvmmsg => self.transfer_first_message(fd, b, d as i32, false),
             pseudo::RESOLVE => self.resolve(a, b),
 
             pseudo::PANIC => self.panic(a, b),

@@ -7,7 +7,7 @@
 use super::PortKey;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::{CallResult, Kernel};
-use libc::{AF_INET, AF_INET6, AF_UNIX, EAFNOSUPPORT, EINVAL, ENETUNREACH};
+use libc::{AF_INET, AF_INET6, EAFNOSUPPORT, ENETUNREACH};
 use seedfast_boundary::{NodeId, PeerSet};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -45,51 +45,18 @@ pub(crate) fn encode_address(address: SocketAddr) -> Vec<u8> {
     }
 }
 
+/// Decodes a `sockaddr_in` or a `sockaddr_in6`.
+pub(super) fn decode_address(address: &[u8]) -> CallResult<SocketAddr> {
+    let address = crate::kernel::sockets::OptionValue(address);
+    let ip = match u16::from_ne_bytes(address.field(0)?).into() {
+        AF_INET => Ipv4Addr::from(address.field::<4>(4)?).into(),
+        AF_INET6 => Ipv6Addr::from(address.field::<16>(8)?).into(),
+        _ => return Err(Errno(EAFNOSUPPORT)),
+    };
+    Ok(SocketAddr::new(ip, u16::from_be_bytes(address.field(2)?)))
+}
+
 impl Kernel {
-    /// Reads a `sockaddr`. The path of a Unix socket becomes a port of this node.
-    pub(super) fn get_address(&mut self, address: usize, length: u32) -> CallResult<SocketAddr> {
-        let (family, port) =
-            (u16::from_ne_bytes(self.get(address)?), u16::from_be_bytes(self.get(address + 2)?));
-        match (family.into(), length) {
-            (AF_INET, 16..) => Ok(SocketAddr::new(Ipv4Addr::from(self.get::<4>(address + 4)?).into(), port)),
-            (AF_INET6, 24..) => {
-                Ok(SocketAddr::new(Ipv6Addr::from(self.get::<16>(address + 8)?).into(), port))
-            }
-            (AF_UNIX, 3..) => {
-                let path = self.space.bytes(address + 2, length as usize - 2)?;
-                // An abstract name begins with a zero. A path ends at the first one.
-                let end =
-                    path.iter().position(|byte| *byte == 0).filter(|end| *end > 0).unwrap_or(path.len());
-                let unused = u16::MAX - self.network.paths.len() as u16;
-                let port = *self.network.paths.entry(path[..end].to_vec()).or_insert(unused);
-                Ok(shown_address(AF_INET, (self.setup.node, port)))
-            }
-            (AF_INET | AF_INET6 | AF_UNIX, _) => Err(Errno(EINVAL)),
-            _ => Err(Errno(EAFNOSUPPORT)),
-        }
-    }
-
-    /// Writes a `sockaddr` and its length, unless `to` is null.
-    pub(super) fn put_address(
-        &mut self,
-        family: i32,
-        address: SocketAddr,
-        to: usize,
-        length: usize,
-    ) -> CallResult {
-        if to != 0 {
-            let bytes = if family == AF_UNIX {
-                (AF_UNIX as u16).to_ne_bytes().to_vec()
-            } else {
-                encode_address(address)
-            };
-            let room = self.get_u32(length)? as usize;
-            self.put(to, &bytes[..bytes.len().min(room)])?;
-            self.put(length, &(bytes.len() as u32).to_ne_bytes())?;
-        }
-        Ok(0)
-    }
-
     /// Returns the node that an address leads to.
     pub(super) fn route(&self, address: SocketAddr, is_udp: bool) -> CallResult<u8> {
         let (ip, own) = (address.ip().to_canonical(), self.setup.node);

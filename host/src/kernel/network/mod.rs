@@ -10,7 +10,8 @@ mod options;
 mod sockets;
 
 pub(crate) use address::{PortDirectory, encode_address, node_address};
-pub(super) use sockets::SocketObject;
+pub(super) use options::NetworkInterface;
+pub(super) use sockets::{InternetProtocol, OPERATIONS, SocketObject};
 
 use super::Kernel;
 use seedfast_boundary::checksum::xxh3_64;
@@ -85,8 +86,7 @@ type PortKey = (u16, bool);
 pub(super) struct NetworkStack {
     connections: BTreeMap<ConnectionKey, TcpConnection>,
     ports: BTreeMap<PortKey, BoundPort>,
-    /// The paths of Unix sockets. Each stands for a port of TCP.
-    paths: BTreeMap<Vec<u8>, u16>,
+    options: BTreeMap<super::descriptors::ObjectId, super::sockets::SocketOptions>,
     loopback: VecDeque<(Kind, Vec<u8>)>,
     /// Every connection that was accepted. Like the initial sequence numbers of TCP, this keeps late copies of frames
     /// from opening one a second time.

@@ -1,20 +1,41 @@
 //! The calls of sockets.
 
-use super::address::shown_address;
+use super::address::{decode_address, encode_address, shown_address};
 use super::{BUFFER, ConnectionKey, ConnectionOwner, PortKey, TcpConnection};
-use crate::kernel::CallStop::{Errno, Refused, Wait};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::arguments::choices;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
+use crate::kernel::sockets::{
+    EncodedAddress, MessageFlags, ReceivedMessage, SocketOperations, SocketOptions, SocketType,
+};
 use crate::kernel::{CallResult, Kernel, NOTICE};
 use libc::*;
 use seedfast_boundary::{Instant, ObservationKind};
 use seedfast_sim::stream::Pipe;
-use std::mem::offset_of;
 use std::net::SocketAddr;
 
 /// The longest payload of a datagram over IPv4.
 const LONGEST_DATAGRAM: usize = 65_507;
 const FIRST_EPHEMERAL_PORT: u64 = 32_768;
+
+choices! {
+    pub(in crate::kernel) enum InternetProtocol { modelled: [IPPROTO_IP, IPPROTO_TCP, IPPROTO_UDP] }
+}
+
+pub(in crate::kernel) const OPERATIONS: SocketOperations = SocketOperations {
+    options: |kernel, id| kernel.network.options.get_mut(&id).ok_or(Errno(ENOTSOCK)),
+    bind: |kernel, id, address| kernel.bind_to(id, decode_address(address)?).map(drop),
+    listen: |kernel, id, _| kernel.listen_tcp(id).map(drop),
+    accept: Kernel::accept_tcp,
+    connect: |kernel, id, address| kernel.connect_internet(id, address).map(drop),
+    shutdown: |kernel, id, reading, writing| kernel.shutdown_tcp(id, reading, writing).map(drop),
+    name: Kernel::internet_name,
+    send: |kernel, id, message| {
+        kernel.send_internet(id, message.buffers, message.to.as_deref().map(decode_address).transpose()?)
+    },
+    receive: Kernel::receive_internet,
+};
 
 #[derive(Clone, Copy)]
 pub(in crate::kernel) struct SocketObject {
@@ -26,11 +47,7 @@ pub(in crate::kernel) struct SocketObject {
     /// The peer as the program named it, and its node.
     peer: Option<(SocketAddr, u8)>,
     connection: Option<ConnectionKey>,
-    /// The sender of the datagram that was read last.
-    sender: (u8, u16),
-    pub(super) reuses_port: bool,
-    /// The timeouts of blocking reads and writes.
-    pub(in crate::kernel) timeouts: [Option<u64>; 2],
+    id: ObjectId,
 }
 
 impl SocketObject {
@@ -54,13 +71,20 @@ impl Kernel {
         Ok((key, self.network.connections.get_mut(&key).ok_or(Errno(ENOTCONN))?))
     }
 
-    pub(in crate::kernel) fn socket(&mut self, family: i32, kind: i32) -> CallResult {
-        let is_udp = match (family, kind & 0xf) {
-            (AF_INET | AF_INET6 | AF_UNIX, SOCK_STREAM) => false,
-            (AF_INET | AF_INET6 | AF_UNIX, SOCK_DGRAM) => true,
-            (AF_INET | AF_INET6 | AF_UNIX, _) => return Err(Refused("a type of socket")),
-            _ => return Err(Errno(EAFNOSUPPORT)),
+    pub(in crate::kernel) fn internet_socket(
+        &mut self,
+        family: i32,
+        kind: SocketType,
+        protocol: InternetProtocol,
+        flags: i32,
+    ) -> CallResult {
+        let (is_udp, protocol) = match (kind as i32, protocol as i32) {
+            (SOCK_STREAM, 0 | IPPROTO_TCP) => (false, IPPROTO_TCP),
+            (SOCK_DGRAM, 0 | IPPROTO_UDP) => (true, IPPROTO_UDP),
+            _ => return Err(Refused("a type of socket")),
         };
+        let id = self.next_object_id();
+        self.network.options.insert(id, SocketOptions::new(family, kind as i32, protocol));
         let socket = SocketObject {
             family,
             is_udp,
@@ -68,11 +92,9 @@ impl Kernel {
             is_bound: false,
             peer: None,
             connection: None,
-            sender: (0, 0),
-            reuses_port: false,
-            timeouts: [None; 2],
+            id,
         };
-        self.open_object(ObjectKind::Socket(socket), kind)
+        self.open_object(ObjectKind::Socket(socket), flags)
     }
 
     fn ephemeral_port(&mut self, is_udp: bool) -> u16 {
@@ -85,13 +107,9 @@ impl Kernel {
         }
     }
 
-    pub(in crate::kernel) fn bind(&mut self, fd: i32, address: usize, length: u32) -> CallResult {
-        let (id, address) = (self.object_id(fd)?, self.get_address(address, length)?);
-        self.bind_to(id, address)
-    }
-
     fn bind_to(&mut self, id: ObjectId, mut address: SocketAddr) -> CallResult {
-        let SocketObject { family, is_udp, is_bound, reuses_port, .. } = *self.socket_object(id)?;
+        let SocketObject { family, is_udp, is_bound, .. } = *self.socket_object(id)?;
+        let reuses_port = self.socket_options(id)?.is_on(SOL_SOCKET, SO_REUSEPORT);
         if is_bound {
             return Err(Errno(EINVAL));
         }
@@ -117,13 +135,15 @@ impl Kernel {
         self.socket_object(id).copied()
     }
 
-    pub(in crate::kernel) fn listen(&mut self, fd: i32) -> CallResult {
-        let port = self.bound(self.object_id(fd)?)?.port();
+    fn listen_tcp(&mut self, id: ObjectId) -> CallResult {
+        self.socket_options(id)?.is_listening = true;
+        let port = self.bound(id)?.port();
         self.network.ports.entry(port).or_default().is_listening = true;
         Ok(0)
     }
 
     pub(in crate::kernel) fn close_socket(&mut self, socket: &SocketObject) {
+        self.network.options.remove(&socket.id);
         if let Some(key) = socket.connection {
             self.close_connection(key);
         }
@@ -137,59 +157,31 @@ impl Kernel {
         }
     }
 
-    pub(in crate::kernel) fn accept(
-        &mut self,
-        fd: i32,
-        address: usize,
-        length: usize,
-        flags: i32,
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        let result = self.accept_object(id, address, length, flags);
-        self.blocking(id, false, result)
-    }
-
-    pub(in crate::kernel) fn accept_object(
-        &mut self,
-        id: ObjectId,
-        address: usize,
-        length: usize,
-        flags: i32,
-    ) -> CallResult {
+    fn accept_tcp(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
+        self.check_free_descriptor()?;
         let listener = *self.socket_object(id)?;
         let port = self.network.ports.get_mut(&listener.port()).filter(|port| port.is_listening);
         let key = port.ok_or(Errno(EINVAL))?.connections.pop_front().ok_or(Errno(EAGAIN))?;
         let peer = shown_address(listener.family, (key.host(), key.stream as u16));
         let local = shown_address(listener.family, (self.setup.node, listener.local.port()));
-        self.put_address(listener.family, peer, address, length)?;
+        let (mut options, id) = (self.socket_options(id)?.clone(), self.next_object_id());
+        options.is_listening = false;
+        self.network.options.insert(id, options);
         let socket = SocketObject {
+            id,
             local,
             is_bound: false,
             peer: Some((peer, key.host())),
             connection: Some(key),
             ..listener
         };
-        self.open_object(ObjectKind::Socket(socket), flags)
+        Ok((self.open_object(ObjectKind::Socket(socket), flags)?, encode_address(peer)))
     }
 
-    pub(in crate::kernel) fn connect(&mut self, fd: i32, address: usize, length: u32) -> CallResult {
-        let id = self.object_id(fd)?;
-        match self.connect_object(id, address, length) {
-            Err(Errno(EAGAIN)) if self.object(id)?.is_nonblocking => Err(Errno(EINPROGRESS)),
-            Err(Errno(EAGAIN)) => Err(Wait),
-            result => result,
-        }
-    }
-
-    pub(in crate::kernel) fn connect_object(
-        &mut self,
-        id: ObjectId,
-        address: usize,
-        length: u32,
-    ) -> CallResult {
+    fn connect_internet(&mut self, id: ObjectId, address: &[u8]) -> CallResult {
         let socket = *self.socket_object(id)?;
         if socket.connection.is_none() {
-            let address = self.get_address(address, length)?;
+            let address = decode_address(address)?;
             let peer = self.route(address, socket.is_udp)?;
             self.socket_object(id)?.peer = Some((address, peer));
             if socket.is_udp {
@@ -213,41 +205,25 @@ impl Kernel {
         match connection.error.take() {
             Some(error) => Err(Errno(error)),
             None if connection.pipe.broken => Err(Errno(ECONNABORTED)),
-            None if connection.pipe.opening => Err(Errno(EAGAIN)),
+            None if connection.pipe.opening => Err(Errno(EINPROGRESS)),
             None => Ok(0),
         }
     }
 
-    pub(in crate::kernel) fn shutdown(&mut self, fd: i32, how: i32) -> CallResult {
-        let id = self.object_id(fd)?;
-        if let ObjectKind::Channel { other, .. } = self.object(id)?.kind {
-            let ends = [(id, how != SHUT_WR), (other, how != SHUT_RD)];
-            ends.into_iter().filter(|(_, is_shut)| *is_shut).for_each(|(end, _)| self.end_channel(end));
-            return Ok(0);
-        }
+    fn shutdown_tcp(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult {
         let (key, connection) = self.connection(id)?;
         if connection.pipe.broken {
             return Err(Errno(ENOTCONN));
         }
-        connection.is_read_shut |= how != SHUT_WR;
-        connection.pipe.closed |= how != SHUT_RD;
+        connection.is_read_shut |= reading;
+        connection.pipe.closed |= writing;
         connection.edges += 1;
         self.turn.has_changed = true;
         self.flush(key);
         Ok(0)
     }
 
-    pub(in crate::kernel) fn socket_name(
-        &mut self,
-        fd: i32,
-        to: usize,
-        length: usize,
-        of_peer: bool,
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        if let ObjectKind::Channel { .. } = self.object(id)?.kind {
-            return self.put_address(AF_UNIX, shown_address(AF_UNIX, (0, 0)), to, length);
-        }
+    fn internet_name(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
         let socket = *self.socket_object(id)?;
         let is_open =
             socket.is_udp || self.connection(id).is_ok_and(|(_, one)| !one.pipe.opening && !one.pipe.broken);
@@ -256,7 +232,7 @@ impl Kernel {
             Some((peer, _)) if is_open => peer,
             _ => return Err(Errno(ENOTCONN)),
         };
-        self.put_address(socket.family, address, to, length)
+        Ok(encode_address(address))
     }
 
     #[inline]
@@ -276,13 +252,17 @@ impl Kernel {
     }
 
     /// Moves at most `most` bytes of a stream, or one datagram, to `scratch`.
-    pub(in crate::kernel) fn read_socket(
+    fn receive_internet(
         &mut self,
         id: ObjectId,
         most: usize,
-        only_peeks: bool,
+        flags: MessageFlags,
+        to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let Some(key) = self.socket_object(id)?.connection else { return self.read_datagram(id, only_peeks) };
+        let only_peeks = flags.has(MSG_PEEK);
+        let Some(key) = self.socket_object(id)?.connection else {
+            return self.read_datagram(id, only_peeks, to);
+        };
         let now = Instant::from_nanos(self.now());
         let connection = self.network.connections.get_mut(&key).ok_or(Errno(ENOTCONN))?;
         let pipe = &mut connection.pipe;
@@ -306,7 +286,7 @@ impl Kernel {
         Ok(())
     }
 
-    fn read_datagram(&mut self, id: ObjectId, only_peeks: bool) -> CallResult<()> {
+    fn read_datagram(&mut self, id: ObjectId, only_peeks: bool, to: &mut ReceivedMessage) -> CallResult<()> {
         let socket = *self.socket_object(id)?;
         if !socket.is_udp {
             return Err(Errno(ENOTCONN));
@@ -321,16 +301,11 @@ impl Kernel {
         if !only_peeks {
             queue.pop_front();
         }
-        self.socket_object(id)?.sender = sender;
+        to.from = encode_address(shown_address(socket.family, sender));
         Ok(())
     }
 
-    pub(in crate::kernel) fn write_socket(
-        &mut self,
-        id: ObjectId,
-        buffers: IoBuffers,
-        to: Option<SocketAddr>,
-    ) -> CallResult {
+    fn send_internet(&mut self, id: ObjectId, buffers: IoBuffers, to: Option<SocketAddr>) -> CallResult {
         if self.socket_object(id)?.is_udp {
             let socket = self.bound(id)?;
             let to = to.or(socket.peer.map(|(peer, _)| peer)).ok_or(Errno(EDESTADDRREQ))?;
@@ -356,80 +331,5 @@ impl Kernel {
         connection.pipe.write(&mut self.scratch);
         self.flush(key);
         Ok(count as i64)
-    }
-
-    #[inline]
-    pub(in crate::kernel) fn send(
-        &mut self,
-        fd: i32,
-        buffers: IoBuffers,
-        flags: i32,
-        (to, length): (usize, u32),
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        if to != 0 && self.socket_object(id)?.is_udp {
-            let to = self.get_address(to, length)?;
-            return self.write_socket(id, buffers, Some(to));
-        }
-        if flags & MSG_DONTWAIT == 0 {
-            self.write(fd, buffers, None)
-        } else {
-            self.write_object(id, buffers, None, 0)
-        }
-    }
-
-    #[inline]
-    pub(in crate::kernel) fn recv(
-        &mut self,
-        fd: i32,
-        buffers: IoBuffers,
-        flags: i32,
-        (from, length): (usize, usize),
-    ) -> CallResult {
-        let id = self.object_id(fd)?;
-        let result = self.read_object(id, buffers, None, flags);
-        let count = if flags & MSG_DONTWAIT == 0 { self.blocking(id, false, result) } else { result }?;
-        if from != 0 {
-            match self.socket_object(id).copied() {
-                Ok(SocketObject { is_udp: true, family, sender, .. }) => {
-                    self.put_address(family, shown_address(family, sender), from, length)?;
-                }
-                _ => self.put(length, &[0; 4])?,
-            }
-        }
-        Ok(count)
-    }
-
-    /// Implements `sendmsg` and `recvmsg`. Control messages are neither sent nor received.
-    pub(in crate::kernel) fn transfer_message(
-        &mut self,
-        fd: i32,
-        header: usize,
-        flags: i32,
-        is_send: bool,
-    ) -> CallResult {
-        let (name, length) = (self.get_word(header)?, header + offset_of!(msghdr, msg_namelen));
-        let (vector, count) = (header + offset_of!(msghdr, msg_iov), header + offset_of!(msghdr, msg_iovlen));
-        let buffers = IoBuffers::vector(self.get_word(vector)?, self.get_word(count)?);
-        if is_send {
-            let length = self.get_u32(length)?;
-            return self.send(fd, buffers, flags, (name, length));
-        }
-        let count = self.recv(fd, buffers, flags, (name, length))?;
-        let flags = when((count as usize) < self.scratch.len(), MSG_TRUNC as u32);
-        self.put_fields(header + offset_of!(msghdr, msg_controllen), 12, &[(8, &flags.to_ne_bytes())])?;
-        Ok(count)
-    }
-
-    /// Implements `sendmmsg` and `recvmmsg`, which may transfer fewer messages than were passed.
-    pub(in crate::kernel) fn transfer_first_message(
-        &mut self,
-        fd: i32,
-        header: usize,
-        flags: i32,
-        is_send: bool,
-    ) -> CallResult {
-        let count = self.transfer_message(fd, header, flags, is_send)? as u32;
-        self.put(header + offset_of!(mmsghdr, msg_len), &count.to_ne_bytes()).map(|()| 1)
     }
 }

@@ -1,0 +1,216 @@
+//! The calls of sockets, as far as they are the same for every protocol.
+//!
+//! This layer copies addresses and messages, and does all waiting. A protocol provides [`SocketOperations`].
+
+mod messages;
+mod options;
+
+pub(super) use messages::{MessageFlags, OutgoingMessage, ReceivedMessage};
+pub(super) use options::{OptionValue, SocketOptions};
+
+use super::CallStop::Errno;
+use super::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, Unsigned, choices, flags};
+use super::calls::calls;
+use super::descriptors::{IoBuffers, ObjectId, ObjectKind};
+use super::network::InternetProtocol;
+use super::{CallResult, Kernel};
+use libc::*;
+use options::SocketOption;
+
+/// The bits of the second argument of `socket` that are not flags.
+const TYPE_MASK: usize = 0xf;
+/// The default of `net.core.somaxconn`.
+const LONGEST_BACKLOG: u32 = 4_096;
+const SOCK_PACKET: i32 = 10;
+
+choices! {
+    pub(super) enum SocketType {
+        modelled: [SOCK_STREAM, SOCK_DGRAM, SOCK_SEQPACKET, SOCK_RDM],
+        refused: [SOCK_RAW, SOCK_DCCP, SOCK_PACKET],
+        otherwise: EINVAL,
+    }
+    enum SocketDomain { modelled: [AF_INET, AF_INET6, AF_UNIX], otherwise: EAFNOSUPPORT }
+    enum ShutdownMode { modelled: [SHUT_RD, SHUT_WR, SHUT_RDWR], otherwise: EINVAL }
+}
+
+flags! {
+    pub(super) struct SocketFlags { modelled: [SOCK_NONBLOCK, SOCK_CLOEXEC], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    /// Other domains, netlink among them, fail as in a service with `RestrictAddressFamilies`.
+    SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
+        with [SocketDomain, SocketType, SocketFlags, InternetProtocol] => kernel.socket(domain, kind, protocol);
+    SYS_bind(fd: Fd, address: Address, length: Unsigned) => kernel.bind(kernel.object_id(fd)?, address, length);
+    SYS_listen(fd: Fd, backlog: Unsigned) => kernel.listen(kernel.object_id(fd)?, backlog);
+    SYS_accept(fd: Fd, address: Address, length: Address) => kernel.accept(fd, address, length, 0);
+    SYS_accept4(fd: Fd, address: Address, length: Address, flags: SocketFlags) =>
+        kernel.accept(fd, address, length, flags.bits());
+    SYS_connect(fd: Fd, address: Address, length: Unsigned) => kernel.connect(fd, address, length);
+    SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] => kernel.shutdown_object(kernel.object_id(fd)?, how);
+    SYS_getsockname(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, false);
+    SYS_getpeername(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, true);
+    SYS_setsockopt(fd: Fd, level: Dependent, name: Dependent, value: Address, length: Signed)
+        with [SocketOption] =>
+        kernel.set_option(fd, level as i32, name as i32, value, length);
+    /// It has the options of `setsockopt`.
+    SYS_getsockopt(fd: Fd, level: Dependent, name: Dependent, to: Address, length: Address) =>
+        kernel.get_option(fd, level as i32, name as i32, to, length);
+    SYS_sendto(fd: Fd, from: Address, count: Length, flags: MessageFlags, to: Address, length: Unsigned) =>
+        kernel.send_to(kernel.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
+    SYS_recvfrom(fd: Fd, to: Address, count: Length, flags: MessageFlags, from: Address, length: Address) =>
+        kernel.receive_from(kernel.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
+    SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) =>
+        kernel.send_message(kernel.object_id(fd)?, header, flags);
+    SYS_recvmsg(fd: Fd, header: Address, flags: MessageFlags) =>
+        kernel.receive_message(kernel.object_id(fd)?, header, flags);
+    SYS_sendmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags) =>
+        kernel.send_messages(kernel.object_id(fd)?, headers, count, flags);
+    SYS_recvmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags, timeout: Address) =>
+        kernel.receive_messages(kernel.object_id(fd)?, headers, count, flags, timeout);
+}
+
+/// The bytes of a `sockaddr`.
+pub(super) type EncodedAddress = Vec<u8>;
+
+/// What a protocol does for the calls. No operation waits: it fails with `EAGAIN`, and is attempted again.
+pub(super) struct SocketOperations {
+    pub(super) options: fn(&mut Kernel, ObjectId) -> CallResult<&mut SocketOptions>,
+    pub(super) bind: fn(&mut Kernel, ObjectId, address: &[u8]) -> CallResult<()>,
+    pub(super) listen: fn(&mut Kernel, ObjectId, backlog: usize) -> CallResult<()>,
+    /// Returns the new descriptor and the address of its peer.
+    pub(super) accept: fn(&mut Kernel, ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)>,
+    /// `EINPROGRESS` and `EALREADY` make a blocking call wait too.
+    pub(super) connect: fn(&mut Kernel, ObjectId, address: &[u8]) -> CallResult<()>,
+    pub(super) shutdown: fn(&mut Kernel, ObjectId, reading: bool, writing: bool) -> CallResult<()>,
+    pub(super) name: fn(&mut Kernel, ObjectId, of_peer: bool) -> CallResult<EncodedAddress>,
+    /// Takes bytes with [`Kernel::gather`], and returns their number.
+    pub(super) send: fn(&mut Kernel, ObjectId, &OutgoingMessage) -> CallResult,
+    /// Appends at most `most` bytes of a stream, or one whole datagram, to `scratch`.
+    pub(super) receive:
+        fn(&mut Kernel, ObjectId, most: usize, MessageFlags, &mut ReceivedMessage) -> CallResult<()>,
+}
+
+/// Splits the second argument of `socket` and `socketpair`.
+pub(super) fn decode_socket_type(word: usize) -> CallResult<(SocketType, SocketFlags)> {
+    let flags = SocketFlags::decode(word & !TYPE_MASK)?;
+    Ok((SocketType::decode(word & TYPE_MASK)?, flags))
+}
+
+impl Kernel {
+    #[inline]
+    fn operations(&mut self, id: ObjectId) -> CallResult<&'static SocketOperations> {
+        match &self.object(id)?.kind {
+            ObjectKind::Socket(_) => Ok(&super::network::OPERATIONS),
+            ObjectKind::Unix(_) => Ok(&super::unix::OPERATIONS),
+            _ => Err(Errno(ENOTSOCK)),
+        }
+    }
+
+    #[inline]
+    pub(super) fn socket_options(&mut self, id: ObjectId) -> CallResult<&mut SocketOptions> {
+        (self.operations(id)?.options)(self, id)
+    }
+
+    pub(super) fn socket(&mut self, domain: usize, kind: usize, protocol: usize) -> CallResult {
+        let (domain, (kind, flags)) = (SocketDomain::decode(domain)?, decode_socket_type(kind)?);
+        match domain {
+            SocketDomain::AF_UNIX => self.unix_socket(kind, protocol, flags.bits()),
+            _ => self.internet_socket(domain as i32, kind, InternetProtocol::decode(protocol)?, flags.bits()),
+        }
+    }
+
+    /// Returns at once if the socket does not block, and otherwise when its timeout has expired.
+    #[inline]
+    fn wait_for_socket(&mut self, id: ObjectId, is_write: bool) -> CallResult<()> {
+        if self.object(id)?.is_nonblocking {
+            return Ok(());
+        }
+        let timeout = self.socket_options(id)?.timeouts[usize::from(is_write)];
+        self.wait_at_most(timeout)
+    }
+
+    fn get_address(&mut self, address: usize, length: u32) -> CallResult<EncodedAddress> {
+        if length as usize > size_of::<sockaddr_storage>() {
+            return Err(Errno(EINVAL));
+        }
+        Ok(self.space.bytes(address, length as usize)?.to_vec())
+    }
+
+    /// Writes as much of an address as there is room for, and its whole length.
+    fn put_address(&mut self, address: &[u8], to: usize, length: usize) -> CallResult<()> {
+        let room = usize::try_from(self.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
+        self.put(to, &address[..address.len().min(room)])?;
+        self.put(length, &(address.len() as u32).to_ne_bytes())
+    }
+
+    fn bind(&mut self, id: ObjectId, address: usize, length: u32) -> CallResult {
+        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
+        (operations.bind)(self, id, &address).map(|()| 0)
+    }
+
+    fn listen(&mut self, id: ObjectId, backlog: u32) -> CallResult {
+        (self.operations(id)?.listen)(self, id, backlog.min(LONGEST_BACKLOG) as usize).map(|()| 0)
+    }
+
+    fn accept(&mut self, fd: i32, address: usize, length: usize, flags: i32) -> CallResult {
+        let id = self.object_id(fd)?;
+        match self.accept_object(id, address, length, flags) {
+            Err(Errno(EAGAIN)) => self.wait_for_socket(id, false).and(Err(Errno(EAGAIN))),
+            result => result,
+        }
+    }
+
+    /// Accepts a connection without waiting.
+    pub(super) fn accept_object(
+        &mut self,
+        id: ObjectId,
+        address: usize,
+        length: usize,
+        flags: i32,
+    ) -> CallResult {
+        let (fd, peer) = (self.operations(id)?.accept)(self, id, flags)?;
+        if address != 0
+            && let Err(error) = self.put_address(&peer, address, length)
+        {
+            return self.close_descriptor(fd as i32).and(Err(error));
+        }
+        Ok(fd)
+    }
+
+    fn connect(&mut self, fd: i32, address: usize, length: u32) -> CallResult {
+        let id = self.object_id(fd)?;
+        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
+        match (operations.connect)(self, id, &address) {
+            Err(Errno(error @ (EAGAIN | EINPROGRESS | EALREADY))) => {
+                // A call that began the handshake reports that at its timeout.
+                self.call.stage |= u8::from(error == EINPROGRESS);
+                self.wait_for_socket(id, true)?;
+                Err(Errno(if self.call.stage == 0 { error } else { EINPROGRESS }))
+            }
+            result => result.map(|()| 0),
+        }
+    }
+
+    /// Begins or continues to connect, and fails with `EAGAIN` until that has a result.
+    pub(super) fn connect_object(&mut self, id: ObjectId, address: usize, length: u32) -> CallResult {
+        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
+        match (operations.connect)(self, id, &address) {
+            Err(Errno(EINPROGRESS | EALREADY)) => Err(Errno(EAGAIN)),
+            result => result.map(|()| 0),
+        }
+    }
+
+    pub(super) fn shutdown_object(&mut self, id: ObjectId, how: usize) -> CallResult {
+        let (operations, how) = (self.operations(id)?, ShutdownMode::decode(how)?);
+        self.turn.has_changed = true;
+        (operations.shutdown)(self, id, how != ShutdownMode::SHUT_WR, how != ShutdownMode::SHUT_RD)
+            .map(|()| 0)
+    }
+
+    fn socket_name(&mut self, fd: i32, to: usize, length: usize, of_peer: bool) -> CallResult {
+        let id = self.object_id(fd)?;
+        let address = (self.operations(id)?.name)(self, id, of_peer)?;
+        self.put_address(&address, to, length).map(|()| 0)
+    }
+}

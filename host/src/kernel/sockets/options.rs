@@ -1,0 +1,284 @@
+//! `setsockopt` and `getsockopt`, and the options of the level `SOL_SOCKET`.
+
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{CallArgument, choices};
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::network::NetworkInterface;
+use crate::kernel::{CallResult, Kernel, PROCESS_ID};
+use libc::*;
+
+/// The default of `net.core.rmem_default` and `wmem_default`.
+const DEFAULT_BUFFER: usize = 212_992;
+/// `net.core.rmem_max` and `wmem_max`.
+const LARGEST_BUFFER: u32 = 4 << 20;
+const SMALLEST_SEND_BUFFER: usize = 4_608;
+const SMALLEST_RECEIVE_BUFFER: usize = 2_304;
+/// Linux defines no option with a higher number at any level that is modelled.
+const HIGHEST_OPTION: i32 = 110;
+/// No option that is modelled has a longer value.
+const LONGEST_VALUE: usize = 512;
+
+choices! {
+    pub(super) enum SocketOption {
+        modelled: [
+            SO_REUSEADDR, SO_REUSEPORT, SO_KEEPALIVE, SO_BROADCAST, SO_LINGER, SO_SNDBUF, SO_RCVBUF, SO_SNDBUFFORCE,
+            SO_RCVBUFFORCE, SO_RCVLOWAT, SO_SNDLOWAT, SO_RCVTIMEO, SO_SNDTIMEO, SO_OOBINLINE, SO_PEEK_OFF, SO_ERROR,
+            SO_TYPE, SO_DOMAIN, SO_PROTOCOL, SO_ACCEPTCONN, SO_COOKIE, SO_PASSCRED, SO_PEERCRED, SO_BINDTODEVICE,
+            SO_BINDTOIFINDEX, SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL,
+        ],
+        ignored: [
+            SO_DONTROUTE | SO_MARK => "all hosts are neighbours",
+            SO_PRIORITY | SO_BUSY_POLL | SO_INCOMING_CPU | SO_MAX_PACING_RATE => "they only tune speed",
+            SO_DEBUG | SO_NO_CHECK => "they do not change what is received",
+        ],
+        refused: [
+            SO_ZEROCOPY, SO_TIMESTAMPING, SO_TXTIME, SO_ATTACH_FILTER, SO_DETACH_FILTER, SO_ATTACH_BPF,
+            SO_ATTACH_REUSEPORT_CBPF, SO_ATTACH_REUSEPORT_EBPF, SO_PASSSEC, SO_PEERSEC, SO_PEERGROUPS, SO_MEMINFO,
+        ],
+    }
+}
+
+/// Decodes the name of an option. One that Linux may define is refused unless it is listed.
+pub(in crate::kernel) fn decode_option<T: CallArgument>(name: i32) -> CallResult<T::Value> {
+    if (1..=HIGHEST_OPTION).contains(&name) { T::decode(name as usize) } else { Err(Errno(ENOPROTOOPT)) }
+}
+
+/// The value of an option, or the data of a control message.
+#[derive(Clone, Copy)]
+pub(in crate::kernel) struct OptionValue<'a>(pub(in crate::kernel) &'a [u8]);
+
+impl<'a> OptionValue<'a> {
+    pub(in crate::kernel) fn field<const N: usize>(self, offset: usize) -> CallResult<[u8; N]> {
+        self.0.get(offset..).and_then(<[u8]>::first_chunk).copied().ok_or(Errno(EINVAL))
+    }
+
+    pub(in crate::kernel) fn int_at(self, offset: usize) -> CallResult<i32> {
+        self.field(offset).map(i32::from_ne_bytes)
+    }
+
+    /// Returns 1 for any `int` but 0.
+    pub(in crate::kernel) fn switch(self) -> CallResult<i32> {
+        Ok((self.int_at(0)? != 0).into())
+    }
+
+    /// Returns the bytes before the first zero.
+    pub(in crate::kernel) fn name(self) -> &'a [u8] {
+        self.0.split(|byte| *byte == 0).next().unwrap_or_default()
+    }
+}
+
+/// The state of a socket that options set or report.
+#[derive(Clone)]
+pub(in crate::kernel) struct SocketOptions {
+    pub(in crate::kernel) domain: i32,
+    pub(in crate::kernel) kind: i32,
+    pub(in crate::kernel) protocol: i32,
+    pub(in crate::kernel) is_listening: bool,
+    /// The error that the next call reports.
+    pub(in crate::kernel) error: Option<i32>,
+    pub(in crate::kernel) send_buffer: usize,
+    pub(in crate::kernel) receive_buffer: usize,
+    /// The number of bytes from which a stream is readable.
+    pub(in crate::kernel) low_water: usize,
+    /// The number of bytes that `MSG_PEEK` skips, if `SO_PEEK_OFF` is set.
+    pub(in crate::kernel) peek_offset: Option<usize>,
+    /// The timeouts of blocking reads and writes, in nanoseconds.
+    pub(in crate::kernel) timeouts: [Option<u64>; 2],
+    /// The time for which `close` waits until all was delivered, in seconds.
+    pub(in crate::kernel) linger_time: u32,
+    /// The other options that were set, by level and name.
+    values: Vec<((i32, i32), i32)>,
+}
+
+impl SocketOptions {
+    pub(in crate::kernel) fn new(domain: i32, kind: i32, protocol: i32) -> Self {
+        SocketOptions {
+            domain,
+            kind,
+            protocol,
+            is_listening: false,
+            error: None,
+            send_buffer: DEFAULT_BUFFER,
+            receive_buffer: DEFAULT_BUFFER,
+            low_water: 1,
+            peek_offset: None,
+            timeouts: [None; 2],
+            linger_time: 0,
+            values: Vec::new(),
+        }
+    }
+
+    #[inline]
+    pub(in crate::kernel) fn value(&self, level: i32, name: i32) -> Option<i32> {
+        self.values.iter().find(|(option, _)| *option == (level, name)).map(|(_, value)| *value)
+    }
+
+    #[inline]
+    pub(in crate::kernel) fn is_on(&self, level: i32, name: i32) -> bool {
+        self.value(level, name).is_some_and(|value| value != 0)
+    }
+
+    pub(in crate::kernel) fn store(&mut self, level: i32, name: i32, value: i32) {
+        self.values.retain(|(option, _)| *option != (level, name));
+        self.values.push(((level, name), value));
+    }
+
+    /// Fails with the pending error, which that clears.
+    #[inline]
+    pub(in crate::kernel) fn report_error(&mut self) -> CallResult<()> {
+        self.error.take().map_or(Ok(()), |error| Err(Errno(error)))
+    }
+
+    fn set(&mut self, option: SocketOption, value: OptionValue<'_>) -> CallResult<()> {
+        use SocketOption as O;
+        let number = match option {
+            O::SO_BINDTODEVICE if value.name().is_empty() => 0,
+            O::SO_BINDTODEVICE => NetworkInterface::named(value.name()).ok_or(Errno(ENODEV))? as i32,
+            _ => value.int_at(0)?,
+        };
+        // Linux doubles a size, to allow for its own bookkeeping.
+        let size = 2 * (number as u32).min(LARGEST_BUFFER) as usize;
+        match option {
+            O::SO_REUSEPORT if self.domain == AF_UNIX && number != 0 => return Err(Errno(EOPNOTSUPP)),
+            O::SO_REUSEADDR
+            | O::SO_REUSEPORT
+            | O::SO_KEEPALIVE
+            | O::SO_BROADCAST
+            | O::SO_OOBINLINE
+            | O::SO_PASSCRED
+            | O::SO_RXQ_OVFL
+            | O::SO_DONTROUTE
+            | O::SO_DEBUG
+            | O::SO_NO_CHECK => self.store(SOL_SOCKET, option as i32, value.switch()?),
+            O::SO_TIMESTAMP | O::SO_TIMESTAMPNS => {
+                for name in [SO_TIMESTAMP, SO_TIMESTAMPNS] {
+                    self.store(SOL_SOCKET, name, (number != 0 && name == option as i32).into());
+                }
+            }
+            O::SO_MARK | O::SO_PRIORITY | O::SO_BUSY_POLL | O::SO_INCOMING_CPU | O::SO_MAX_PACING_RATE => {
+                self.store(SOL_SOCKET, option as i32, number)
+            }
+            O::SO_BINDTOIFINDEX if number < 0 => return Err(Errno(EINVAL)),
+            O::SO_BINDTODEVICE | O::SO_BINDTOIFINDEX => self.store(SOL_SOCKET, SO_BINDTOIFINDEX, number),
+            O::SO_SNDBUF | O::SO_SNDBUFFORCE => self.send_buffer = size.max(SMALLEST_SEND_BUFFER),
+            O::SO_RCVBUF | O::SO_RCVBUFFORCE => self.receive_buffer = size.max(SMALLEST_RECEIVE_BUFFER),
+            O::SO_RCVLOWAT => self.low_water = (number as u32).clamp(1, i32::MAX as u32) as usize,
+            O::SO_PEEK_OFF => self.peek_offset = number.try_into().ok(),
+            O::SO_LINGER => {
+                let seconds = value.int_at(4)?;
+                self.store(SOL_SOCKET, SO_LINGER, value.switch()?);
+                if number != 0 {
+                    self.linger_time = seconds as u32;
+                }
+            }
+            O::SO_RCVTIMEO | O::SO_SNDTIMEO => {
+                self.timeouts[usize::from(option == O::SO_SNDTIMEO)] = decode_timeout(value)?
+            }
+            O::SO_SNDLOWAT
+            | O::SO_ERROR
+            | O::SO_TYPE
+            | O::SO_DOMAIN
+            | O::SO_PROTOCOL
+            | O::SO_ACCEPTCONN
+            | O::SO_COOKIE
+            | O::SO_PEERCRED => return Err(Errno(ENOPROTOOPT)),
+        }
+        Ok(())
+    }
+}
+
+/// Decodes a `timeval`. Zero stands for no timeout, and a negative time for no wait.
+fn decode_timeout(value: OptionValue<'_>) -> CallResult<Option<u64>> {
+    match (i64::from_ne_bytes(value.field(0)?), u64::from_ne_bytes(value.field(8)?)) {
+        (_, 1_000_000..) => Err(Errno(EDOM)),
+        (..0, _) => Ok(Some(0)),
+        (0, 0) => Ok(None),
+        (seconds, micros) => Ok(u64::try_from(seconds as u128 * 1_000_000_000 + micros as u128 * 1_000).ok()),
+    }
+}
+
+impl Kernel {
+    pub(super) fn set_option(
+        &mut self,
+        fd: i32,
+        level: i32,
+        name: i32,
+        value: usize,
+        length: i32,
+    ) -> CallResult {
+        let id = self.object_id(fd)?;
+        let is_unix = self.socket_options(id)?.domain == AF_UNIX;
+        let length = usize::try_from(length).or(Err(Errno(EINVAL)))?;
+        let bytes = self.space.bytes(value, length.min(LONGEST_VALUE))?.to_vec();
+        match level {
+            SOL_SOCKET => {
+                self.socket_options(id)?.set(decode_option::<SocketOption>(name)?, OptionValue(&bytes))?
+            }
+            _ if is_unix => return Err(Errno(EOPNOTSUPP)),
+            _ => self.set_protocol_option(id, level, name, OptionValue(&bytes))?,
+        }
+        self.turn.has_changed = true;
+        Ok(0)
+    }
+
+    pub(super) fn get_option(
+        &mut self,
+        fd: i32,
+        level: i32,
+        name: i32,
+        to: usize,
+        length: usize,
+    ) -> CallResult {
+        let id = self.object_id(fd)?;
+        let is_unix = self.socket_options(id)?.domain == AF_UNIX;
+        let room = usize::try_from(self.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
+        let mut value = match level {
+            SOL_SOCKET => self.socket_option(id, decode_option::<SocketOption>(name)?)?,
+            _ if is_unix => return Err(Errno(EOPNOTSUPP)),
+            _ => self.protocol_option(id, level, name)?,
+        };
+        value.truncate(room);
+        self.put(to, &value)?;
+        self.put(length, &(value.len() as u32).to_ne_bytes()).map(|()| 0)
+    }
+
+    fn socket_option(&mut self, id: ObjectId, option: SocketOption) -> CallResult<Vec<u8>> {
+        use SocketOption as O;
+        let options = self.socket_options(id)?;
+        let stored = options.value(SOL_SOCKET, option as i32);
+        let number = match option {
+            O::SO_ERROR => options.error.take().or_else(|| self.take_connection_error(id)).unwrap_or(0),
+            O::SO_TYPE => options.kind,
+            O::SO_DOMAIN => options.domain,
+            O::SO_PROTOCOL => options.protocol,
+            O::SO_ACCEPTCONN => options.is_listening.into(),
+            O::SO_SNDBUF => options.send_buffer as i32,
+            O::SO_RCVBUF => options.receive_buffer as i32,
+            O::SO_RCVLOWAT => options.low_water as i32,
+            O::SO_SNDLOWAT => 1,
+            O::SO_PEEK_OFF => options.peek_offset.map_or(-1, |offset| offset as i32),
+            O::SO_INCOMING_CPU | O::SO_MAX_PACING_RATE => stored.unwrap_or(-1),
+            O::SO_SNDBUFFORCE | O::SO_RCVBUFFORCE => return Err(Errno(ENOPROTOOPT)),
+            O::SO_COOKIE => return Ok((id + 1).to_ne_bytes().into()),
+            O::SO_LINGER => {
+                return Ok([stored.unwrap_or(0), options.linger_time as i32].map(i32::to_ne_bytes).concat());
+            }
+            O::SO_RCVTIMEO | O::SO_SNDTIMEO => {
+                let micros = options.timeouts[usize::from(option == O::SO_SNDTIMEO)].unwrap_or(0) / 1_000;
+                return Ok([micros / 1_000_000, micros % 1_000_000].map(u64::to_ne_bytes).concat());
+            }
+            O::SO_BINDTODEVICE => {
+                let device = options.value(SOL_SOCKET, SO_BINDTOIFINDEX).and_then(NetworkInterface::numbered);
+                return Ok(device.map_or(Vec::new(), |device| device.name().to_bytes_with_nul().into()));
+            }
+            O::SO_PEERCRED => {
+                let has_peer = options.domain == AF_UNIX
+                    && (options.is_listening || (self.operations(id)?.name)(self, id, true).is_ok());
+                let credentials = if has_peer { [PROCESS_ID as i32, 1_000, 1_000] } else { [0, -1, -1] };
+                return Ok(credentials.map(i32::to_ne_bytes).concat());
+            }
+            _ => stored.unwrap_or(0),
+        };
+        Ok(number.to_ne_bytes().into())
+    }
+}
