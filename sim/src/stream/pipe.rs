@@ -218,7 +218,8 @@ impl Pipe {
         whole
     }
 
-    fn awaits_ack(&self) -> bool {
+    /// Whether the other end has yet to acknowledge the opening, bytes or the end.
+    pub fn awaits_ack(&self) -> bool {
         let end_in_transit = self.end_sent && !self.end_acknowledged;
         self.opening || !self.confirmed || end_in_transit || !self.outgoing.is_empty()
     }
@@ -272,7 +273,29 @@ impl Pipe {
     }
 
     fn own_limit(&self) -> u64 {
-        self.received - self.unread.len() as u64 + self.window
+        (self.received - self.unread.len() as u64 + self.window).max(self.advertised)
+    }
+
+    /// Changes the number of unread bytes that this end accepts. Room that was advertised is not taken back.
+    pub fn set_window(&mut self, window: u64) {
+        self.window = window;
+    }
+
+    /// Makes a delayed acknowledgement due.
+    pub fn acknowledge(&mut self, now: Instant) {
+        self.acknowledge_at = self.acknowledge_at.map(|_| now);
+    }
+
+    /// When the response that this end waits for is overdue, if it waits for one.
+    pub fn response_due(&self) -> Option<Instant> {
+        self.resend_at
+    }
+
+    /// Sends again what is not acknowledged, requests a response, and doubles the wait for it `tries` times. An owner
+    /// that decides itself when to give up calls this instead of [`tick`](Self::tick).
+    pub fn retransmit(&mut self, tries: u32) {
+        (self.tries, self.resend_at, self.probe) = (tries, None, true);
+        self.go_back();
     }
 
     /// When [`tick`](Self::tick) has to be called next.
@@ -296,9 +319,7 @@ impl Pipe {
             self.broken = true;
             return true;
         }
-        self.resend_at = None;
-        self.go_back();
-        self.probe = true;
+        self.retransmit(self.tries);
         false
     }
 
