@@ -61,6 +61,7 @@ pub struct Cluster {
     pub(crate) preempts: bool,
     pub(crate) judges: Judges,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
+    pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
     pub(crate) times: ClusterTimes,
     pub(crate) root_certificates: String,
@@ -98,6 +99,7 @@ impl Cluster {
             preempts: true,
             judges: Judges::default(),
             observers: Vec::new(),
+            network: Default::default(),
             outer: None,
             root_certificates: String::new(),
             times: ClusterTimes {

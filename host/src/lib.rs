@@ -151,6 +151,7 @@ mod sys_mappings;
 mod sys_names;
 mod sys_patch;
 mod sys_pthread;
+mod sys_resolver;
 mod sys_signals;
 mod sys_space;
 mod sys_spin;

@@ -157,6 +157,7 @@ impl Cluster {
             names: self.node_names(),
             calendar: self.calendar(&plan.schedule)?,
             warm_up: nanos(self.times.warm_up),
+            network: self.network_settings(),
             restart_delay: plan.workload[RESTART] * MILLI,
             split_percent: plan.workload[SPLIT],
             has_write_back: plan.workload[WRITE_BACK] > 0,

@@ -7,12 +7,11 @@
 //! caller passes, and like Linux the kernel ignores the upper half of those that are `int`.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
-use crate::kernel::{SystemCall, node_address, pseudo};
+use crate::kernel::{SystemCall, pseudo};
 use crate::sys_start::destroy_later;
 use crate::sys_statics::environ;
 use crate::sys_thread::{Destructor, Fiber, call, current, raw_call};
-use std::ffi::{CStr, c_char, c_void};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ffi::c_void;
 use std::ptr;
 
 pub(crate) type LibcFunction = unsafe extern "C" fn(usize, usize, usize, usize, usize, usize) -> i64;
@@ -145,7 +144,6 @@ names! {
         environ = copy;
         result
     };
-    getaddrinfo(fiber, [name, service, hints, to, ..]) => resolve(fiber, name, service, hints, to).into();
 }
 
 #[unsafe(no_mangle)]
@@ -175,43 +173,6 @@ unsafe fn read_clock(fiber: *mut Fiber, clock: i32) -> (i64, i64) {
             simulate(fiber, libc::SYS_gettid, &[]);
         }
         crate::kernel::read_clock(&mut *page, clock)
-    }
-}
-
-/// Implements `getaddrinfo`. The list has the layout that libc's `freeaddrinfo` expects.
-unsafe fn resolve(fiber: *mut Fiber, name: usize, service: usize, hints: usize, to: usize) -> i32 {
-    // SAFETY: the arguments are those of `getaddrinfo`, and each entry is allocated with room for its address.
-    unsafe {
-        let text = |address: usize| {
-            (address != 0).then(|| CStr::from_ptr(address as *const c_char).to_string_lossy())
-        };
-        let Ok(port) = text(service).map_or(Ok(0), |service| service.parse()) else {
-            return libc::EAI_SERVICE;
-        };
-        let hints = (hints as *const libc::addrinfo).as_ref();
-        let addresses: Vec<IpAddr> = match text(name).as_deref() {
-            None if hints.is_some_and(|hints| hints.ai_flags & libc::AI_PASSIVE != 0) => {
-                vec![Ipv4Addr::UNSPECIFIED.into()]
-            }
-            None | Some("localhost") => vec![Ipv4Addr::LOCALHOST.into()],
-            Some(text) => text.parse().map(|address| vec![address]).unwrap_or_else(|_| {
-                let mut nodes = [0u8; 64];
-                let count = simulate(fiber, pseudo::RESOLVE, &[name, nodes.as_mut_ptr() as usize]);
-                nodes[..count as usize].iter().map(|node| node_address(*node).into()).collect()
-            }),
-        };
-        let mut list = ptr::null_mut();
-        for address in addresses.into_iter().rev() {
-            let bytes = crate::kernel::encode_address(SocketAddr::new(address, port));
-            let entry = libc::calloc(1, size_of::<libc::addrinfo>() + bytes.len()).cast::<libc::addrinfo>();
-            ptr::copy_nonoverlapping(bytes.as_ptr(), entry.add(1).cast(), bytes.len());
-            (*entry).ai_family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-            (*entry).ai_socktype = hints.map_or(0, |hints| hints.ai_socktype).max(libc::SOCK_STREAM);
-            ((*entry).ai_addr, (*entry).ai_addrlen) = (entry.add(1).cast(), bytes.len() as u32);
-            (*entry).ai_next = std::mem::replace(&mut list, entry);
-        }
-        *(to as *mut *mut libc::addrinfo) = list;
-        if list.is_null() { libc::EAI_NONAME } else { 0 }
     }
 }
 

@@ -31,7 +31,9 @@ pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use memory::MappingTable;
-pub(crate) use network::{PortDirectory, describe, encode_address, node_address};
+pub(crate) use network::{
+    NetworkInterface, NetworkSettings, PortDirectory, describe, encode_address, node_address,
+};
 pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
 pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
 pub(crate) use time::{is_in_page, read_clock};

@@ -63,6 +63,7 @@ pub(crate) struct ClusterState {
     /// The certificates that the test adds to the roots of every node, in PEM format.
     pub(crate) root_certificates: String,
     pub(crate) calendar: crate::calendar::RunCalendar,
+    pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
     /// The time for which clients let the servers start, in nanoseconds.
     pub(crate) warm_up: u64,

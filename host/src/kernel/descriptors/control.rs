@@ -5,6 +5,7 @@ use super::{ObjectId, ObjectKind};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
+use crate::kernel::network::SocketRequest;
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
@@ -56,7 +57,7 @@ choices! {
 }
 
 calls! { |kernel, _|
-    SYS_close(fd: Fd) => kernel.close_descriptor(fd);
+    SYS_close(fd: Fd) => kernel.linger(fd).and_then(|()| kernel.close_descriptor(fd));
     SYS_close_range(first: Unsigned, last: Unsigned, flags: CloseRangeFlags) => kernel.close_range(first, last, flags);
     SYS_dup(fd: Fd) => kernel.add_descriptor(kernel.path_object_id(fd)?, 0, false);
     SYS_dup2(fd: Fd, new: Fd) => kernel.duplicate_to(fd, new, false);
@@ -66,7 +67,7 @@ calls! { |kernel, _|
         kernel.fcntl(fd, command, word);
     /// No descriptor is a terminal or a block device. Files have no generations, attributes, clones or extent maps
     /// (`EOPNOTSUPP`). `FIOASYNC` can only be turned off.
-    SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest] =>
+    SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest, SocketRequest] =>
         kernel.ioctl(fd, request as u32, word);
 }
 
@@ -177,6 +178,9 @@ impl Kernel {
             (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
             (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
+            (ObjectKind::Socket(_) | ObjectKind::Unix(_), _) => {
+                return self.socket_ioctl(id, request, argument);
+            }
             (ObjectKind::Console(_), FIONREAD) => 0,
             (ObjectKind::File(_), FIONREAD | FIOQSIZE) => self.file_ioctl(id, request)?,
             (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => self.file_ioctl(id, request)?,

@@ -21,7 +21,7 @@ impl Kernel {
             ObjectKind::Console(_) => "the device for observations".into(),
             ObjectKind::Null => "/dev/null".into(),
             ObjectKind::Random => "/dev/urandom".into(),
-            ObjectKind::Socket(_) => "a socket".into(),
+            ObjectKind::Socket(socket) => self.describe_socket(socket),
             ObjectKind::Pipe(_) if self.fifo_inode(id).is_some() => "a FIFO".into(),
             ObjectKind::Pipe(_) => "a pipe".into(),
             ObjectKind::Unix(socket) => socket.describe(),

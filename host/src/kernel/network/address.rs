@@ -1,23 +1,97 @@
-//! Addresses and host names.
+//! Interfaces, addresses, routes and host names.
 //!
-//! Programs that were written for one machine bind and dial loopback addresses. So that they run unchanged, a socket is
-//! reachable under every address of its node, and a loopback port that the node itself does not use leads to the one
-//! other node that does.
+//! Programs that were written for one machine bind and dial loopback addresses. So that they run unchanged, a socket on
+//! loopback is reachable from other nodes, and a loopback port that the node itself does not use leads to the one other
+//! node that does. [`Cluster::strict_loopback`] turns both off.
 
-use super::PortKey;
+use super::InternetSocket;
+use crate::Cluster;
 use crate::kernel::CallStop::Errno;
+use crate::kernel::sockets::{EncodedAddress, OptionValue};
 use crate::kernel::{CallResult, Kernel};
-use libc::{AF_INET, AF_INET6, EAFNOSUPPORT, ENETUNREACH};
+use libc::*;
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_harness::sampler::generic::FaultFamily;
 use std::collections::BTreeMap;
+use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// The nodes that have bound each port at any time of the run.
+/// How the network of a cluster behaves apart from its faults.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct NetworkSettings {
+    pub(crate) has_strict_loopback: bool,
+    /// Whether datagrams may overtake each other merely because their latencies differ.
+    pub(crate) reorders: bool,
+}
+
+impl Cluster {
+    /// Confines loopback addresses to their host, as on Linux.
+    ///
+    /// By default, so that programs written for one machine work, a socket that is bound to `127.0.0.1` is reachable
+    /// from other hosts, and a loopback port leads to the one host that uses it.
+    pub fn strict_loopback(mut self) -> Self {
+        self.network.has_strict_loopback = true;
+        self
+    }
+
+    pub(crate) fn network_settings(&self) -> NetworkSettings {
+        NetworkSettings { reorders: self.families.contains(&FaultFamily::Messages), ..self.network }
+    }
+}
+
+/// The interfaces of every node, by index.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NetworkInterface {
+    Loopback = 1,
+    Ethernet = 2,
+}
+
+impl NetworkInterface {
+    pub(crate) const ALL: [Self; 2] = [Self::Loopback, Self::Ethernet];
+
+    pub(crate) fn named(name: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|interface| interface.name().to_bytes() == name)
+    }
+
+    pub(crate) fn numbered(index: i32) -> Option<Self> {
+        Self::ALL.into_iter().find(|interface| *interface as i32 == index)
+    }
+
+    fn select<T>(self, of_loopback: T, of_ethernet: T) -> T {
+        if self == Self::Loopback { of_loopback } else { of_ethernet }
+    }
+
+    pub(crate) fn name(self) -> &'static CStr {
+        self.select(c"lo", c"eth0")
+    }
+
+    pub(crate) fn address(self, node: u8) -> Ipv4Addr {
+        self.select(Ipv4Addr::LOCALHOST, node_address(node))
+    }
+
+    pub(crate) fn netmask(self) -> Ipv4Addr {
+        self.select([255, 0, 0, 0], [255, 255, 255, 0]).into()
+    }
+
+    pub(crate) fn broadcast(self) -> Ipv4Addr {
+        self.address(0) | !self.netmask()
+    }
+
+    pub(crate) fn flags(self) -> i32 {
+        IFF_UP | IFF_RUNNING | IFF_LOWER_UP | self.select(IFF_LOOPBACK, IFF_BROADCAST | IFF_MULTICAST)
+    }
+
+    pub(super) fn mtu(self) -> i32 {
+        self.select(65_536, 1_500)
+    }
+}
+
+/// The nodes that have bound each port, of UDP or not, at any time of the run.
 #[derive(Default)]
-pub(crate) struct PortDirectory(BTreeMap<PortKey, PeerSet>);
+pub(crate) struct PortDirectory(BTreeMap<(u16, bool), PeerSet>);
 
 impl PortDirectory {
-    pub(super) fn insert(&mut self, port: PortKey, node: u8) {
+    pub(super) fn insert(&mut self, port: (u16, bool), node: u8) {
         let nodes = self.0.entry(port).or_default();
         *nodes = nodes.with(NodeId(node));
     }
@@ -28,14 +102,32 @@ pub(crate) fn node_address(node: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, node + 1)
 }
 
-/// Returns the address of a node and a port, as a socket of this family reports it.
-pub(super) fn shown_address(family: i32, (node, port): (u8, u16)) -> SocketAddr {
-    let address = node_address(node);
-    SocketAddr::new(if family == AF_INET6 { address.to_ipv6_mapped().into() } else { address.into() }, port)
+pub(super) fn wildcard(domain: i32) -> SocketAddr {
+    if domain == AF_INET { (Ipv4Addr::UNSPECIFIED, 0).into() } else { (Ipv6Addr::UNSPECIFIED, 0).into() }
+}
+
+pub(super) fn mapped(ip: IpAddr) -> Ipv6Addr {
+    match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    }
+}
+
+fn localhost_like(ip: IpAddr) -> IpAddr {
+    if ip.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() }
+}
+
+pub(super) fn is_broadcast(ip: IpAddr) -> bool {
+    ip == Ipv4Addr::BROADCAST || NetworkInterface::ALL.iter().any(|interface| ip == interface.broadcast())
+}
+
+/// Whether an address stands for several receivers.
+pub(super) fn is_group(ip: IpAddr) -> bool {
+    ip.is_multicast() || is_broadcast(ip)
 }
 
 /// Encodes a `sockaddr_in` or a `sockaddr_in6`.
-pub(crate) fn encode_address(address: SocketAddr) -> Vec<u8> {
+pub(crate) fn encode_address(address: SocketAddr) -> EncodedAddress {
     let port = address.port().to_be_bytes();
     match address.ip() {
         IpAddr::V4(ip) => [&(AF_INET as u16).to_ne_bytes()[..], &port, &ip.octets(), &[0; 8]].concat(),
@@ -45,27 +137,118 @@ pub(crate) fn encode_address(address: SocketAddr) -> Vec<u8> {
     }
 }
 
-/// Decodes a `sockaddr_in` or a `sockaddr_in6`.
-pub(super) fn decode_address(address: &[u8]) -> CallResult<SocketAddr> {
-    let address = crate::kernel::sockets::OptionValue(address);
-    let ip = match u16::from_ne_bytes(address.field(0)?).into() {
-        AF_INET => Ipv4Addr::from(address.field::<4>(4)?).into(),
-        AF_INET6 => Ipv6Addr::from(address.field::<16>(8)?).into(),
-        _ => return Err(Errno(EAFNOSUPPORT)),
+pub(super) fn family_of(bytes: &[u8]) -> CallResult<i32> {
+    Ok(u16::from_ne_bytes(OptionValue(bytes).field(0)?).into())
+}
+
+/// Decodes a `sockaddr` that has to be of this domain.
+pub(super) fn decode_address(domain: i32, bytes: &[u8]) -> CallResult<SocketAddr> {
+    let fields = OptionValue(bytes);
+    let ip = match domain {
+        AF_INET if bytes.len() < size_of::<sockaddr_in>() => return Err(Errno(EINVAL)),
+        AF_INET => IpAddr::from(fields.field::<4>(4)?),
+        _ => IpAddr::from(fields.field::<16>(8)?).to_canonical(),
     };
-    Ok(SocketAddr::new(ip, u16::from_be_bytes(address.field(2)?)))
+    if family_of(bytes)? != domain {
+        return Err(Errno(EAFNOSUPPORT));
+    }
+    Ok(SocketAddr::new(ip, u16::from_be_bytes(fields.field(2)?)))
+}
+
+impl InternetSocket {
+    /// Encodes an address in the socket's domain.
+    pub(super) fn show(&self, address: SocketAddr) -> EncodedAddress {
+        let is_ipv4 = self.options.domain == AF_INET;
+        encode_address(if is_ipv4 { address } else { (mapped(address.ip()), address.port()).into() })
+    }
+
+    pub(super) fn is_ipv6_only(&self) -> bool {
+        self.options.is_on(SOL_IPV6, IPV6_V6ONLY)
+    }
+
+    /// Whether `SO_BINDTODEVICE` permits an interface.
+    pub(super) fn may_use(&self, interface: NetworkInterface) -> bool {
+        self.options
+            .value(SOL_SOCKET, SO_BINDTOIFINDEX)
+            .is_none_or(|index| index == 0 || index == interface as i32)
+    }
+
+    /// Decodes the address of a peer. The wildcard stands for this host.
+    pub(super) fn destination(&self, bytes: &[u8]) -> CallResult<SocketAddr> {
+        let takes_ipv4 = self.is_udp() && family_of(bytes)? == AF_INET;
+        let mut to = decode_address(if takes_ipv4 { AF_INET } else { self.options.domain }, bytes)?;
+        if to.ip().is_unspecified() {
+            to.set_ip(localhost_like(to.ip()));
+        }
+        match (self.local.ip(), to.is_ipv4()) {
+            (IpAddr::V6(own), true) if self.is_ipv6_only() || !own.is_unspecified() => {
+                Err(Errno(ENETUNREACH))
+            }
+            (IpAddr::V4(_), false) => Err(Errno(EAFNOSUPPORT)),
+            _ => Ok(to),
+        }
+    }
+}
+
+/// The way to an address.
+#[derive(Clone, Copy)]
+pub(super) struct IpRoute {
+    /// The receiver, or this node for a group.
+    pub(super) node: u8,
+    pub(super) source: IpAddr,
+    pub(super) interface: NetworkInterface,
 }
 
 impl Kernel {
-    /// Returns the node that an address leads to.
-    pub(super) fn route(&self, address: SocketAddr, is_udp: bool) -> CallResult<u8> {
-        let (ip, own) = (address.ip().to_canonical(), self.setup.node);
-        if ip.is_loopback() || ip.is_unspecified() {
+    /// Returns the interface that has an address.
+    pub(super) fn interface_of(&self, ip: IpAddr) -> Option<NetworkInterface> {
+        let ethernet = (ip == node_address(self.setup.node)).then_some(NetworkInterface::Ethernet);
+        ip.is_loopback().then_some(NetworkInterface::Loopback).or(ethernet)
+    }
+
+    pub(super) fn route(&self, socket: &InternetSocket, to: SocketAddr) -> CallResult<IpRoute> {
+        let (ip, own, is_strict) = (to.ip(), self.setup.node, self.cluster.network.has_strict_loopback);
+        let bound = Some(socket.local.ip()).filter(|ip| !ip.is_unspecified() && !is_group(*ip));
+        let is_on_loopback = bound.is_some_and(|ip| ip.is_loopback());
+        let (node, is_loopback) = if is_group(ip) {
+            // Only loopback has an address of IPv6.
+            if !socket.is_udp() || ip.is_ipv6() {
+                return Err(Errno(ENETUNREACH));
+            }
+            if is_broadcast(ip) && !socket.options.is_on(SOL_SOCKET, SO_BROADCAST) {
+                return Err(Errno(EACCES));
+            }
+            let chosen = socket.datagrams.multicast_interface.filter(|_| ip.is_multicast());
+            (
+                own,
+                chosen.map_or(is_on_loopback || ip.is_loopback(), |chosen| {
+                    chosen == NetworkInterface::Loopback
+                }),
+            )
+        } else if ip.is_loopback() {
             let nodes =
-                self.cluster.ports.borrow().0.get(&(address.port(), is_udp)).copied().unwrap_or_default();
-            return Ok(nodes.iter().next().filter(|_| nodes.len() == 1).map_or(own, |node| node.0));
+                self.cluster.ports.borrow().0.get(&(to.port(), socket.is_udp())).copied().unwrap_or_default();
+            (nodes.iter().next().filter(|_| nodes.len() == 1 && !is_strict).map_or(own, |node| node.0), true)
+        } else {
+            let mut nodes = 0..self.cluster.names.len() as u8;
+            (nodes.find(|node| ip == node_address(*node)).ok_or(Errno(ENETUNREACH))?, false)
+        };
+        let interface = if is_loopback { NetworkInterface::Loopback } else { NetworkInterface::Ethernet };
+        if is_strict && is_on_loopback && node != own {
+            return Err(Errno(EINVAL));
         }
-        (0..self.cluster.names.len() as u8).find(|node| ip == node_address(*node)).ok_or(Errno(ENETUNREACH))
+        if !socket.may_use(interface) {
+            return Err(Errno(ENETUNREACH));
+        }
+        let chosen = if is_loopback && node == own { localhost_like(ip) } else { node_address(own).into() };
+        Ok(IpRoute { node, source: bound.unwrap_or(chosen), interface })
+    }
+
+    /// Writes the name of the host that has an address, and returns its length, which is 0 if there is none.
+    pub(in crate::kernel) fn host_name(&mut self, address: Ipv4Addr, to: usize) -> CallResult {
+        let found = self.cluster.names.iter().zip(0..).find(|(_, node)| node_address(*node) == address);
+        let name = found.map(|(name, _)| name.clone()).unwrap_or_default();
+        self.put(to, name.as_bytes()).map(|()| name.len() as i64)
     }
 
     /// Writes the nodes that a host name stands for, and returns their number. `shop-1` is one node, and `shop` all

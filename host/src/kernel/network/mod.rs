@@ -1,35 +1,55 @@
 //! TCP and UDP over the frames of the world.
 //!
-//! A connection is a [`Pipe`] at each end, which retransmits what the network loses. What may happen: a refusal, a
-//! reset, a timeout after half a minute without a response, a connection that one end has forgotten. What can never
-//! happen: a byte out of order, duplicated or invented.
+//! Frames within a host are delivered before the call that sent them returns, as on Linux, and no fault strikes them.
 
 mod address;
+mod connection;
+mod datagrams;
 mod http;
 mod options;
-mod sockets;
+mod ports;
+mod queries;
+mod tcp;
+mod udp;
 
-pub(crate) use address::{PortDirectory, encode_address, node_address};
-pub(super) use options::NetworkInterface;
-pub(super) use sockets::{InternetProtocol, OPERATIONS, SocketObject};
+pub(crate) use address::{NetworkInterface, NetworkSettings, PortDirectory, encode_address, node_address};
+pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
+pub(super) use queries::SocketRequest;
+pub(super) use udp::{Ipv4Control, Ipv6Control};
 
-use super::Kernel;
-use seedfast_boundary::checksum::xxh3_64;
-use seedfast_boundary::{ConnectionId, GroupId, Instant, Kind, NodeId, PeerSet};
-use seedfast_sim::stream::{Pipe, StreamChunk, flag};
+use super::CallStop::Errno;
+use super::arguments::choices;
+use super::descriptors::{ObjectId, ObjectKind};
+use super::sockets::{SocketOperations, SocketOptions, SocketType};
+use super::{CallResult, Kernel};
+use connection::{ConnectionKey, TcpConnection};
+use datagrams::{Datagram, DatagramOrder, DatagramQueues};
+use libc::*;
+use seedfast_boundary::{ConnectionId, GroupId, Kind, NodeId, PeerSet};
+use seedfast_sim::stream::{StreamChunk, flag};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
 
 /// The kinds of frames.
 const FROM_OPENER: Kind = Kind(1);
 const FROM_ACCEPTOR: Kind = Kind(2);
 const DATAGRAM: Kind = Kind(3);
-/// The capacity of each buffer of a socket, in bytes.
-const BUFFER: usize = 256 << 10;
+const PORT_UNREACHABLE: Kind = Kind(4);
+/// The default capacity of each buffer of TCP, in bytes.
+const STREAM_BUFFER: usize = 256 << 10;
+const MILLI: u64 = 1_000_000;
+const SECOND: u64 = 1_000 * MILLI;
 
-/// The number that stands for every client endpoint of the world in addresses. No node has it.
-const CLIENTS: u8 = 99;
+choices! {
+    pub(super) enum InternetProtocol {
+        modelled: [IPPROTO_IP, IPPROTO_TCP, IPPROTO_UDP],
+        ignored: [IPPROTO_MPTCP => "with one path it is TCP"],
+        refused: [IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_SCTP, IPPROTO_UDPLITE],
+        otherwise: EPROTONOSUPPORT,
+    }
+}
 
-/// Where the frames of a connection go.
+/// Where frames go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum RemoteEnd {
     Node(u8),
@@ -37,140 +57,186 @@ enum RemoteEnd {
     Client(ConnectionId),
 }
 
-/// Identifies one end of a connection. Both ends are on one node if it is a loopback connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ConnectionKey {
-    peer: RemoteEnd,
-    /// Unique for the opener throughout the run. The lowest 16 bits are the opener's port.
-    stream: u64,
-    is_opener: bool,
+/// The position of a socket in the [`NetworkStack`].
+type SocketSlot = usize;
+
+/// What a descriptor holds. The socket itself exists before `accept` and after `close` too.
+#[derive(Clone, Copy)]
+pub(super) struct SocketObject {
+    slot: SocketSlot,
+    is_udp: bool,
 }
 
-/// What keeps a connection open.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ConnectionOwner {
-    /// The listener of this port, until the handshake is complete.
-    Handshake(u16),
-    /// A socket, or the queue of a listener.
-    Program,
-    /// Its last bytes and its end are still being delivered.
-    Kernel,
+impl SocketObject {
+    #[inline]
+    pub(super) fn operations(self) -> &'static SocketOperations {
+        if self.is_udp { &udp::OPERATIONS } else { &tcp::OPERATIONS }
+    }
 }
 
-struct TcpConnection {
-    pipe: Pipe,
-    owner: ConnectionOwner,
-    /// The error that the next call reports.
-    error: Option<i32>,
-    edges: u64,
+/// A socket of TCP or UDP. Its addresses are canonical: one of IPv4 is mapped only when it is shown.
+struct InternetSocket {
+    object: Option<ObjectId>,
+    options: SocketOptions,
+    /// What `bind` asked for. A disconnection gives up the parts of `local` that the kernel chose.
+    requested: SocketAddr,
+    local: SocketAddr,
+    peer: Option<SocketAddr>,
     is_read_shut: bool,
-    http: http::HttpExchange,
+    is_write_shut: bool,
+    connection: Option<Box<TcpConnection>>,
+    backlog: usize,
+    accept_queue: VecDeque<SocketSlot>,
+    datagrams: DatagramQueues,
 }
 
-/// A port that sockets are bound to.
-#[derive(Default)]
-struct BoundPort {
-    /// The address family of each socket. A program may bind one port for IPv4 and IPv6, and both share the queue.
-    families: Vec<i32>,
-    is_listening: bool,
-    connections: VecDeque<ConnectionKey>,
-    /// The datagrams, each with the node and the port of its sender.
-    datagrams: VecDeque<((u8, u16), Vec<u8>)>,
-    edges: u64,
-}
+impl InternetSocket {
+    fn new(options: SocketOptions) -> Self {
+        let local = address::wildcard(options.domain);
+        InternetSocket {
+            object: None,
+            options,
+            requested: local,
+            local,
+            peer: None,
+            is_read_shut: false,
+            is_write_shut: false,
+            connection: None,
+            backlog: 0,
+            accept_queue: VecDeque::new(),
+            datagrams: DatagramQueues::default(),
+        }
+    }
 
-/// A port and whether it is one of UDP.
-type PortKey = (u16, bool);
+    fn is_udp(&self) -> bool {
+        self.options.kind == SOCK_DGRAM
+    }
+}
 
 #[derive(Default)]
 pub(super) struct NetworkStack {
-    connections: BTreeMap<ConnectionKey, TcpConnection>,
-    ports: BTreeMap<PortKey, BoundPort>,
-    options: BTreeMap<super::descriptors::ObjectId, super::sockets::SocketOptions>,
+    sockets: Vec<InternetSocket>,
+    free_slots: Vec<SocketSlot>,
+    /// The connections that have not ended.
+    connections: BTreeMap<ConnectionKey, SocketSlot>,
+    ports: ports::PortTable,
     loopback: VecDeque<(Kind, Vec<u8>)>,
     /// Every connection that was accepted. Like the initial sequence numbers of TCP, this keeps late copies of frames
     /// from opening one a second time.
     accepted: BTreeSet<ConnectionKey>,
     /// Counts the streams and the ephemeral ports.
     opened: u64,
+    order: DatagramOrder,
 }
 
 impl NetworkStack {
     pub(super) fn lose_power(&mut self) {
         self.connections.clear();
+        self.ports = ports::PortTable::default();
     }
 
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.connections
-            .values()
-            .filter_map(|connection| connection.pipe.deadline())
-            .min()
-            .map(Instant::as_nanos)
-    }
-}
-
-impl ConnectionKey {
-    /// Returns the number by which the peer's address is known.
-    fn host(self) -> u8 {
-        match self.peer {
-            RemoteEnd::Node(node) => node,
-            RemoteEnd::Client(_) => CLIENTS,
-        }
+        let connections =
+            self.connections.values().filter_map(|slot| self.sockets[*slot].connection.as_ref());
+        connections.filter_map(|connection| connection.deadline()).chain(self.order.deadline()).min()
     }
 
-    fn kind(self) -> Kind {
-        if self.is_opener { FROM_OPENER } else { FROM_ACCEPTOR }
-    }
-}
-
-impl TcpConnection {
-    fn new(pipe: Pipe, owner: ConnectionOwner) -> Self {
-        TcpConnection {
-            pipe,
-            owner,
-            error: None,
-            edges: 0,
-            is_read_shut: false,
-            http: http::HttpExchange::default(),
-        }
+    fn insert(&mut self, socket: InternetSocket) -> SocketSlot {
+        let Some(slot) = self.free_slots.pop() else {
+            self.sockets.push(socket);
+            return self.sockets.len() - 1;
+        };
+        self.sockets[slot] = socket;
+        slot
     }
 
-    fn is_writable(&self) -> bool {
-        !self.pipe.opening && self.pipe.unacknowledged() < BUFFER
+    fn remove(&mut self, slot: SocketSlot) {
+        self.release_port(slot);
+        let socket = &mut self.sockets[slot];
+        (socket.connection, socket.datagrams) = (None, DatagramQueues::default());
+        self.free_slots.push(slot);
     }
-}
-
-/// Splits a datagram into the port of its sender, that of its receiver, and its payload, unless it is damaged.
-fn decode_datagram(frame: &[u8]) -> Option<(u16, u16, &[u8])> {
-    let (checked, checksum) = frame.split_last_chunk()?;
-    let (&[a, b, c, d], payload) = checked.split_first_chunk()?;
-    (xxh3_64(checked) == u64::from_le_bytes(*checksum)).then_some((
-        u16::from_le_bytes([a, b]),
-        u16::from_le_bytes([c, d]),
-        payload,
-    ))
 }
 
 /// Describes a frame for the readers of a trace.
 pub(crate) fn describe(kind: Kind, frame: &[u8]) -> Option<String> {
-    let (header, payload) = match kind {
-        DATAGRAM => {
-            decode_datagram(frame).map(|(from, to, payload)| (format!("udp {from} to {to}"), payload))?
-        }
-        _ => match StreamChunk::decode(frame).ok()? {
-            chunk if chunk.has(flag::RESET) => {
-                return Some(format!("tcp stream {:x} is reset", chunk.stream));
-            }
-            chunk => (format!("tcp {chunk}"), chunk.payload),
-        },
-    };
-    Some(match payload.len() {
+    let with_payload = |header: String, payload: &[u8]| match payload.len() {
         0 => header,
         length => format!("{header}: {}", payload[..length.min(48)].escape_ascii()),
+    };
+    Some(match kind {
+        DATAGRAM => {
+            let (_, Datagram { from, to, payload, .. }) = Datagram::decode(frame)?;
+            with_payload(format!("udp {} to {}", from.port(), to.port()), &payload)
+        }
+        PORT_UNREACHABLE => format!("icmp port {} is unreachable", Datagram::decode(frame)?.1.to.port()),
+        _ => match StreamChunk::decode(frame).ok()? {
+            chunk if chunk.has(flag::RESET) => format!("tcp stream {:x} is reset", chunk.stream),
+            chunk => with_payload(format!("tcp {chunk}"), chunk.payload),
+        },
     })
 }
 
 impl Kernel {
+    #[inline]
+    fn internet(&mut self, id: ObjectId) -> CallResult<(SocketSlot, &mut InternetSocket)> {
+        let ObjectKind::Socket(SocketObject { slot, .. }) = self.object(id)?.kind else {
+            return Err(Errno(ENOTSOCK));
+        };
+        Ok((slot, &mut self.network.sockets[slot]))
+    }
+
+    pub(super) fn internet_socket(
+        &mut self,
+        domain: i32,
+        kind: SocketType,
+        protocol: InternetProtocol,
+        flags: i32,
+    ) -> CallResult {
+        use InternetProtocol as P;
+        let options = match (kind, protocol) {
+            (SocketType::SOCK_STREAM, P::IPPROTO_IP | P::IPPROTO_TCP | P::IPPROTO_MPTCP) => {
+                let mut options = SocketOptions::new(domain, SOCK_STREAM, IPPROTO_TCP);
+                (options.send_buffer, options.receive_buffer) = (STREAM_BUFFER, STREAM_BUFFER);
+                options
+            }
+            (SocketType::SOCK_DGRAM, P::IPPROTO_IP | P::IPPROTO_UDP) => {
+                SocketOptions::new(domain, SOCK_DGRAM, IPPROTO_UDP)
+            }
+            (SocketType::SOCK_STREAM | SocketType::SOCK_DGRAM, _) => return Err(Errno(EPROTONOSUPPORT)),
+            _ => return Err(Errno(ESOCKTNOSUPPORT)),
+        };
+        self.check_free_descriptor()?;
+        let slot = self.network.insert(InternetSocket::new(options));
+        self.open_socket(slot, flags)
+    }
+
+    fn open_socket(&mut self, slot: SocketSlot, flags: i32) -> CallResult {
+        self.network.sockets[slot].object = Some(self.next_object_id());
+        let is_udp = self.network.sockets[slot].is_udp();
+        self.open_object(ObjectKind::Socket(SocketObject { slot, is_udp }), flags)
+    }
+
+    pub(super) fn close_socket(&mut self, &SocketObject { slot, .. }: &SocketObject) {
+        self.network.sockets[slot].object = None;
+        self.stop_listening(slot);
+        self.close_connection(slot);
+        self.deliver_loopback();
+    }
+
+    #[inline]
+    pub(super) fn socket_readiness(&self, object: &SocketObject) -> u32 {
+        let socket = &self.network.sockets[object.slot];
+        if object.is_udp { socket.datagram_readiness() } else { socket.stream_readiness() }
+    }
+
+    #[inline]
+    fn wake_socket(&mut self, slot: SocketSlot, events: u32) {
+        if let Some(id) = self.network.sockets[slot].object {
+            self.wake(id, events);
+        }
+    }
+
     /// Sends the frame that `encode` writes, if it returns true.
     fn transmit(
         &mut self,
@@ -203,166 +269,25 @@ impl Kernel {
     }
 
     pub(super) fn receive(&mut self, from: u8, kind: Kind, frame: &[u8]) {
-        if kind == DATAGRAM {
-            return self.receive_datagram(from, frame);
+        match kind {
+            DATAGRAM => self.receive_datagram(from, frame),
+            PORT_UNREACHABLE => self.receive_unreachable(frame),
+            _ => self.receive_chunk(RemoteEnd::Node(from), kind, frame),
         }
-        self.receive_chunk(RemoteEnd::Node(from), kind, frame);
     }
 
     pub(super) fn receive_from_client(&mut self, connection: ConnectionId, frame: &[u8]) {
         self.receive_chunk(RemoteEnd::Client(connection), FROM_OPENER, frame);
     }
 
-    /// Resets the connections of a client whose path to this node is gone.
-    pub(super) fn lose_client(&mut self, connection: ConnectionId) {
-        let peer = RemoteEnd::Client(connection);
-        for (_, lost) in self.network.connections.iter_mut().filter(|(key, _)| key.peer == peer) {
-            if !std::mem::replace(&mut lost.pipe.broken, true) {
-                (lost.error, lost.edges) = (Some(libc::ECONNRESET), lost.edges + 1);
-            }
-        }
-    }
-
-    fn receive_chunk(&mut self, from: RemoteEnd, kind: Kind, frame: &[u8]) {
-        let Ok(chunk) = StreamChunk::decode(frame) else { return };
-        let key = ConnectionKey { peer: from, stream: chunk.stream, is_opener: kind == FROM_ACCEPTOR };
-        let now = Instant::from_nanos(self.now());
-        let Some(connection) = self.network.connections.get_mut(&key) else {
-            return self.open_or_refuse(key, &chunk);
-        };
-        if connection.owner == ConnectionOwner::Kernel
-            && !chunk.payload.is_empty()
-            && connection.pipe.has_new_bytes(&chunk)
-        {
-            // No program will read these bytes, and the peer has to learn that.
-            return self.reset(key);
-        }
-        let state = |connection: &TcpConnection| {
-            (connection.pipe.received(), connection.is_writable(), connection.pipe.broken)
-        };
-        let (before, was_opening) = (state(connection), connection.pipe.opening);
-        connection.pipe.arrive(&chunk, now);
-        connection.edges += u64::from(state(connection) != before);
-        if connection.pipe.broken && !before.2 {
-            connection.error = match (was_opening, connection.pipe.ended) {
-                (true, _) => Some(libc::ECONNREFUSED),
-                (_, false) => Some(libc::ECONNRESET),
-                // The peer had closed in order, so only a write can fail.
-                (_, true) => None,
-            };
-        }
-        if let ConnectionOwner::Handshake(port) = connection.owner
-            && connection.pipe.confirmed
-        {
-            connection.owner = ConnectionOwner::Program;
-            let Some(port) = self.network.ports.get_mut(&(port, false)) else { return self.reset(key) };
-            port.connections.push_back(key);
-            port.edges += 1;
-        }
-    }
-
-    fn open_or_refuse(&mut self, key: ConnectionKey, chunk: &StreamChunk<'_>) {
-        let is_listening = self.network.ports.get(&(chunk.port, false)).is_some_and(|port| port.is_listening);
-        if chunk.has(flag::OPEN) && is_listening && self.network.accepted.insert(key) {
-            let pipe = Pipe::accept(chunk, BUFFER as u64, Instant::from_nanos(self.now()));
-            self.network
-                .connections
-                .insert(key, TcpConnection::new(pipe, ConnectionOwner::Handshake(chunk.port)));
-        } else if !chunk.has(flag::RESET) {
-            self.reset(key);
-        }
-    }
-
-    fn receive_datagram(&mut self, from: u8, frame: &[u8]) {
-        if let Some((source, destination, payload)) = decode_datagram(frame)
-            && let Some(port) = self.network.ports.get_mut(&(destination, true))
-            && port.datagrams.iter().map(|(_, queued)| queued.len() + 256).sum::<usize>() < BUFFER
-        {
-            port.datagrams.push_back(((from, source), payload.to_vec()));
-            port.edges += 1;
-        }
-    }
-
-    /// Sends `scratch` as a datagram.
-    fn send_datagram(&mut self, source: u16, (node, destination): (u8, u16)) {
-        self.transmit(RemoteEnd::Node(node), DATAGRAM, |kernel, frame| {
-            frame.extend([source, destination].map(u16::to_le_bytes).as_flattened());
-            frame.extend(&kernel.scratch);
-            frame.extend(xxh3_64(frame).to_le_bytes());
-            true
-        });
-    }
-
-    /// Discards a connection and sends a reset to its peer.
-    fn reset(&mut self, key: ConnectionKey) {
-        self.network.connections.remove(&key);
-        self.transmit(key.peer, key.kind(), |_, frame| {
-            StreamChunk { flags: flag::RESET, stream: key.stream, ..StreamChunk::default() }.encode(frame);
-            true
-        });
-    }
-
-    /// Resets the connections of a process that has crashed.
+    /// Resets the connections of a process that has crashed, and discards its sockets.
     pub(super) fn reset_connections(&mut self) {
-        while let Some(key) = self.network.connections.keys().next().copied() {
-            self.reset(key);
+        while let Some((key, _)) = self.network.connections.pop_first() {
+            self.send_reset(key);
         }
-        self.network.ports.clear();
+        self.network.sockets.clear();
+        self.network.free_slots.clear();
+        self.network.ports.held.clear();
         self.network.loopback.clear();
-    }
-
-    /// Closes a connection as Linux does: in order, unless bytes were not read.
-    fn close_connection(&mut self, key: ConnectionKey) {
-        let Some(connection) = self.network.connections.get_mut(&key) else { return };
-        if !connection.pipe.broken && (connection.pipe.opening || !connection.pipe.unread.is_empty()) {
-            return self.reset(key);
-        }
-        (connection.owner, connection.pipe.closed) = (ConnectionOwner::Kernel, true);
-        self.flush(key);
-    }
-
-    pub(super) fn expire_connections(&mut self) {
-        let now = Instant::from_nanos(self.now());
-        for connection in self.network.connections.values_mut() {
-            if connection.pipe.tick(now) {
-                (connection.error, connection.edges) = (Some(libc::ETIMEDOUT), connection.edges + 1);
-            }
-        }
-    }
-
-    /// Sends what a connection has to send now.
-    fn flush(&mut self, key: ConnectionKey) {
-        let now = Instant::from_nanos(self.now());
-        let split_percent = self.cluster.split_percent;
-        // Only the first chunk is cut, so that a write takes at most one frame more.
-        let mut cut = (split_percent > 0 && self.random.below(100) < split_percent)
-            .then(|| self.random.next() as usize);
-        while self.transmit(key.peer, key.kind(), |kernel, frame| {
-            let cut = cut.take();
-            let connection = kernel.network.connections.get_mut(&key);
-            connection
-                .is_some_and(|one| one.pipe.emit(now, |most| cut.map_or(most, |cut| 1 + cut % most), frame))
-        }) {}
-    }
-
-    /// Sends what all connections have to send, and discards those that are over. Returns whether a call that waits
-    /// might complete because of that.
-    pub(super) fn flush_connections(&mut self) -> bool {
-        let mut after = std::ops::Bound::Unbounded;
-        while let Some((&key, connection)) = self
-            .network
-            .connections
-            .range((after, std::ops::Bound::Unbounded))
-            .find(|(_, one)| !one.pipe.is_idle())
-        {
-            after = std::ops::Bound::Excluded(key);
-            let (pipe, is_owned) = (&connection.pipe, connection.owner == ConnectionOwner::Program);
-            let is_over = !is_owned && (pipe.broken || (pipe.ended && pipe.end_acknowledged));
-            self.flush(key);
-            if is_over {
-                self.network.connections.remove(&key);
-            }
-        }
-        self.turn.has_changed
     }
 }

@@ -1,39 +1,126 @@
-//! The options of TCP and IP, which are only stored.
+//! The options of TCP, UDP, IPv4 and IPv6.
 
+use super::datagrams::GroupMembership;
+use super::{NetworkInterface, SocketSlot};
 use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::choices;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::sockets::OptionValue;
+use crate::kernel::sockets::{OptionValue, SocketOptions, decode_option};
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
-#[derive(Clone, Copy)]
-pub(in crate::kernel) enum NetworkInterface {
-    Loopback = 1,
-    Ethernet,
+const CONGESTION_CONTROLS: [&str; 3] = ["cubic", "reno", "bbr"];
+const CONGESTION_NAME: usize = 16;
+/// The default of `net.ipv4.igmp_max_memberships`.
+const MOST_MEMBERSHIPS: usize = 20;
+/// The headers of IPv4 and TCP, with timestamps, in bytes.
+const SEGMENT_HEADERS: i32 = 52;
+const ECN_BITS: i32 = 3;
+
+choices! {
+    pub(in crate::kernel) enum TcpOption {
+        modelled: [TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT, TCP_USER_TIMEOUT, TCP_SYNCNT],
+        ignored: [
+            TCP_NODELAY | TCP_CORK | TCP_QUICKACK | TCP_DEFER_ACCEPT | TCP_FASTOPEN | TCP_FASTOPEN_CONNECT
+                => "they only change when the same bytes arrive",
+            TCP_MAXSEG | TCP_CONGESTION | TCP_WINDOW_CLAMP | TCP_NOTSENT_LOWAT | TCP_THIN_LINEAR_TIMEOUTS | TCP_LINGER2
+                => "they only tune speed and memory",
+            TCP_INFO => "it reports the state, and zeros for the statistics",
+        ],
+        refused: [TCP_MD5SIG, TCP_REPAIR, TCP_ULP, TCP_INQ, TCP_SAVE_SYN, TCP_ZEROCOPY_RECEIVE],
+    }
+    pub(in crate::kernel) enum UdpOption {
+        modelled: [UDP_CORK, UDP_SEGMENT],
+        ignored: [UDP_GRO => "a receiver cannot rely on datagrams being coalesced"],
+        refused: [UDP_ENCAP],
+    }
+    pub(in crate::kernel) enum Ipv4Option {
+        modelled: [
+            IP_TOS, IP_TTL, IP_PKTINFO, IP_RECVTOS, IP_RECVTTL, IP_RECVERR, IP_MTU, IP_MTU_DISCOVER, IP_FREEBIND,
+            IP_MULTICAST_IF, IP_MULTICAST_TTL, IP_MULTICAST_LOOP, IP_MULTICAST_ALL, IP_ADD_MEMBERSHIP,
+            IP_DROP_MEMBERSHIP, IP_ADD_SOURCE_MEMBERSHIP, IP_DROP_SOURCE_MEMBERSHIP,
+        ],
+        ignored: [IP_BIND_ADDRESS_NO_PORT => "it only saves ports"],
+        refused: [IP_OPTIONS, IP_HDRINCL, IP_TRANSPARENT, IP_RECVORIGDSTADDR, IP_BLOCK_SOURCE, MCAST_JOIN_GROUP],
+    }
+    pub(in crate::kernel) enum Ipv6Option {
+        modelled: [
+            IPV6_V6ONLY, IPV6_TCLASS, IPV6_UNICAST_HOPS, IPV6_RECVPKTINFO, IPV6_RECVTCLASS, IPV6_RECVHOPLIMIT,
+            IPV6_RECVERR, IPV6_MTU, IPV6_MTU_DISCOVER, IPV6_DONTFRAG, IPV6_FREEBIND, IPV6_ADD_MEMBERSHIP,
+            IPV6_DROP_MEMBERSHIP,
+        ],
+        ignored: [
+            IPV6_MULTICAST_IF | IPV6_MULTICAST_HOPS | IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL
+                => "only loopback has an address of IPv6, so groups are unreachable",
+        ],
+        refused: [IPV6_ADDRFORM, IPV6_TRANSPARENT, IPV6_RECVORIGDSTADDR],
+    }
 }
 
-impl NetworkInterface {
-    const ALL: [Self; 2] = [Self::Loopback, Self::Ethernet];
+/// Returns the default of an option, and its range unless it is a switch. Where -1 is valid, it selects the default.
+fn default_and_range(level: i32, name: i32) -> (i32, Option<RangeInclusive<i32>>) {
+    match (level, name) {
+        (SOL_TCP, TCP_KEEPIDLE) => (7_200, Some(1..=32_767)),
+        (SOL_TCP, TCP_KEEPINTVL) => (75, Some(1..=32_767)),
+        (SOL_TCP, TCP_KEEPCNT) => (9, Some(1..=127)),
+        (SOL_TCP, TCP_SYNCNT) => (6, Some(1..=127)),
+        (SOL_TCP, TCP_MAXSEG) => (536, Some(88..=32_767)),
+        (SOL_TCP, TCP_LINGER2) => (60, Some(i32::MIN..=i32::MAX)),
+        (SOL_TCP, TCP_USER_TIMEOUT | TCP_FASTOPEN) => (0, Some(0..=i32::MAX)),
+        (SOL_TCP, TCP_DEFER_ACCEPT | TCP_WINDOW_CLAMP | TCP_NOTSENT_LOWAT) => (0, Some(i32::MIN..=i32::MAX)),
+        (SOL_UDP, UDP_SEGMENT) => (0, Some(0..=65_535)),
+        (SOL_IP, IP_TTL) | (SOL_IPV6, IPV6_UNICAST_HOPS) => (64, Some(-1..=255)),
+        (SOL_IP, IP_MULTICAST_TTL) | (SOL_IPV6, IPV6_MULTICAST_HOPS) => (1, Some(-1..=255)),
+        (SOL_IP, IP_MTU_DISCOVER) | (SOL_IPV6, IPV6_MTU_DISCOVER) => {
+            (IP_PMTUDISC_WANT, Some(0..=IP_PMTUDISC_OMIT))
+        }
+        (SOL_IPV6, IPV6_TCLASS) => (0, Some(-1..=255)),
+        (SOL_IPV6, IPV6_MULTICAST_IF) => (0, Some(0..=NetworkInterface::Ethernet as i32)),
+        (SOL_TCP, TCP_QUICKACK)
+        | (SOL_IP, IP_MULTICAST_LOOP | IP_MULTICAST_ALL)
+        | (SOL_IPV6, IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL) => (1, None),
+        _ => (0, None),
+    }
+}
 
-    pub(in crate::kernel) fn named(name: &[u8]) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.name().to_bytes() == name)
+fn is_membership(level: i32, name: i32) -> bool {
+    matches!(
+        (level, name),
+        (
+            SOL_IP,
+            IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP | IP_DROP_SOURCE_MEMBERSHIP
+        ) | (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP)
+    )
+}
+
+impl SocketOptions {
+    /// Returns the value of an option, or its default.
+    pub(super) fn setting(&self, level: i32, name: i32) -> i32 {
+        self.value(level, name).unwrap_or_else(|| default_and_range(level, name).0)
     }
 
-    pub(in crate::kernel) fn numbered(index: i32) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i32 == index)
+    pub(super) fn may_fragment(&self, is_ipv4: bool) -> bool {
+        let mode = if is_ipv4 {
+            self.setting(SOL_IP, IP_MTU_DISCOVER)
+        } else {
+            self.setting(SOL_IPV6, IPV6_MTU_DISCOVER)
+        };
+        !(IP_PMTUDISC_DO..=IP_PMTUDISC_INTERFACE).contains(&mode)
+            && (is_ipv4 || !self.is_on(SOL_IPV6, IPV6_DONTFRAG))
     }
 
-    pub(in crate::kernel) fn name(self) -> &'static std::ffi::CStr {
-        match self {
-            Self::Loopback => c"lo",
-            Self::Ethernet => c"eth0",
+    /// Fails unless the socket has this level and the vocabulary of the level has this option.
+    fn check_option(&self, level: i32, name: i32, wrong_level: i32) -> CallResult<()> {
+        match level {
+            SOL_TCP if self.protocol == level => decode_option::<TcpOption>(name).map(drop),
+            SOL_UDP if self.protocol == level => decode_option::<UdpOption>(name).map(drop),
+            SOL_IPV6 if self.domain == AF_INET6 => decode_option::<Ipv6Option>(name).map(drop),
+            SOL_IP => decode_option::<Ipv4Option>(name).map(drop),
+            _ => Err(Errno(if self.domain == AF_INET { wrong_level } else { ENOPROTOOPT })),
         }
     }
-}
-
-/// Segmentation offload would change the boundaries of datagrams. Its users check whether it exists.
-fn check_level(level: i32) -> CallResult<i32> {
-    if level == SOL_UDP { Err(Errno(ENOPROTOOPT)) } else { Ok(level) }
 }
 
 impl Kernel {
@@ -44,8 +131,99 @@ impl Kernel {
         name: i32,
         value: OptionValue<'_>,
     ) -> CallResult<()> {
-        let number = value.int_at(0).or(value.field(0).map(|[byte]| byte.into()))?;
-        self.socket_options(id)?.store(check_level(level)?, name, number);
+        let (slot, socket) = self.internet(id)?;
+        socket.options.check_option(level, name, ENOPROTOOPT)?;
+        // IPv4 also takes a single byte.
+        let widened = [value.0.first().copied().unwrap_or(0), 0, 0, 0];
+        let value =
+            if level == SOL_IP && value.0.len() < widened.len() { OptionValue(&widened) } else { value };
+        let (is_udp, (default, range)) = (socket.is_udp(), default_and_range(level, name));
+        let number = match (level, name) {
+            _ if is_membership(level, name) && !is_udp => return Err(Errno(EPROTO)),
+            _ if is_membership(level, name) => return self.change_membership(slot, name, value),
+            (SOL_TCP, TCP_INFO) | (SOL_IP, IP_MTU) | (SOL_IPV6, IPV6_MTU) => return Err(Errno(ENOPROTOOPT)),
+            (SOL_TCP, TCP_CONGESTION) => CONGESTION_CONTROLS
+                .iter()
+                .position(|name| name.as_bytes() == value.name())
+                .ok_or(Errno(ENOENT))? as i32,
+            (SOL_TCP, TCP_MAXSEG) if value.int_at(0)? == 0 => default,
+            (SOL_IP, IP_TTL) if value.int_at(0)? == 0 => return Err(Errno(EINVAL)),
+            (SOL_IP, IP_TOS) => value.int_at(0)? & 0xff & !if is_udp { 0 } else { ECN_BITS },
+            (SOL_IP, IP_MULTICAST_IF | IP_MULTICAST_TTL) if !is_udp => return Err(Errno(EINVAL)),
+            (SOL_IP, IP_MULTICAST_IF) => {
+                let address = value.field(4).or(value.field(0))?;
+                let chosen = self.chosen_interface(address, value.int_at(8).unwrap_or(0), EADDRNOTAVAIL)?;
+                self.network.sockets[slot].datagrams.multicast_interface = chosen;
+                i32::from_ne_bytes(address)
+            }
+            (SOL_IPV6, IPV6_V6ONLY) if self.network.holds_port(slot) => return Err(Errno(EINVAL)),
+            _ => match range.map_or(value.switch(), |range| value.within(range))? {
+                -1 => default,
+                number => number,
+            },
+        };
+        let socket = &mut self.network.sockets[slot];
+        socket.options.store(level, name, number);
+        if let Some(corked) =
+            socket.datagrams.corked.take_if(|_| (level, name, number) == (SOL_UDP, UDP_CORK, 0))
+        {
+            self.route_datagram(slot, corked.0, corked.1);
+        }
+        Ok(())
+    }
+
+    /// Lets a connection follow the options of its socket.
+    pub(in crate::kernel) fn apply_options(&mut self, id: ObjectId) {
+        if let Ok((_, socket)) = self.internet(id)
+            && let Some(connection) = &mut socket.connection
+        {
+            connection.configure(&socket.options);
+            // A larger buffer or a lower mark may have made it ready.
+            self.edge(id);
+        }
+    }
+
+    /// Returns the interface that a request names by its index or its address, if it names one.
+    fn chosen_interface(
+        &self,
+        address: [u8; 4],
+        index: i32,
+        error: i32,
+    ) -> CallResult<Option<NetworkInterface>> {
+        let found = match (index, address) {
+            (0, [0, 0, 0, 0]) => return Ok(None),
+            (0, _) => self.interface_of(address.into()),
+            _ => NetworkInterface::numbered(index),
+        };
+        found.map(Some).ok_or(Errno(error))
+    }
+
+    fn change_membership(&mut self, slot: SocketSlot, name: i32, value: OptionValue<'_>) -> CallResult<()> {
+        let ipv4_at = |offset| value.field::<4>(offset).map(IpAddr::from);
+        // The value is an `ip_mreq` or `ip_mreqn`, an `ipv6_mreq`, or an `ip_mreq_source`.
+        let (group, address, index, source) = match name {
+            IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP => {
+                (ipv4_at(0)?, value.field(4)?, value.int_at(8).unwrap_or(0), None)
+            }
+            IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP => {
+                (value.field::<16>(0)?.into(), [0; 4], value.int_at(16)?, None)
+            }
+            _ => (ipv4_at(0)?, value.field(4)?, 0, Some(ipv4_at(8)?)),
+        };
+        let interface = self.chosen_interface(address, index, ENODEV)?.unwrap_or(NetworkInterface::Ethernet);
+        let (membership, all) = (
+            GroupMembership { group, interface, source },
+            &mut self.network.sockets[slot].datagrams.memberships,
+        );
+        let joins = matches!(name, IP_ADD_MEMBERSHIP | IPV6_ADD_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP);
+        match (joins, all.contains(&membership)) {
+            (true, _) if !group.is_multicast() => return Err(Errno(EINVAL)),
+            (true, true) => return Err(Errno(EADDRINUSE)),
+            (true, false) if group.is_ipv4() && all.len() >= MOST_MEMBERSHIPS => return Err(Errno(ENOBUFS)),
+            (true, false) => all.push(membership),
+            (false, true) => all.retain(|other| *other != membership),
+            (false, false) => return Err(Errno(EADDRNOTAVAIL)),
+        }
         Ok(())
     }
 
@@ -55,10 +233,27 @@ impl Kernel {
         level: i32,
         name: i32,
     ) -> CallResult<Vec<u8>> {
-        Ok(self.socket_options(id)?.value(check_level(level)?, name).unwrap_or(0).to_ne_bytes().into())
-    }
-
-    pub(in crate::kernel) fn take_connection_error(&mut self, id: ObjectId) -> Option<i32> {
-        self.connection(id).ok()?.1.error.take()
+        let (slot, _) = self.internet(id)?;
+        let socket = &self.network.sockets[slot];
+        socket.options.check_option(level, name, EOPNOTSUPP)?;
+        let mtu =
+            || self.route(socket, socket.peer.ok_or(Errno(ENOTCONN))?).map(|route| route.interface.mtu());
+        let padded =
+            |bytes: &[u8], length| bytes.iter().copied().chain(std::iter::repeat(0)).take(length).collect();
+        let setting = socket.options.setting(level, name);
+        let number = match (level, name) {
+            _ if is_membership(level, name) => return Err(Errno(ENOPROTOOPT)),
+            (SOL_TCP, TCP_INFO) => return Ok(padded(&[socket.tcp_state() as u8], size_of::<tcp_info>())),
+            (SOL_TCP, TCP_CONGESTION) => {
+                return Ok(padded(CONGESTION_CONTROLS[setting as usize].as_bytes(), CONGESTION_NAME));
+            }
+            (SOL_TCP, TCP_MAXSEG) if !socket.options.is_on(level, name) => {
+                mtu().map_or(setting, |mtu| mtu - SEGMENT_HEADERS)
+            }
+            (SOL_IP, IP_MTU) => mtu()?.min(u16::MAX.into()),
+            (SOL_IPV6, IPV6_MTU) => mtu()?,
+            _ => setting,
+        };
+        Ok(number.to_ne_bytes().into())
     }
 }

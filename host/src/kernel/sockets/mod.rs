@@ -6,14 +6,16 @@ mod messages;
 mod options;
 
 pub(super) use messages::{MessageFlags, OutgoingMessage, ReceivedMessage};
-pub(super) use options::{OptionValue, SocketOptions};
+pub(super) use options::{OptionValue, SocketOptions, decode_option};
 
 use super::CallStop::Errno;
 use super::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, Unsigned, choices, flags};
 use super::calls::calls;
 use super::descriptors::{IoBuffers, ObjectId, ObjectKind};
-use super::network::InternetProtocol;
-use super::{CallResult, Kernel};
+use super::network::{
+    InternetProtocol, Ipv4Control, Ipv4Option, Ipv6Control, Ipv6Option, TcpOption, UdpOption,
+};
+use super::{CallResult, Kernel, pseudo};
 use libc::*;
 use options::SocketOption;
 
@@ -38,6 +40,9 @@ flags! {
 }
 
 calls! { |kernel, _|
+    pseudo::RESOLVE(name: Address, to: Address) => kernel.resolve(name, to);
+    pseudo::HOST_NAME(address: Unsigned, to: Address) => kernel.host_name(address.into(), to);
+    pseudo::OWN_NODE() => Ok(kernel.setup.node.into());
     /// Other domains, netlink among them, fail as in a service with `RestrictAddressFamilies`.
     SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
         with [SocketDomain, SocketType, SocketFlags, InternetProtocol] => kernel.socket(domain, kind, protocol);
@@ -51,7 +56,7 @@ calls! { |kernel, _|
     SYS_getsockname(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, false);
     SYS_getpeername(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, true);
     SYS_setsockopt(fd: Fd, level: Dependent, name: Dependent, value: Address, length: Signed)
-        with [SocketOption] =>
+        with [SocketOption, TcpOption, UdpOption, Ipv4Option, Ipv6Option] =>
         kernel.set_option(fd, level as i32, name as i32, value, length);
     /// It has the options of `setsockopt`.
     SYS_getsockopt(fd: Fd, level: Dependent, name: Dependent, to: Address, length: Address) =>
@@ -60,7 +65,7 @@ calls! { |kernel, _|
         kernel.send_to(kernel.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
     SYS_recvfrom(fd: Fd, to: Address, count: Length, flags: MessageFlags, from: Address, length: Address) =>
         kernel.receive_from(kernel.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
-    SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) =>
+    SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) with [Ipv4Control, Ipv6Control] =>
         kernel.send_message(kernel.object_id(fd)?, header, flags);
     SYS_recvmsg(fd: Fd, header: Address, flags: MessageFlags) =>
         kernel.receive_message(kernel.object_id(fd)?, header, flags);
@@ -101,7 +106,7 @@ impl Kernel {
     #[inline]
     fn operations(&mut self, id: ObjectId) -> CallResult<&'static SocketOperations> {
         match &self.object(id)?.kind {
-            ObjectKind::Socket(_) => Ok(&super::network::OPERATIONS),
+            ObjectKind::Socket(socket) => Ok(socket.operations()),
             ObjectKind::Unix(_) => Ok(&super::unix::OPERATIONS),
             _ => Err(Errno(ENOTSOCK)),
         }

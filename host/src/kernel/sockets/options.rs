@@ -56,6 +56,10 @@ impl<'a> OptionValue<'a> {
         self.field(offset).map(i32::from_ne_bytes)
     }
 
+    pub(in crate::kernel) fn within(self, range: std::ops::RangeInclusive<i32>) -> CallResult<i32> {
+        Some(self.int_at(0)?).filter(|value| range.contains(value)).ok_or(Errno(EINVAL))
+    }
+
     /// Returns 1 for any `int` but 0.
     pub(in crate::kernel) fn switch(self) -> CallResult<i32> {
         Ok((self.int_at(0)? != 0).into())
@@ -217,6 +221,7 @@ impl Kernel {
             _ if is_unix => return Err(Errno(EOPNOTSUPP)),
             _ => self.set_protocol_option(id, level, name, OptionValue(&bytes))?,
         }
+        self.apply_options(id);
         self.turn.has_changed = true;
         Ok(0)
     }
@@ -247,7 +252,7 @@ impl Kernel {
         let options = self.socket_options(id)?;
         let stored = options.value(SOL_SOCKET, option as i32);
         let number = match option {
-            O::SO_ERROR => options.error.take().or_else(|| self.take_connection_error(id)).unwrap_or(0),
+            O::SO_ERROR => options.error.take().unwrap_or(0),
             O::SO_TYPE => options.kind,
             O::SO_DOMAIN => options.domain,
             O::SO_PROTOCOL => options.protocol,

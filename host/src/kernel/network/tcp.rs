@@ -1,0 +1,241 @@
+//! The calls of a socket of TCP.
+
+use super::address::family_of;
+use super::connection::{ConnectionKey, ConnectionOwner};
+use super::{InternetSocket, RemoteEnd, SECOND, SocketSlot};
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::descriptors::ObjectId;
+use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
+use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, SocketOperations};
+use crate::kernel::{CallResult, Kernel, NOTICE};
+use libc::*;
+use seedfast_boundary::{Instant, ObservationKind};
+use seedfast_sim::stream::Pipe;
+use std::net::SocketAddr;
+
+pub(super) const OPERATIONS: SocketOperations = SocketOperations {
+    options: |kernel, id| Ok(&mut kernel.internet(id)?.1.options),
+    bind: Kernel::bind_internet,
+    listen: Kernel::tcp_listen,
+    accept: Kernel::tcp_accept,
+    connect: Kernel::tcp_connect,
+    shutdown: Kernel::tcp_shutdown,
+    name: Kernel::internet_name,
+    send: Kernel::tcp_send,
+    receive: |kernel, id, most, flags, _| kernel.tcp_receive(id, most, flags),
+};
+
+impl InternetSocket {
+    #[inline]
+    pub(super) fn stream_readiness(&self) -> u32 {
+        let failed = when(self.options.error.is_some(), FAILED);
+        let Some(connection) = &self.connection else {
+            return match self.options.is_listening {
+                true => when(!self.accept_queue.is_empty(), READABLE),
+                false => failed | WRITABLE | HUNG_UP,
+            };
+        };
+        let has_ended = self.is_read_shut || connection.pipe.ended;
+        let least = self.options.low_water.min(self.options.receive_buffer / 2);
+        failed
+            | when(connection.pipe.unread.len() >= least, READABLE)
+            | when(has_ended, READABLE | READ_ENDED)
+            | when(self.is_write_shut || connection.is_writable(&self.options), WRITABLE)
+            | when(has_ended && self.is_write_shut, HUNG_UP)
+    }
+}
+
+impl Kernel {
+    fn tcp_listen(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
+        let (now, (slot, socket)) = (self.now(), self.internet(id)?);
+        if socket.connection.is_some() {
+            return Err(Errno(EINVAL));
+        }
+        if !socket.options.is_listening {
+            self.ensure_port(slot)?;
+            // Sockets with `SO_REUSEADDR` share a port only until one of them listens.
+            self.network.check_port(slot, self.network.sockets[slot].local, now)?;
+        }
+        let socket = &mut self.network.sockets[slot];
+        (socket.options.is_listening, socket.backlog) = (true, backlog);
+        Ok(())
+    }
+
+    fn tcp_accept(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
+        let (has_descriptor, was_waiting) = (self.check_free_descriptor(), self.call.held.is_some());
+        let (_, listener) = self.internet(id)?;
+        // On Linux, a call that already waits is not woken because descriptors run out.
+        if !was_waiting || !listener.accept_queue.is_empty() {
+            has_descriptor?;
+        }
+        let error = if listener.options.is_listening { EAGAIN } else { EINVAL };
+        let slot = listener.accept_queue.pop_front().ok_or(Errno(error))?;
+        let socket = &self.network.sockets[slot];
+        let peer = socket.peer.map(|peer| socket.show(peer)).unwrap_or_default();
+        Ok((self.open_socket(slot, flags)?, peer))
+    }
+
+    fn tcp_connect(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        let (slot, socket) = self.internet(id)?;
+        if family_of(address)? == AF_UNSPEC {
+            self.tcp_disconnect(slot);
+            return Ok(());
+        }
+        match &mut socket.connection {
+            None if !socket.options.is_listening => {
+                let to = socket.destination(address)?;
+                self.send_syn(slot, to).and(Err(Errno(EINPROGRESS)))
+            }
+            Some(connection) if connection.is_connecting => {
+                match (connection.is_over, connection.pipe.opening) {
+                    (true, _) => {
+                        let error = socket.options.error.take().unwrap_or(ECONNABORTED);
+                        self.tcp_disconnect(slot);
+                        Err(Errno(error))
+                    }
+                    (_, true) => Err(Errno(EALREADY)),
+                    _ => {
+                        connection.is_connecting = false;
+                        Ok(())
+                    }
+                }
+            }
+            _ => Err(Errno(EISCONN)),
+        }
+    }
+
+    fn send_syn(&mut self, slot: SocketSlot, to: SocketAddr) -> CallResult<()> {
+        let (route, network) = (self.route(&self.network.sockets[slot], to)?, &mut self.network);
+        let mut local = SocketAddr::new(route.source, network.sockets[slot].local.port());
+        if network.holds_port(slot) {
+            let mut others = network.connections.values().map(|other| &network.sockets[*other]);
+            if others.any(|other| (other.local, other.peer) == (local, Some(to))) {
+                return Err(Errno(EADDRNOTAVAIL));
+            }
+            network.opened += 1;
+        } else {
+            local.set_port(network.ephemeral_port(false, |_, _| true).ok_or(Errno(EADDRNOTAVAIL))?);
+        }
+        network.hold_port(slot, local);
+        let (stream, socket) = (network.opened << 16 | u64::from(local.port()), &mut network.sockets[slot]);
+        (socket.peer, socket.options.error) = (Some(to), None);
+        let pipe = Pipe::open(stream, to.port(), socket.options.receive_buffer as u64);
+        let key = ConnectionKey { peer: RemoteEnd::Node(route.node), stream, is_opener: true };
+        self.begin_connection(slot, key, pipe, ConnectionOwner::Program);
+        self.deliver_loopback();
+        Ok(())
+    }
+
+    /// Returns a socket to the state in which it can connect or listen.
+    fn tcp_disconnect(&mut self, slot: SocketSlot) {
+        self.stop_listening(slot);
+        self.abort_connection(slot, ECONNRESET);
+        self.network.release_ephemeral_port(slot);
+        let socket = &mut self.network.sockets[slot];
+        (socket.connection, socket.peer, socket.is_read_shut, socket.is_write_shut) =
+            (None, None, false, false);
+        socket.local.set_ip(socket.requested.ip());
+        self.wake_socket(slot, READABLE | WRITABLE);
+        self.deliver_loopback();
+    }
+
+    fn tcp_shutdown(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
+        let (slot, socket) = self.internet(id)?;
+        let is_listening = socket.options.is_listening;
+        match socket.open_connection() {
+            None if is_listening && reading => self.tcp_disconnect(slot),
+            None if is_listening => {}
+            None => return Err(Errno(ENOTCONN)),
+            Some(connection) if connection.pipe.opening => self.abort_connection(slot, ECONNRESET),
+            Some(connection) => {
+                if writing {
+                    connection.close_half();
+                }
+                socket.is_read_shut |= reading;
+                socket.is_write_shut |= writing;
+                self.wake(id, READABLE | WRITABLE);
+                self.flush(slot);
+            }
+        }
+        self.deliver_loopback();
+        Ok(())
+    }
+
+    /// Makes the last `close` of a socket with `SO_LINGER` wait until its bytes are acknowledged.
+    pub(in crate::kernel) fn linger(&mut self, fd: i32) -> CallResult<()> {
+        if let Ok(id) = self.object_id(fd)
+            && self.object(id)?.references == 1
+            && let Ok((_, socket)) = self.internet(id)
+            && socket.options.is_on(SOL_SOCKET, SO_LINGER)
+            && socket
+                .open_connection()
+                .is_some_and(|one| one.pipe.unread.is_empty() && one.pipe.unacknowledged() > 0)
+        {
+            let timeout = u64::from(socket.options.linger_time) * SECOND;
+            return self.wait_at_most(Some(timeout));
+        }
+        Ok(())
+    }
+
+    fn tcp_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
+        if message.flags.has(MSG_OOB) {
+            return Err(Refused("urgent data (`MSG_OOB`)"));
+        }
+        message
+            .control
+            .iter()
+            .try_for_each(|control| super::udp::check_socket_control(control.level, control.kind))?;
+        let (slot, socket) = self.internet(id)?;
+        socket.options.report_error()?;
+        let pipe = &socket.connection.as_ref().filter(|_| !socket.is_write_shut).ok_or(Errno(EPIPE))?.pipe;
+        let room = socket.options.send_buffer.saturating_sub(pipe.unacknowledged());
+        if pipe.opening || (room == 0 && self.length_of(message.buffers)? > 0) {
+            return Err(Errno(EAGAIN));
+        }
+        let count = self.gather(message.buffers, room)?;
+        let connection = self.network.sockets[slot].open_connection().ok_or(Errno(EPIPE))?;
+        if connection.key.is_opener {
+            connection.http.written(&self.scratch);
+        }
+        connection.pipe.write(&mut self.scratch);
+        self.flush(slot);
+        self.deliver_loopback();
+        Ok(count as i64)
+    }
+
+    fn tcp_receive(&mut self, id: ObjectId, most: usize, flags: MessageFlags) -> CallResult<()> {
+        let (now, (slot, _)) = (Instant::from_nanos(self.now()), self.internet(id)?);
+        let socket = &mut self.network.sockets[slot];
+        if flags.has(MSG_ERRQUEUE | MSG_OOB) {
+            return Err(Errno(if flags.has(MSG_ERRQUEUE) { EAGAIN } else { EINVAL }));
+        }
+        let Some(connection) = &mut socket.connection else {
+            return socket.options.report_error().and(Err(Errno(ENOTCONN)));
+        };
+        let (pipe, offset) = (&mut connection.pipe, socket.options.peek_offset);
+        let skipped = offset.filter(|_| flags.has(MSG_PEEK)).unwrap_or(0);
+        if pipe.unread.len() <= skipped {
+            if !pipe.ended {
+                socket.options.report_error()?;
+            }
+            return if pipe.ended || socket.is_read_shut { Ok(()) } else { Err(Errno(EAGAIN)) };
+        }
+        if flags.has(MSG_PEEK) {
+            self.scratch.extend(pipe.unread.range(skipped..).take(most));
+            socket.options.peek_offset = offset.map(|offset| offset + self.scratch.len());
+            return Ok(());
+        }
+        let count = pipe.read(&mut self.scratch, most, now);
+        socket.options.peek_offset = offset.map(|offset| offset.saturating_sub(count));
+        connection.http.read(&self.scratch, |status, request| {
+            let parts = [NOTICE, "http ", status, " ", request];
+            self.out
+                .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend(part.as_bytes())));
+        });
+        if connection.key.peer == RemoteEnd::Node(self.setup.node) {
+            self.flush(slot);
+            self.deliver_loopback();
+        }
+        Ok(())
+    }
+}
