@@ -29,6 +29,7 @@ mod sys_tcp;
 mod sys_tcp_options;
 mod sys_threads;
 mod sys_time;
+mod sys_udp;
 mod sys_unix;
 
 fn main() -> std::process::ExitCode {
@@ -42,6 +43,7 @@ fn main() -> std::process::ExitCode {
         // The network.
         sys_tcp::CASES,
         sys_tcp_options::CASES,
+        sys_udp::CASES,
         // Files and memory.
         sys_files::CASES,
         sys_memory::CASES,

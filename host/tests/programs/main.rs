@@ -9,6 +9,7 @@ mod sys_bypass;
 mod sys_clocks;
 mod sys_mapped;
 mod sys_descriptors;
+mod sys_network;
 mod sys_processor;
 mod threads;
 mod tools;

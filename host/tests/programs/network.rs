@@ -48,7 +48,7 @@ fn a_stream_breaks_as_tcp_does() {
         );
     }
     let cluster =
-        calm().programs("echo", 1, echo).clients("client", 1, client).faults_for(Duration::from_secs(99));
+        calm().programs("echo", 1, echo).clients("client", 1, client).faults_for(Duration::from_secs(999));
     let cases = [
         (Fault::Restart { node: 0 }, "Ok(1)"),
         (crash(Loss::Process, Some(0)), "Err(ConnectionReset)"),
