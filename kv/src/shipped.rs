@@ -2,7 +2,7 @@
 //! defined where they are used: [`Config::new`], [`Limits::DEFAULT`], the defaults of
 //! [`transport::Limits`](seedfast_core::transport::Limits) and of [`server::Limits`](crate::server::Limits).
 //!
-//! Simulated worlds draw their bounds around these (`scenarios/src/plans/sampler/bounds.rs`), and `scenarios/tests/bounds.rs`
+//! Simulated worlds draw their bounds around these (`scenarios/src/plans/sampler/bounds.rs`), and `scenarios/tests/simulated/bounds.rs`
 //! lists them all.
 
 use crate::Limits;

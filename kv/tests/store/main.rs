@@ -1,0 +1,13 @@
+//! The store as a state machine. Allocations are counted for each thread, so other tests do not disturb the counts.
+
+mod allocations;
+mod commands;
+mod common;
+mod digest;
+mod documented;
+mod expiry;
+mod malformed;
+mod memory;
+mod replicated;
+mod scan;
+mod snapshot;

@@ -1,0 +1,16 @@
+//! The command `seedfast` and the library behind it, as their users call them.
+
+mod binary;
+mod ci;
+mod fakes;
+mod former;
+mod kinds;
+mod merge;
+mod recording;
+mod redact;
+mod replay;
+mod run;
+mod show;
+mod shrink;
+mod shrink_pasted;
+mod typed;

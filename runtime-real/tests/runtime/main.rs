@@ -1,0 +1,11 @@
+//! What the real runtime promises beyond the contract of all runtimes. Tests that need a process to themselves are
+//! separate programs.
+
+mod background;
+#[path = "../common/mod.rs"]
+mod common;
+mod device;
+mod files;
+mod process;
+mod strangers;
+mod threads;

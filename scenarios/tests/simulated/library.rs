@@ -1,0 +1,184 @@
+//! Every scenario of the library passes, has the effects that it describes, and is deterministic.
+
+use crate::common::{run, run_plan};
+use seedfast_scenarios::efficacy::Efficacy;
+use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
+use seedfast_scenarios::library::{
+    ALL, EVERYTHING, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, RECONFIGURATION, SNAPSHOTS, STANDARD,
+};
+use seedfast_sim::{NoTrace, Plan, Scenario, World};
+
+#[test]
+fn every_scenario_passes_on_its_first_seeds() {
+    let mut world = World::new();
+    for scenario in ALL {
+        let seeds = if scenario.name() == "standard" { 2 } else { 6 };
+        for seed in 0..seeds {
+            let outcome = run(&mut world, scenario, seed);
+            assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
+            assert!(
+                outcome.effects.get("client.ok").is_some_and(|&done| done > 20),
+                "{} {seed}",
+                scenario.name()
+            );
+        }
+    }
+}
+
+#[test]
+fn a_reused_world_gives_the_same_outcome_as_a_new_one() {
+    let mut warm = World::new();
+    for scenario in ALL {
+        run(&mut warm, scenario, 7);
+        let again = run(&mut warm, scenario, 3);
+        assert_eq!(run(&mut World::new(), scenario, 3), again, "{}", scenario.name());
+    }
+}
+
+#[test]
+fn collecting_events_does_not_change_the_run() {
+    let plan = EVERYTHING.plan(1);
+    let mut scene = EVERYTHING.scene(&plan, 1).expect("a drawn plan makes sense");
+    scene.collect_events();
+    let outcome = World::new().run(1, &plan.schedule, &mut *scene, &mut NoTrace);
+    assert_eq!(run(&mut World::new(), &EVERYTHING, 1), outcome);
+    for step in
+        ["prepare", "promise", "propose", "accept", "decide", "apply", "restart", "crash", "start", "leader"]
+    {
+        assert!(scene.events().contains(&format!("{{\"e\":\"{step}\",")), "no {step}");
+    }
+    let history = scene.history();
+    for kind in ["invoke", "ok"] {
+        assert!(history.contains(&format!("\"type\":\"{kind}\"")), "no {kind}");
+    }
+    let (invoked, ended) = history.lines().partition::<Vec<_>, _>(|line| line.contains("\"invoke\""));
+    assert_eq!(invoked.len(), ended.len(), "every operation ends");
+}
+
+#[test]
+fn nearly_every_seed_of_everything_has_a_crash_a_partition_and_a_leader_change() {
+    let mut world = World::new();
+    // One or two replicas cannot be partitioned so that a quorum continues.
+    let seeds: Vec<u64> = (0..300).filter(|seed| EVERYTHING.plan(*seed).schedule.nodes > 2).collect();
+    let is_full = |seed: &&u64| Efficacy::of(&run(&mut world, &EVERYTHING, **seed)).is_full();
+    let full = seeds.iter().filter(is_full).count();
+    assert!(full * 100 >= seeds.len() * 95, "{full} of {}", seeds.len());
+}
+
+#[test]
+fn the_standard_schedule_matches_its_description() {
+    let mut world = World::new();
+    for seed in 0..3 {
+        let plan = STANDARD.plan(seed);
+        assert_eq!(
+            (plan.schedule.nodes, plan.schedule.end, plan.workload["commands"]),
+            (5, 60_000_000_000, 500)
+        );
+        let outcome = run(&mut world, &STANDARD, seed);
+        assert_eq!(outcome.sim_nanos, 60_000_000_000);
+        assert!(outcome.delivered >= 10_000, "{} messages", outcome.delivered);
+        let seen = Efficacy::of(&outcome);
+        assert!(seen.crash && seen.partition && seen.leader_change, "seed {seed}: {seen:?}");
+        assert!(outcome.effects.contains_key("recovery"));
+    }
+}
+
+/// These plans found: a sync that failed before the heal and was reported after it; a leader that proposed for a slot
+/// that all others had trimmed; a candidate that lost, after a snapshot, votes that it was about to report; a leader
+/// without room; a header cut in two by an unreadable line; a ring that was full of the same values under one ballot
+/// after the other; a replica that waited long for each unreachable peer before it asked the leader for values; one
+/// that stayed with a slow source for the second half of a snapshot; candidates that repeated their prepares too seldom;
+/// a replica with a damaged snapshot and one that lagged, which refused each other; writes that waited behind large reads
+/// in the log; a leader whose device was too slow for a snapshot; a small write that prolonged the wait of a large
+/// one; a follower that could not close its region, and redirected clients to the previous leader.
+///
+/// The plans are saved, because samplers change; settings added since then are missing in them.
+#[test]
+fn plans_that_found_bugs_pass() {
+    let mut world = World::new();
+    let broke: [(&dyn Scenario, u64, &str); _] = [
+        (&EVERYTHING, 5_002_314, include_str!("../plans/everything-5002314.json")),
+        (&EVERYTHING, 9_051_014, include_str!("../plans/everything-9051014.json")),
+        (&EVERYTHING, 9_099_336, include_str!("../plans/everything-9099336.json")),
+        (&EVERYTHING, 152_016_436, include_str!("../plans/everything-152016436.json")),
+        (&EVERYTHING, 5_017_776, include_str!("../plans/everything-5017776.json")),
+        (&EVERYTHING, 5_030_566, include_str!("../plans/everything-5030566.json")),
+        (&EVERYTHING, 5_035_444, include_str!("../plans/everything-5035444.json")),
+        (&EVERYTHING, 5_037_927, include_str!("../plans/everything-5037927.json")),
+        (&EVERYTHING, 53_797, include_str!("../plans/everything-53797.json")),
+        (&EVERYTHING, 82_024, include_str!("../plans/everything-82024.json")),
+        (&EVERYTHING, 198_796, include_str!("../plans/everything-198796.json")),
+        (&EVERYTHING, 125_974, include_str!("../plans/everything-125974.json")),
+        (&EVERYTHING, 29_745_227_020_587, include_str!("../plans/everything-29745227020587.json")),
+        (&EVERYTHING, 142_469_572_102_330, include_str!("../plans/everything-142469572102330.json")),
+        (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
+        (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),
+        (&RDMA, 76_102_004_054, include_str!("../plans/rdma-76102004054.json")),
+        (&RDMA, 76_102_004_054, include_str!("../plans/rdma-76102004054-restarts.json")),
+        (&NO_GOOD_COPY, 6_974_865_239_428, include_str!("../plans/no-good-copy-6974865239428.json")),
+        (&RECONFIGURATION, 20_282_809_113_140, include_str!("../plans/reconfiguration-20282809113140.json")),
+        (&PARTIAL_FAILURE, 51, include_str!("../plans/partial-failure-51.json")),
+        (&SNAPSHOTS, 244, include_str!("../plans/snapshots-244.json")),
+        (&SNAPSHOTS, 668, include_str!("../plans/snapshots-668.json")),
+        (&NO_GOOD_COPY, 188, include_str!("../plans/no-good-copy-188.json")),
+    ];
+    for (scenario, seed, plan) in broke {
+        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        let outcome = run_plan(&mut world, scenario, &plan, seed);
+        assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
+    }
+}
+
+/// The known limit in `docs/internals/paxos.md`, "Sustained overload". About half of the seeds fail with the smaller journal.
+#[test]
+fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal() {
+    let (mut world, plan) = (World::new(), include_str!("../plans/everything-81000.json"));
+    let mut plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let mut violated = |journal_kib, seed| {
+        plan.workload.insert("journal-kib".into(), journal_kib);
+        Some(run_plan(&mut world, &EVERYTHING, &plan, seed).broken?.violation.invariant)
+    };
+    let first = (81_000..81_020).find_map(|seed| violated(96, seed));
+    assert!(matches!(first.as_deref(), Some("I27" | "I31" | "I33")), "{first:?}");
+    assert_eq!((81_000..81_003).find_map(|seed| violated(384, seed)), None);
+}
+
+/// With 64 KiB and syncs of 0.8 s, the followers of this seed had no room to vote, and the leader stepped down (I29).
+#[test]
+fn a_plan_with_slow_syncs_gets_a_journal_for_what_clients_write_during_them() {
+    let seed = 231_150_277_424_664;
+    assert_eq!(EVERYTHING.plan(seed).workload["journal-kib"], 208);
+    assert_eq!(run(&mut World::new(), &EVERYTHING, seed).broken, None);
+}
+
+#[test]
+fn an_invalid_plan_is_refused_with_a_reason() {
+    let refused = |change: fn(&mut Plan)| {
+        let mut plan = EVERYTHING.plan(0);
+        change(&mut plan);
+        EVERYTHING.scene(&plan, 0).err().expect("the plan is invalid")
+    };
+    assert_eq!(
+        refused(|plan| plan.schedule.nodes = 16),
+        "a group has 1 to 15 replicas, but this plan has 16"
+    );
+    assert_eq!(
+        refused(|plan| plan.schedule.clients = 1),
+        "there must be 2 to 11 clients, including the probe, but this plan has 1"
+    );
+    assert!(refused(|plan| plan.workload.clear()).starts_with("the workload lacks `commands`"));
+}
+
+#[test]
+fn stale_reads_are_caught_when_a_clock_breaks_the_bound_of_leases() {
+    use seedfast_scenarios::library::leases::{LEASES, beyond_the_bound};
+    let mut world = World::new();
+    let run = |seed| run_plan(&mut world, &LEASES, &beyond_the_bound(seed), seed).broken;
+    let violations: Vec<_> = (0..30).filter_map(run).collect();
+    assert!(violations.len() >= 10, "{violations:?}");
+    // Only reads depend on clocks.
+    assert!(
+        violations.iter().all(|found| ["I14", "I16", "I37"].contains(&found.violation.invariant.as_str())),
+        "{violations:?}"
+    );
+}

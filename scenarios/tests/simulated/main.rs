@@ -1,0 +1,12 @@
+//! The replicated core and the toy protocol in the simulated world.
+
+mod bounds;
+mod common;
+mod faults;
+mod library;
+mod rdma;
+mod recording;
+mod releases;
+mod replicated;
+mod story_api;
+mod toy;

@@ -1,0 +1,17 @@
+//! The program `seedfast-kv`, as real processes on loopback.
+
+mod common;
+mod ending;
+mod forgotten;
+mod groups;
+mod launcher;
+mod local;
+mod members;
+mod native;
+mod nvm;
+mod offline;
+mod readiness;
+mod recording;
+mod refusals;
+mod security;
+mod serve;

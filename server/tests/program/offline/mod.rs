@@ -1,0 +1,7 @@
+//! `inspect`, `verify`, `backup` and `restore`, as an operator runs them.
+
+mod backup;
+mod damage;
+mod image;
+mod releases;
+mod unknown;
