@@ -9,19 +9,13 @@ use crate::{GuestResult, GuestStop, require};
 use seedfast_core::random::mix;
 use seedfast_kv::resp::answer::RespValue;
 use seedfast_server::launcher::{RoamingClient, Unanswered};
+use seedfast_torture::OverwrittenKey;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
 
 const WRITERS: usize = 4;
 const LENGTHS: [usize; 8] = [20, 100, 100, 600, 4 << 10, 5_000, 64 << 10, 250 << 10];
-
-/// Returns the value of a write, which begins with its number.
-fn value(number: u64) -> Vec<u8> {
-    let length = LENGTHS[mix(number) as usize % LENGTHS.len()];
-    let filler = (0..).flat_map(|index| mix(number << 32 | index).to_le_bytes());
-    number.to_le_bytes().into_iter().chain(filler).take(length).collect()
-}
 
 fn number_of(value: &[u8]) -> u64 {
     value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
@@ -52,45 +46,44 @@ impl GuestClient {
 }
 
 /// What one writer knows.
-#[derive(Default)]
 struct WriterLedger {
     name: usize,
     sent: u64,
-    /// The last value of the string that was acknowledged or read; 0 if there is none.
-    string: u64,
+    string: OverwrittenKey,
     /// Counts the lists. A checked list is replaced, so that the store does not fill up.
     generation: u64,
     appended: Vec<u64>,
-    /// The writes without a reply. Each may take effect at any later time, even after a cut.
+    /// The appends without a reply. Each may take effect at any later time, even after a cut.
     in_doubt: BTreeSet<u64>,
 }
 
 impl WriterLedger {
-    fn keys(&self) -> [String; 2] {
-        [format!("string-{}", self.name), format!("list-{}-{}", self.name, self.generation)]
+    fn new(name: usize) -> Self {
+        let string = OverwrittenKey::new(format!("string-{name}"));
+        WriterLedger { name, sent: 0, string, generation: 0, appended: Vec::new(), in_doubt: BTreeSet::new() }
+    }
+
+    fn list_key(&self) -> String {
+        format!("list-{}-{}", self.name, self.generation)
     }
 
     /// Makes one write. Returns whether it was acknowledged.
     fn write(&mut self, client: &mut GuestClient) -> bool {
         self.sent += 1;
-        let (number, [string, list]) = (self.sent, self.keys());
-        let reply = match number % 2 {
-            0 => client.ask(&[b"SET", string.as_bytes(), &value(number)]).map(|_| self.string = number),
-            _ => client
-                .ask(&[b"RPUSH", list.as_bytes(), &number.to_le_bytes()])
-                .map(|_| self.appended.push(number)),
-        };
+        let number = self.sent;
+        if number.is_multiple_of(2) {
+            let length = LENGTHS[mix(number) as usize % LENGTHS.len()];
+            return self.string.write(length, |words| client.ask(words)).is_ok();
+        }
+        let reply = client.ask(&[b"RPUSH", self.list_key().as_bytes(), &number.to_le_bytes()]);
+        self.appended.extend(reply.is_ok().then_some(number));
         self.in_doubt.extend((reply == Err(Unanswered::InDoubt)).then_some(number));
         reply.is_ok()
     }
 
-    /// Checks the string and the numbers in the list.
-    fn judge(&self, string: Option<&[u8]>, list: &[u64]) -> GuestResult {
-        let (number, [key, list_key]) = (string.map_or(0, number_of), self.keys());
-        require(number == self.string || self.in_doubt.contains(&number), || {
-            format!("an acknowledged write was lost: {key} holds write {number} instead of {}", self.string)
-        })?;
-        require(string.is_none_or(|bytes| bytes == value(number)), || format!("{key} is damaged"))?;
+    /// Checks the numbers in the list.
+    fn judge(&self, list: &[u64]) -> GuestResult {
+        let list_key = self.list_key();
         let certain = list.iter().filter(|number| !self.in_doubt.contains(number));
         require(certain.eq(&self.appended) && BTreeSet::from_iter(list).len() == list.len(), || {
             format!(
@@ -102,16 +95,17 @@ impl WriterLedger {
 
     fn check(&mut self, guest: &mut Guest, client: &mut GuestClient) -> GuestResult {
         let bytes = |reply| if let RespValue::Bytes(bytes) = reply { Some(bytes) } else { None };
-        let [key, list_key] = self.keys();
-        let string = bytes(client.insist(guest, &[b"GET", key.as_bytes()])?);
+        let string = bytes(client.insist(guest, &[b"GET", self.string.name()])?);
+        self.string.check(string.as_deref()).map_err(GuestStop::Violation)?;
+        let list_key = self.list_key();
         let RespValue::Row(list) = client.insist(guest, &[b"LRANGE", list_key.as_bytes(), b"0", b"-1"])?
         else {
             return Err(GuestStop::Violation(format!("{list_key} is not a list")));
         };
         let list: Vec<u64> =
             list.into_iter().map(|item| number_of(&bytes(item).unwrap_or_default())).collect();
-        self.judge(string.as_deref(), &list)?;
-        (self.string, self.generation) = (string.as_deref().map_or(0, number_of), self.generation + 1);
+        self.judge(&list)?;
+        self.generation += 1;
         self.appended.clear();
         client.insist(guest, &[b"DEL", list_key.as_bytes()]).map(drop)
     }
@@ -124,7 +118,7 @@ pub(crate) struct GuestWriters {
 
 impl GuestWriters {
     pub(crate) fn new() -> Self {
-        let ledgers = (0..WRITERS).map(|name| WriterLedger { name, ..WriterLedger::default() }).collect();
+        let ledgers = (0..WRITERS).map(WriterLedger::new).collect();
         GuestWriters { ledgers, acknowledged: AtomicU64::new(0) }
     }
 
@@ -133,7 +127,7 @@ impl GuestWriters {
     pub(crate) fn after_others(guest: &mut Guest) -> GuestResult<Self> {
         let (writers, mut client) = (Self::new(), GuestClient::new(guest));
         for ledger in &writers.ledgers {
-            client.insist(guest, &[b"DEL", ledger.keys()[0].as_bytes()])?;
+            client.insist(guest, &[b"DEL", ledger.string.name()])?;
         }
         Ok(writers)
     }
@@ -181,17 +175,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lost_repeated_reordered_invented_and_damaged_writes_are_violations() {
-        let ledger = WriterLedger {
-            string: 4,
-            appended: vec![1, 5],
-            in_doubt: [3, 6].into(),
-            ..WriterLedger::default()
-        };
-        let holds = |string: u64, list: &[u64]| ledger.judge(Some(&value(string)), list).is_ok();
-        assert!(holds(4, &[1, 5]) && holds(6, &[1, 5, 3]));
-        assert!(!holds(2, &[1, 5]) && ledger.judge(None, &[1, 5]).is_err());
-        assert!(ledger.judge(Some(&value(4)[..19]), &[1, 5]).is_err());
-        assert!([&[1][..], &[5, 1], &[1, 5, 7], &[1, 3, 3, 5]].iter().all(|list| !holds(4, list)));
+    fn lost_repeated_reordered_and_invented_appends_are_violations() {
+        let ledger = WriterLedger { appended: vec![1, 5], in_doubt: [3].into(), ..WriterLedger::new(0) };
+        let holds = |list: &[u64]| ledger.judge(list).is_ok();
+        assert!(holds(&[1, 5]) && holds(&[1, 5, 3]));
+        assert!([&[1][..], &[5, 1], &[1, 5, 7], &[1, 3, 3, 5]].iter().all(|list| !holds(list)));
     }
 }

@@ -5,7 +5,8 @@
 //! - `settings`: the options; `plan`: the rounds that follow from a seed
 //! - `cluster`: the processes; `link`: the proxies between them; `disk`: their disks, which can hang, be slow or
 //!   full
-//! - `crowd`: clients that exhaust resources; `writer`: clients that write large values without a pause
+//! - `crowd`: clients that exhaust resources; `writer`: clients that write large values without a pause;
+//!   `overwritten`: their keys
 //! - `client`: the operations, sent through `native` or `resp`; `ledger`: the history
 //! - `generated`: the clients of a user's state machine; `machine`: checks their history
 //! - `nemesis`: injects the faults of the plan; `watch`: observes which replica leads
@@ -27,6 +28,7 @@ mod machine;
 mod members;
 mod native;
 mod nemesis;
+mod overwritten;
 mod plan;
 mod resp;
 mod run;
@@ -41,6 +43,8 @@ mod writer;
 pub use failover::run as failover;
 #[doc(hidden)]
 pub use members::run as members;
+#[doc(hidden)]
+pub use overwritten::OverwrittenKey;
 #[doc(hidden)]
 pub use seedfast_server::access::RespConnection;
 pub use settings::{Extent, TortureSettings};

@@ -2,9 +2,9 @@
 //! acknowledged value is still there.
 
 use super::cluster::ReplicaPorts;
+use super::overwritten::OverwrittenKey;
 use seedfast_kv::resp::answer::RespValue;
 use seedfast_server::launcher::{RoamingClient, Unanswered};
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -38,6 +38,10 @@ impl WriteMeter {
         let last = self.last.fetch_max(now, Ordering::Relaxed);
         self.gap.fetch_max(now.saturating_sub(last), Ordering::Relaxed);
         self.written.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn violation(&self, what: String) {
+        self.wrong.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).get_or_insert(what);
     }
 
     /// Number of acknowledged writes.
@@ -94,8 +98,8 @@ impl Writers {
         let thread = |number: usize| {
             let (meter, mut client) = (meter.clone(), RoamingClient::new(ports.clone(), ATTEMPT));
             client.at = number % ports.len();
-            let key = format!("writer-{number}").into_bytes();
-            let mut writer = LoadWriter { client, key, sent: 0, long: false, possible: BTreeSet::from([0]) };
+            let key = OverwrittenKey::new(format!("writer-{number}"));
+            let mut writer = LoadWriter { client, key, long: false };
             thread::spawn(move || writer.work(&meter))
         };
         let threads = (0..count).map(thread).collect();
@@ -112,13 +116,9 @@ impl Writers {
 
 struct LoadWriter {
     client: RoamingClient,
-    key: Vec<u8>,
-    sent: u64,
+    key: OverwrittenKey,
     /// Whether the key may hold a long value.
     long: bool,
-    /// The numbers of the values that the key may hold: the last acknowledged one, and those in doubt since. 0 is no
-    /// value.
-    possible: BTreeSet<u64>,
 }
 
 impl LoadWriter {
@@ -147,45 +147,27 @@ impl LoadWriter {
 
     /// Sets the key once. Returns whether the outcome is certain.
     fn write(&mut self, bytes: usize, meter: &WriteMeter) -> bool {
-        self.sent += 1;
-        let mut value = format!("{}.", self.sent).into_bytes();
-        value.resize(bytes.max(value.len()), b'.');
         self.long |= bytes > 0;
-        match self.client.ask(&[b"SET", &self.key, &value]) {
+        match self.key.write(bytes, |words| self.client.ask(words)) {
             Ok(RespValue::Line(_)) => {
-                self.possible = BTreeSet::from([self.sent]);
+                self.key.rule_out_late_writes();
                 self.long = bytes > 0;
                 meter.success();
             }
-            Ok(other) => self.wrong(meter, &format!("the response to a SET was {other:?}")),
-            Err(Unanswered::Refused) => {}
-            Err(_) => {
-                self.possible.insert(self.sent);
-                return false;
-            }
+            Ok(other) => meter.violation(format!("the response to a writer's SET was {other:?}")),
+            Err(why) => return why == Unanswered::Refused,
         }
         true
     }
 
     /// Reads the key and checks its value. Returns whether there was a response.
     fn check(&mut self, meter: &WriteMeter) -> bool {
-        let found = match self.client.ask(&[b"GET", &self.key]) {
-            Ok(RespValue::Null) => 0,
-            Ok(RespValue::Bytes(value)) => {
-                let digits = value.split(|byte| *byte == b'.').next().unwrap_or_default();
-                String::from_utf8_lossy(digits).parse().unwrap_or(u64::MAX)
-            }
+        let found = match self.client.ask(&[b"GET", self.key.name()]) {
+            Ok(RespValue::Null) => None,
+            Ok(RespValue::Bytes(value)) => Some(value),
             _ => return false,
         };
-        if !self.possible.contains(&found) {
-            self.wrong(meter, &format!("it holds value {found}, but only {:?} are allowed", self.possible));
-        }
+        self.key.check(found.as_deref()).unwrap_or_else(|what| meter.violation(what));
         true
-    }
-
-    fn wrong(&self, meter: &WriteMeter, what: &str) {
-        let key = String::from_utf8_lossy(&self.key);
-        let mut wrong = meter.wrong.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        wrong.get_or_insert_with(|| format!("an acknowledged write was lost: {key}: {what}"));
     }
 }

@@ -279,7 +279,10 @@ pub(crate) fn seedfast_over(scenarios: &[&'static dyn Scenario], arguments: &[&s
 }
 
 /// A temporary directory for one test, which is removed at the end.
-pub(crate) struct Scratch(pub(crate) PathBuf, tempfile::TempDir);
+pub(crate) struct Scratch(
+    pub(crate) PathBuf,
+    #[expect(dead_code, reason = "its drop removes the directory")] tempfile::TempDir,
+);
 
 impl Scratch {
     pub(crate) fn new(name: &str) -> Self {

@@ -67,7 +67,10 @@ impl Outcome {
 }
 
 /// A directory on the disk of the build, which is removed when the test ends.
-pub(crate) struct Temporary(pub(crate) PathBuf, TempDir);
+pub(crate) struct Temporary(
+    pub(crate) PathBuf,
+    #[expect(dead_code, reason = "its drop removes the directory")] TempDir,
+);
 
 impl Temporary {
     pub(crate) fn new() -> Self {

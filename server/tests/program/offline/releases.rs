@@ -3,7 +3,6 @@
 use crate::common::{Cluster, Node, ask, command, contents, free_ports, new_node, wait_until};
 use seedfast_core::client::{Response, Status};
 use seedfast_kv::resp::answer::{RespValue, take};
-use seedfast_kv::resp::ask::words;
 use seedfast_testkit::fixtures::{Fixture, releases};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -30,20 +29,10 @@ fn unpack(case: &Fixture) -> Cluster {
 
 /// Returns the reply of the leader.
 fn exchange(cluster: &Cluster, leader: &mut usize, request: &[Vec<u8>]) -> RespValue {
-    let mut bytes = Vec::new();
-    words(&request.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut bytes);
     loop {
-        let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[*leader].clients)).expect("it runs");
-        stream.write_all(&bytes).expect("it runs");
-        let (mut received, mut piece) = (Vec::new(), vec![0; 1 << 16]);
-        let reply = loop {
-            let count = stream.read(&mut piece).ok().filter(|count| *count > 0).expect("it replies");
-            received.extend(&piece[..count]);
-            if let Some(reply) = take(&mut received).expect("a valid reply") {
-                break reply;
-            }
-        };
-        match reply {
+        let mut connection = cluster.connect(*leader).expect("it runs");
+        connection.send(request).expect("it runs");
+        match connection.receive().expect("it replies") {
             RespValue::Error(text) if crate::common::is_elsewhere(&format!("-{text}")) => {
                 *leader = cluster.leader()
             }
