@@ -88,7 +88,15 @@ pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
     if flavour == Flavour::PRODUCTION {
         // A directory of its own, so that two can be built at once. Its hashes are compared with those of the usual
         // build, and have to be equal whatever the compiler optimises.
-        let speed = [&BUILD_FAST[..], &["--config", "profile.release.opt-level=1"]].concat();
+        let speed = [
+            "--config=profile.release.lto='off'",
+            "--config=profile.release.opt-level=1",
+            "--config=profile.release.package.'*'.opt-level=0",
+            "--config=profile.release.package.twox-hash.opt-level=1",
+            "--config=profile.release.package.clap_builder.opt-level=0",
+            "--config=profile.release.package.seedfast.opt-level=0",
+            "--config=profile.release.package.seedfast-campaign.opt-level=0",
+        ];
         return flavour.build(shell::root(), &target.join("xtask").join(flavour.name()), &speed);
     }
     flavour.build(shell::root(), &target, &[])

@@ -160,8 +160,11 @@ pub(crate) fn examples() -> TaskResult {
             "--manifest-path",
             &format!("{path}/Cargo.toml"),
         ]);
-        // Nothing is run, so optimizing build scripts and macros would only take time.
-        clippy.args(["--config", "profile.dev.package.'*'.opt-level=0"]);
+        // Nothing is run, and workspaces share a dependency only if their profiles agree.
+        for setting in ["opt-level=0", "debug-assertions=true", "overflow-checks=true"] {
+            clippy.arg(format!("--config=profile.dev.{setting}"));
+            clippy.arg(format!("--config=profile.dev.package.'*'.{setting}"));
+        }
         shell::run(
             clippy.args(["--", "-D", "warnings"]).env("CARGO_TARGET_DIR", shell::target().join("examples")),
         )

@@ -159,6 +159,8 @@ fn checker() -> TaskResult<PathBuf> {
         cargo
             .args(["install", "--quiet", "tla-checker", "--version", VERSION, "--locked", "--root"])
             .arg(&tools);
+        // The package has a second program, a server.
+        cargo.args(["--bin", "tla"]);
         // The dependencies serve an interface that is not used here, so they are not optimised.
         cargo.args(["--config", "profile.release.package.\"*\".opt-level=0"]);
         // The checker has its own build directory, so that it shares nothing with other builds. It is optimised little,
