@@ -120,7 +120,9 @@ impl Kernel {
             Some(Some(handler)) => handler(self, thread, &call.arguments),
             _ => self.dispatch_untyped(thread, call),
         };
-        if !matches!(result, Err(super::CallStop::Wait)) {
+        if matches!(result, Err(super::CallStop::Wait)) {
+            self.hold_for(call);
+        } else {
             self.release_held();
         }
         result

@@ -12,7 +12,6 @@ impl Kernel {
         let [a, b, c, d, e, f] = call.arguments;
         let fd = a as i32;
         match call.number {
-
             pseudo::PANIC => self.panic(a, b),
             pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => Err(self.stopped(thread, call)),
 

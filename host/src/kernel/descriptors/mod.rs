@@ -10,7 +10,7 @@ pub(super) mod transfer;
 
 pub(super) use buffers::IoBuffers;
 
-use super::CallStop::{Errno, Wait};
+use super::CallStop::Errno;
 use super::console::ConsoleKind;
 use super::files::OpenInode;
 use super::network::SocketObject;
@@ -326,13 +326,20 @@ impl Kernel {
         }
     }
 
-    /// Passes on the result of an attempt on a descriptor, and [holds](Self::hold) its object if it waits for a peer.
+    /// [Holds](Self::hold) the object on which a call waits for a peer.
     #[inline]
-    pub(super) fn holding(&mut self, fd: i32, result: CallResult) -> CallResult {
-        if matches!(result, Err(Wait)) && self.call.ticket.is_none() && self.call.paused.is_none() {
-            self.hold(Some(fd), self.object_id(fd)?);
+    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+    pub(super) fn hold_for(&mut self, call: &super::SystemCall) {
+        let fd = call.arguments[0] as i32;
+        if let SYS_read | SYS_readv | SYS_preadv2 | SYS_write | SYS_writev | SYS_pwritev2 | SYS_accept
+        | SYS_accept4 | SYS_connect | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_recvfrom
+        | SYS_recvmsg | SYS_recvmmsg = call.number
+            && self.call.ticket.is_none()
+            && self.call.paused.is_none()
+            && let Ok(id) = self.object_id(fd)
+        {
+            self.hold(Some(fd), id);
         }
-        result
     }
 
     fn destroy(&mut self, id: ObjectId) {

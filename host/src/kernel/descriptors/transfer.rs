@@ -84,15 +84,14 @@ impl Kernel {
         flags: TransferFlags,
     ) -> CallResult {
         let id = self.object_at(fd, buffers, at)?;
-        let result = if flags.has(RWF_NOWAIT) {
+        if flags.has(RWF_NOWAIT) {
             self.read_object(id, buffers, at)
         } else if self.object(id)?.kind.is_socket() {
             self.read_socket(id, buffers)
         } else {
             let result = self.read_object(id, buffers, at);
             self.blocking(id, false, result)
-        };
-        self.holding(fd, result)
+        }
     }
 
     #[inline]
@@ -112,11 +111,10 @@ impl Kernel {
         if flags.has(RWF_NOWAIT) || self.object(id)?.kind.is_seekable() {
             return self.write_once(id, buffers, at, flags);
         }
-        let result = match self.object(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
+        match self.object(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
             true => self.write_socket(id, buffers),
             false => self.write_fully(id, buffers, flags),
-        };
-        self.holding(fd, result)
+        }
     }
 
     /// Attempts a write with the flags of `pwritev2`, and raises `SIGPIPE` where Linux does.

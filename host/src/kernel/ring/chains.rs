@@ -57,20 +57,20 @@ impl RingOperation {
 
 /// How an attempt of an operation has ended. With `IORING_CQE_F_MORE`, the operation continues.
 #[derive(Clone, Copy)]
-pub(super) struct OperationEnd {
+pub(super) struct RingOutcome {
     pub(super) result: i32,
     pub(super) flags: u32,
     /// Whether it breaks a link. A short transfer does, and the errors of some opcodes do not.
     pub(super) has_failed: bool,
 }
 
-impl OperationEnd {
+impl RingOutcome {
     pub(super) fn success(result: i64, flags: u32) -> Self {
-        OperationEnd { result: result as i32, flags, has_failed: false }
+        RingOutcome { result: result as i32, flags, has_failed: false }
     }
 
     pub(super) fn failure(result: i32) -> Self {
-        OperationEnd { result, flags: 0, has_failed: true }
+        RingOutcome { result, flags: 0, has_failed: true }
     }
 }
 
@@ -139,7 +139,7 @@ impl RingObject {
     fn report(
         &mut self,
         operation: &RingOperation,
-        OperationEnd { result, flags, .. }: OperationEnd,
+        RingOutcome { result, flags, .. }: RingOutcome,
         is_inline: bool,
     ) {
         const IORING_NOTIF_USAGE_ZC_COPIED: u32 = 1 << 31;
@@ -162,7 +162,7 @@ impl RingObject {
     }
 
     /// Ends the first operation of a chain, its timeout and, if it breaks its link, the rest of the chain.
-    fn finish(&mut self, index: usize, end: OperationEnd, is_inline: bool) {
+    fn finish(&mut self, index: usize, end: RingOutcome, is_inline: bool) {
         let (timeout, is_invalid) = (self.chains[index].timeout(), self.chains[index].is_invalid);
         let mut rest = std::mem::take(&mut self.chains[index].operations);
         let Some(first) = rest.pop_front() else { return };
@@ -173,14 +173,14 @@ impl RingObject {
         if let Some(timeout) = timeout.and_then(|_| rest.pop_front())
             && !timeout.entry.has(IOSQE_CQE_SKIP_SUCCESS)
         {
-            self.report(&timeout, OperationEnd::failure(timeout.verdict.unwrap_or(-ECANCELED)), false);
+            self.report(&timeout, RingOutcome::failure(timeout.verdict.unwrap_or(-ECANCELED)), false);
         }
         if !is_invalid && (!end.has_failed || first.entry.has(IOSQE_IO_HARDLINK)) {
             self.chains[index].operations = rest;
         } else if !skips {
             // The failure of an operation that skips its success hides these cancellations.
             rest.iter().for_each(|later| {
-                self.report(later, OperationEnd::failure(later.verdict.unwrap_or(-ECANCELED)), false)
+                self.report(later, RingOutcome::failure(later.verdict.unwrap_or(-ECANCELED)), false)
             });
         }
     }
@@ -240,13 +240,13 @@ impl Kernel {
         let verdict = operation.verdict.or(chain.is_invalid.then_some(-ECANCELED));
         self.call = operation.state;
         let result = verdict
-            .map_or_else(|| self.operate(id, &mut operation), |result| Ok(OperationEnd::failure(result)));
+            .map_or_else(|| self.operate(id, &mut operation), |result| Ok(RingOutcome::failure(result)));
         (operation.state, operation.has_started) = (self.call, true);
         self.ring(id)?.chains[index].operations[0] = operation;
         let end = match result {
             Ok(end) => end,
             Err(Wait) => return self.advance_link_timeout(id, index),
-            Err(Errno(number)) => OperationEnd::failure(-number),
+            Err(Errno(number)) => RingOutcome::failure(-number),
             Err(stop) => {
                 let call = SystemCall::new(SYS_io_uring_enter, &[]);
                 // The main thread stands in for a submitter that has ended.
@@ -265,7 +265,7 @@ impl Kernel {
         } else {
             self.ring(id)?.finish(
                 index,
-                OperationEnd { flags: end.flags & !IORING_CQE_F_MORE, ..end },
+                RingOutcome { flags: end.flags & !IORING_CQE_F_MORE, ..end },
                 is_inline,
             );
             self.release_held();
@@ -286,7 +286,7 @@ impl Kernel {
         let operations = &mut ring.chains[index].operations;
         operations.remove(1);
         let error = if operations[0].cancel().is_ok() { ETIME } else { EALREADY };
-        ring.report(&timeout, OperationEnd::failure(-error), false);
+        ring.report(&timeout, RingOutcome::failure(-error), false);
         Ok(true)
     }
 

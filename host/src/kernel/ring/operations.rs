@@ -2,7 +2,7 @@
 
 use super::CompletionEntry;
 use super::abi::{RingOpcode as Op, *};
-use super::chains::{OperationEnd, RingOperation};
+use super::chains::{RingOperation, RingOutcome};
 use super::submission::SubmissionEntry;
 use crate::kernel::CallStop::{Errno, Refused, Wait};
 use crate::kernel::arguments::CallArgument;
@@ -79,20 +79,16 @@ impl Kernel {
     }
 
     /// Attempts an operation of the ring `id`.
-    pub(super) fn operate(
-        &mut self,
-        id: ObjectId,
-        operation: &mut RingOperation,
-    ) -> CallResult<OperationEnd> {
+    pub(super) fn operate(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         match self.may_continue().and_then(|()| self.attempt_operation(id, operation)) {
             Err(Errno(number)) if number != EBADF && operation.opcode.keeps_link_on_error() => {
-                Ok(OperationEnd::success((-number).into(), 0))
+                Ok(RingOutcome::success((-number).into(), 0))
             }
             result => result,
         }
     }
 
-    fn attempt_operation(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<OperationEnd> {
+    fn attempt_operation(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let entry @ SubmissionEntry { offset, address, .. } = operation.entry;
         let (fd, length, options) = (entry.fd as usize, entry.length as usize, entry.options as usize);
         let own = OWN_DESCRIPTOR as usize;
@@ -167,7 +163,7 @@ impl Kernel {
             Op::IORING_OP_TIMEOUT_REMOVE => self.change_timeout(id, operation),
             Op::IORING_OP_MSG_RING => self.message_ring(id, operation),
         };
-        result.map(|value| OperationEnd { has_failed: value < 0, ..OperationEnd::success(value, 0) })
+        result.map(|value| RingOutcome { has_failed: value < 0, ..RingOutcome::success(value, 0) })
     }
 
     /// Attempts a system call for an operation.
@@ -181,7 +177,7 @@ impl Kernel {
         self.dispatch(operation.thread, &call)
     }
 
-    fn ring_splice(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<OperationEnd> {
+    fn ring_splice(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (entry, object) = (operation.entry, self.object_of(id, operation)?);
         if entry.options & SPLICE_F_FD_IN_FIXED != 0 {
             return Err(Refused("`SPLICE_F_FD_IN_FIXED`"));
@@ -198,19 +194,19 @@ impl Kernel {
             _ => SystemCall::new(SYS_splice, &[from, from_at, to, to_at, length, flags]),
         };
         self.hold(Some(OWN_DESCRIPTOR), object);
-        Ok(OperationEnd::transfer(self.dispatch(operation.thread, &call)?, length))
+        Ok(RingOutcome::transfer(self.dispatch(operation.thread, &call)?, length))
     }
 
-    fn ring_accept(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<OperationEnd> {
+    fn ring_accept(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (entry, object) = (operation.entry, self.object_of(id, operation)?);
         let result = self.accept_object(object, entry.address, entry.offset, entry.options as i32);
         let fd = waiting_unless(entry.has_mode(IORING_ACCEPT_DONTWAIT), result)?;
         let flags =
             when(entry.has_mode(IORING_ACCEPT_MULTISHOT), IORING_CQE_F_MORE) | self.nonempty_flag(object)?;
-        Ok(OperationEnd::success(self.place_file(id, fd, entry.slot)?, flags))
+        Ok(RingOutcome::success(self.place_file(id, fd, entry.slot)?, flags))
     }
 
-    fn ring_poll(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<OperationEnd> {
+    fn ring_poll(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (object, now) = (self.object_of(id, operation)?, self.now());
         let state =
             self.poll_object(object, operation.entry.options | READ_ENDED, now).ok_or(Errno(EBADF))?;
@@ -219,7 +215,7 @@ impl Kernel {
         }
         // A ring that polled itself repeatedly would never stop.
         let repeats = operation.entry.length != 0 && object != id && !self.object(object)?.kind.is_seekable();
-        Ok(OperationEnd::success(state.events.into(), when(repeats, IORING_CQE_F_MORE)))
+        Ok(RingOutcome::success(state.events.into(), when(repeats, IORING_CQE_F_MORE)))
     }
 
     fn change_poll(&mut self, id: ObjectId, entry: &SubmissionEntry) -> CallResult {
@@ -233,7 +229,7 @@ impl Kernel {
         if entry.length == 0 { poll.cancel() } else { Ok(0) }
     }
 
-    fn ring_timeout(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<OperationEnd> {
+    fn ring_timeout(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (flags, count) =
             (RingTimeoutFlags::decode(operation.entry.options as usize)?, operation.entry.offset);
         let (repeats, completions) = (flags.has(IORING_TIMEOUT_MULTISHOT), self.ring(id)?.completions);
@@ -241,13 +237,13 @@ impl Kernel {
             && count > 0
             && completions >= *operation.mark.get_or_insert(completions + u64::from(count as u32))
         {
-            return Ok(OperationEnd::success(0, 0));
+            return Ok(RingOutcome::success(0, 0));
         }
         self.wait_for_timeout(operation)?;
         // The count of a multishot timeout is that of its remaining expiries, or 0 for no limit.
         (operation.entry.offset, self.call.deadline) = (count.saturating_sub(1), None);
         let has_failed = !flags.has(IORING_TIMEOUT_ETIME_SUCCESS);
-        Ok(OperationEnd { result: -ETIME, flags: when(repeats && count != 1, IORING_CQE_F_MORE), has_failed })
+        Ok(RingOutcome { result: -ETIME, flags: when(repeats && count != 1, IORING_CQE_F_MORE), has_failed })
     }
 
     fn change_timeout(&mut self, id: ObjectId, change: &RingOperation) -> CallResult {

@@ -1,7 +1,7 @@
 //! The operations that read, write, send and receive.
 
 use super::abi::{RingOpcode as Op, *};
-use super::chains::{OperationEnd, RingOperation};
+use super::chains::{RingOperation, RingOutcome};
 use super::operations::waiting_unless;
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::CallArgument;
@@ -14,10 +14,10 @@ use libc::*;
 
 const IORING_CQE_BUFFER_SHIFT: u32 = 16;
 
-impl OperationEnd {
+impl RingOutcome {
     /// The end of a transfer, which has failed if it is short.
     pub(super) fn transfer(count: i64, wanted: usize) -> Self {
-        OperationEnd { result: count as i32, flags: 0, has_failed: (count as usize) < wanted }
+        RingOutcome { result: count as i32, flags: 0, has_failed: (count as usize) < wanted }
     }
 }
 
@@ -80,8 +80,8 @@ impl Kernel {
         id: ObjectId,
         operation: &RingOperation,
         repeats: bool,
-        read: impl FnOnce(&mut Self, IoBuffers) -> CallResult<OperationEnd>,
-    ) -> CallResult<OperationEnd> {
+        read: impl FnOnce(&mut Self, IoBuffers) -> CallResult<RingOutcome>,
+    ) -> CallResult<RingOutcome> {
         let entry = &operation.entry;
         if !entry.has(IOSQE_BUFFER_SELECT) {
             let buffers = self.buffers_of(id, operation)?;
@@ -99,14 +99,14 @@ impl Kernel {
         }
         self.ring(id)?.resources.consume_provided(entry.buffer);
         let flags = IORING_CQE_F_BUFFER | u32::from(buffer.number) << IORING_CQE_BUFFER_SHIFT;
-        Ok(OperationEnd { flags: end.flags | flags | when(repeats, IORING_CQE_F_MORE), ..end })
+        Ok(RingOutcome { flags: end.flags | flags | when(repeats, IORING_CQE_F_MORE), ..end })
     }
 
     pub(super) fn ring_read(
         &mut self,
         id: ObjectId,
         operation: &mut RingOperation,
-    ) -> CallResult<OperationEnd> {
+    ) -> CallResult<RingOutcome> {
         let ((object, at, flags), repeats) =
             (self.target_of(id, operation)?, operation.opcode == Op::IORING_OP_READ_MULTISHOT);
         if repeats && self.object(object)?.kind.is_seekable() {
@@ -114,7 +114,7 @@ impl Kernel {
         }
         self.with_buffers(id, operation, repeats, |kernel, buffers| {
             let count = waiting_unless(flags.has(RWF_NOWAIT), kernel.read_object(object, buffers, at))?;
-            Ok(OperationEnd::transfer(count, kernel.length_of(buffers)?))
+            Ok(RingOutcome::transfer(count, kernel.length_of(buffers)?))
         })
     }
 
@@ -122,11 +122,11 @@ impl Kernel {
         &mut self,
         id: ObjectId,
         operation: &mut RingOperation,
-    ) -> CallResult<OperationEnd> {
+    ) -> CallResult<RingOutcome> {
         let ((object, at, flags), buffers) =
             (self.target_of(id, operation)?, self.buffers_of(id, operation)?);
         let count = waiting_unless(flags.has(RWF_NOWAIT), self.write_once(object, buffers, at, flags))?;
-        Ok(OperationEnd::transfer(count, self.length_of(buffers)?))
+        Ok(RingOutcome::transfer(count, self.length_of(buffers)?))
     }
 
     /// Attempts a transfer on a socket. With `MSG_WAITALL`, that of a stream continues until it is complete.
@@ -136,7 +136,7 @@ impl Kernel {
         buffers: IoBuffers,
         flags: MessageFlags,
         attempt: impl Fn(&mut Self) -> CallResult,
-    ) -> CallResult<OperationEnd> {
+    ) -> CallResult<RingOutcome> {
         let wanted = if flags.has(MSG_WAITALL) { self.length_of(buffers)? } else { 0 };
         loop {
             let count = match waiting_unless(flags.has(MSG_DONTWAIT), attempt(self)) {
@@ -146,7 +146,7 @@ impl Kernel {
             self.call.progress += count;
             if count == 0 || self.call.progress >= wanted || self.socket_options(object)?.kind != SOCK_STREAM
             {
-                return Ok(OperationEnd::transfer(std::mem::take(&mut self.call.progress) as i64, wanted));
+                return Ok(RingOutcome::transfer(std::mem::take(&mut self.call.progress) as i64, wanted));
             }
         }
     }
@@ -155,7 +155,7 @@ impl Kernel {
         &mut self,
         id: ObjectId,
         operation: &mut RingOperation,
-    ) -> CallResult<OperationEnd> {
+    ) -> CallResult<RingOutcome> {
         let (entry, object) = (operation.entry, self.object_of(id, operation)?);
         let flags = MessageFlags::decode(entry.options as usize)?;
         self.with_buffers(id, operation, entry.has_mode(IORING_RECV_MULTISHOT), |kernel, buffers| {
@@ -165,7 +165,7 @@ impl Kernel {
                 }
                 _ => kernel.try_receive(object, buffers, flags, &mut ReceivedMessage::default()),
             })?;
-            Ok(OperationEnd { flags: kernel.nonempty_flag(object)?, ..end })
+            Ok(RingOutcome { flags: kernel.nonempty_flag(object)?, ..end })
         })
     }
 
@@ -173,7 +173,7 @@ impl Kernel {
         &mut self,
         id: ObjectId,
         operation: &mut RingOperation,
-    ) -> CallResult<OperationEnd> {
+    ) -> CallResult<RingOutcome> {
         let (entry, object, buffers) =
             (operation.entry, self.object_of(id, operation)?, self.buffers_of(id, operation)?);
         let flags = MessageFlags::decode(entry.options as usize | MSG_NOSIGNAL as usize)?;
