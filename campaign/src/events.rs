@@ -38,7 +38,7 @@ pub(crate) const LEGEND: &str =
 
 /// A node or a client whose events are printed: `1` or `n1`, or `c0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lane(Actor);
+pub struct Lane(pub(crate) Actor);
 
 impl FromStr for Lane {
     type Err = UserError;

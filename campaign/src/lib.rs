@@ -79,6 +79,7 @@ mod conclusion;
 pub mod duration;
 mod events;
 pub mod execute;
+mod explain;
 mod failure_kind;
 #[doc(hidden)]
 pub mod files;

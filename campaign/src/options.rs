@@ -31,14 +31,17 @@ pub struct ReplayArgs {
     /// after this turn (1500), which is printed
     #[cfg_attr(feature = "cli", arg(long, value_name = "TIME | TURN"))]
     pub until: Option<Until>,
+    /// Print the state at this simulated time: vector clocks, states or threads, files, and the messages in flight
+    #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", value_parser = nanoseconds, conflicts_with = "until"))]
+    pub at: Option<Duration>,
+    /// Replay under gdb, stopped at the failure, or where --at and --node say
+    #[cfg_attr(feature = "cli", arg(long, group = "lanes"))]
+    pub gdb: bool,
     /// Print every event
-    #[cfg_attr(feature = "cli", arg(long, short))]
+    #[cfg_attr(feature = "cli", arg(long, short, group = "lanes"))]
     pub verbose: bool,
     /// With --verbose, only events of these nodes (1,2) and clients (c0), and faults that struck them or no single node
-    #[cfg_attr(
-        feature = "cli",
-        arg(long, value_name = "N | cN", value_delimiter = ',', requires = "verbose")
-    )]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "N | cN", value_delimiter = ',', requires = "lanes"))]
     pub node: Vec<Lane>,
     /// With --verbose, only events whose line contains one of these words (receive,crash)
     #[cfg_attr(feature = "cli", arg(long, value_name = "WORD", value_delimiter = ',', requires = "verbose"))]
@@ -82,7 +85,7 @@ impl ReplayArgs {
     /// If a turn was given, because a run has many processes.
     pub fn until_time(&self) -> Result<Option<Duration>, UserError> {
         match self.until {
-            None => Ok(None),
+            None => Ok(self.at),
             Some(Until::Time(time)) => Ok(Some(time)),
             Some(Until::Turn(turn)) => Err(UserError::new(format!(
                 "--until {turn}: turns are counted in recordings of one replica; name a simulated time, such as 1.5s"

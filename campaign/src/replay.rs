@@ -3,6 +3,7 @@
 use crate::bundle::{self, Bundle, SavedVerdict};
 use crate::events::{self, Descriptions, Filter, LEGEND};
 use crate::execute;
+use crate::explain::{self, debugger};
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::interrupt;
@@ -15,7 +16,7 @@ use crate::scenarios;
 use crate::seeds;
 use crate::text::{Console, Paint, count};
 use crate::user_error::UserError;
-use seedfast_boundary::Instant;
+use seedfast_boundary::{Instant, NodeId};
 use seedfast_sim::trace::{Memory, NoTrace};
 use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
 use std::fmt::Write as _;
@@ -33,13 +34,15 @@ pub(crate) struct ReplayTarget {
 }
 
 /// The results of a replay.
-struct Replayed {
-    outcome: Outcome,
-    trace: Vec<u8>,
+pub(crate) struct Replayed {
+    pub(crate) outcome: Outcome,
+    pub(crate) trace: Vec<u8>,
     history: String,
     events: String,
     /// Whether `--until` ended it, rather than the run itself.
     is_cut: bool,
+    /// What each process reports about its state at the end.
+    pub(crate) states: Vec<Option<String>>,
 }
 
 /// Number of seeds that a world runs before it counts as warm.
@@ -60,6 +63,9 @@ pub(crate) fn replay(
     let ReplayTarget { scenario, seed, .. } = case;
     let again = if case.bundle.is_some() { ReplayHint::File(&options.what) } else { ReplayHint::Seed };
 
+    if options.gdb {
+        return debugger::replay(&case, options);
+    }
     let (collect, until) = (options.events.is_some(), options.until_time()?);
     let plan = case.plan.clone();
     let ran = guarded(options.watchdog, move || run(scenario, seed, &plan, collect, until))?;
@@ -97,7 +103,8 @@ pub(crate) fn replay(
         text.push('\n');
         console.print(&text)?;
     }
-    console.print(&summary(&case, options, &replayed, paint))?;
+    let details = explain::replayed::details(&case, options, &replayed)?;
+    console.print(&(summary(&case, options, &replayed, paint) + &details))?;
 
     if let Some(path) = &options.redact {
         let bundle = redacted(&case, &replayed)?;
@@ -235,10 +242,13 @@ fn run(
 ) -> Result<Replayed, UserError> {
     let until = until.map(|until| Instant::from_nanos(u64::try_from(until.as_nanos()).unwrap_or(u64::MAX)));
     let request = RunRequest { seed, plan, until, history: true, events: collect };
-    let mut memory = Memory::default();
+    let (mut world, mut memory) = (World::new(), Memory::default());
     let RunOutput { outcome, history, events, is_cut, .. } =
-        execute::run(&mut World::new(), scenario, request, &mut memory)?;
-    Ok(Replayed { outcome, trace: memory.0, history, events, is_cut })
+        execute::run(&mut world, scenario, request, &mut memory)?;
+    // A process that has panicked may panic again.
+    let state = |node| panics::quietly(|| world.process(NodeId(node))?.describe_state()).ok()?;
+    let states = (0..plan.schedule.nodes).map(state).collect();
+    Ok(Replayed { outcome, trace: memory.0, history, events, is_cut, states })
 }
 
 /// Runs a plan in a new world, and again in one that has run other seeds of the scenario.
@@ -261,7 +271,7 @@ fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint
     let ReplayTarget { scenario, seed, .. } = case;
     let outcome = &replayed.outcome;
     let mut text = String::new();
-    let cut = match options.until {
+    let cut = match options.until.or(options.at.map(Until::Time)) {
         Some(Until::Time(until)) if replayed.is_cut => {
             format!(", stopped at {}", seedfast_boundary::Duration::from_nanos(until.as_nanos() as u64))
         }

@@ -49,15 +49,17 @@ impl ReplayHint<'_> {
 
 /// Formats one report for each kind of failure.
 pub(crate) fn failures(conclusion: &Conclusion, saved: &Saved, paint: Paint) -> String {
-    failures_as(conclusion, saved, paint, ReplayHint::Seed)
+    failures_as(conclusion, paint, ReplayHint::Seed, |signature| {
+        failure(signature, saved, paint, ReplayHint::Seed)
+    })
 }
 
 /// Formats the same reports with another way to reproduce the failures.
 pub(crate) fn failures_as(
     conclusion: &Conclusion,
-    saved: &Saved,
     paint: Paint,
     again: ReplayHint<'_>,
+    format_failure: impl Fn(&Signature) -> String,
 ) -> String {
     let Conclusion { findings, refusals, .. } = conclusion;
     let mut text = String::new();
@@ -79,7 +81,7 @@ pub(crate) fn failures_as(
         text.push_str(&self::stuck(stuck, paint, again));
     }
     for signature in findings.signatures.values() {
-        text.push_str(&failure(signature, saved, paint, again));
+        text.push_str(&format_failure(signature));
     }
     text
 }

@@ -29,6 +29,7 @@ mod commands;
 use crate::bundle::Bundle;
 use crate::campaign::{Campaign, CampaignError, Findings, processors};
 use crate::duration::human;
+use crate::explain::{self, failure::TestFailure};
 use crate::files;
 use crate::options::{ReplayArgs, Show};
 use crate::panics;
@@ -56,6 +57,7 @@ pub struct Check {
     jobs: Option<usize>,
     rerun_percent: u8,
     watchdog: Duration,
+    shrink_for: Duration,
     name: Option<String>,
 }
 
@@ -69,6 +71,7 @@ pub fn check(scenario: impl Scenario + 'static) -> Check {
         jobs: None,
         rerun_percent: 10,
         watchdog: Duration::from_secs(60),
+        shrink_for: Duration::from_secs(10),
         name: None,
     }
 }
@@ -134,6 +137,12 @@ impl Check {
         self
     }
 
+    /// Sets the time on the wall clock for which a failure is shrunk; 10 s by default. Zero turns shrinking off.
+    pub fn shrink_for(mut self, time: Duration) -> Self {
+        self.shrink_for = time;
+        self
+    }
+
     /// Sets the test's path, beginning with the crate, for the command that replays a seed. Without it, the thread's
     /// name is used, which is right if tests run in parallel.
     pub fn named(mut self, path: &str) -> Self {
@@ -194,7 +203,15 @@ impl Check {
         })?);
         let findings = &conclusion.findings;
         let (saved, unsaved) = save(findings, &directory(&name));
-        let mut text = report::failures_as(&conclusion, &saved, Paint(false), again);
+        let mut text = explain::inputs::check(self.scenario, &directory(&name)).unwrap_or_default();
+        text += &report::failures_as(&conclusion, Paint(false), again, |signature| {
+            let Some(failure) = signature.examples.first().filter(|failure| failure.repeats) else {
+                return report::failure(signature, &saved, Paint(false), again);
+            };
+            let bundle = saved.get(&failure.bundle.plan_hash).map(PathBuf::as_path);
+            TestFailure { campaign: &campaign, failure, bundle, command: &command(&name) }
+                .report(self.shrink_for)
+        });
         if let Some(problem) = unsaved {
             text.push_str(&format!("  no bundle    {problem}\n\n"));
         }

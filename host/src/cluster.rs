@@ -64,6 +64,7 @@ pub struct Cluster {
     pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
     pub(crate) times: ClusterTimes,
+    pub(crate) growth: crate::kernel::diagnosis::GrowthLimits,
     pub(crate) root_certificates: String,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
@@ -101,6 +102,7 @@ impl Cluster {
             observers: Vec::new(),
             network: Default::default(),
             outer: None,
+            growth: Default::default(),
             root_certificates: String::new(),
             times: ClusterTimes {
                 date: None,

@@ -5,13 +5,16 @@
 
 use crate::cluster::Cluster;
 use crate::imports;
+use crate::kernel::diagnosis::LockAddress;
 use crate::switches;
 use crate::sys_coverage::{self, CoverageCounts};
 use crate::sys_job::JobProcess;
 use crate::sys_space::leave_nodes;
+use crate::{explain, sys_wakers};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::draw::Branch;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
     Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
@@ -37,6 +40,22 @@ struct JobRequest {
     wants_history: bool,
     wants_trace: bool,
     wants_switches: bool,
+    diagnosis: Option<DiagnosisRequest>,
+}
+
+/// What makes a run a diagnostic replay.
+#[derive(Serialize, Deserialize)]
+struct DiagnosisRequest {
+    environment: Vec<(String, String)>,
+    stop: Option<StopPoint>,
+}
+
+/// What a run has to know from its beginning, but only an earlier run of the same plan can find.
+#[derive(Clone, Default, PartialEq)]
+struct Hindsight {
+    suspect_locks: Vec<(usize, Vec<LockAddress>)>,
+    /// The node and its step at which a debugger takes over.
+    stop: Option<(u8, u64)>,
 }
 
 /// The results of a run. The bytes of its trace follow.
@@ -52,6 +71,7 @@ struct JobResponse {
     declared: BTreeSet<String>,
     history: String,
     switches: Vec<Timed>,
+    explanation: Option<Explanation>,
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
@@ -117,15 +137,53 @@ impl Cluster {
         request: &JobRequest,
         trace: &mut Memory,
     ) -> Result<JobResponse, String> {
+        if request.diagnosis.is_some() {
+            sys_wakers::install();
+        }
+        let mut hindsight = Hindsight::default();
+        let response = self.run_once(world, request, &mut hindsight, trace)?;
+        if hindsight == Hindsight::default() {
+            return Ok(response);
+        }
+        trace.0.clear();
+        self.run_once(world, request, &mut hindsight, trace)
+    }
+
+    fn run_once(
+        &self,
+        world: &mut World,
+        request: &JobRequest,
+        hindsight: &mut Hindsight,
+        trace: &mut Memory,
+    ) -> Result<JobResponse, String> {
         let (mut scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
+        let kernels: Vec<_> = state.kernels.take().iter().filter_map(std::rc::Weak::upgrade).collect();
+        for (node, locks) in hindsight.suspect_locks.drain(..) {
+            kernels[node].borrow_mut().watch_locks(locks);
+        }
+        if let Some(DiagnosisRequest { environment, .. }) = &request.diagnosis {
+            state.findings.is_tainted.set(true);
+            for (kernel, node) in kernels.iter().zip(0..) {
+                let step = hindsight.stop.filter(|(stopped, _)| *stopped == node).map(|(_, step)| step);
+                kernel.borrow_mut().begin_diagnosis(step, environment);
+            }
+        }
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
         let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
-        let mut sink = JobSink(request.wants_trace.then_some(trace));
-        let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } =
-            world.run_branch(run, request.branch, &mut *scene, &mut sink);
+        let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
+        let output = world.run_branch(run, request.branch, &mut *scene, &mut sink);
+        hindsight.suspect_locks = state.findings.suspect_locks.take();
+        let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
+            let (explanation, step) =
+                explain::assemble(&kernels, &output, &trace.0, stop.unwrap_or_default());
+            hindsight.stop = stop.and(step);
+            leave_nodes();
+            explanation
+        });
+        let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
             broken: outcome.broken.map(|Broken { violation, at, event }| {
@@ -137,6 +195,7 @@ impl Cluster {
             probes: outcome.probes,
             declared: state.findings.declared.take(),
             history,
+            explanation,
             switches: state.switches.recorded.take().unwrap_or_default(),
             is_cut,
             is_judged_at_end,
@@ -199,6 +258,7 @@ impl Cluster {
             wants_history: request.history,
             wants_trace: !trace.discards(),
             wants_switches: false,
+            diagnosis: None,
         };
         let (response, bytes) = self.run_in_job(&request)?;
         // The run is over, so it does not matter whether the sink wants more.
@@ -238,6 +298,46 @@ impl PlanExecutor for Cluster {
 
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
         self.run_branch(request, None, trace)
+    }
+
+    fn explain(
+        &self,
+        request: ExplanationRequest<'_>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        let (response, bytes) = self.run_in_job(&JobRequest {
+            seed: request.run.seed,
+            plan: request.run.plan.clone(),
+            until: request.run.until.map(Instant::as_nanos),
+            wants_trace: true,
+            diagnosis: Some(DiagnosisRequest {
+                environment: request.environment.to_vec(),
+                stop: request.stop,
+            }),
+            ..JobRequest::default()
+        })?;
+        let _ = trace.write(&bytes);
+        Ok(response.explanation)
+    }
+
+    fn inputs(&self) -> Vec<(String, Vec<u8>)> {
+        let mut inputs = Vec::new();
+        for program in &self.programs {
+            let mut add = |what: String, bytes: &[u8]| {
+                inputs.push((format!("{what} of `{}`", program.name), bytes.to_vec()))
+            };
+            program.files.iter().for_each(|(path, bytes)| add(format!("the file {path}"), bytes));
+            program
+                .environment
+                .iter()
+                .for_each(|(name, value)| add(format!("the variable {name}"), value.as_bytes()));
+            program
+                .arguments
+                .iter()
+                .zip(1..)
+                .for_each(|(value, number)| add(format!("argument {number}"), value.as_bytes()));
+        }
+        inputs
     }
 
     fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {

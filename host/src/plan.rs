@@ -155,6 +155,7 @@ impl Cluster {
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
         let state = ClusterState {
             names: self.node_names(),
+            growth: self.growth,
             calendar: self.calendar(&plan.schedule)?,
             warm_up: nanos(self.times.warm_up),
             network: self.network_settings(),

@@ -45,13 +45,14 @@ impl ProgramScene {
         state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
         let state = Rc::new(state);
         let has_clients = !state.unfinished.borrow().is_empty();
+        let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());
+        let kernels: Vec<_> =
+            nodes.into_iter().map(|node| Rc::new(RefCell::new(Kernel::new(node, state.clone())))).collect();
+        state.kernels.replace(kernels.iter().map(Rc::downgrade).collect());
         ProgramScene {
             has_clients,
-            is_complete: nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some()),
-            kernels: nodes
-                .into_iter()
-                .map(|node| Rc::new(RefCell::new(Kernel::new(node, state.clone()))))
-                .collect(),
+            is_complete,
+            kernels,
             state,
             judge: (!cluster.judges.is_empty()).then(|| LogJudge::new(&cluster.judges)),
             observers: cluster.observers.iter().map(|create| create()).collect(),
@@ -64,6 +65,18 @@ impl ProgramScene {
 
     pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
         &self.kernels[usize::from(node.0)]
+    }
+
+    /// Judges whether the threads of a program wait for each other, or asks for a second run that can decide it.
+    fn judge_locks(&self) -> Result<(), Violation> {
+        let mut deadlock = None;
+        for (node, kernel) in self.kernels.iter().enumerate() {
+            match kernel.borrow_mut().deadlock() {
+                Ok(found) => deadlock = deadlock.or(found),
+                Err(locks) => self.state.findings.suspect_locks.borrow_mut().push((node, locks)),
+            }
+        }
+        deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
     }
 
     /// Returns the judge, with the statics loaded that its closures expect.
@@ -146,18 +159,19 @@ impl Scene for ProgramScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         leave_nodes();
+        let locks = self.judge_locks();
         self.history.judge()?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
-                return Ok(());
+                return locks;
             }
             let (name, waited) =
                 (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
             let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");
             return Err(Violation { invariant: "clients finish".into(), what });
         }
-        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end))
+        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
     }
 
     fn history(&self) -> String {

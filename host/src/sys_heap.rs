@@ -5,9 +5,10 @@
 //! point into the heap of a program that has crashed.
 #![expect(unsafe_code, reason = "this is an allocator")]
 
+use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::real;
 use crate::sys_space::{PAGE, SIMULATED};
-use crate::sys_thread::{current, untrapped};
+use crate::sys_thread::{call, current, untrapped};
 use std::arch::naked_asm;
 use std::ffi::{c_int, c_void};
 use std::ops::Range;
@@ -52,11 +53,28 @@ pub(crate) struct NodeHeap {
     unused: Range<usize>,
     /// For each class, the first of a linked list of free blocks, or 0.
     free: [usize; CLASSES],
+    /// The length of all blocks that are in use.
+    pub(crate) allocated: usize,
+    /// The value of `allocated` that was last reported to the kernel, and the one above which the next is.
+    reported: Range<usize>,
 }
 
 impl NodeHeap {
     pub(crate) fn new(memory: Range<usize>) -> Self {
-        NodeHeap { unused: memory, free: [0; CLASSES] }
+        NodeHeap { unused: memory, free: [0; CLASSES], allocated: 0, reported: 0..usize::MAX }
+    }
+
+    /// Lets each allocation that raises the peak by another `step` bytes call the kernel, which samples its stack.
+    pub(crate) fn report_growth_every(&mut self, step: usize) {
+        self.reported = 0..step;
+    }
+
+    #[cold]
+    fn report_growth(&mut self) {
+        let growth = self.allocated - self.reported.start;
+        self.reported = self.allocated..self.allocated + self.reported.len();
+        // SAFETY: only simulated threads allocate here, and the kernel resumes this one without touching the heap.
+        unsafe { call(current(), SystemCall::new(pseudo::HEAP_GREW, &[growth])) };
     }
 
     #[inline]
@@ -77,6 +95,10 @@ impl NodeHeap {
             } else {
                 return ptr::null_mut();
             }
+            self.allocated += length;
+            if self.allocated > self.reported.end {
+                self.report_growth();
+            }
             let start = (block + HEADER + alignment - 1) & !(alignment - 1);
             *((start - HEADER) as *mut AllocationHeader) = AllocationHeader { offset: start - block, length };
             start as *mut c_void
@@ -91,6 +113,7 @@ impl NodeHeap {
             let (block, class) = (pointer as usize - offset, class(length).0);
             *(block as *mut usize) = self.free[class];
             self.free[class] = block;
+            self.allocated = self.allocated.saturating_sub(length);
         }
     }
 }

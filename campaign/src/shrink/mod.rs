@@ -53,18 +53,18 @@ pub(crate) struct Shrunk {
     /// The seed of the original case.
     seed: u64,
     before: Schedule,
-    case: Trial,
+    pub(crate) case: Trial,
     signature: FailureKind,
-    seen: TrialResult,
+    pub(crate) seen: TrialResult,
     looked_at: u64,
     wall: Duration,
     /// Whether everything had been tried before the time was up.
-    is_whole: bool,
+    pub(crate) is_whole: bool,
     /// Its faults, one line each.
-    faults: Vec<String>,
+    pub(crate) faults: Vec<String>,
     /// Its settings that differ from those of a calm run, one line each.
-    settings: Vec<String>,
-    bundle: Bundle,
+    pub(crate) settings: Vec<String>,
+    pub(crate) bundle: Bundle,
 }
 
 /// The reason why nothing was shrunk.

@@ -157,6 +157,8 @@ impl Check {
             history: words.path("--history")?,
             events: words.path("--events")?,
             until: words.value("--until")?,
+            at: words.time("--at")?,
+            gdb: words.flag("--gdb"),
             verbose: words.flag("--verbose"),
             node: words.list("--node")?,
             kind: words.list("--kind")?,
@@ -164,7 +166,7 @@ impl Check {
             redact: words.path("--redact")?,
             watchdog: self.watchdog_option(&mut words)?,
         };
-        if !(options.verbose || options.node.is_empty() && options.kind.is_empty()) {
+        if !(options.verbose || options.gdb || options.node.is_empty() && options.kind.is_empty()) {
             return Err(UserError::new(
                 "--node and --kind select among the events of --verbose; add that flag",
             ));

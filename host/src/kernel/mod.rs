@@ -13,6 +13,7 @@ mod arguments;
 mod calls;
 mod console;
 mod descriptors;
+pub(crate) mod diagnosis;
 mod files;
 mod machine;
 mod memory;
@@ -160,6 +161,9 @@ pub(crate) struct Kernel {
     out: Outbox,
     /// The bytes that a call transfers.
     scratch: Vec<u8>,
+    locks: diagnosis::LockWatch,
+    /// `None` outside a diagnostic replay.
+    diagnosis: Option<Box<diagnosis::NodeDiagnosis>>,
 }
 
 impl Kernel {
@@ -177,6 +181,8 @@ impl Kernel {
             random: Random::from_seed(0),
             out: Outbox::new(true),
             scratch: Vec::new(),
+            locks: diagnosis::LockWatch::default(),
+            diagnosis: None,
         }
     }
 
@@ -230,6 +236,7 @@ impl Kernel {
         self.run_threads();
         self.submit_to_disk();
         self.set_timer();
+        self.watch_turn_end();
         std::mem::swap(&mut self.out, out);
     }
 

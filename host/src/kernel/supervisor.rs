@@ -83,6 +83,9 @@ pub(crate) struct ClusterState {
     /// The nodes whose program is a client that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
+    pub(crate) growth: super::diagnosis::GrowthLimits,
+    /// The kernels, which the scene owns.
+    pub(crate) kernels: RefCell<Vec<std::rc::Weak<RefCell<Kernel>>>>,
 }
 
 /// What a run reports beside its trace.
@@ -95,6 +98,8 @@ pub(crate) struct RunFindings {
     pub(crate) place: RefCell<Option<(u8, String)>>,
     /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
     pub(crate) is_tainted: Cell<bool>,
+    /// The locks of each node that a repetition of the run has to watch, to decide whether there is a deadlock.
+    pub(crate) suspect_locks: RefCell<Vec<(usize, Vec<super::diagnosis::LockAddress>)>>,
     /// What power losses took that ext4 would have kept.
     pub(crate) losses_beyond_ext4: RefCell<Vec<String>>,
 }

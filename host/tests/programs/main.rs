@@ -5,6 +5,7 @@ mod judges;
 mod network;
 mod races;
 mod refusals;
+mod reports;
 mod sys_bypass;
 mod sys_clocks;
 mod sys_descriptors;

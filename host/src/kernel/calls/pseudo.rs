@@ -31,3 +31,6 @@ pub(crate) const PANIC: i64 = 1_005;
 pub(crate) const FAULT: i64 = 1_006;
 pub(crate) const SPIN: i64 = 1_007;
 pub(crate) const REAL_CLOCK: i64 = 1_008;
+/// Only a diagnostic replay has these. They never reach the scheduler.
+pub(crate) const WAKER: i64 = 1_098;
+pub(crate) const HEAP_GREW: i64 = 1_099;

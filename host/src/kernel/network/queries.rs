@@ -79,6 +79,18 @@ impl Kernel {
         }
     }
 
+    /// Returns the node and the port of both ends of a TCP connection, its own first.
+    pub(in crate::kernel) fn connection_ends(&self, id: ObjectId) -> Option<[(u8, u16); 2]> {
+        let crate::kernel::descriptors::ObjectKind::Socket(object) = &self.peek_object(id)?.kind else {
+            return None;
+        };
+        let socket = &self.network.sockets[object.slot];
+        Some([
+            (self.setup.node, socket.local.port()),
+            (socket.connection.as_ref()?.key.host(), socket.peer?.port()),
+        ])
+    }
+
     /// Implements `ioctl`. A socket of any domain answers the requests about interfaces.
     pub(in crate::kernel) fn socket_ioctl(
         &mut self,

@@ -64,6 +64,7 @@ impl Kernel {
     pub(in crate::kernel) fn start_main_thread(&mut self, launch: Rc<Launch>) {
         self.space.clock().jitter = self.random.next();
         let entry = self.space.start(launch.clone());
+        self.watch_program();
         let stack = StackRequest { top: None, length: DEFAULT_STACK };
         let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
         self.set_thread_name(main, launch.arguments[0].as_bytes());

@@ -154,7 +154,7 @@ impl Kernel {
     fn run_thread(&mut self, thread: usize) {
         let ThreadState::Ready(mut result) = self.program.threads.get(thread).state else { return };
         loop {
-            let call = self.space.resume(thread, result);
+            let call = self.resume_watched(thread, result);
             self.call = CallState::default();
             if matches!(call.number, pseudo::BEFORE_SITE..=pseudo::CYCLE) {
                 let Some(value) = self.reach_site(thread, &call) else { return };
@@ -221,7 +221,11 @@ impl Kernel {
     /// Returns the result of the call, unless the thread does not continue now.
     #[inline]
     fn attempt(&mut self, thread: usize, call: &SystemCall) -> Option<i64> {
-        match self.may_continue().and_then(|()| self.dispatch_with_signals(thread, call)) {
+        let outcome = self.may_continue().and_then(|()| self.dispatch_with_signals(thread, call));
+        if self.diagnosis.is_some() {
+            self.record_attempt(thread, call, outcome);
+        }
+        match outcome {
             _ if !self.supervisor.is_running => {}
             Ok(value) => return Some(value),
             Err(Errno(number)) => return Some(-i64::from(number)),

@@ -334,6 +334,7 @@ impl Kernel {
 
     fn record_switch(&mut self, thread: usize, switch: ThreadSwitch) {
         let (cluster, hold) = (self.cluster.clone(), Duration::from_nanos(switch.hold));
+        self.narrate_switch(thread, hold);
         let Some(recorded) = &mut *cluster.switches.recorded.borrow_mut() else { return };
         let (id, host) = (self.program.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
         let mut remark = format!(

@@ -1,0 +1,65 @@
+//! What changes a run from outside: the variables that a replay passes on, and inputs that a test generates anew in
+//! each process.
+
+use super::seconds;
+use crate::events;
+use seedfast_sim::Scenario;
+use seedfast_sim::trace::EventKind;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::SystemTime;
+use twox_hash::XxHash3_128;
+
+/// Returns the variables of this process that reach programs in a replay.
+pub(crate) fn passed_variables() -> Vec<(String, String)> {
+    let with_value = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
+    ["RUST_LOG", "RUST_BACKTRACE"].into_iter().filter_map(with_value).collect()
+}
+
+/// Describes the effect of `variables`, given the traces without and with them.
+pub(crate) fn effect(variables: &[(String, String)], without: &[u8], with: &[u8]) -> String {
+    let behaviour = |trace| {
+        let events = events::read(trace).filter(|event| !matches!(event.what, EventKind::Observe { .. }));
+        events.map(|event| (event.at.as_nanos(), event.who, event.what))
+    };
+    let effect = match behaviour(without).zip(behaviour(with)).find(|(one, other)| one != other) {
+        None if without == with => "changed nothing".to_owned(),
+        None => "changed only what they logged".to_owned(),
+        Some(((one, ..), (other, ..))) => {
+            let verdict = match events::read(with).last().map(|event| event.what) {
+                Some(EventKind::Verdict { invariant, .. }) if !invariant.is_empty() => {
+                    format!("breaks `{invariant}`")
+                }
+                _ => "holds".to_owned(),
+            };
+            format!("CHANGED THE RUN from {} on; the run that is shown {verdict}", seconds(one.min(other)))
+        }
+    };
+    let names: Vec<&str> = variables.iter().map(|(name, _)| name.as_str()).collect();
+    format!("{} reached the programs, and {effect}", names.join(" and "))
+}
+
+/// When the executable was built, and the hash of each input.
+type InputRecord = (SystemTime, BTreeMap<String, u128>);
+
+/// Stores the hashes of the scenario's inputs in `directory`. Returns a warning if they were different when the same
+/// executable last ran.
+pub(crate) fn check(scenario: &dyn Scenario, directory: &Path) -> Option<String> {
+    let inputs = Some(scenario.executor()?.inputs()).filter(|inputs| !inputs.is_empty())?;
+    let built = std::env::current_exe().and_then(|path| path.metadata()?.modified()).ok()?;
+    let record: InputRecord =
+        (built, inputs.into_iter().map(|(name, bytes)| (name, XxHash3_128::oneshot(&bytes))).collect());
+    let path = directory.join("inputs.json");
+    let former =
+        std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<InputRecord>(&bytes).ok());
+    // A directory that cannot be written costs only the warning.
+    let _ =
+        std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&path, serde_json::to_vec(&record)?));
+    let (_, former) = former.filter(|(then, _)| *then == built)?;
+    let (name, _) =
+        record.1.iter().find(|(name, hash)| former.get(*name).is_some_and(|former| former != *hash))?;
+    Some(format!(
+        "warning: {name} was different when this test last ran, so that a seed is another run in each process; use \
+         fixed contents, or generate them inside a program\n"
+    ))
+}

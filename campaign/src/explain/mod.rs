@@ -1,0 +1,122 @@
+//! Explains a run to the author of its programs, from a diagnostic replay.
+//!
+//! [`timeline`] selects what the programs did, [`threads`] shows where they wait, and [`failure`] puts both into the
+//! report of a test. [`cut`] and [`debugger`] stop a run at a chosen moment, and [`inputs`] notices what changes a run
+//! from outside.
+
+pub(crate) mod cut;
+pub(crate) mod debugger;
+pub(crate) mod failure;
+pub(crate) mod inputs;
+pub(crate) mod replayed;
+mod threads;
+mod timeline;
+
+pub(crate) use timeline::action_lines;
+
+use crate::user_error::UserError;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::{Scenario, TraceSink};
+
+/// Maximum number of lines for the causes that were recognised.
+const CAUSE_LINES: usize = 9;
+/// Maximum number of lines of the backtrace of a panic.
+const BACKTRACE_LINES: usize = 6;
+
+/// Runs the diagnostic replay. Returns `None` for a scenario whose trace contains all that there is to report.
+pub(crate) fn explain(
+    scenario: &dyn Scenario,
+    request: ExplanationRequest<'_>,
+    trace: &mut dyn TraceSink,
+) -> Result<Option<Explanation>, UserError> {
+    let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain(request, trace));
+    explained.map_err(|why| UserError::new(format!("the diagnostic replay failed: {why}")))
+}
+
+/// Formats the explanation of the violation `what` in at most `most` lines.
+pub(crate) fn sections(explanation: &Explanation, what: &str, most: usize) -> Vec<String> {
+    let causes = explanation.causes.iter().flat_map(|cause| cause.lines()).map(str::to_owned).collect();
+    let mut lines = section("the cause", at_most(causes, CAUSE_LINES));
+    lines.extend(section("its backtrace", threads::backtrace(&explanation.backtrace, BACKTRACE_LINES)));
+    if explanation.is_hang {
+        let room = most.saturating_sub(lines.len()) / 2;
+        lines.extend(section("where the programs wait", threads::waiting(explanation, room)));
+    }
+    let room = most.saturating_sub(lines.len() + HEADING_LINES);
+    let actions = timeline::most_relevant(explanation, what, room);
+    lines.extend(section("what the programs did (`..`: after an omission; `<`: called from)", actions));
+    lines
+}
+
+/// Number of lines that [`section`] adds.
+const HEADING_LINES: usize = 2;
+
+/// Indents lines below a heading, unless there are none.
+fn section(heading: &str, lines: Vec<String>) -> Vec<String> {
+    if lines.is_empty() {
+        return lines;
+    }
+    let heading = [String::new(), format!("  {heading}:")];
+    heading.into_iter().chain(lines.iter().map(|line| format!("    {line}"))).collect()
+}
+
+/// Replaces the lines that exceed `most` with their number.
+fn at_most(mut lines: Vec<String>, most: usize) -> Vec<String> {
+    if lines.len() > most {
+        let omitted = lines.split_off(most.saturating_sub(1)).len();
+        lines.push(format!("and {omitted} more lines"));
+    }
+    lines
+}
+
+/// Formats a true time to the microsecond.
+fn seconds(nanos: u64) -> String {
+    format!("{}.{:06}s", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000)
+}
+
+/// Joins places in the code, the innermost first, without repeating a file: `src/store.rs:12 < :40 < src/main.rs:7`.
+fn call_chain<'a>(places: impl IntoIterator<Item = &'a String>) -> String {
+    let mut former = "";
+    let abbreviate = |place: &'a String| {
+        let (file, line) = place.split_at(place.rfind(':').unwrap_or(place.len()));
+        if std::mem::replace(&mut former, file) == file { line } else { place }
+    };
+    places.into_iter().map(abbreviate).collect::<Vec<_>>().join(" < ")
+}
+
+/// Replaces the numbers of nodes in the description of a fault with their host names.
+fn with_host_names(fault: &str, explanation: &Explanation) -> String {
+    let words: Vec<&str> = fault.split(' ').collect();
+    let mut is_in_list = false;
+    let named = words.iter().enumerate().map(|(index, word)| {
+        is_in_list |= word.starts_with("[[");
+        let is_end_of_link =
+            [index.wrapping_sub(1), index + 1].iter().any(|at| words.get(*at) == Some(&"->"));
+        let bare = word.trim_matches(['[', ']', ',', ':']);
+        let number = bare.strip_prefix('n').or((is_in_list || is_end_of_link).then_some(bare));
+        is_in_list &= !word.contains("]]");
+        let node = number.and_then(|number| explanation.nodes.get(number.parse::<usize>().ok()?));
+        node.map_or_else(|| (*word).to_owned(), |node| word.replace(bare, &node.name))
+    });
+    named.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_numbers_of_nodes_become_host_names() {
+        let mut explanation = Explanation::default();
+        for name in ["shop-0", "bank-0"] {
+            explanation.nodes.push_mut(Default::default()).name = name.to_owned();
+        }
+        for (fault, named) in [
+            ("crash n1 after output 0 of a turn", "crash bank-0 after output 0 of a turn"),
+            ("partition [[0], [1]] for 1 s", "partition [[shop-0], [bank-0]] for 1 s"),
+            ("degrade 1 -> 0: loss 1 ppm", "degrade bank-0 -> shop-0: loss 1 ppm"),
+        ] {
+            assert_eq!(with_host_names(fault, &explanation), named);
+        }
+    }
+}

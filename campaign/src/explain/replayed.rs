@@ -1,0 +1,66 @@
+//! What `replay` prints beside the summary of a run.
+
+use super::{action_lines, cut, explain, inputs, section, sections};
+use crate::events::{Descriptions, Lane};
+use crate::options::ReplayArgs;
+use crate::replay::{ReplayTarget, Replayed, guarded};
+use crate::user_error::UserError;
+use seedfast_boundary::Instant;
+use seedfast_sim::RunRequest;
+use seedfast_sim::explanation::{ExplanationRequest, ProgramAction};
+use seedfast_sim::trace::{Actor, Memory};
+
+/// Maximum number of lines of an explanation.
+const EXPLANATION_LINES: usize = 120;
+
+/// Formats what the programs did, and the state that `--at` asks for.
+pub(crate) fn details(
+    case: &ReplayTarget,
+    options: &ReplayArgs,
+    replayed: &Replayed,
+) -> Result<String, UserError> {
+    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
+    let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
+    let diagnosed = guarded(options.watchdog, move || {
+        let (variables, mut trace) = (inputs::passed_variables(), Memory::default());
+        let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
+        request.environment = &variables;
+        (explain(scenario, request, &mut trace), trace.0, variables)
+    })?;
+    let (explanation, trace, variables) = match diagnosed {
+        Some((Ok(explanation), trace, variables)) => (explanation, trace, variables),
+        Some((Err(problem), ..)) => return Ok(format!("  unexplained  {problem}\n")),
+        None => {
+            return Ok("  unexplained  the diagnostic replay took too long; use a longer --watchdog\n".into());
+        }
+    };
+    let mut lines = Vec::new();
+    if let Some(explanation) = &explanation {
+        if !variables.is_empty() {
+            lines.push(format!("  variables    {}", inputs::effect(&variables, &replayed.trace, &trace)));
+        }
+        if options.verbose {
+            let is_wanted = |action: &&ProgramAction| {
+                options.node.is_empty()
+                    || action.node.is_none_or(|node| options.node.contains(&Lane(Actor::Node(node))))
+            };
+            let actions: Vec<_> = explanation.actions.iter().filter(is_wanted).collect();
+            let mut all = action_lines(explanation, &actions, usize::MAX);
+            all.retain(|line| options.kind.is_empty() || options.kind.iter().any(|word| line.contains(word)));
+            lines.extend(section("all that the programs did", all));
+        }
+        if let (Some(broken), None) = (&replayed.outcome.broken, options.at) {
+            lines.extend(sections(explanation, &broken.violation.what, EXPLANATION_LINES));
+        }
+    }
+    if options.at.is_some() {
+        let trace = if explanation.is_some() { &trace } else { &replayed.trace };
+        lines.extend(cut::lines(
+            trace,
+            &Descriptions::of(scenario, seed, &case.plan),
+            &replayed.states,
+            explanation.as_ref(),
+        ));
+    }
+    Ok(lines.into_iter().map(|line| line + "\n").collect())
+}

@@ -1,0 +1,127 @@
+//! Joins what the kernels recorded in a diagnostic replay with its trace, which has the true times and the faults.
+
+use crate::kernel::Kernel;
+use crate::kernel::diagnosis::hang_causes;
+use seedfast_sim::RunOutput;
+use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction, StopPoint};
+use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// The turns of a node, by the kernel's numbers, which begin with 1.
+#[derive(Clone)]
+struct NodeTurns {
+    times: Vec<u64>,
+    events: Vec<u64>,
+    /// The number of each turn's outputs that took effect. A crash may drop the last ones.
+    outputs: Vec<usize>,
+    is_up: bool,
+}
+
+/// Returns the turns of each node, and the faults and crashes as actions.
+fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>) {
+    let mut turns =
+        vec![NodeTurns { times: vec![0], events: vec![0], outputs: vec![0], is_up: false }; nodes];
+    let mut actions = Vec::new();
+    for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
+        let mut add = |node, kind, text: &str| {
+            let action = actions.push_mut(ProgramAction::default());
+            (action.at, action.event) = (event.at.as_nanos(), event.index);
+            (action.node, action.kind, action.text) = (node, kind, text.to_owned());
+        };
+        if let EventKind::Fault { target, text, .. } = event.what {
+            add(target, ActionKind::Fault, text);
+        }
+        let Actor::Node(number) = event.who else { continue };
+        let node = &mut turns[usize::from(number)];
+        match event.what {
+            EventKind::Turn { reason: TurnCause::EndOfBurst, .. } => {}
+            EventKind::Turn { .. } => {
+                node.times.push(event.at.as_nanos());
+                node.events.push(event.index);
+                node.outputs.push(0);
+                node.is_up = true;
+            }
+            EventKind::Send { .. }
+            | EventKind::SetTimer { .. }
+            | EventKind::Submit { .. }
+            | EventKind::Read { .. }
+            | EventKind::Respond { .. }
+            | EventKind::Observe { .. } => *node.outputs.last_mut().expect("there is a turn 0") += 1,
+            EventKind::Down { power, dropped } => {
+                node.is_up = false;
+                let end = if power { "LOSES POWER" } else { "IS KILLED" };
+                let cut = if dropped > 0 { "; what it sent last may not have left" } else { "" };
+                add(Some(number), ActionKind::Loss, &format!("{end}{cut}"));
+            }
+            _ => {}
+        }
+    }
+    (turns, actions)
+}
+
+/// Returns the explanation of a run that has just ended, and the node and its step at which `stop` lies.
+pub(crate) fn assemble(
+    kernels: &[Rc<RefCell<Kernel>>],
+    output: &RunOutput,
+    trace: &[u8],
+    stop: StopPoint,
+) -> (Explanation, Option<(u8, u64)>) {
+    let mut kernels: Vec<_> = kernels.iter().map(|kernel| kernel.borrow_mut()).collect();
+    let (turns, faults) = read_trace(trace, kernels.len());
+    let mut explanation = Explanation::default();
+    (explanation.trace_hash, explanation.actions) = (output.outcome.trace_hash, faults);
+    explanation.nodes = kernels
+        .iter_mut()
+        .zip(&turns)
+        .map(|(kernel, turns)| kernel.snapshot(&turns.times, turns.is_up))
+        .collect();
+    if let Some(broken) = &output.outcome.broken {
+        let first_word = broken.violation.what.split([':', ' ']).next();
+        let failed = explanation.nodes.iter().position(|node| Some(node.name.as_str()) == first_word);
+        explanation.failed_node = failed.map(|node| node as u8);
+        let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
+        let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
+        let invariant = broken.violation.invariant.as_str();
+        explanation.is_hang =
+            output.is_judged_at_end || matches!(invariant, "thread limit" | "descriptor limit");
+        if explanation.is_hang {
+            explanation.causes = hang_causes(&mut up, output.outcome.sim_nanos);
+        }
+    }
+    // For each node, the event and the step at which it would stop.
+    let mut stops = Vec::new();
+    for ((kernel, turns), node) in kernels.iter_mut().zip(&turns).zip(0..) {
+        let account = kernel.account();
+        let has_failed = explanation.failed_node == Some(node);
+        let (backtrace, failing_step) = account.failure.filter(|_| has_failed).unzip();
+        explanation.backtrace.extend(backtrace.unwrap_or_default());
+        explanation.causes.splice(0..0, account.causes.into_iter().filter(|_| has_failed));
+        let turn_of = |step| account.first_steps.partition_point(|(_, first)| *first <= step).checked_sub(1);
+        let mut logged =
+            account.actions.iter().filter(|one| one.action.kind == ActionKind::Log && !explanation.is_hang);
+        let step = match stop.at {
+            Some(at) => account
+                .first_steps
+                .iter()
+                .find(|(turn, _)| turns.times[*turn as usize] >= at)
+                .map(|(_, step)| *step),
+            None => failing_step.or(logged.next_back().map(|line| line.step)).or(Some(account.steps)),
+        };
+        if let Some((step, index)) = step.and_then(|step| Some((step, turn_of(step)?))) {
+            stops.push((turns.events[account.first_steps[index].0 as usize], node, step));
+        }
+        for recorded in account.actions {
+            let (turn, mut action) = (recorded.turn as usize, recorded.action);
+            if recorded.outputs <= turns.outputs[turn] {
+                (action.at, action.event) = (turns.times[turn], turns.events[turn]);
+                explanation.actions.push(action);
+            }
+        }
+    }
+    explanation.actions.sort_by_key(|action| action.event);
+    let wanted = stop.node.or(explanation.failed_node.filter(|_| stop.at.is_none()));
+    let stops = stops.into_iter().filter(|(_, node, _)| wanted.is_none_or(|wanted| wanted == *node));
+    let chosen = if stop.at.is_some() { stops.min() } else { stops.max() };
+    (explanation, chosen.map(|(_, node, step)| (node, step)))
+}

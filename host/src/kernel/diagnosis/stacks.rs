@@ -1,0 +1,69 @@
+//! The distinct stacks of a node's threads. Each is captured once, and resolved when it is needed.
+
+use crate::kernel::Kernel;
+use crate::place;
+use crate::sys_space::sys_inspect::{UnwoundFrame, resolve};
+use seedfast_sim::explanation::SourceFrame;
+use std::backtrace::Backtrace;
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+/// Number of frames that distinguish stacks.
+const DEPTH: usize = 256;
+/// Maximum number of the user's lines that stand for a stack.
+const PLACES: usize = 4;
+
+pub(super) type StackId = usize;
+
+#[derive(Default)]
+pub(super) struct StackTable {
+    ids: BTreeMap<Vec<UnwoundFrame>, StackId>,
+    stacks: Vec<(Backtrace, OnceCell<Vec<SourceFrame>>)>,
+}
+
+impl StackTable {
+    pub(super) fn frames(&self, stack: StackId) -> &[SourceFrame] {
+        let (backtrace, frames) = &self.stacks[stack];
+        frames.get_or_init(|| {
+            let mut frames = place::frames(&resolve(backtrace));
+            frames.dedup_by(|one, other| !one.place.is_empty() && one.place == other.place);
+            frames.truncate(DEPTH);
+            frames
+        })
+    }
+
+    /// Returns the user's innermost lines.
+    pub(super) fn places(&self, stack: StackId) -> Vec<String> {
+        let own = self.frames(stack).iter().filter(|frame| frame.is_own);
+        own.take(PLACES).map(|frame| frame.place.clone()).collect()
+    }
+
+    /// Returns `at src/store.rs:12 < src/main.rs:7` or, without a line of the user, the innermost functions.
+    pub(super) fn location(&self, stack: StackId) -> String {
+        let places = self.places(stack);
+        if !places.is_empty() {
+            return format!("at {}", places.join(" < "));
+        }
+        let functions = self.frames(stack).iter().take(PLACES).map(|frame| frame.function.as_str());
+        format!("in {}", functions.collect::<Vec<_>>().join(" < "))
+    }
+}
+
+impl Kernel {
+    /// Returns the stack of a thread that is suspended in a call.
+    pub(super) fn stack_id(&mut self, thread: usize) -> StackId {
+        let frames = self.space.unwind(thread, DEPTH);
+        if let Some(known) = self.diagnosis().stacks.ids.get(&frames) {
+            return *known;
+        }
+        let (backtrace, table) = (self.space.capture(thread), &mut self.diagnosis().stacks);
+        table.ids.insert(frames, table.stacks.len());
+        table.stacks.push((backtrace, OnceCell::new()));
+        table.stacks.len() - 1
+    }
+
+    pub(super) fn location_of(&mut self, thread: usize) -> String {
+        let stack = self.stack_id(thread);
+        self.diagnosis().stacks.location(stack)
+    }
+}
