@@ -22,6 +22,17 @@ cases![
     a_socket_describes_itself,
     small_buffers_hold_little,
     numeric_lookup,
+    accept_without_descriptors,
+    accept_outlasts_close,
+    broken_pipe_is_a_signal,
+    connect_to_a_full_backlog,
+    flags_of_receiving,
+    low_water_mark,
+    reset_before_accept,
+    second_listener,
+    states_and_queues,
+    linger_waits,
+    invalid_addresses,
     lookup_obeys_its_hints
 ];
 
@@ -195,4 +206,135 @@ unsafe fn lookup_obeys_its_hints() {
     say("a name is not numeric", getaddrinfo(path("localhost"), null(), &hints, &mut list) != 0);
     hints.ai_family = AF_INET6;
     say("IPv4 is not IPv6", getaddrinfo(path("127.0.0.1"), null(), &hints, &mut list) != 0);
+}
+
+unsafe fn accept_without_descriptors() {
+    let ((server, address), client, mut limit) = (listener(), stream(), zeroed());
+    dial(client, address);
+    getrlimit(RLIMIT_NOFILE, &mut limit);
+    setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: 3, ..limit });
+    ok("accept", take(server));
+    setrlimit(RLIMIT_NOFILE, &limit);
+    ok("accept", take(server));
+}
+
+unsafe fn accept_outlasts_close() {
+    let ((server, address), client) = (listener(), stream());
+    let acceptor = std::thread::spawn(move || take(server) >= 0);
+    pause_for(500);
+    close(server);
+    show("connect", dial(client, address));
+    say("accepted", acceptor.join().unwrap());
+}
+
+unsafe fn broken_pipe_is_a_signal() {
+    extern "C" fn handler(_: i32) {
+        println!("SIGPIPE");
+    }
+    let (client, _server) = connection();
+    signal(SIGPIPE, handler as *const () as usize);
+    shutdown(client, SHUT_WR);
+    show("send", send(client, b"x".as_ptr().cast(), 1, MSG_NOSIGNAL));
+    show("write", put(client, b"x"));
+}
+
+unsafe fn connect_to_a_full_backlog() {
+    let ((server, address), client) = (bound(SOCK_STREAM), stream());
+    listen(server, 1);
+    (0..2).for_each(|_| show("connect", dial(stream(), address)));
+    settle();
+    set(client, SOL_SOCKET, SO_SNDTIMEO, micros(20));
+    (0..2).for_each(|_| show("connect", dial(client, address)));
+    ready("client", client);
+    show("write", put(client, b"x"));
+    show("shutdown", shutdown(client, SHUT_RDWR));
+    ready("client", client);
+    pending_error(client);
+}
+
+unsafe fn flags_of_receiving() {
+    let (client, server) = connection();
+    receive("nothing", server, 0, MSG_DONTWAIT);
+    put(client, b"abcdef");
+    receive("discard", server, 2, MSG_TRUNC);
+    receive("urgent", server, 2, MSG_OOB);
+    set(server, SOL_SOCKET, SO_RCVTIMEO, micros(20));
+    receive("peek at all", server, 9, MSG_WAITALL | MSG_PEEK);
+    receive("all", server, 9, MSG_WAITALL);
+    set(server, SOL_SOCKET, SO_RCVTIMEO, micros(0));
+    put(client, b"end");
+    close(client);
+    settle();
+    receive("peek at all", server, 9, MSG_WAITALL | MSG_PEEK);
+    receive("all", server, 9, MSG_WAITALL);
+}
+
+unsafe fn low_water_mark() {
+    let (client, server) = connection();
+    set(server, SOL_SOCKET, SO_RCVLOWAT, 4);
+    set(client, SOL_TCP, TCP_NODELAY, 1);
+    for _ in 0..2 {
+        put(client, b"ab");
+        settle();
+        ready("server", server);
+    }
+}
+
+unsafe fn reset_before_accept() {
+    let ((server, address), client) = (listener(), stream());
+    dial(client, address);
+    show("disconnect", connect(client, &zeroed(), 16));
+    settle();
+    let accepted = take(server);
+    ready("accepted", accepted);
+    get("read", accepted, 1);
+    show("again", dial(client, address));
+}
+
+unsafe fn second_listener() {
+    let ((first, address), second) = (bound(SOCK_STREAM), stream());
+    [first, second].into_iter().for_each(|fd| _ = set(fd, SOL_SOCKET, SO_REUSEADDR, 1));
+    show("bind", bind_to(second, address));
+    [first, second, connection().0].into_iter().for_each(|fd| show("listen", listen(fd, 1)));
+    show("connect", dial(first, address));
+    get("read", first, 1);
+    shutdown(first, SHUT_RD);
+    ready("shut down", first);
+    show("listen", listen(second, 1));
+}
+
+unsafe fn states_and_queues() {
+    let (client, server) = connection();
+    put(client, b"abc");
+    shutdown(client, SHUT_WR);
+    pause_for(500);
+    for fd in [client, server, listener().0, stream()] {
+        say("state", option(fd, SOL_TCP, TCP_INFO) as u8);
+        for request in [FIONREAD, TIOCOUTQ, SIOCOUTQNSD, TCGETS] {
+            let mut value = [0; 16];
+            show("ioctl", if ioctl(fd, request, &mut value) < 0 { -1 } else { value[0] });
+        }
+    }
+}
+
+unsafe fn linger_waits() {
+    let (client, _server) = connection();
+    fill(nonblocking(client));
+    set(client, SOL_SOCKET, SO_LINGER, linger { l_onoff: 1, l_linger: 1 });
+    let began = Instant::now();
+    show("close", close(client));
+    took_at_least(began, 900);
+}
+
+unsafe fn invalid_addresses() {
+    let ((storage, _), ipv6) = (encode(loopback(0)), "[::1]:0".parse().unwrap());
+    for length in [0, 8, 200] {
+        show("bind", bind(stream(), (&raw const storage).cast(), length));
+        show("connect", connect(stream(), (&raw const storage).cast(), length));
+    }
+    show("IPv6 for IPv4", bind_to(stream(), ipv6));
+    show("IPv4 for IPv6", bind_to(socket(AF_INET6, SOCK_STREAM, 0), loopback(0)));
+    show("port 0", dial(stream(), loopback(0)));
+    show("how", shutdown(connection().0, 7));
+    show("flags", accept4(listener().0, null_mut(), null_mut(), 1));
 }

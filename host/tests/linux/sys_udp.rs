@@ -17,6 +17,8 @@ cases![
     overflow,
     corking,
     batches,
+    edges,
+    timestamps,
     control_messages,
     segmentation,
     ipv6,
@@ -302,4 +304,26 @@ unsafe fn interfaces() {
         ),
     );
     freeifaddrs(list);
+}
+
+unsafe fn edges() {
+    let ((sender, receiver), epoll) = (ends(), epoll_create1(0));
+    for (fd, events) in [(sender, EPOLLOUT), (receiver, EPOLLIN)] {
+        epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &mut epoll_event { events: (events | EPOLLET) as u32, u64: 0 });
+    }
+    for _ in 0..3 {
+        let mut events = [zeroed(); 2];
+        (0..2).for_each(|_| show("events", epoll_wait(epoll, events.as_mut_ptr(), 2, 0)));
+        put(sender, b"x");
+        settle();
+    }
+}
+
+unsafe fn timestamps() {
+    let (sender, receiver) = ends();
+    for name in [SO_TIMESTAMP, SO_TIMESTAMPNS] {
+        set(receiver, SOL_SOCKET, name, 1);
+        put(sender, b"x");
+        show_message(receiver, size_of::<cmsghdr>(), 0);
+    }
 }

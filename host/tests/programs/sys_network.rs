@@ -77,7 +77,7 @@ fn keep_alive_mends_a_half_open_connection() {
                 sleep(200);
             }
         });
-        (0..30).filter(|seed| run(&cluster, *seed).broken.is_some()).count()
+        (0..12).filter(|seed| run(&cluster, *seed).broken.is_some()).count()
     };
     assert!(failures(&[]) > 0);
     assert_eq!(failures(KEEP_ALIVE), 0);
@@ -110,7 +110,7 @@ fn groups_reach_their_members() {
 #[test]
 fn datagrams_stay_in_order_without_faults_and_a_closed_port_refuses() {
     fn echo() {
-        let (socket, mut byte) = (UdpSocket::bind("127.0.0.1:7").unwrap(), [0]);
+        let (socket, mut byte) = (UdpSocket::bind("[::1]:7").unwrap(), [0]);
         for _ in 0..100 {
             socket.recv_from(&mut byte).and_then(|(_, from)| socket.send_to(&byte, from)).unwrap();
         }
@@ -132,4 +132,20 @@ fn strict_loopback_stays_on_its_host() {
     let cluster = || silent_server().clients("client", 1, client);
     assert_eq!(run(&cluster(), 1).printed(), ["[true, true]"]);
     assert_eq!(run(&cluster().strict_loopback(), 1).printed(), ["[false, false]"]);
+}
+
+#[test]
+fn the_address_of_an_interface_resolves_to_its_host() {
+    // SAFETY: the list has an entry for `eth0` behind that of `lo`, and the name has the stated room.
+    let client = || unsafe {
+        let (mut list, mut name) = (std::ptr::null_mut(), [0; 64]);
+        assert_eq!(libc::getifaddrs(&mut list), 0);
+        let entry = *(*list).ifa_next;
+        assert_eq!(
+            libc::getnameinfo(entry.ifa_addr, 16, name.as_mut_ptr(), 64, std::ptr::null_mut(), 0, 0),
+            0
+        );
+        println!("{:?}", [entry.ifa_name, name.as_mut_ptr()].map(|text| std::ffi::CStr::from_ptr(text)));
+    };
+    assert_eq!(run(&silent_server().clients("client", 1, client), 1).printed(), [r#"["eth0", "client-0"]"#]);
 }

@@ -180,12 +180,17 @@ impl InternetSocket {
         if to.ip().is_unspecified() {
             to.set_ip(localhost_like(to.ip()));
         }
+        Ok(to)
+    }
+
+    /// Fails if the socket is bound to one version of IP and the address has the other.
+    fn check_version(&self, to: SocketAddr) -> CallResult<()> {
         match (self.local.ip(), to.is_ipv4()) {
             (IpAddr::V6(own), true) if self.is_ipv6_only() || !own.is_unspecified() => {
                 Err(Errno(ENETUNREACH))
             }
             (IpAddr::V4(_), false) => Err(Errno(EAFNOSUPPORT)),
-            _ => Ok(to),
+            _ => Ok(()),
         }
     }
 }
@@ -234,6 +239,10 @@ impl Kernel {
             (nodes.find(|node| ip == node_address(*node)).ok_or(Errno(ENETUNREACH))?, false)
         };
         let interface = if is_loopback { NetworkInterface::Loopback } else { NetworkInterface::Ethernet };
+        // A socket on `::1` that other nodes reach has to be able to reply to their addresses of IPv4.
+        if is_strict || node == own {
+            socket.check_version(to)?;
+        }
         if is_strict && is_on_loopback && node != own {
             return Err(Errno(EINVAL));
         }

@@ -146,6 +146,8 @@ impl Kernel {
             let number = *self.network.order.sent.entry(node).and_modify(|last| *last += 1).or_insert(1);
             self.transmit(RemoteEnd::Node(node), DATAGRAM, |_, frame| datagram.encode(number, frame));
         }
+        // Linux reports room whenever a datagram has left the buffer.
+        self.wake_socket(slot, WRITABLE);
         self.deliver_loopback();
     }
 

@@ -178,8 +178,6 @@ impl Kernel {
             && let Some(connection) = &mut socket.connection
         {
             connection.configure(&socket.options);
-            // A larger buffer or a lower mark may have made it ready.
-            self.edge(id);
         }
     }
 

@@ -6,7 +6,9 @@ use super::{InternetSocket, RemoteEnd, SECOND, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
-use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, SocketOperations};
+use crate::kernel::sockets::{
+    EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketOperations,
+};
 use crate::kernel::{CallResult, Kernel, NOTICE};
 use libc::*;
 use seedfast_boundary::{Instant, ObservationKind};
@@ -22,7 +24,7 @@ pub(super) const OPERATIONS: SocketOperations = SocketOperations {
     shutdown: Kernel::tcp_shutdown,
     name: Kernel::internet_name,
     send: Kernel::tcp_send,
-    receive: |kernel, id, most, flags, _| kernel.tcp_receive(id, most, flags),
+    receive: Kernel::tcp_receive,
 };
 
 impl InternetSocket {
@@ -146,7 +148,7 @@ impl Kernel {
             None if is_listening && reading => self.tcp_disconnect(slot),
             None if is_listening => {}
             None => return Err(Errno(ENOTCONN)),
-            Some(connection) if connection.pipe.opening => self.abort_connection(slot, ECONNRESET),
+            Some(connection) if connection.pipe.opening => self.tcp_disconnect(slot),
             Some(connection) => {
                 if writing {
                     connection.close_half();
@@ -203,7 +205,13 @@ impl Kernel {
         Ok(count as i64)
     }
 
-    fn tcp_receive(&mut self, id: ObjectId, most: usize, flags: MessageFlags) -> CallResult<()> {
+    fn tcp_receive(
+        &mut self,
+        id: ObjectId,
+        most: usize,
+        flags: MessageFlags,
+        to: &mut ReceivedMessage,
+    ) -> CallResult<()> {
         let (now, (slot, _)) = (Instant::from_nanos(self.now()), self.internet(id)?);
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_ERRQUEUE | MSG_OOB) {
@@ -221,6 +229,8 @@ impl Kernel {
             return if pipe.ended || socket.is_read_shut { Ok(()) } else { Err(Errno(EAGAIN)) };
         }
         if flags.has(MSG_PEEK) {
+            // An offset moves with each attempt, so that the call must not be attempted again.
+            to.is_at_boundary = pipe.ended || socket.is_read_shut || offset.is_some();
             self.scratch.extend(pipe.unread.range(skipped..).take(most));
             socket.options.peek_offset = offset.map(|offset| offset + self.scratch.len());
             return Ok(());

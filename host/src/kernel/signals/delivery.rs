@@ -142,6 +142,9 @@ impl Kernel {
         if self.call.progress > 0 && TRANSFERS.contains(&call.number) {
             return self.call.progress as i64;
         }
+        if self.call.stage > 0 && [SYS_sendmmsg, SYS_recvmmsg].contains(&call.number) {
+            return self.call.stage.into();
+        }
         let may_restart = self.call.deadline.is_none() && !NEVER_RESTARTED.contains(&call.number);
         if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
             return RESTART;

@@ -89,7 +89,7 @@ impl ReceivedMessage {
 }
 
 /// The fields of a `msghdr`.
-struct MessageHeader {
+struct MessageLayout {
     name: usize,
     name_length: u32,
     buffers: IoBuffers,
@@ -257,7 +257,7 @@ impl Kernel {
         Ok(count)
     }
 
-    fn get_message_header(&mut self, header: usize) -> CallResult<MessageHeader> {
+    fn get_message_header(&mut self, header: usize) -> CallResult<MessageLayout> {
         let name = self.get_word(header)?;
         let name_length = if name == 0 { 0 } else { self.get_u32(header + offset_of!(msghdr, msg_namelen))? };
         let count = self.get_word(header + offset_of!(msghdr, msg_iovlen))?;
@@ -267,7 +267,7 @@ impl Kernel {
         if count > UIO_MAXIOV as usize {
             return Err(Errno(EMSGSIZE));
         }
-        Ok(MessageHeader {
+        Ok(MessageLayout {
             name,
             name_length: name_length.min(size_of::<sockaddr_storage>() as u32),
             buffers: IoBuffers::vector(self.get_word(header + offset_of!(msghdr, msg_iov))?, count),
@@ -304,7 +304,7 @@ impl Kernel {
         header: usize,
         flags: MessageFlags,
     ) -> CallResult {
-        let MessageHeader { name, name_length, buffers, control, control_length } =
+        let MessageLayout { name, name_length, buffers, control, control_length } =
             self.get_message_header(header)?;
         let to = (name_length > 0).then(|| self.get_address(name, name_length)).transpose()?;
         let control = self.get_control(control, control_length)?;
@@ -318,7 +318,7 @@ impl Kernel {
         header: usize,
         flags: MessageFlags,
     ) -> CallResult {
-        let MessageHeader { name, buffers, control, control_length, .. } = self.get_message_header(header)?;
+        let MessageLayout { name, buffers, control, control_length, .. } = self.get_message_header(header)?;
         let mut received = ReceivedMessage {
             flags: flags.bits() & MSG_CMSG_CLOEXEC,
             control_capacity: if control == 0 { 0 } else { control_length },

@@ -4,7 +4,8 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, choices};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::network::NetworkInterface;
-use crate::kernel::{CallResult, Kernel, PROCESS_ID};
+use crate::kernel::poll::{READABLE, WRITABLE};
+use crate::kernel::{CallResult, Kernel, PROCESS_ID, USER_ID};
 use libc::*;
 
 /// The default of `net.core.rmem_default` and `wmem_default`.
@@ -222,7 +223,11 @@ impl Kernel {
             _ => self.set_protocol_option(id, level, name, OptionValue(&bytes))?,
         }
         self.apply_options(id);
-        self.turn.has_changed = true;
+        match (level, name) {
+            (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => self.wake(id, WRITABLE),
+            (SOL_SOCKET, SO_RCVLOWAT) => self.wake(id, READABLE),
+            _ => {}
+        }
         Ok(0)
     }
 
@@ -279,7 +284,8 @@ impl Kernel {
             O::SO_PEERCRED => {
                 let has_peer = options.domain == AF_UNIX
                     && (options.is_listening || (self.operations(id)?.name)(self, id, true).is_ok());
-                let credentials = if has_peer { [PROCESS_ID as i32, 1_000, 1_000] } else { [0, -1, -1] };
+                let credentials =
+                    if has_peer { [PROCESS_ID as i32, USER_ID as i32, USER_ID as i32] } else { [0, -1, -1] };
                 return Ok(credentials.map(i32::to_ne_bytes).concat());
             }
             _ => stored.unwrap_or(0),
