@@ -57,7 +57,7 @@ function unpack(raw) {
     code: (i) => raw.codes[raw.records.code[i]],
     codes: raw.codes, codeOf: raw.records.code,
     text: (i) => raw.texts[raw.records.text[i]],
-    end: raw.end,
+    end: raw.end, why: raw.why, programs: raw.programs,
   };
 
   // Moments: the steps of a process, a client, a device or the world, each with the records that belong to it.
@@ -69,6 +69,7 @@ function unpack(raw) {
   }
   run.moments = Int32Array.from(moments);
   run.members = grouped(run.momentOf, moments.length);
+  run.actionsIn = actionsByMoment(raw.actions, run.momentOf);
 
   const m = raw.messages, count = m.id.length;
   const sent = Int32Array.from(sums(m.sent));

@@ -38,6 +38,7 @@ class Painter extends Ground {
     c.fillStyle = this.colours.paper;
     c.fillRect(0, 0, width, height);
     this.backgrounds();
+    if (this.run.why) shadeWindows(c, this.run.why, (time) => scale.xOfTime(time), [AXIS, layout.bottom], this.colours);
     this.axis();
     this.faults();
     this.storage();
@@ -94,7 +95,7 @@ class Painter extends Ground {
       batches.get(style).push(path);
       if (path.end === 'arrow') heads.push([path, messages.kind[i], faded]);
       if (troubled || messages.fate(i).includes('held')) marked.push([path, i, copy, faded]);
-      if (!faded && !this.kinds[messages.kind[i]].back && Math.hypot(path.x2 - path.x1, path.y2 - path.y1) > 70 && Math.abs(path.x2 - path.x1) > 22) labelled.push([path, i]);
+      if (!faded && !this.kinds[messages.kind[i]].back && Math.hypot(path.x2 - path.x1, path.y2 - path.y1) > 70 && this.hasLabel(path, i)) labelled.push([path, i]);
     };
     const far = this.room < 1.2;
     for (let i = 0; i < messages.count; i++) {
@@ -161,11 +162,16 @@ class Painter extends Ground {
     }
   }
 
+  /** Steep arrows are too close together for labels, but the data of programs is worth it. */
+  hasLabel(path, i) {
+    return this.room > 5 && Boolean(packetLabel(this.run.messages.words(i)) ?? Math.abs(path.x2 - path.x1) > 22);
+  }
+
   label(path, i) {
     const c = this.context, { messages, kinds } = this.run, kind = kinds[messages.kind[i]], content = messages.words(i);
     const first = messages.slot[i], last = messages.slotEnd[i];
     const slots = first < 0 ? '' : first === last ? ` s${first}` : ` s${first}–${last}`;
-    const short = content.length <= 18 && !content.startsWith('"') ? content : kind + slots;
+    const short = packetLabel(content) ?? (content.length <= 18 && !content.startsWith('"') ? content : kind + slots);
     const length = Math.hypot(path.x2 - path.x1, path.y2 - path.y1);
     const words = this.fitted(short, length - 30);
     if (!words) return;
@@ -246,7 +252,7 @@ class Painter extends Ground {
   /** Draws leaders, decided slots and, at high zoom, every observation. */
   observations(k, x, lane, ends) {
     const { run, colours, view } = this, c = this.context, number = run.lane[run.moments[k]];
-    const words = [];
+    const words = run.actionsIn(k).filter((action) => LANE_ACTIONS.includes(action.kind)).map((action) => action.brief);
     let decided = null;
     for (const member of run.members.of(k)) {
       const code = run.code(member);

@@ -38,12 +38,16 @@ class Page {
     this.asked();
   }
 
-  /** Shows the first view: the end of a run that broke, or the whole of one that held. */
+  /** Shows the first view: the window of `why`, the end of a run that broke, or the whole of one that held. */
   begin() {
     const { run, scale, filter } = this;
+    id('why').hidden = !run.why;
     this.resized();
     scale.fit();
-    if (run.head.broken) {
+    if (run.why?.windows.length) {
+      id('why').onclick = () => this.decision();
+      this.decision();
+    } else if (run.head.broken) {
       this.violation();
       if (run.broke >= 0) this.togglePast();
       // Of a long run, only the events before the violation are shown; a short one is shown completely.
@@ -56,6 +60,15 @@ class Page {
       this.select(filter.visible[0] ?? -1);
     }
     this.paint();
+  }
+
+  /** Shows the window in which the failure was decided, with some moments on either side. */
+  decision() {
+    const { run, scale, filter: { visible } } = this, [{ from, to }] = run.why.windows, around = Math.ceil(scale.width / 56);
+    const [first, end] = [from, to + 1].map((time) => visible.findLastIndex((k) => run.at[run.moments[k]] < time) + 1);
+    if (first === visible.length) return;
+    this.select(visible.slice(first, end).findLast((k) => from === to && run.actionsIn(k).length) ?? visible[first]);
+    scale.frame(scale.places[visible[Math.max(0, first - around)]], scale.places[visible[Math.min(visible.length - 1, end + around)]]);
   }
 
   /** Applies the settings in the fragment of the address: `event=124&axis=time&theme=dark&moments=80&find=accept&slot=7`. */
@@ -331,6 +344,7 @@ class Page {
       this.refilter();
     });
     this.minimap.draw(view, this.painter);
+    if (run.why) drawCurve(id('curve'), run.why, scale, this.painter.colours);
     this.list.view = view;
     this.list.fill();
   }

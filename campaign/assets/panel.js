@@ -18,7 +18,10 @@ function fillPanel(run, panel, view, select) {
   for (const member of members) {
     lines.append(element('li', { class: member === record ? 'head' : '' }, brief(run.text(member))));
   }
-  panel.append(lines);
+  const actions = titledList('Actions', run.actionsIn(k).map((action) => action.text), Infinity);
+  const programs = run.code(record) === 'verdict' ? run.programs : run.programs.filter((_, node) => node === lane);
+  const own = [...actions, ...programs.flatMap(programLists)];
+  panel.append(...own, own.length ? element('h3', {}, 'Events of the simulator') : '', lines);
 
   const clocks = run.clocks.get(record);
   if (clocks) {

@@ -40,7 +40,8 @@ function brief(text) {
 
 /** A moment in one line. */
 function momentLine(run, moment) {
-  const record = run.moments[moment];
+  const record = run.moments[moment], actions = run.actionsIn(moment);
+  if (actions.length) return actions.map((action) => action.brief).join('; ');
   let line = brief(run.text(record));
   const observed = [];
   for (const member of run.members.of(moment)) {

@@ -8,9 +8,11 @@ const TEMPLATE: &str = include_str!("../../assets/show.html");
 const STYLE: &str = include_str!("../../assets/show.css");
 
 /// The scripts in the order in which they are concatenated: each may use the definitions of those before it.
-const SCRIPTS: [&str; 13] = [
+const SCRIPTS: [&str; 15] = [
     include_str!("../../assets/data.js"),
     include_str!("../../assets/words.js"),
+    include_str!("../../assets/programs.js"),
+    include_str!("../../assets/curve.js"),
     include_str!("../../assets/state.js"),
     include_str!("../../assets/filter.js"),
     include_str!("../../assets/scale.js"),

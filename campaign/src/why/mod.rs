@@ -6,6 +6,8 @@
 mod answer;
 mod curve;
 mod search;
+#[cfg(test)]
+mod tests;
 
 use crate::campaign::processors;
 use crate::commands::WhyArgs;

@@ -1,0 +1,61 @@
+//! Branches and the search, on a protocol and on curves whose steps are known.
+
+use super::curve::FailureCurve;
+use crate::shrink::case::Trial;
+use crate::{events, variation};
+use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
+use seedfast_sim::draw::KeyedDraws;
+use seedfast_sim::trace::Memory;
+use seedfast_sim::{RunRequest, Scenario, World};
+
+#[test]
+fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {
+    let events = |(case, branch): (Trial, _)| {
+        let (mut scene, mut trace) =
+            (TOY_DOUBLE_VOTE.scene(&case.plan, case.seed).unwrap(), Memory::default());
+        World::new().run_branch(RunRequest::whole(case.seed, &case.plan), branch, &mut *scene, &mut trace);
+        events::read(&trace.0).map(|event| (event.at.as_nanos(), format!("{event:?}"))).collect::<Vec<_>>()
+    };
+    let case = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
+    let original = events((case.clone(), None));
+    for (after, _) in original[..original.len() / 2].iter().step_by(5) {
+        let kept = original.partition_point(|(at, _)| at <= after);
+        let (varied, branch) = variation::branch(&TOY_DOUBLE_VOTE, &case, Some(*after), *after);
+        // The draws alone must change the run too.
+        for branched in [events((varied, branch)), events((case.clone(), branch))] {
+            assert_eq!(branched[..kept], original[..kept]);
+            assert_ne!(branched, original);
+        }
+    }
+}
+
+/// Refines a survey of 1,000 positions with known percentages, and returns the steepest window.
+fn steepest(seed: u64, percent: impl Fn(usize) -> u64) -> Option<(usize, usize)> {
+    let (mut curve, mut runs) = (FailureCurve::default(), 0);
+    let mut next = (0..=1_000).step_by(50).collect::<Vec<_>>().repeat(2);
+    while !next.is_empty() && runs < 1_000 {
+        for position in next.repeat(8) {
+            runs += 1;
+            curve
+                .0
+                .entry(position)
+                .or_default()
+                .add(KeyedDraws::of(seed, runs).below(0, 100) < percent(position));
+        }
+        next = curve.refinements();
+    }
+    curve.rises().first().map(|rise| (rise.from, rise.to))
+}
+
+#[test]
+fn a_step_is_found_after_a_decline_and_none_in_noise() {
+    let percent = |position| match position {
+        0..=200 => 60,
+        201..=617 => 3,
+        618..=900 => 60,
+        _ => 100,
+    };
+    let found = (0..20).filter(|seed| steepest(*seed, percent) == Some((617, 618))).count();
+    let invented = (0..20).filter(|seed| steepest(*seed, |_| 40).is_some()).count();
+    assert!(found >= 18 && invented <= 1, "{found} found, {invented} invented");
+}
