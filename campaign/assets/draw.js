@@ -176,7 +176,9 @@ class Painter extends Ground {
     const words = this.fitted(short, length - 30);
     if (!words) return;
     c.save();
-    c.translate((path.x1 + path.x2) / 2, (path.y1 + path.y2) / 2);
+    // A close often leaves together with the last data, whose label is in the middle.
+    const along = packetLabel(content) === 'close' ? 0.76 : 0.5;
+    c.translate(path.x1 + (path.x2 - path.x1) * along, path.y1 + (path.y2 - path.y1) * along);
     c.rotate(Math.atan2(path.y2 - path.y1, path.x2 - path.x1));
     c.font = '10.5px system-ui, sans-serif';
     c.textAlign = 'center';

@@ -93,6 +93,7 @@ function search(run, filter) {
     }
     const arrival = run.arrival[record];
     return run.text(record).toLowerCase().includes(wanted)
+      || run.actionsIn(run.momentOf[record]).some((action) => action.text.toLowerCase().includes(wanted))
       || (arrival >= 0 && run.messages.words(arrival).toLowerCase().includes(wanted));
   };
   for (const k of filter.visible) {

@@ -78,6 +78,7 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
         seedfast(&["replay", &bundle, "--check"]).exits(1).prints(&verdict.trace_hash);
         seedfast(&["show", &bundle, "--out", &scratch.file("picture.html")]);
         assert!(read_text(scratch.file("picture.html")).contains("toy-double-vote"));
+        seedfast(&["fixed", &bundle, "--out", scratch.path()]).exits(1).prints("former rate  unknown");
         seedfast(&["shrink", &bundle, "--out", &scratch.file("small.repro")]);
         seedfast(&["replay", &scratch.file("small.repro")]).exits(1);
 
@@ -91,4 +92,15 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
             assert_eq!(read_text(scratch.file("campaign.json")), before);
         }
     }
+}
+
+#[test]
+fn a_stored_rate_determines_the_seeds_of_a_fix_and_without_one_it_is_undecided() {
+    let scratch = Scratch::new("release-rate");
+    let stored = read_text(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/bundle-format-3.repro"));
+    let mended = stored.replace("toy-double-vote", "toy");
+    let fixed = |text: &str| seedfast(&["fixed", &scratch.put("a.repro", text), "--confidence", "90"]);
+    fixed(&mended).exits(0).prints("FIXED  243 fresh seeds held");
+    fixed(&mended.replace("[rate]\nfailed = 1\nseeds = 27\n", "")).exits(2).prints("UNDECIDED  under 0.23 %");
+    fixed(&mended.replace("failed = 1", "failed = 0")).exits(2).notes("`failed` of its rate");
 }
