@@ -141,7 +141,7 @@ fn a_scenario_that_panics_outside_a_run_prints_one_sentence_and_gives_exit_code_
         ] {
             let ran = seedfast(arguments).exits(2);
             ran.notes(&format!("scenario `{name}` panicked"));
-            ran.notes(expected).notes("mod.rs:");
+            ran.notes(expected).notes("fakes.rs:");
             ran.notes(&format!("replay {name} 4`"));
             assert_eq!(ran.err.lines().count(), 1, "{}", ran.err);
         }
