@@ -16,15 +16,14 @@ use std::process::Command;
 const UNDER_GDB: &str = "SEEDFAST_UNDER_GDB";
 
 /// The commands that lead to the stop.
-const COMMANDS: [&str; 7] = [
+const COMMANDS: [&str; 6] = [
     "set print thread-events off",
     // Programs run in a fork, and the simulator traps their calls and instructions with these signals.
     "set follow-fork-mode child",
     "handle SIGSYS SIGSEGV SIGBUS SIGILL SIGVTALRM nostop noprint pass",
-    // Without debug information the name ends in a hash.
-    "rbreak ^seedfast_sim::explanation::debugger_stop",
+    // The whole name depends on the debug information.
+    "rbreak debugger_stop",
     "run",
-    "delete 1",
     "backtrace 30",
 ];
 

@@ -1,17 +1,15 @@
 //! The report of a failing test, on one screen: what broke, the shrunk schedule, and what the programs did.
 
-use super::{HEADING_LINES, at_most, explain, seconds, section, sections, with_host_names};
+use super::{HEADING_LINES, at_most, of_case, seconds, section, sections, with_host_names};
 use crate::campaign::Campaign;
 use crate::identity::BuildIdentity;
 use crate::report::{self, ReplayHint};
 use crate::shrink::case::Trial;
 use crate::shrink::{ShrinkResources, Shrunk, shrink_case};
 use crate::text::{count, grouped, shell_path};
-use crate::user_error::UserError;
 use crate::worker::FailedSeed;
-use crate::{bundle, files, replay};
-use seedfast_sim::explanation::{Explanation, ExplanationRequest};
-use seedfast_sim::{NoTrace, RunRequest};
+use crate::{bundle, files};
+use seedfast_sim::explanation::Explanation;
 use std::path::Path;
 use std::time::Duration;
 
@@ -43,10 +41,11 @@ impl TestFailure<'_> {
         let (case, shown, shown_bundle) = shrunk
             .as_ref()
             .map_or((&original, what, bundle), |shrunk| (&shrunk.case, &shrunk.seen.what, &shrunk.bundle));
-        let explanation = self.explain(case).unwrap_or_else(|problem| {
-            footer.push(format!("  unexplained  {problem}"));
-            None
-        });
+        let explanation =
+            of_case(self.campaign.scenarios[0], case, self.campaign.watchdog).unwrap_or_else(|problem| {
+                footer.push(format!("  unexplained  {problem}"));
+                None
+            });
 
         let mut lines = vec![format!("BROKEN  {scenario}, seed {seed}"), String::new()];
         lines.extend(violation(&format!("{invariant}  {what}")).iter().map(|line| format!("  {line}")));
@@ -83,19 +82,10 @@ impl TestFailure<'_> {
             return None;
         }
         let Campaign { scenarios, jobs, watchdog, .. } = self.campaign;
-        let resources = ShrinkResources { jobs: *jobs, limit: budget, watchdog: budget.min(*watchdog) };
+        let resources = ShrinkResources { jobs: *jobs, limit: budget, watchdog: *watchdog };
         let mut shrunk = shrink_case(scenarios[0], case.clone(), resources, &mut |_| ()).ok()?;
         shrunk.inherit_rate(&self.failure.bundle);
         Some(shrunk)
-    }
-
-    fn explain(&self, case: &Trial) -> Result<Option<Explanation>, UserError> {
-        let (scenario, Trial { seed, plan }) = (self.campaign.scenarios[0], case.clone());
-        let work =
-            move || explain(scenario, ExplanationRequest::of(RunRequest::whole(seed, &plan)), &mut NoTrace);
-        replay::guarded(self.campaign.watchdog, work)?.unwrap_or_else(|| {
-            Err(UserError::new("the diagnostic replay took longer than `Check::watchdog`"))
-        })
     }
 
     fn schedule(&self, shrunk: &Shrunk, explanation: Option<&Explanation>) -> Vec<String> {
@@ -103,7 +93,7 @@ impl TestFailure<'_> {
             |line: &String| explanation.map_or_else(|| line.clone(), |hosts| with_host_names(line, hosts));
         let mut lines = at_most(shrunk.faults.iter().map(named).collect(), FAULT_LINES);
         if !shrunk.settings.is_empty() {
-            lines.push(format!("with {}", named(&shrunk.settings.join("; "))));
+            lines.push(format!("with {}", named(&at_most(shrunk.settings.clone(), FAULT_LINES).join("; "))));
         }
         let what = if shrunk.seen.what == self.failure.what { "in the same way" } else { &shrunk.seen.what };
         lines.push(format!("breaks at {}: {}", seconds(shrunk.seen.at), violation(what).join(" ")));

@@ -14,9 +14,11 @@ mod timeline;
 
 pub(crate) use timeline::action_lines;
 
+use crate::shrink::case::Trial;
 use crate::user_error::UserError;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
-use seedfast_sim::{Scenario, TraceSink};
+use seedfast_sim::{NoTrace, RunRequest, Scenario, TraceSink};
+use std::time::Duration;
 
 /// Maximum number of lines for the causes that were recognised.
 const CAUSE_LINES: usize = 9;
@@ -31,6 +33,19 @@ pub(crate) fn explain(
 ) -> Result<Option<Explanation>, UserError> {
     let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain(request, trace));
     explained.map_err(|why| UserError::new(format!("the diagnostic replay failed: {why}")))
+}
+
+/// Runs the diagnostic replay of a whole case under a watchdog.
+pub(crate) fn of_case(
+    scenario: &'static dyn Scenario,
+    case: &Trial,
+    watchdog: Duration,
+) -> Result<Option<Explanation>, UserError> {
+    let Trial { seed, plan } = case.clone();
+    let work =
+        move || explain(scenario, ExplanationRequest::of(RunRequest::whole(seed, &plan)), &mut NoTrace);
+    crate::replay::guarded(watchdog, work)?
+        .unwrap_or_else(|| Err(UserError::new("the diagnostic replay took longer than the watchdog allows")))
 }
 
 /// Formats the explanation of the violation `what` in at most `most` lines.
@@ -64,7 +79,7 @@ fn section(heading: &str, lines: Vec<String>) -> Vec<String> {
 fn at_most(mut lines: Vec<String>, most: usize) -> Vec<String> {
     if lines.len() > most {
         let omitted = lines.split_off(most.saturating_sub(1)).len();
-        lines.push(format!("and {omitted} more lines"));
+        lines.push(format!("and {omitted} more"));
     }
     lines
 }
@@ -81,6 +96,8 @@ fn call_chain<'a>(places: impl IntoIterator<Item = &'a String>) -> String {
         let (file, line) = place.split_at(place.rfind(':').unwrap_or(place.len()));
         if std::mem::replace(&mut former, file) == file { line } else { place }
     };
+    let mut places = Vec::from_iter(places);
+    places.dedup();
     places.into_iter().map(abbreviate).collect::<Vec<_>>().join(" < ")
 }
 

@@ -30,7 +30,12 @@ fn summary(frames: &[SourceFrame]) -> String {
         return if functions.is_empty() { String::new() } else { format!("  in {}", functions.join(" < ")) };
     };
     let own = frames.iter().filter(|frame| frame.is_own).map(|frame| &frame.place);
-    let called = frames[..first].last().map(|frame| format!(", inside {}", frame.function));
+    // The linker merges equal functions of the standard library, whose names then mislead.
+    let is_telling = |frame: &&SourceFrame| {
+        frame.function.contains("::") && !frame.place.starts_with("std/") && !frame.place.starts_with("core/")
+    };
+    let called =
+        frames[..first].last().filter(is_telling).map(|frame| format!(", inside {}", frame.function));
     format!("  at {}{}", call_chain(own.take(SUMMARY_FRAMES)), called.unwrap_or_default())
 }
 

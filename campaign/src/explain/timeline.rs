@@ -51,6 +51,9 @@ pub(crate) fn action_lines(
 }
 
 fn line(explanation: &Explanation, group: ActionGroup<'_>) -> String {
+    // The data of a read says more than the `open` before it.
+    let data = group.iter().position(|action| action.kind == ActionKind::FileRead && !action.data.is_empty());
+    let group = &group[data.unwrap_or(0)..];
     let first = group[0];
     let mut text = match first.kind {
         ActionKind::Fault => format!("FAULT {}", with_host_names(&first.text, explanation)),
@@ -161,23 +164,35 @@ fn weight(action: &ProgramAction) -> f64 {
         _ if action.has_failed => 1.4,
         ActionKind::Log | ActionKind::Loss => 1.6,
         ActionKind::FileChange => 1.3,
-        ActionKind::Connection => 0.6,
+        ActionKind::Connection | ActionKind::Fault | ActionKind::Switch => 0.6,
         _ => 1.0,
     }
 }
 
 /// Returns at most `most` lines with the actions that are most relevant to the violation `what`, in their order.
 pub(super) fn most_relevant(explanation: &Explanation, what: &str, most: usize) -> Vec<String> {
-    let actions: Vec<&ProgramAction> = explanation.actions.iter().collect();
+    // A run that is not shrunk has many faults and switches, of which few matter. Crashes appear as losses anyway.
+    let are_few = |kind| explanation.actions.iter().filter(|action| action.kind == kind).count() <= ANCHORS;
+    let (few_faults, few_switches) = (are_few(ActionKind::Fault), are_few(ActionKind::Switch));
+    let is_shown = |action: &&ProgramAction| {
+        few_switches || action.kind != ActionKind::Switch || !action.places.is_empty()
+    };
+    let actions: Vec<&ProgramAction> = explanation.actions.iter().filter(is_shown).collect();
     let groups = grouped(&actions);
     let likeness = likeness(&groups);
     let mut relevance = Relevance { groups: &groups, scores: vec![0.05; groups.len()] };
     let has_failed =
         |action: &ProgramAction| explanation.failed_node.is_none_or(|node| action.node == Some(node));
     relevance.anchor_latest(1, 1.0, has_failed);
-    relevance.anchor_latest(ANCHORS, 0.9, |action| action.kind == ActionKind::Fault && action.text != "heal");
-    relevance.anchor_latest(ANCHORS, 1.0, |action| action.kind == ActionKind::Loss);
-    relevance.anchor_latest(ANCHORS, 1.0, |action| action.kind == ActionKind::Switch);
+    relevance.anchor_latest(ANCHORS, if few_faults { 0.9 } else { 0.1 }, |action| {
+        action.kind == ActionKind::Fault && action.text != "heal"
+    });
+    let losses = relevance.find(|action| action.kind == ActionKind::Loss);
+    let crashes = losses.chunk_by(|one, next| one + 1 == *next);
+    crashes.rev().take(ANCHORS).for_each(|lines| relevance.anchor(lines[0], 1.0));
+    relevance.anchor_latest(ANCHORS, if few_switches { 1.0 } else { 0.1 }, |action| {
+        action.kind == ActionKind::Switch
+    });
     relevance.anchor_latest(2, 1.0, |action| action.has_failed && action.kind == ActionKind::FileChange);
     relevance.anchor_mentioned(what);
     let mut seen = BTreeSet::new();

@@ -3,6 +3,7 @@
 use super::case::Trial;
 use super::{ShrinkError, ShrinkResources, Shrunk, shrink_case};
 use crate::campaign::{Campaign, Findings};
+use crate::explain;
 use crate::files;
 use crate::interrupt;
 use crate::replay;
@@ -16,12 +17,16 @@ use std::time::{Duration, Instant};
 const EACH: Duration = Duration::from_secs(30);
 /// Time limit for all failures together.
 const ALL: Duration = Duration::from_secs(90);
+/// Maximum number of lines that explain a shrunk failure.
+const EXPLANATION_LINES: usize = 40;
 
 /// A shrunk failure.
 pub(crate) struct ShrunkFailure {
     shrunk: Shrunk,
     /// The path of its bundle; `None` if it could not be written.
     path: Option<PathBuf>,
+    /// What its programs did; empty for a protocol.
+    explained: String,
 }
 
 /// Shrinks the first failure of each signature, in their order, and writes the small bundles beside the others. A
@@ -54,7 +59,12 @@ pub(crate) fn campaign(
             Ok(mut shrunk) => {
                 shrunk.inherit_rate(&failure.bundle);
                 let path = write(&shrunk, &directory.join(shrunk.file_name()), console);
-                found.push(ShrunkFailure { shrunk, path });
+                let explanation = explain::of_case(scenario, &shrunk.case, campaign.watchdog).ok().flatten();
+                let lines = explanation
+                    .iter()
+                    .flat_map(|run| explain::sections(run, &shrunk.seen.what, EXPLANATION_LINES));
+                let explained = lines.map(|line| line + "\n").collect();
+                found.push(ShrunkFailure { shrunk, path, explained });
             }
             Err(ShrinkError::UserError(problem)) => console.note(&format!("not shrunk: {problem}\n")),
             Err(ShrinkError::Held | ShrinkError::Differs) => {}
@@ -71,7 +81,10 @@ fn write(shrunk: &Shrunk, path: &Path, console: &mut Console<'_>) -> Option<Path
 
 /// Formats all shrunk failures as text.
 pub(crate) fn report(small: &[ShrunkFailure], paint: Paint) -> String {
-    small.iter().map(|small| format!("{}\n", small.shrunk.summary(small.path.as_deref(), paint))).collect()
+    small
+        .iter()
+        .map(|small| format!("{}{}\n", small.shrunk.summary(small.path.as_deref(), paint), small.explained))
+        .collect()
 }
 
 /// Formats all shrunk failures as JSON.

@@ -241,11 +241,11 @@ impl Kernel {
         for WaitEdge { waiter, holder, lock, held_at } in cycle(self.wait_for_graph().0) {
             let (name, other, location) =
                 (self.thread_label(waiter), self.thread_label(holder), self.location_of(waiter));
-            let since = held_at.and_then(|stack| self.diagnosis().stacks.places(stack).into_iter().next());
+            let since = held_at.map(|stack| self.diagnosis().stacks.location(stack));
             let awaited = match (lock, since) {
                 (None, _) => format!("the end of thread {other}"),
                 (_, None) => format!("a lock that thread {other} holds"),
-                (_, Some(place)) => format!("a lock that thread {other} took at or before {place}"),
+                (_, Some(place)) => format!("a lock that thread {other} took before or {place}"),
             };
             lines += &format!("\n  thread {name} waits {location} for {awaited}");
         }

@@ -11,6 +11,8 @@ use std::mem::offset_of;
 /// Maximum number of bytes that are shown of text, and of other data.
 const TEXT_BYTES: usize = 48;
 const BINARY_BYTES: usize = 12;
+/// The directories that runtimes read at each start, which explains nothing.
+const SYSTEM_DIRECTORIES: [&str; 2] = ["/proc/", "/sys/"];
 
 /// Returns whether a call writes (`true`) or reads data of its descriptor.
 pub(super) fn direction(call: &SystemCall) -> Option<bool> {
@@ -141,9 +143,6 @@ impl Kernel {
                 let (directory, path, flags) =
                     if call.number == SYS_open { (None, a, b) } else { (Some(a), b, c) };
                 let path = self.path_text(directory, path)?;
-                if ["/proc/", "/sys/", "/dev/", "/etc/"].iter().any(|system| path.starts_with(system)) {
-                    return None;
-                }
                 let known = [
                     (O_CREAT, ", create"),
                     (O_EXCL, ", exclusive"),
@@ -215,6 +214,9 @@ impl Kernel {
             Some(writes) => self.describe_transfer(call, result, writes),
             None => self.describe_other(thread, call, result),
         }?;
+        if SYSTEM_DIRECTORIES.iter().any(|directory| action.object.starts_with(directory)) {
+            return None;
+        }
         action.has_failed = result < 0 && result != -i64::from(EINPROGRESS);
         if action.has_failed {
             let why = if result == -i64::from(EAGAIN) {

@@ -35,7 +35,9 @@ impl StackTable {
     /// Returns the user's innermost lines.
     pub(super) fn places(&self, stack: StackId) -> Vec<String> {
         let own = self.frames(stack).iter().filter(|frame| frame.is_own);
-        own.take(PLACES).map(|frame| frame.place.clone()).collect()
+        let mut places: Vec<_> = own.map(|frame| &frame.place).collect();
+        places.dedup();
+        places.into_iter().take(PLACES).cloned().collect()
     }
 
     /// Returns `at src/store.rs:12 < src/main.rs:7` or, without a line of the user, the innermost functions.
