@@ -28,6 +28,11 @@ pub trait TypedProcess: Sized {
 
     /// Processes any other input, such as a client's request, a completion or the end of a burst.
     fn input(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
+
+    /// Describes the current state for readers of `replay --at`.
+    fn describe_state(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The environment of one turn of a [`TypedProcess`].
@@ -110,6 +115,10 @@ impl<P: TypedProcess> Process for Typed<P> {
             Input::Timer { id } => protocol.timer(id, cx),
             input => protocol.input(input, cx),
         }
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        self.protocol.describe_state()
     }
 
     fn describe(&self, _kind: Kind, frame: &[u8]) -> Option<String> {

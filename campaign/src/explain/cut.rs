@@ -8,13 +8,13 @@ use seedfast_sim::explanation::{Explanation, ProgramSnapshot};
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 use std::collections::BTreeMap;
 
-/// For each node and client, the number of its inputs that happened before.
-type VectorClock = BTreeMap<Actor, u64>;
+/// A vector clock: for each node and client, the number of its inputs that happened before.
+type InputCounts = BTreeMap<Actor, u64>;
 
 /// What the trace contains about a node or a client.
 #[derive(Default)]
 struct ActorState<'a> {
-    clock: VectorClock,
+    clock: InputCounts,
     incarnation: u32,
     is_down: bool,
     last_observation: Option<Event<'a>>,
@@ -24,7 +24,7 @@ struct CutMessage<'a> {
     from: Actor,
     to: Actor,
     sent_at: u64,
-    clock: VectorClock,
+    clock: InputCounts,
     /// The number of copies that have neither arrived nor been dropped.
     copies: usize,
     /// `None` between a client and a node.
@@ -58,7 +58,7 @@ impl<'a> ConsistentCut<'a> {
             EventKind::Turn { .. }
             | EventKind::ClientStart { .. }
             | EventKind::ClientTimer { .. }
-            | EventKind::ClientClosed { .. } => self.tick(event, VectorClock::new()),
+            | EventKind::ClientClosed { .. } => self.tick(event, InputCounts::new()),
             EventKind::Send { kind, frame, messages, .. } => {
                 messages
                     .iter()
@@ -82,7 +82,7 @@ impl<'a> ConsistentCut<'a> {
         }
     }
 
-    fn tick(&mut self, event: &Event<'_>, sender: VectorClock) {
+    fn tick(&mut self, event: &Event<'_>, sender: InputCounts) {
         let state = self.actors.entry(event.who).or_default();
         (state.incarnation, state.is_down) = (event.incarnation, false);
         for (actor, inputs) in sender {
@@ -101,8 +101,8 @@ impl<'a> ConsistentCut<'a> {
     }
 
     /// Takes one copy of a message off the network, and returns its sender's clock.
-    fn remove_copy(&mut self, id: u64) -> VectorClock {
-        let Some(message) = self.in_flight.get_mut(&id) else { return VectorClock::new() };
+    fn remove_copy(&mut self, id: u64) -> InputCounts {
+        let Some(message) = self.in_flight.get_mut(&id) else { return InputCounts::new() };
         message.copies -= 1;
         let clock = message.clock.clone();
         if message.copies == 0 {

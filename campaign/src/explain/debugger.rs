@@ -15,17 +15,29 @@ use std::process::Command;
 /// The variable that is set in the process which gdb starts.
 const UNDER_GDB: &str = "SEEDFAST_UNDER_GDB";
 
-/// The commands that lead to the stop.
-const COMMANDS: [&str; 6] = [
-    "set print thread-events off",
-    // Programs run in a fork, and the simulator traps their calls and instructions with these signals.
-    "set follow-fork-mode child",
-    "handle SIGSYS SIGSEGV SIGBUS SIGILL SIGVTALRM nostop noprint pass",
-    // The whole name depends on the debug information.
-    "rbreak debugger_stop",
-    "run",
-    "backtrace 30",
-];
+/// The key of the executable's entry point in the auxiliary vector.
+const AT_ENTRY: usize = 9;
+
+/// Returns the commands that lead to the stop.
+fn commands() -> std::io::Result<String> {
+    // Whether gdb finds a function of Rust by its name depends on the debug information, so its address is used.
+    let vector = std::fs::read("/proc/self/auxv")?;
+    let words: Vec<usize> = vector.as_chunks().0.iter().map(|word| usize::from_ne_bytes(*word)).collect();
+    let entry =
+        words.chunks_exact(2).find(|pair| pair[0] == AT_ENTRY).ok_or(std::io::ErrorKind::NotFound)?[1];
+    let distance = (debugger_stop as *const ()).addr().wrapping_sub(entry).cast_signed();
+    // Programs run in a fork, and the simulator traps their calls and instructions with signals.
+    Ok(format!(
+        "set print thread-events off
+        set follow-fork-mode child
+        handle SIGSYS SIGSEGV SIGBUS SIGILL SIGVTALRM nostop noprint pass
+        set language c
+        tbreak *((char *) &_start + {distance})
+        set language auto
+        run
+        backtrace 30"
+    ))
+}
 
 /// Replays a run under gdb, and returns the exit code.
 pub(crate) fn replay(case: &ReplayTarget, options: &ReplayArgs) -> Result<u8, UserError> {
@@ -44,14 +56,15 @@ pub(crate) fn replay(case: &ReplayTarget, options: &ReplayArgs) -> Result<u8, Us
         Command::new("gdb")
             .env(UNDER_GDB, "1")
             .arg("--quiet")
-            .args(COMMANDS.iter().flat_map(|command| ["-ex", command]))
+            .args(commands()?.lines().flat_map(|command| ["-ex", command.trim()]))
             .arg("--args")
             .arg(executable)
             .args(std::env::args_os().skip(1))
             .status()
     });
-    let status =
-        status.map_err(|why| UserError::new(format!("gdb cannot be started ({why}); install it")))?;
+    let status = status.map_err(|why| {
+        UserError::new(format!("gdb cannot be started ({why}); --gdb needs Linux with gdb installed"))
+    })?;
     Ok(u8::from(!status.success()))
 }
 
@@ -79,7 +92,8 @@ fn time_of_turn(case: &ReplayTarget, stop: StopPoint) -> Result<u64, UserError> 
 fn run_to(case: &ReplayTarget, stop: StopPoint) -> Result<(), UserError> {
     let mut request = ExplanationRequest::of(RunRequest::whole(case.seed, &case.plan));
     request.stop = Some(stop);
-    if super::explain(case.scenario, request, &mut NoTrace)?.is_some() {
+    // Leaving gdb kills the process of the programs, which is no error.
+    if !matches!(super::explain(case.scenario, request, &mut NoTrace), Ok(None)) {
         return Ok(());
     }
     let (mut world, mut scene) = (World::new(), execute::scene(case.scenario, case.seed, &case.plan)?);

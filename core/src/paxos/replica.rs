@@ -272,6 +272,10 @@ impl<M: ChunkedMachine> Process for Replica<M> {
         RESPONSE_HEADER + payload.map_or(0, |payload| self.service.machine.reply_size(payload))
     }
 
+    fn describe_state(&self) -> Option<String> {
+        self.status().map(|status| alloc::format!("{status:?}"))
+    }
+
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         wire::describe(kind, frame)
     }

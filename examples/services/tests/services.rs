@@ -1,5 +1,6 @@
 //! Each service twice: a campaign finds its bug, and finds nothing without it.
 
+mod hangs;
 mod races;
 
 use example_services::{leases, orders, raft, shop, tickets};

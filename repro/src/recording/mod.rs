@@ -41,6 +41,9 @@ pub(crate) fn replay(
             "a recording has no data for {flag}: it contains only the inputs of one replica"
         )));
     }
+    if options.at.is_some() || options.gdb {
+        return Err(UserError::new("--at and --gdb apply to simulated runs; stop a recording with --until"));
+    }
     if options.seed.is_some() || !options.node.is_empty() {
         return Err(UserError::new("a recording is of one replica, and has neither a seed nor other nodes"));
     }

@@ -94,6 +94,10 @@ impl Process for OldBuild {
         }
     }
 
+    fn describe_state(&self) -> Option<String> {
+        self.0.describe_state()
+    }
+
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         self.0.describe(kind, frame)
     }

@@ -300,6 +300,10 @@ impl Process for Renumbered {
         self.process.response_size(group, request)
     }
 
+    fn describe_state(&self) -> Option<String> {
+        self.process.describe_state()
+    }
+
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         self.process.describe(kind, frame)
     }

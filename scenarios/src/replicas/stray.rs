@@ -145,6 +145,10 @@ impl Process for Straying {
         self.process.response_size(group, request)
     }
 
+    fn describe_state(&self) -> Option<String> {
+        self.process.describe_state()
+    }
+
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         self.process.describe(kind, frame)
     }

@@ -61,6 +61,10 @@ impl Process for Compared {
         self.observed.response_size(group, request)
     }
 
+    fn describe_state(&self) -> Option<String> {
+        self.observed.describe_state()
+    }
+
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         self.observed.describe(kind, frame)
     }
