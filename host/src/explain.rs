@@ -65,6 +65,7 @@ pub(crate) fn assemble(
     kernels: &[Rc<RefCell<Kernel>>],
     output: &RunOutput,
     trace: &[u8],
+    scheduled_end: u64,
     stop: StopPoint,
 ) -> (Explanation, Option<(u8, u64)>) {
     let mut kernels: Vec<_> = kernels.iter().map(|kernel| kernel.borrow_mut()).collect();
@@ -86,7 +87,9 @@ pub(crate) fn assemble(
         explanation.is_hang =
             output.is_judged_at_end || matches!(invariant, "thread limit" | "descriptor limit");
         if explanation.is_hang {
-            explanation.causes = hang_causes(&mut up, output.outcome.sim_nanos);
+            // A run in which everything waits ends with its last event, and would have stayed so.
+            let end = if invariant == "clients finish" { scheduled_end } else { output.outcome.sim_nanos };
+            explanation.causes = hang_causes(&mut up, end);
         }
     }
     // For each node, the event and the step at which it would stop.

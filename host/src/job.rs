@@ -178,7 +178,7 @@ impl Cluster {
         hindsight.suspect_locks = state.findings.suspect_locks.take();
         let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
             let (explanation, step) =
-                explain::assemble(&kernels, &output, &trace.0, stop.unwrap_or_default());
+                explain::assemble(&kernels, &output, &trace.0, plan.schedule.end, stop.unwrap_or_default());
             hindsight.stop = stop.and(step);
             leave_nodes();
             explanation

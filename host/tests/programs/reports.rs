@@ -120,7 +120,7 @@ fn a_deadlock_is_judged_although_the_client_succeeds() {
 fn idle_pools() {
     let _senders = [0, 1, 7].map(|jobs| {
         let (sender, receiver) = mpsc::channel();
-        for receiver in vec![Arc::new(Mutex::new(receiver)); 3] {
+        for receiver in std::iter::repeat_n(Arc::new(Mutex::new(receiver)), 3) {
             let next = move || receiver.lock().unwrap().recv().ok();
             spawn(|| std::iter::from_fn(next).for_each(sleep));
         }
