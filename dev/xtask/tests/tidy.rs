@@ -286,13 +286,16 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
-    ("Header Mutant SavedCampaign", "mirrors a stored format, field by field"),
+    ("Header JobResponse Mutant SavedCampaign", "mirrors a stored format, field by field"),
     (
-        "Config Disk Options RunArgs Serve TortureSettings TestCluster",
+        "Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
-    ("Judge PaxosScene Machine MeshState ServiceState", "owns parts that have their own types and methods"),
+    (
+        "Judge Kernel PaxosScene Machine MeshState ServiceState",
+        "owns parts that have their own types and methods",
+    ),
     (
         "Journal Leader Snapshots Fetching ConnectionState Pipe Link Node Submission",
         "one state machine, whose invariants span its fields",
