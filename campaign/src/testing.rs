@@ -227,11 +227,21 @@ impl Check {
 
     /// Runs one seed and writes its events and its picture to files.
     fn one(&self, seed: u64) -> Result<TestReport, UserError> {
-        let mut report = self.campaign(seed, 1)?;
-        let (name, number) = (self.scenario.name(), seed.to_string());
-        let beside = |ending: &str| directory(&self.name()).join(format!("{name}-{seed}.{ending}"));
+        let name = self.scenario.name();
+        self.with_files(self.campaign(seed, 1)?, name, Some(seed), &crate::bundle::file_stem(name, seed))
+    }
+
+    /// Writes the events and the picture of a seed or a bundle, and adds their paths to its report.
+    fn with_files(
+        &self,
+        mut report: TestReport,
+        what: &str,
+        seed: Option<u64>,
+        stem: &str,
+    ) -> Result<TestReport, UserError> {
+        let beside = |ending: &str| directory(&self.name()).join(format!("{stem}.{ending}"));
         let (events, picture) = (beside("txt"), beside("html"));
-        let (what, seed, watchdog) = (name.to_owned(), Some(number), self.watchdog);
+        let (what, seed, watchdog) = (what.to_owned(), seed.map(|seed| seed.to_string()), self.watchdog);
         let options = ReplayArgs { what, seed, verbose: true, watchdog, ..ReplayArgs::default() };
         let lines = match captured(|console| replay::replay(&[self.scenario], &options, console)) {
             Ok((_, lines)) => lines,
@@ -263,7 +273,9 @@ impl Check {
             format!("SEEDFAST_SEED={} {}", shell_path(bundle), command(&self.name())),
         );
         let text = text.replace(&hint.check("", 0), &test).replace(&hint.command("", 0), &test);
-        Ok(TestReport { broken: code != 0, text })
+        let is_stuck = text.lines().any(|line| line.starts_with("STUCK"));
+        let (report, stem) = (TestReport { broken: code != 0, text }, bundle.file_stem().unwrap_or_default());
+        if is_stuck { Ok(report) } else { self.with_files(report, &file, None, &stem.to_string_lossy()) }
     }
 
     fn name(&self) -> Option<String> {
