@@ -36,6 +36,11 @@ fn list_modules(directory: &Path, into: &mut BTreeMap<String, PathBuf>) -> Guest
 impl GuestImage {
     /// Creates the image with a shell, the network, ext4 on network block devices, and `server` as `kv`.
     pub(crate) fn new(directory: &Path, server: &Path) -> GuestResult<Self> {
+        Self::with_program(directory, "/bin/kv", server)
+    }
+
+    /// Creates the same image with another program, under the path `to`.
+    pub(crate) fn with_program(directory: &Path, to: &str, program: &Path) -> GuestResult<Self> {
         let mut image = GuestImage { files: BTreeMap::new(), modules: BTreeMap::new() };
         let all = ["lib/modules", "usr/lib/modules"].map(|place| kernel(directory).join(place));
         list_modules(
@@ -47,7 +52,7 @@ impl GuestImage {
         }
         image.put("/init".into(), EXECUTABLE, include_bytes!("init.sh").to_vec());
         image.programs(&["busybox", "nbd-client"])?;
-        image.program("/bin/kv", server)?;
+        image.program(to, program)?;
         image.modules(&MODULES)?;
         Ok(image)
     }

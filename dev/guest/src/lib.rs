@@ -4,9 +4,11 @@
 //! - `disk`, `nbd`: disks that lose what was not flushed, by the simulator's crash model
 //! - `replicas`: the server's processes in the guest; `writers`: its clients, and the check of their writes
 //! - [`hardware()`]: RDMA, persistent memory and a block device; [`power()`]: power cuts
+//! - [`file_systems()`]: the crash models of `seedfast-host` against real file systems
 #![forbid(unsafe_code)]
 
 mod disk;
+mod file_systems;
 mod hardware;
 mod image;
 mod machine;
@@ -16,6 +18,7 @@ mod power;
 mod replicas;
 mod writers;
 
+pub use file_systems::run as file_systems;
 pub use hardware::run as hardware;
 pub use packages::install;
 pub use power::{PowerControl, PowerSettings, run as power};

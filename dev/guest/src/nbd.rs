@@ -25,7 +25,7 @@ const FLUSH: u16 = 3;
 /// A disk with a file system, and the thread that serves it.
 pub(crate) struct ServedDisk {
     disk: Arc<Mutex<CachedDisk>>,
-    has_journal: bool,
+    mount_arguments: String,
     /// The thread of the last connection.
     server: Option<thread::JoinHandle<io::Result<()>>>,
 }
@@ -33,20 +33,28 @@ pub(crate) struct ServedDisk {
 impl ServedDisk {
     /// Creates a disk with an empty ext4. `directory` holds a temporary file.
     pub(crate) fn new(directory: &Path, has_journal: bool) -> GuestResult<Self> {
-        let path = directory.join("disk");
-        fs::File::create(&path)?.set_len(CAPACITY)?;
         // With checksums, Linux 6.1 refuses to mount a file system whose last commit block is torn (`docs/operating/server.md`).
-        let options =
-            "-q -F -t ext4 -b 4096 -N 64 -O ^metadata_csum,^metadata_csum_seed -E lazy_itable_init=0";
-        output(
-            Command::new(installed("mke2fs"))
-                .args(options.split(' '))
-                .args(["-O", if has_journal { "has_journal" } else { "^has_journal" }])
-                .arg(&path),
-        )?;
+        let options = "-q -F -b 4096 -N 64 -O ^metadata_csum,^metadata_csum_seed -E lazy_itable_init=0";
+        // Each commit of the file system flushes the disk, and would do the work of a sync that the server omits.
+        let (journal, mount) =
+            if has_journal { ("has_journal", "commit=600") } else { ("^has_journal", "rw") };
+        Self::formatted(directory, CAPACITY, "ext4", &format!("{options} -O {journal}"), mount)
+    }
+
+    /// Creates a disk with an empty file system of any kind, given the options of `mkfs` and of `mount`.
+    pub(crate) fn formatted(
+        directory: &Path,
+        capacity: u64,
+        kind: &str,
+        options: &str,
+        mount: &str,
+    ) -> GuestResult<Self> {
+        let (path, mount_arguments) = (directory.join("disk"), format!("-t {kind} -o {mount}"));
+        fs::File::create(&path)?.set_len(capacity)?;
+        output(Command::new(installed(&format!("mkfs.{kind}"))).args(options.split(' ')).arg(&path))?;
         let disk = CachedDisk::new(&fs::read(&path)?);
         fs::remove_file(path)?;
-        Ok(ServedDisk { disk: Arc::new(Mutex::new(disk)), has_journal, server: None })
+        Ok(ServedDisk { disk: Arc::new(Mutex::new(disk)), mount_arguments, server: None })
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, CachedDisk> {
@@ -61,10 +69,9 @@ impl ServedDisk {
         let server = thread::spawn(move || serve(&listener.accept()?.0, &disk, &power));
         guest.run(&format!("nbd-client 10.0.2.2 {port} /dev/nbd{number} -N disk -b 512 >/dev/null"))?;
         self.server = Some(server);
-        // Each commit of the file system flushes the disk, and would do the work of a sync that the server omits.
-        let options = if self.has_journal { "commit=600" } else { "rw" };
+        let arguments = &self.mount_arguments;
         guest
-            .run(&format!("mkdir /mnt/{number} && mount -t ext4 -o {options} /dev/nbd{number} /mnt/{number}"))
+            .run(&format!("mkdir /mnt/{number} && mount {arguments} /dev/nbd{number} /mnt/{number}"))
             .map(drop)
     }
 
@@ -86,7 +93,7 @@ fn read_bytes(from: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
 }
 
 /// Performs the handshake that the protocol calls "fixed newstyle".
-fn negotiate(mut stream: &TcpStream, has_forced_writes: bool) -> io::Result<()> {
+fn negotiate(mut stream: &TcpStream, capacity: u64, has_forced_writes: bool) -> io::Result<()> {
     stream.write_all(b"NBDMAGICIHAVEOPT\0\x03")?;
     read::<4>(&mut stream)?;
     loop {
@@ -99,7 +106,7 @@ fn negotiate(mut stream: &TcpStream, has_forced_writes: bool) -> io::Result<()> 
         if u32::from_be_bytes(option) == OPTION_GO {
             // The flags are valid, the disk has a cache that can be flushed, and perhaps forced writes.
             let flags = 1 | 4 | u8::from(has_forced_writes) << 3;
-            reply(3, &[&[0, 0][..], &CAPACITY.to_be_bytes(), &[0, flags]].concat())?;
+            reply(3, &[&[0, 0][..], &capacity.to_be_bytes(), &[0, flags]].concat())?;
             return reply(1, &[]);
         }
         reply(0x8000_0001, &[])?;
@@ -110,7 +117,8 @@ fn serve(mut stream: &TcpStream, disk: &Mutex<CachedDisk>, power: &PowerSupply) 
     let disk = || disk.lock().expect("no user of the disk panics");
     stream.set_nodelay(true)?;
     let has_forced_writes = disk().has_forced_writes;
-    negotiate(stream, has_forced_writes)?;
+    let capacity = disk().contents().len() as u64;
+    negotiate(stream, capacity, has_forced_writes)?;
     let from = &mut BufReader::new(stream);
     loop {
         let (_magic, flags, kind) =

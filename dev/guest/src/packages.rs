@@ -36,6 +36,11 @@ fn is_installed(package: &str) -> bool {
 /// # Errors
 /// This is not Debian on x86-64, the user may not install packages, or they cannot be downloaded.
 pub fn install(directory: &Path) -> TortureResult {
+    install_with(directory, &[])
+}
+
+/// Installs `more` packages too, which only one check needs.
+pub(crate) fn install_with(directory: &Path, more: &[&str]) -> TortureResult {
     let cannot = |why: String| Err(GuestStop::Cannot(why).into());
     if !cfg!(target_arch = "x86_64")
         || !fs::read_to_string("/etc/os-release").is_ok_and(|os| os.contains("\nID=debian"))
@@ -44,7 +49,8 @@ pub fn install(directory: &Path) -> TortureResult {
             "the guest is made of Debian's packages for x86-64: run this in a container of `rust:1`".into(),
         );
     }
-    let missing: Vec<&str> = PACKAGES.into_iter().filter(|package| !is_installed(package)).collect();
+    let missing: Vec<&str> =
+        PACKAGES.iter().chain(more).copied().filter(|package| !is_installed(package)).collect();
     let is_root = text(Command::new("id").arg("-u"))?.trim() == "0";
     let may_install = is_root || output(Command::new("sudo").args(["-n", "true"])).is_ok();
     if !missing.is_empty() && !may_install {

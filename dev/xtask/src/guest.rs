@@ -90,6 +90,21 @@ pub(crate) fn power(args: &PowerArgs) -> TaskResult {
     })
 }
 
+#[derive(clap::Args)]
+pub(crate) struct FileSystemArgs {
+    /// Number of power cuts for each file system
+    #[arg(long, value_name = "N", default_value_t = 12, value_parser = crate::positive())]
+    cuts: u64,
+}
+
+/// Compares the crash models of files with real file systems.
+pub(crate) fn file_systems(args: &FileSystemArgs) -> TaskResult {
+    let build = ["build", "--quiet", "--locked", "-p", "seedfast-host", "--example", "file_workloads"];
+    shell::run(shell::cargo().args(build))?;
+    let workloads = shell::target().join("debug/examples/file_workloads");
+    in_a_directory(|directory| seedfast_guest::file_systems(&packages(), directory, &workloads, args.cuts))
+}
+
 /// Builds a server that omits the kind of sync that a variable names.
 fn server_with_controls() -> TaskResult<PathBuf> {
     let (tree, target) = (packages().join("tree"), packages().join("target"));

@@ -71,6 +71,8 @@ enum DevelopmentTask {
     Guest(torture::ServerBinaryArgs),
     /// Cuts the power of three replicas in QEMU (docs/internals/guest.md)
     Power(guest::PowerArgs),
+    /// Compares the crash models of files with ext4, XFS and btrfs in QEMU (docs/internals/guest.md)
+    FileSystems(guest::FileSystemArgs),
     /// Runs the benchmarks; a figure is the median of its runs
     Bench(bench::BenchArgs),
 }
@@ -128,6 +130,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Torture(args) => torture::run(&args),
         DevelopmentTask::Guest(args) => guest::hardware(&args),
         DevelopmentTask::Power(args) => guest::power(&args),
+        DevelopmentTask::FileSystems(args) => guest::file_systems(&args),
         DevelopmentTask::Bench(args) => bench::run(&args),
     }
 }
@@ -160,6 +163,7 @@ mod tests {
             "torture --rounds 2 --replayer a --self-test --failover 2 --value-bytes 16 --restart-after 5 --planned",
             "torture --members 58 --other-binary a --leases --groups 2",
             "guest --release --binary a",
+            "file-systems --cuts 2",
             "power --cuts 2 --seed 3 --release --binary a --controls",
             "bench --only kv --runs 1 --other-binary a --json",
         ] {
