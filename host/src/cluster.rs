@@ -68,7 +68,7 @@ pub struct Cluster {
     pub(crate) root_certificates: String,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
-    pub(crate) crashes: crate::file_system::CrashSettings,
+    pub(crate) crashes: crate::crashes::CrashSettings,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
 }
@@ -259,9 +259,11 @@ impl Cluster {
         self
     }
 
-    /// Sets the time for which the servers run before clients and faults begin; 100 ms by default.
+    /// Sets the time for which the servers run before clients and faults begin. Without this call it is 100 ms, in which a
+    /// server that changes files can crash, and is then restarted at once.
     pub fn warm_up(mut self, time: Duration) -> Self {
         self.times.warm_up = time;
+        self.crashes.spares_first_start = !time.is_zero();
         self
     }
 

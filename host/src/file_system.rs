@@ -106,8 +106,13 @@ impl Cluster {
     }
 }
 
-/// The settings of a cluster that concern crashes.
-#[derive(Default)]
-pub(crate) struct CrashSettings {
-    pub(crate) file_system: FileSystem,
+/// Returns what is added to a failure that does not occur on ext4, given the losses that ext4 rules out.
+pub(crate) fn stricter_than_ext4(losses: &[String]) -> String {
+    const SHOWN: usize = 3;
+    let more =
+        if losses.len() > SHOWN { format!(" and {} more", losses.len() - SHOWN) } else { String::new() };
+    let shown = losses[..losses.len().min(SHOWN)].join("), (");
+    format!(
+        "; this run holds with `file_system(FileSystem::Ext4)`, which rules out what a power loss did here: ({shown}){more}"
+    )
 }

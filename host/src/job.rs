@@ -4,6 +4,7 @@
 //! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another.
 
 use crate::cluster::Cluster;
+use crate::file_system::{FileSystem, stricter_than_ext4};
 use crate::imports;
 use crate::kernel::diagnosis::LockAddress;
 use crate::switches;
@@ -39,6 +40,8 @@ struct JobRequest {
     until: Option<u64>,
     wants_history: bool,
     wants_trace: bool,
+    /// Whether the crash model of ext4 replaces that of the cluster.
+    is_on_ext4: bool,
     wants_switches: bool,
     diagnosis: Option<DiagnosisRequest>,
 }
@@ -72,6 +75,7 @@ struct JobResponse {
     history: String,
     switches: Vec<Timed>,
     explanation: Option<Explanation>,
+    losses_beyond_ext4: Vec<String>,
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
@@ -170,6 +174,9 @@ impl Cluster {
         }
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
         let plan = switches::for_world(&request.plan);
+        if request.is_on_ext4 {
+            state.crash_rules.set(self.crash_rules(FileSystem::Ext4));
+        }
         let until = request.until.map(Instant::from_nanos);
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
@@ -193,6 +200,7 @@ impl Cluster {
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
             probes: outcome.probes,
+            losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),
             declared: state.findings.declared.take(),
             history,
             explanation,
@@ -259,8 +267,18 @@ impl Cluster {
             wants_trace: !trace.discards(),
             wants_switches: false,
             diagnosis: None,
+            is_on_ext4: false,
         };
-        let (response, bytes) = self.run_in_job(&request)?;
+        let (mut response, bytes) = self.run_in_job(&request)?;
+        if let Some((_, what, ..)) = &mut response.broken
+            && !response.losses_beyond_ext4.is_empty()
+            && request.branch.is_none()
+        {
+            let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
+            if self.run_in_job(&on_ext4)?.0.broken.is_none() {
+                *what += &stricter_than_ext4(&response.losses_beyond_ext4);
+            }
+        }
         // The run is over, so it does not matter whether the sink wants more.
         let _ = trace.write(&bytes);
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));

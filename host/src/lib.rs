@@ -130,6 +130,7 @@ mod antithesis;
 mod calendar;
 mod certificates;
 mod cluster;
+mod crashes;
 mod explain;
 mod file_system;
 mod history;

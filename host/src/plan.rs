@@ -5,10 +5,10 @@ use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKI
 use crate::nodes_of::ProgramsAsNodes;
 use crate::scene::ProgramScene;
 use crate::switches::{PREEMPT, SwitchPlan};
-use crate::sys_start::Launch;
+use crate::sys_start::{Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::{Fault, Loss, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene, Target, Timed};
+use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -35,7 +35,7 @@ impl Cluster {
     /// Returns the time from the heal to the end of a run.
     pub(crate) fn settle_time(&self) -> Nanos {
         let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
-        let usual = Duration::from_secs(if has_clients { 60 } else { 10 });
+        let usual = Duration::from_secs(if has_clients || !self.crashes.audits.is_empty() { 60 } else { 10 });
         nanos(self.times.settle.unwrap_or(usual).max(self.judges.longest_wait() + Duration::from_millis(1)))
     }
 
@@ -104,9 +104,9 @@ impl Cluster {
         ]);
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
-        let launch = |arguments: &Vec<String>| {
+        let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
             Rc::new(Launch {
-                main: program.main.clone(),
+                main: main.clone(),
                 arguments: [program.name.to_owned()]
                     .into_iter()
                     .chain(arguments.iter().map(expand))
@@ -114,14 +114,17 @@ impl Cluster {
                 environment: environment.iter().map(|(name, value)| format!("{name}={value}")).collect(),
             })
         };
+        let launch = |arguments: &Vec<String>| launch_of(&program.main, arguments);
+        let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
+        let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| {
             if path.starts_with('/') { path.clone() } else { format!("{WORKING_DIRECTORY}/{path}") }
         };
         NodeSetup {
             node,
             role: program.role,
-            launch: (u64::from(instance) < plan.workload[&instances_key(program)])
-                .then(|| launch(&program.arguments)),
+            audit: audit.map(|main| launch_of(main, &program.arguments)),
+            launch: is_present.then(|| launch(&program.arguments)),
             preparation: program.setup_arguments.as_ref().map(launch),
             preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(launch),
             files: program.files.iter().map(|(path, contents)| (absolute(path), contents.clone())).collect(),
@@ -165,7 +168,7 @@ impl Cluster {
             root_certificates: self.root_certificates.clone(),
             allows_panics: self.allows_panics,
             file_system: self.crashes.file_system,
-            crash_rules: self.crash_rules(self.crashes.file_system),
+            crash_rules: self.crash_rules(self.crashes.file_system).into(),
             allows_crash_loops: self.outer.is_some(),
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
@@ -204,23 +207,9 @@ impl Scenario for Cluster {
             Some(outer) => outer.scenario.plan(seed),
             None => Plan { workload: BTreeMap::new(), schedule: mix.schedule(&draws) },
         };
-        let (mut draw, mut commands) = (draws.of("programs"), Vec::new());
-        for timed in &mut schedule.faults {
-            // The kernel outlasts a process, and has to reset its connections at once. The supervisor adds the delay.
-            if let Fault::Crash { loss: Loss::Process, restart_after, .. } = &mut timed.fault {
-                *restart_after = Some(0);
-                let command = match draw.between(0, 2) {
-                    0 => format!("signal {}", libc::SIGTERM),
-                    _ => format!("kill after {}", draw.between(0, 6)),
-                };
-                let fault = Fault::Control { target: Target::Node(draw.one_of(&targets)), command };
-                // The faults of another scenario end at a time of its own.
-                let at = if self.outer.is_some() { timed.at / 2 } else { mix.time(&mut draw) };
-                commands.push(Timed { at, fault });
-            }
-        }
-        schedule.faults.splice(0..0, commands);
-        schedule.faults.sort_by_key(|timed| timed.at);
+        let mut draw = draws.of("programs");
+        self.add_kills(&mut schedule, &mix, &mut draw);
+        self.add_crashes_in_starts(&mut schedule, &draws);
         let splits = self.families.contains(&FaultFamily::Messages);
         workload.extend([
             (PREEMPT.to_owned(), self.draw_preemption(&draws)),

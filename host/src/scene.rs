@@ -41,7 +41,9 @@ pub(crate) struct ProgramScene {
 
 impl ProgramScene {
     pub(crate) fn new(cluster: &Cluster, state: ClusterState, nodes: Vec<NodeSetup>, end: Nanos) -> Self {
-        let clients = nodes.iter().filter(|node| node.role != ProgramRole::Server && node.launch.is_some());
+        let clients = nodes.iter().filter(|node| {
+            (node.role != ProgramRole::Server && node.launch.is_some()) || node.audit.is_some()
+        });
         state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
         let state = Rc::new(state);
         let has_clients = !state.unfinished.borrow().is_empty();

@@ -2,10 +2,11 @@
 
 use super::CallStop::{self, Ended};
 use super::{CallResult, Kernel, PortDirectory, RunningProgram, SystemCall, pseudo};
+use crate::crashes::AimedCrash;
 use crate::file_system::{CrashRules, FileSystem};
 use crate::place;
 use crate::sys_start::{Launch, PANICKED};
-use seedfast_sim::{Formatted, Violation};
+use seedfast_sim::{Formatted, Loss, Violation};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -51,6 +52,8 @@ pub(crate) struct NodeSetup {
     pub(crate) preparation: Option<Rc<Launch>>,
     /// What takes the place of `preparation` once a disk was lost.
     pub(crate) preparation_after_loss: Option<Rc<Launch>>,
+    /// What replaces a server at the end of the run, until it has.
+    pub(crate) audit: Option<Rc<Launch>>,
     /// The paths and contents of the files that exist from the beginning.
     pub(crate) files: Vec<(String, Vec<u8>)>,
 }
@@ -75,12 +78,12 @@ pub(crate) struct ClusterState {
     pub(crate) has_write_back: bool,
     pub(crate) allows_panics: bool,
     pub(crate) file_system: FileSystem,
-    pub(crate) crash_rules: CrashRules,
+    pub(crate) crash_rules: Cell<CrashRules>,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub(crate) allows_crash_loops: bool,
     pub(crate) switches: crate::switches::SwitchPlan,
     pub(crate) is_healed: Cell<bool>,
-    /// The nodes whose program is a client that has not succeeded yet, by role.
+    /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
     pub(crate) growth: super::diagnosis::GrowthLimits,
@@ -114,21 +117,29 @@ pub(super) struct Supervisor {
     start_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
-    /// The number of changes to files after which the program is killed.
-    changes_left: Option<u32>,
+    /// The crash that awaits the running program, and the one for its next start.
+    crash: Option<AimedCrash>,
+    next_crash: Option<AimedCrash>,
+    /// When the warm-up ends, if this is the node's first incarnation.
+    warm_up_ends: u64,
+    /// When to check again whether the audit is due.
+    audit_at: Option<u64>,
     failures_since_heal: u32,
 }
 
 impl Supervisor {
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.start_at.or(self.kill_at)
+        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).min()
     }
 }
 
 impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
-        (self.program, self.supervisor) = (RunningProgram::default(), Supervisor::default());
+        let warm_up_ends = if self.turn.incarnation.0 == 1 { self.now() + self.cluster.warm_up } else { 0 };
+        self.program = RunningProgram::default();
+        self.supervisor =
+            Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
         // A crash may have dropped the report of this node.
         self.cluster.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
         self.reset_connections();
@@ -158,6 +169,9 @@ impl Kernel {
         if self.supervisor.kill_at.is_some_and(|at| at <= now) {
             self.kill("SIGKILL");
         }
+        if self.setup.audit.is_some() && self.supervisor.audit_at.is_none_or(|at| at <= now) {
+            self.poll_audit(now);
+        }
         if self.supervisor.start_at.is_none_or(|at| now < at) {
             return;
         }
@@ -167,6 +181,7 @@ impl Kernel {
             self.supervisor.start_at = Some(now + POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
+            self.supervisor.crash = self.supervisor.next_crash.take();
             let is_due = !self.files.is_prepared && !self.supervisor.has_prepared;
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
@@ -178,11 +193,28 @@ impl Kernel {
         }
     }
 
-    /// Carries out a command of the schedule: `signal NUMBER`, or `kill after COUNT` changes to files.
+    /// Replaces a server with its audit, if the faults and all clients have ended.
+    fn poll_audit(&mut self, now: u64) {
+        let clients_run =
+            self.cluster.unfinished.borrow().iter().any(|(_, role)| *role != ProgramRole::Server);
+        if clients_run || !self.cluster.is_healed.get() {
+            self.supervisor.audit_at = Some(now + POLL);
+            return;
+        }
+        if self.supervisor.is_running {
+            self.end_program(false);
+        }
+        self.notice(format_args!("stopped for the audit of its disk"));
+        (self.setup.launch, self.setup.preparation) = (self.setup.audit.take(), None);
+        self.supervisor = Supervisor { start_at: Some(now), ..Supervisor::default() };
+    }
+
+    /// Carries out a command of the schedule: `signal NUMBER`, or an [`AimedCrash`].
     pub(super) fn command(&mut self, command: &[u8]) {
         let command = String::from_utf8_lossy(command);
-        let number = |verb: &str| command.strip_prefix(verb)?.parse::<u8>().ok();
-        match (number("signal "), number("kill after ")) {
+        let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
+        match (signal, AimedCrash::parse(&command)) {
+(_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {
@@ -193,24 +225,49 @@ impl Kernel {
                 // It does not matter here whether the signal ends the program.
                 let _ = self.raise(signal.into());
             }
-            (_, Some(count)) => self.supervisor.changes_left = Some(count.into()),
+            (_, Some(crash)) => self.supervisor.crash = Some(crash),
             _ => self.violate(
                 "schedule",
-                &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT`"),
+                &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),
             ),
         }
     }
 
-    /// Counts a change to the files that is about to happen, and kills the program if the schedule asked for that.
+    /// Counts a change to the files that is about to happen, and crashes if the schedule asked for that.
     pub(super) fn count_change(&mut self) -> CallResult<()> {
-        match &mut self.supervisor.changes_left {
-            Some(0) if !self.cluster.is_healed.get() => Err(self.kill("SIGKILL")),
-            Some(left) => {
-                *left = left.saturating_sub(1);
-                Ok(())
-            }
-            None => Ok(()),
+        let Some(crash) = self.supervisor.crash.as_mut().filter(|_| !self.cluster.is_healed.get()) else {
+            return Ok(());
+        };
+        if crash.changes > 0 {
+            crash.changes -= 1;
+            return Ok(());
         }
+        let stop = if crash.loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
+        // Clients expect the servers to be up after the warm-up.
+        if self.now() < self.supervisor.warm_up_ends {
+            self.supervisor.start_at = Some(self.now());
+        }
+        Err(stop)
+    }
+
+    /// Counts a sync that has begun. Only for a power loss does that differ from the time after it.
+    pub(super) fn count_sync(&mut self) -> CallResult<()> {
+        if self.supervisor.crash.is_some_and(|crash| crash.loss == Loss::Power) {
+            self.count_change()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Loses the power within a call. The world can crash a node only between outputs, and most changes have none.
+    fn power_off(&mut self) -> CallStop {
+        self.lose_power();
+        // Its descriptors are not closed, so peers receive nothing.
+        self.program = RunningProgram::default();
+        self.reset_connections();
+        let stop = self.kill("a power loss");
+        self.mount(true);
+        stop
     }
 
     pub(super) fn kill(&mut self, signal: &str) -> CallStop {
@@ -222,6 +279,10 @@ impl Kernel {
     pub(super) fn exit(&mut self, status: i32) -> CallResult {
         let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
         self.files.is_prepared |= was_preparing && status == 0;
+        if was_preparing {
+            // The start goes on with the program itself.
+            self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
+        }
         self.end_program(status != 0 || was_asked);
         self.notice(format_args!("exited with status {status}"));
         if status == PANICKED && !self.cluster.allows_panics {
@@ -235,7 +296,7 @@ impl Kernel {
             if self.supervisor.failures_since_heal == CRASH_LOOP {
                 self.give_up(status);
             }
-        } else if status == 0 {
+        } else if status == 0 && self.setup.audit.is_none() {
             self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
         }
         Err(Ended)
@@ -258,6 +319,9 @@ impl Kernel {
         let start_at = restarts.then_some(self.now() + self.cluster.restart_delay);
         self.supervisor = Supervisor {
             start_at,
+            next_crash: self.supervisor.next_crash,
+            warm_up_ends: self.supervisor.warm_up_ends,
+            audit_at: self.supervisor.audit_at,
             failures_since_heal: self.supervisor.failures_since_heal,
             ..Supervisor::default()
         };

@@ -11,6 +11,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_contents;
 mod sys_descriptors;
 mod sys_epoll;
 mod sys_faults;
@@ -45,6 +46,7 @@ fn main() -> std::process::ExitCode {
         sys_tcp_options::CASES,
         sys_udp::CASES,
         // Files and memory.
+        sys_contents::CASES,
         sys_files::CASES,
         sys_memory::CASES,
         sys_metadata::CASES,

@@ -1,5 +1,6 @@
 //! Programs that use only the standard library, as the nodes of clusters. `examples/services` has those with tokio.
 
+mod crashes;
 mod files;
 mod judges;
 mod network;

@@ -46,7 +46,7 @@ impl Kernel {
         stamps.retain(|stamp| *stamp >= names.journal);
         stamps.sort_unstable();
         let cut = PowerCut {
-            rules: self.cluster.crash_rules,
+            rules: self.cluster.crash_rules.get(),
             key: self.random.next(),
             journal: PowerCut::first_lost(&stamps, &mut self.random),
             has_write_back: self.cluster.has_write_back,

@@ -48,7 +48,7 @@ impl Kernel {
     pub(super) fn check_length(&mut self, length: u64) -> CallResult<u64> {
         let limit = self.soft_limit(RLIMIT_FSIZE);
         if length > limit {
-            self.raise(SIGXFSZ)?;
+            self.signal_caller(SIGXFSZ);
         }
         Some(limit.min(LONGEST_FILE)).filter(|most| length <= *most).ok_or(Errno(EFBIG))
     }

@@ -43,7 +43,8 @@ impl Kernel {
         }
         self.call.stage = SYNCING;
         let before = self.files.names.clock;
-        self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }))
+        let wait = self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }));
+        self.count_sync().err().unwrap_or(wait)
     }
 
     fn wait_for_sync(

@@ -210,10 +210,7 @@ impl Kernel {
                 store.loaded(inode, first, bytes);
                 Ok(())
             }
-            (DiskTask::Sync(request), _) => {
-                self.sync_completed(&request, completion);
-                Ok(())
-            }
+            (DiskTask::Sync(request), _) => self.sync_completed(&request, completion),
             (_, Completion::Done) => Ok(()),
             (_, Completion::Failed(Failure::NoSpace)) => Err(libc::ENOSPC),
             _ => Err(libc::EIO),
@@ -221,9 +218,10 @@ impl Kernel {
         self.files.store.disk.results.extend(ticket.map(|ticket| (ticket, result)));
     }
 
-    /// Applies the result of a sync. A failure is recorded in the files, from where each descriptor reports it.
-    fn sync_completed(&mut self, request: &SyncRequest, completion: &Completion) {
-        let (NodeFiles { store, names, .. }, rules) = (&mut self.files, self.cluster.crash_rules);
+    /// Applies the result of a sync. As on Linux, the loss of dirty pages is recorded in their file, from where each
+    /// descriptor reports it, and any other failure goes only to the caller.
+    fn sync_completed(&mut self, request: &SyncRequest, completion: &Completion) -> Result<(), i32> {
+        let (NodeFiles { store, names, .. }, rules) = (&mut self.files, self.cluster.crash_rules.get());
         for PageWrite { inode, page, version, .. } in store.disk.writes.drain(..) {
             if let Some(block) = store.files.get_mut(&inode).and_then(|file| file.blocks.get_mut(&page)) {
                 block.holds = (*completion == Completion::Done).then_some(version);
@@ -231,15 +229,15 @@ impl Kernel {
         }
         // Writes reserve their space, so a full disk does not fail a sync.
         if !matches!(completion, Completion::Done | Completion::Failed(Failure::NoSpace)) {
-            // A directory gets an entry only for its errors.
-            request.inode.into_iter().for_each(|inode| _ = store.files.entry(inode).or_default());
+            let mut is_recorded = request.inode.is_none();
             for (_, file) in store.files.range_mut(request.inodes()) {
-                if request.inode.is_some() || !file.unsynced.is_empty() {
+                if !file.dirty(&request.bytes, request.before).is_empty() {
                     file.fail_sync(request, !rules.copies_on_write, &mut self.random);
+                    is_recorded = true;
                 }
             }
-            store.has_failed_sync = true;
-            return;
+            store.has_failed_sync |= is_recorded;
+            return if is_recorded { Ok(()) } else { Err(libc::EIO) };
         }
         let mut journal_needed = 0;
         for (_, file) in store.files.range_mut(request.inodes()) {
@@ -251,5 +249,6 @@ impl Kernel {
                 store.files.remove(&inode);
             }
         }
+        Ok(())
     }
 }
