@@ -50,7 +50,7 @@ pub(crate) struct CrashRules {
     pub(crate) orders_names: bool,
     /// Whether truncations and allocations are part of that order.
     pub(crate) orders_lengths: bool,
-    /// Whether the data of a file is written before a rename by which it replaces another.
+    /// Whether the write-back of a file begins before a rename by which it replaces another.
     pub(crate) flushes_before_rename: bool,
     /// Whether an append changes the durable length only when its last page is on the disk.
     pub(crate) grows_after_write_back: bool,

@@ -33,7 +33,7 @@ fn a_file_has_a_length_that_it_once_had() {
 }
 
 #[test]
-fn only_ext4_writes_a_file_before_it_replaces_another() {
+fn only_ext4_keeps_the_length_of_a_file_that_replaces_another() {
     let replace = || fs::write("new", "newer").and(fs::rename("new", "f"));
     assert_eq!(lengths(FileSystem::Ext4, replace), [3, 5]);
     assert_eq!(lengths(FileSystem::Xfs, replace), [0, 3, 5]);

@@ -160,9 +160,9 @@ impl RegularFile {
             let least = journalled().rfind(|stamp| *stamp < journal).map_or(0, |stamp| stamp + 1);
             kept.metadata = kept.metadata.clamp(least, journal);
         }
+        // Its new blocks read as zeros until a later commit marks them as written, so only the length is certain.
         let flushed = renamed.filter(|_| rules.flushes_before_rename).unwrap_or(0);
         kept.metadata = kept.metadata.max(flushed);
-        kept.sectors.values_mut().flatten().for_each(|stamp| *stamp = flushed.max(*stamp));
         if rules.copies_on_write {
             // New blocks become part of the file with the commit of the metadata.
             kept.sectors.values_mut().for_each(|sectors| *sectors = [sectors[0].min(journal); SECTORS]);
