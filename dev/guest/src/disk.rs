@@ -9,6 +9,7 @@ use seedfast_sim::images::{CrashModel, Image, Medium, Space};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
 
+const PAGE: usize = 4096;
 /// The probabilities with which a sector survives a cut, in parts per million. They are those of the simulated world.
 const SHARES: [u32; 5] = [0, 100_000, 500_000, 900_000, 1_000_000];
 
@@ -56,7 +57,7 @@ impl PowerSupply {
             let counts = match counted {
                 CountedRequests::All => true,
                 CountedRequests::Syncs => is_sync,
-                CountedRequests::LongWrites => length > 4096,
+                CountedRequests::LongWrites => length > PAGE,
             };
             *left = left.saturating_sub(counts.into());
             self.is_off.fetch_or(*left == 0, SeqCst);
@@ -72,13 +73,21 @@ pub(crate) struct CachedDisk {
     pub(crate) has_forced_writes: bool,
     /// Whether it acknowledges flushes and forced writes without making anything durable.
     pub(crate) ignores_flushes: bool,
+    /// Whether a page of which any sector survives a cut does so as a whole.
+    pub(crate) has_atomic_pages: bool,
 }
 
 impl CachedDisk {
     pub(crate) fn new(contents: &[u8]) -> Self {
         let mut medium = Medium::new(CrashModel::Sectors, contents.len());
         medium.reset(contents);
-        CachedDisk { medium, writes: 0, has_forced_writes: false, ignores_flushes: false }
+        CachedDisk {
+            medium,
+            writes: 0,
+            has_forced_writes: false,
+            ignores_flushes: false,
+            has_atomic_pages: false,
+        }
     }
 
     pub(crate) fn contents(&self) -> &[u8] {
@@ -123,7 +132,18 @@ impl CachedDisk {
         let kept = space.draw(draws.part(0), SHARES[draws.below(0, SHARES.len() as u64) as usize]);
         image.begin(self.medium.durable(), self.medium.durable_hash());
         space.build(&kept, &mut image);
-        self.medium.reset(image.bytes());
+        if self.has_atomic_pages {
+            let versions = self.medium.durable().chunks(PAGE).zip(self.medium.visible().chunks(PAGE));
+            let pages = image
+                .bytes()
+                .chunks(PAGE)
+                .zip(versions)
+                .map(|(drawn, (old, new))| if drawn == old { old } else { new });
+            let whole = pages.collect::<Vec<_>>().concat();
+            self.medium.reset(&whole);
+        } else {
+            self.medium.reset(image.bytes());
+        }
         (space.units(), kept.len())
     }
 }

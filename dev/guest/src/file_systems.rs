@@ -36,12 +36,14 @@ pub fn run(packages: &Path, directory: &Path, workloads: &Path, cuts: u64) -> To
     image.write(&setup.image())?;
     Guest::start(&setup, &Arc::default(), None)?.save(SAVED)?;
     let mut missing = Vec::new();
-    for name in ["ext4", "xfs", "btrfs"] {
+    for name in ["btrfs", "ext4", "xfs"] {
         let disk = match name {
             "ext4" => ServedDisk::new(directory, true)?,
             "xfs" => ServedDisk::formatted(directory, CAPACITY, name, "-q --unsupported", "rw")?,
             _ => ServedDisk::formatted(directory, CAPACITY, name, "-q", "rw")?,
         };
+        // btrfs does not mount with a torn superblock.
+        disk.disk().has_atomic_pages = name == "btrfs";
         let states = states_after_cuts(&setup, disk, cuts)?;
         states.iter().for_each(|(state, count)| println!("{name}: {count:3} x {state}"));
         for model in [name, "posix"] {
