@@ -3,7 +3,7 @@
 
 mod membership;
 
-use super::disk::{DiskFaultGuard, FileSystem, make_sparse};
+use super::disk::{DiskFaultGuard, MountedDisk, make_sparse};
 use super::link::{Proxy, ProxyRule};
 use super::settings::TortureSettings;
 use crate::{TortureError, TortureResult, cannot, failed, shell};
@@ -43,7 +43,7 @@ struct ReplicaProcess {
     stopped: bool,
     starts: u32,
     /// The replica's own file system, if one could be mounted.
-    disk: Option<FileSystem>,
+    disk: Option<MountedDisk>,
     frozen: Option<DiskFaultGuard>,
 }
 
@@ -119,7 +119,7 @@ impl TortureCluster {
         fs::create_dir_all(&data).map_err(io(&data))?;
         let mut disks = Vec::new();
         for number in (1..=count).filter(|_| setup.disks) {
-            match FileSystem::mount(&data, &format!("disk-{number}"), setup.journal) {
+            match MountedDisk::mount(&data, &format!("disk-{number}"), setup.journal) {
                 Ok(disk) => disks.push(disk),
                 Err(why) => {
                     eprintln!("faults of disks are skipped, because no file system can be mounted: {why}");
@@ -134,7 +134,7 @@ impl TortureCluster {
         let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
         let ports: Vec<u16> = held.iter().map(port).collect::<Result<_, _>>().map_err(io(&data))?;
         let replica = |(index, ports): (usize, &[u16])| {
-            let parent = disks.get(index).map_or(&*data, FileSystem::path);
+            let parent = disks.get(index).map_or(&*data, MountedDisk::path);
             LoopbackReplica::new(index as u8 + 1, ports, &parent.join(format!("replica-{}", index + 1)))
         };
         let replicas: Vec<_> = ports.chunks(LoopbackReplica::PORTS).enumerate().map(replica).collect();
@@ -209,16 +209,16 @@ impl TortureCluster {
 
     /// The kind of the last replica's file system, which can be filled; `None` if it has no file system of its own.
     pub(crate) fn small_disk(&self) -> Option<&'static str> {
-        self.last_disk().map(FileSystem::kind)
+        self.last_disk().map(MountedDisk::kind)
     }
 
-    fn last_disk(&self) -> Option<&FileSystem> {
+    fn last_disk(&self) -> Option<&MountedDisk> {
         self.nodes.last().and_then(|node| node.disk.as_ref())
     }
 
     /// Whether every replica has a disk that can be made to hang.
     pub(crate) fn disks_hang(&self) -> bool {
-        self.nodes.iter().all(|node| node.disk.as_ref().is_some_and(FileSystem::hangs))
+        self.nodes.iter().all(|node| node.disk.as_ref().is_some_and(MountedDisk::hangs))
     }
 
     /// Makes the disk of a replica hang until all faults are healed, or with a `pause` slows it down.

@@ -14,7 +14,7 @@ const SLACK: u64 = 24 << 20;
 const BLOCK: usize = 4096;
 
 /// A file system for one replica.
-pub(crate) struct FileSystem {
+pub(crate) struct MountedDisk {
     /// The open root directory, which keeps the file system alive.
     _directory: File,
     path: PathBuf,
@@ -33,13 +33,13 @@ impl Drop for DiskFaultGuard {
     }
 }
 
-impl FileSystem {
+impl MountedDisk {
     /// Mounts a file system with room for a journal of `bytes` bytes: ext4 in an image file `name.img` below `near`, or
     /// tmpfs if that fails.
     ///
     /// # Errors
     /// This process is not allowed to mount; the text is one sentence.
-    pub(crate) fn mount(near: &Path, name: &str, bytes: u64) -> Result<FileSystem, String> {
+    pub(crate) fn mount(near: &Path, name: &str, bytes: u64) -> Result<MountedDisk, String> {
         let at = near.join(name);
         fs::create_dir_all(&at).map_err(|why| format!("{} cannot be created: {why}", at.display()))?;
         let kind = match ext4(&at, bytes + SLACK) {
@@ -57,7 +57,7 @@ impl FileSystem {
         left?;
         use std::os::fd::AsRawFd;
         let path = PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), directory.as_raw_fd()));
-        Ok(FileSystem { _directory: directory, path, kind, bytes: bytes + SLACK })
+        Ok(MountedDisk { _directory: directory, path, kind, bytes: bytes + SLACK })
     }
 
     /// Returns the path of its root.
