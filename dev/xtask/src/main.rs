@@ -5,6 +5,7 @@ mod bench;
 mod campaign;
 mod ci;
 mod copies;
+mod crates;
 mod determinism;
 mod edges;
 mod fixtures;
@@ -45,6 +46,8 @@ enum DevelopmentTask {
     Tidy,
     /// Runs clippy over the examples that are workspaces of their own
     Examples,
+    /// Runs published crates as unmodified programs (docs/simulating/found.md)
+    Crates(crates::CratesArgs),
     /// Lints JavaScript files and checks their types (needs npm)
     Javascript,
     /// Checks that what was written against a release still works (dev/xtask/interface/README.md)
@@ -117,6 +120,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Edges => edges::run(),
         DevelopmentTask::Tidy => ci::tidy(),
         DevelopmentTask::Examples => ci::examples(),
+        DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Javascript => javascript::run(),
         DevelopmentTask::Interface(args) => interface::run(&args),
         DevelopmentTask::Readme(args) => newcomer::readme::run(&args),

@@ -166,7 +166,7 @@ fn no_file_is_marked_as_unfinished() {
 fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
         let belongs =
-            ["runtime-real/src/sys_", "host/src/sys_", "host/tests/programs/sys_", "host/tests/linux/sys_"]
+            ["runtime-real/src/sys_", "host/src/sys_", "host/tests/programs/sys_", "host/tests/linux/sys_", "examples/crates/src/stores/sys_"]
                 .iter()
                 .any(|place| name.starts_with(place));
         !belongs && words(code).any(|word| word == "unsafe")
