@@ -175,7 +175,7 @@ impl Cluster {
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
         let plan = switches::for_world(&request.plan);
         if request.is_on_ext4 {
-            state.crash_rules.set(self.crash_rules(FileSystem::Ext4));
+            state.files.crash_rules.set(self.crash_rules(FileSystem::Ext4));
         }
         let until = request.until.map(Instant::from_nanos);
         let run =

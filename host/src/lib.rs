@@ -90,7 +90,8 @@
 //!
 //! # A failure
 //!
-//! A failing test panics with a report: the judge that was violated, the last events, and a command like this one.
+//! A failing test panics with a report: the judge that was violated, the faults that matter, what the programs did,
+//! and a command like this one.
 //!
 //! ```text
 //! SEEDFAST_SEED=1 cargo test -p tickets -- --exact a_restart_repeats_a_ticket
@@ -104,13 +105,13 @@
 //! | feature | `prelude::seedfast` has |
 //! |---|---|
 //! | none | the attribute `test`, `check` and the replay of bundles; this is the shortest build |
-//! | `cli` | also the command line, which shrinks failures: `seedfast::cli::main_with([tickets()])` in a `main` |
+//! | `cli` | also the command line, as a program: `seedfast::cli::main_with([tickets()])` in a `main` |
 //! | `full` (default) | also `Replicated` and `story`, and with them the replicated core |
 //!
 //! # Limits
 //!
-//! Threads switch only in system calls, so data races between instructions stay unseen. Child processes and mapped
-//! files are refused. `docs/simulating/programs.md` lists every source of nondeterminism and all that is not simulated.
+//! Memory is sequentially consistent, so an atomic ordering that is too weak passes. Child processes are refused.
+//! `docs/simulating/programs.md` lists every source of nondeterminism and all that is not simulated.
 //! `examples/services` tests five services that are built on public libraries.
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
@@ -124,6 +125,8 @@ compile_error!(
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
 // - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions that are emulated or preempted
+// - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions at which a thread is stopped
+// - `explain`, `place`, `symbols`, `sys_stack`, `sys_wakers`: what a diagnostic replay reports
 // - `job`, `sys_job`: the process in which one worker's runs take place
 
 mod antithesis;

@@ -1,7 +1,9 @@
 //! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
 
 use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
-use crate::kernel::{ANTITHESIS_PATH, ClusterState, NodeSetup, ProgramRole, WORKING_DIRECTORY};
+use crate::kernel::{
+    ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
+};
 use crate::nodes_of::ProgramsAsNodes;
 use crate::scene::ProgramScene;
 use crate::switches::{PREEMPT, SwitchPlan};
@@ -158,18 +160,22 @@ impl Cluster {
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
         let state = ClusterState {
             names: self.node_names(),
-            growth: self.growth,
+            files: FileSettings {
+                root_certificates: self.root_certificates.clone(),
+                has_write_back: plan.workload[WRITE_BACK] > 0,
+                file_system: self.crashes.file_system,
+                crash_rules: self.crash_rules(self.crashes.file_system).into(),
+            },
+            supervision: SupervisionRules {
+                warm_up: nanos(self.times.warm_up),
+                restart_delay: plan.workload[RESTART] * MILLI,
+                allows_panics: self.allows_panics,
+                allows_crash_loops: self.outer.is_some(),
+                growth: self.growth,
+            },
             calendar: self.calendar(&plan.schedule)?,
-            warm_up: nanos(self.times.warm_up),
             network: self.network_settings(),
-            restart_delay: plan.workload[RESTART] * MILLI,
             split_percent: plan.workload[SPLIT],
-            has_write_back: plan.workload[WRITE_BACK] > 0,
-            root_certificates: self.root_certificates.clone(),
-            allows_panics: self.allows_panics,
-            file_system: self.crashes.file_system,
-            crash_rules: self.crash_rules(self.crashes.file_system).into(),
-            allows_crash_loops: self.outer.is_some(),
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };

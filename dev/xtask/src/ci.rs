@@ -160,6 +160,10 @@ pub(crate) fn examples() -> TaskResult {
             "--manifest-path",
             &format!("{path}/Cargo.toml"),
         ]);
+        if path == "examples/crates" {
+            // The same Rust code, without minutes of compiling SQLite and aws-lc.
+            clippy.args(["--no-default-features", "--features", "ring"]);
+        }
         // Nothing is run, and workspaces share a dependency only if their profiles agree.
         for setting in ["opt-level=0", "debug-assertions=true", "overflow-checks=true"] {
             clippy.arg(format!("--config=profile.dev.{setting}"));

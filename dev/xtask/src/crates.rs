@@ -15,7 +15,9 @@ pub(crate) fn run(args: &CratesArgs) -> TaskResult {
     if shell::output(shell::command("strace").arg("-V")).is_err() {
         return cannot("the proofs of the defects need strace: install the package of that name");
     }
-    let cargo = |arguments: &[&str]| shell::run(shell::cargo().current_dir(shell::root().join("examples/crates")).args(arguments));
+    let cargo = |arguments: &[&str]| {
+        shell::run(shell::cargo().current_dir(shell::root().join("examples/crates")).args(arguments))
+    };
     let first = RandomState::new().hash_one(()) >> 20;
     let seeds = format!("{first}..{}", first.saturating_add(args.seeds));
     cargo(&["test", "--locked", "--test", "defects"])?;

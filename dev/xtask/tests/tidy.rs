@@ -165,10 +165,15 @@ fn no_file_is_marked_as_unfinished() {
 #[test]
 fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
-        let belongs =
-            ["runtime-real/src/sys_", "host/src/sys_", "host/tests/programs/sys_", "host/tests/linux/sys_", "examples/crates/src/stores/sys_"]
-                .iter()
-                .any(|place| name.starts_with(place));
+        let belongs = [
+            "runtime-real/src/sys_",
+            "host/src/sys_",
+            "host/tests/programs/sys_",
+            "host/tests/linux/sys_",
+            "examples/crates/src/stores/sys_",
+        ]
+        .iter()
+        .any(|place| name.starts_with(place));
         !belongs && words(code).any(|word| word == "unsafe")
     };
     none(
@@ -286,9 +291,9 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
-    ("Header JobResponse Mutant SavedCampaign", "mirrors a stored format, field by field"),
+    ("Header JobResponse Mutant SavedCampaign SubmissionEntry", "mirrors a stored format, field by field"),
     (
-        "Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
+        "Cluster Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),

@@ -21,8 +21,18 @@ fn errors_after_kills<E: Engine>() -> String {
     for call in ["write", "pwrite64", "fsync", "fdatasync"] {
         for number in 1.. {
             let (directory, mut strace) = (tempfile::tempdir().unwrap(), Command::new("strace"));
-            strace.args(["-f", "-e", &format!("trace={call}"), "-e", &format!("inject={call}:signal=KILL:when={number}")]);
-            strace.arg(std::env::current_exe().unwrap()).args(["--exact", std::thread::current().name().unwrap(), "--test-threads=1"]);
+            strace.args([
+                "-f",
+                "-e",
+                &format!("trace={call}"),
+                "-e",
+                &format!("inject={call}:signal=KILL:when={number}"),
+            ]);
+            strace.arg(std::env::current_exe().unwrap()).args([
+                "--exact",
+                std::thread::current().name().unwrap(),
+                "--test-threads=1",
+            ]);
             let output = strace.env(CHILD, directory.path()).output().expect("strace is installed");
             if let Some(code) = output.status.code() {
                 assert_eq!(code, 0, "{}", String::from_utf8_lossy(&output.stderr));

@@ -46,6 +46,22 @@ async fn reqwest_client() {
     }
 }
 
+#[tokio::main]
+async fn threaded_server() {
+    axum::serve(tokio::net::TcpListener::bind("0.0.0.0:80").await.unwrap(), service()).await.unwrap();
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn retrying_client() {
+    let client = reqwest::Client::builder().timeout(Duration::from_millis(500)).build().unwrap();
+    for _ in 0..100 {
+        while client.get("http://server/").send().await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 fn read_clock() {
     (0..count()).for_each(|_| _ = black_box(Instant::now()));
 }
@@ -61,14 +77,25 @@ fn write_and_read() {
 fn seedfast(worlds: u64, count: u64, client: fn()) -> f64 {
     let cluster = Cluster::new().faults([]).programs("server", 1, server).clients("client", 1, client);
     let cluster = cluster.env("COUNT", count.to_string()).settle(Duration::from_secs(3_600));
+    seconds_of_a_seed(&cluster, worlds) / count as f64
+}
+
+fn under_faults(cluster: Cluster) -> f64 {
+    seconds_of_a_seed(
+        &cluster.programs("server", 1, threaded_server).clients("client", 1, retrying_client),
+        300,
+    )
+}
+
+fn seconds_of_a_seed(cluster: &Cluster, worlds: u64) -> f64 {
     let mut world = Default::default();
     let start = Instant::now();
     for seed in 0..worlds {
         let mut trace = seedfast_sim::NoTrace;
-        let outcome = seedfast::execute::execute(&mut world, &cluster, seed, &cluster.plan(seed), &mut trace);
+        let outcome = seedfast::execute::execute(&mut world, cluster, seed, &cluster.plan(seed), &mut trace);
         assert_eq!(outcome.unwrap().broken, None);
     }
-    start.elapsed().as_secs_f64() / (worlds * count) as f64
+    start.elapsed().as_secs_f64() / worlds as f64
 }
 
 struct TurmoilListener(turmoil::net::TcpListener);
@@ -115,6 +142,8 @@ fn main() {
         ("turmoil.requests_per_s", 1.0 / turmoil(1, 30_000)),
         ("host.worlds_per_s", 1.0 / seedfast(1_000, 1, hyper_client)),
         ("turmoil.worlds_per_s", 1.0 / turmoil(1_000, 1)),
+        ("host.seed_us", 1e6 * under_faults(Cluster::new())),
+        ("host.unpreempted_seed_us", 1e6 * under_faults(Cluster::new().faults(FaultFamily::DEFAULT))),
         ("host.clock_read_ns", 1e9 * seedfast(1, 20_000_000, read_clock)),
         ("host.write_and_read_ns", 1e9 * seedfast(1, 2_000_000, write_and_read)),
     ];

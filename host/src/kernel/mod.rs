@@ -36,7 +36,9 @@ pub(crate) use network::{
     NetworkInterface, NetworkSettings, PortDirectory, describe, encode_address, node_address,
 };
 pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
-pub(crate) use supervisor::{ClusterState, NodeSetup, ProgramEvent, ProgramRole};
+pub(crate) use supervisor::{
+    ClusterState, FileSettings, NodeSetup, ProgramEvent, ProgramRole, SupervisionRules,
+};
 pub(crate) use time::{is_in_page, read_clock};
 
 use crate::sys_space::AddressSpace;

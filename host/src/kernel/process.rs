@@ -3,9 +3,9 @@
 //! It belongs to an ordinary user, leads its own session, and is a child of the supervisor, which has the id 1.
 
 use super::CallStop::{Errno, Refused};
-use super::arguments::{Address, Dependent, Signed, choices};
+use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
-use super::{CallResult, Kernel, PROCESS_ID, USER_ID};
+use super::{CallResult, Kernel, PROCESS_ID, USER_ID, pseudo};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -40,6 +40,9 @@ choices! {
 
 calls! { |kernel, thread|
     SYS_exit_group(status: Signed) => kernel.exit(status & 255);
+    pseudo::PANIC(text: Address, length: Length) => kernel.panic(text, length);
+    /// It fails with `ENOSYS`, as under a filter of system calls.
+    SYS_pidfd_open() => Err(Errno(ENOSYS));
     SYS_getpid() => Ok(PROCESS_ID);
     SYS_getppid() => Ok(1);
     SYS_getpgrp() => Ok(PROCESS_ID);

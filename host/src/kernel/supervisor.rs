@@ -63,32 +63,44 @@ pub(crate) struct NodeSetup {
 pub(crate) struct ClusterState {
     /// The host name of each node.
     pub(crate) names: Vec<String>,
-    /// The certificates that the test adds to the roots of every node, in PEM format.
-    pub(crate) root_certificates: String,
+    pub(crate) files: FileSettings,
+    pub(crate) supervision: SupervisionRules,
     pub(crate) calendar: crate::calendar::RunCalendar,
     pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
-    /// The time for which clients let the servers start, in nanoseconds.
-    pub(crate) warm_up: u64,
-    /// The time from the end of a program to its restart, in nanoseconds.
-    pub(crate) restart_delay: u64,
     /// The probability that TCP cuts the data of a write in two.
     pub(crate) split_percent: u64,
-    /// Whether written data can reach the disk without a sync.
-    pub(crate) has_write_back: bool,
-    pub(crate) allows_panics: bool,
-    pub(crate) file_system: FileSystem,
-    pub(crate) crash_rules: Cell<CrashRules>,
-    /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
-    pub(crate) allows_crash_loops: bool,
     pub(crate) switches: crate::switches::SwitchPlan,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
-    pub(crate) growth: super::diagnosis::GrowthLimits,
     /// The kernels, which the scene owns.
     pub(crate) kernels: RefCell<Vec<std::rc::Weak<RefCell<Kernel>>>>,
+}
+
+/// When programs start, and which of their failures end the run.
+#[derive(Default)]
+pub(crate) struct SupervisionRules {
+    /// The time for which clients let the servers start, in nanoseconds.
+    pub(crate) warm_up: u64,
+    /// The time from the end of a program to its restart, in nanoseconds.
+    pub(crate) restart_delay: u64,
+    pub(crate) allows_panics: bool,
+    /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
+    pub(crate) allows_crash_loops: bool,
+    pub(crate) growth: super::diagnosis::GrowthLimits,
+}
+
+/// What the file systems of all nodes have in common.
+#[derive(Default)]
+pub(crate) struct FileSettings {
+    /// The certificates that the test adds to the roots of every node, in PEM format.
+    pub(crate) root_certificates: String,
+    /// Whether written data can reach the disk without a sync.
+    pub(crate) has_write_back: bool,
+    pub(crate) file_system: FileSystem,
+    pub(crate) crash_rules: Cell<CrashRules>,
 }
 
 /// What a run reports beside its trace.
@@ -136,7 +148,8 @@ impl Supervisor {
 impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
-        let warm_up_ends = if self.turn.incarnation.0 == 1 { self.now() + self.cluster.warm_up } else { 0 };
+        let warm_up_ends =
+            if self.turn.incarnation.0 == 1 { self.now() + self.cluster.supervision.warm_up } else { 0 };
         self.program = RunningProgram::default();
         self.supervisor =
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
@@ -146,8 +159,8 @@ impl Kernel {
         self.mount(false);
         let delay = match (self.turn.incarnation.0, self.setup.role) {
             (1, ProgramRole::Server) => 0,
-            (1, _) => self.cluster.warm_up,
-            _ => self.cluster.restart_delay,
+            (1, _) => self.cluster.supervision.warm_up,
+            _ => self.cluster.supervision.restart_delay,
         };
         self.supervisor.start_at = self.setup.launch.is_some().then_some(self.now() + delay);
     }
@@ -285,7 +298,7 @@ impl Kernel {
         }
         self.end_program(status != 0 || was_asked);
         self.notice(format_args!("exited with status {status}"));
-        if status == PANICKED && !self.cluster.allows_panics {
+        if status == PANICKED && !self.cluster.supervision.allows_panics {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
         } else if was_preparing {
@@ -304,7 +317,7 @@ impl Kernel {
 
     fn give_up(&mut self, status: i32) {
         self.supervisor.start_at = None;
-        if !self.cluster.allows_crash_loops {
+        if !self.cluster.supervision.allows_crash_loops {
             let what =
                 format!("failed {CRASH_LOOP} times after all faults had ended, last with status {status}");
             self.violate("crash loop", &what);
@@ -316,7 +329,7 @@ impl Kernel {
         self.release_files();
         self.close_all();
         self.program = RunningProgram::default();
-        let start_at = restarts.then_some(self.now() + self.cluster.restart_delay);
+        let start_at = restarts.then_some(self.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,
             next_crash: self.supervisor.next_crash,
@@ -329,7 +342,7 @@ impl Kernel {
 
     pub(super) fn panic(&mut self, text: usize, length: usize) -> CallResult {
         let text = String::from_utf8_lossy(self.space.bytes(text, length)?).into_owned();
-        if self.cluster.allows_panics {
+        if self.cluster.supervision.allows_panics {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
         }
@@ -347,7 +360,7 @@ impl Kernel {
             (pseudo::REAL_CLOCK, _) => {
                 (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
             }
-            (_, libc::SIGABRT) if self.cluster.allows_panics => return self.kill("SIGABRT"),
+            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => return self.kill("SIGABRT"),
             (_, libc::SIGABRT) => ("crash", "the program aborted"),
             (_, libc::SIGBUS) => ("crash", "an access to a mapping beyond the end of its file (SIGBUS)"),
             (_, libc::SIGSEGV) => ("crash", "a segmentation fault or a stack overflow"),

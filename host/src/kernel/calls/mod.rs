@@ -4,12 +4,11 @@
 mod manual;
 mod names;
 pub(crate) mod pseudo;
-mod untyped;
 
 pub(crate) use names::call_name;
 
 use super::arguments::Vocabulary;
-use super::{CallResult, Kernel, SystemCall};
+use super::{CallResult, CallStop, Kernel, SystemCall};
 
 /// All tables, under the headings that they have in the manual.
 const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
@@ -118,13 +117,29 @@ impl Kernel {
     pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
         let result = match HANDLERS.get(call.number as usize) {
             Some(Some(handler)) => handler(self, thread, &call.arguments),
-            _ => self.dispatch_untyped(thread, call),
+            _ => Err(self.undeclared(thread, call)),
         };
-        if matches!(result, Err(super::CallStop::Wait)) {
+        if matches!(result, Err(CallStop::Wait)) {
             self.hold_for(call);
         } else {
             self.release_held();
         }
         result
+    }
+
+    /// Ends the program for an event of the real machine, or for a call that is in no table.
+    #[cold]
+    fn undeclared(&mut self, thread: usize, call: &SystemCall) -> CallStop {
+        match call.number {
+            pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => self.stopped(thread, call),
+            libc::SYS_fork
+            | libc::SYS_vfork
+            | libc::SYS_clone
+            | libc::SYS_clone3
+            | libc::SYS_execve
+            | libc::SYS_execveat => CallStop::Refused("a child process"),
+            libc::SYS_inotify_init | libc::SYS_inotify_init1 => CallStop::Refused("inotify"),
+            _ => CallStop::Refused("a system call"),
+        }
     }
 }

@@ -47,7 +47,7 @@ type OriginSearch = fn(&mut Kernel) -> Vec<(StackId, usize)>;
 impl Kernel {
     #[inline]
     pub(super) fn judge_limits(&mut self) {
-        let GrowthLimits { descriptors, threads, memory } = self.cluster.growth;
+        let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
         if let Some(limit) = descriptors.filter(|limit| self.open_descriptors().count() > *limit) {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) = threads.filter(|limit| self.program.threads.records().count() > *limit) {
@@ -108,7 +108,8 @@ impl Kernel {
     }
 
     pub(super) fn sample_heap(&mut self) {
-        if let (Some(limit), Some(heap)) = (self.cluster.growth.memory, self.space.global_heap()) {
+        if let (Some(limit), Some(heap)) = (self.cluster.supervision.growth.memory, self.space.global_heap())
+        {
             heap.report_growth_every(limit / HEAP_SAMPLES);
         }
     }

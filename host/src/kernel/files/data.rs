@@ -187,7 +187,7 @@ impl Kernel {
         self.check_seals(inode, bytes.end.max(self.files.store.length(inode)), true)?;
         self.load_edges(inode, &bytes)?;
         let pages = pages_of(&bytes);
-        let is_copied = self.cluster.crash_rules.get().copies_on_write
+        let is_copied = self.cluster.files.crash_rules.get().copies_on_write
             && self.files.store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
         self.commit_point(self.needs_space(inode, &bytes)? || is_copied)?;
         let written = self.gather(buffers, (bytes.end - start) as usize)?;

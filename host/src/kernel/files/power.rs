@@ -46,10 +46,10 @@ impl Kernel {
         stamps.retain(|stamp| *stamp >= names.journal);
         stamps.sort_unstable();
         let cut = PowerCut {
-            rules: self.cluster.crash_rules.get(),
+            rules: self.cluster.files.crash_rules.get(),
             key: self.random.next(),
             journal: PowerCut::first_lost(&stamps, &mut self.random),
-            has_write_back: self.cluster.has_write_back,
+            has_write_back: self.cluster.files.has_write_back,
         };
         let mut lines = Vec::new();
         for NameLoss { what, directory, exceeds_ext4 } in names.lose_power(&cut) {

@@ -191,7 +191,7 @@ impl Kernel {
         let (free, free_inodes) = (self.files.store.free_pages(), INODES - self.files.names.entry_count());
         self.put_file_system_status(
             to,
-            self.cluster.file_system.magic(),
+            self.cluster.files.file_system.magic(),
             [CAPACITY, free, free, INODES, free_inodes],
         )
     }

@@ -221,7 +221,7 @@ impl Kernel {
     /// Applies the result of a sync. As on Linux, the loss of dirty pages is recorded in their file, from where each
     /// descriptor reports it, and any other failure goes only to the caller.
     fn sync_completed(&mut self, request: &SyncRequest, completion: &Completion) -> Result<(), i32> {
-        let (NodeFiles { store, names, .. }, rules) = (&mut self.files, self.cluster.crash_rules.get());
+        let (NodeFiles { store, names, .. }, rules) = (&mut self.files, self.cluster.files.crash_rules.get());
         for PageWrite { inode, page, version, .. } in store.disk.writes.drain(..) {
             if let Some(block) = store.files.get_mut(&inode).and_then(|file| file.blocks.get_mut(&page)) {
                 block.holds = (*completion == Completion::Done).then_some(version);

@@ -27,7 +27,7 @@ pub(super) fn time_zone(_: &mut Kernel) -> String {
 
 /// Returns the certificates of the test behind one whose key was discarded, because libraries reject an empty store.
 pub(super) fn root_certificates(kernel: &mut Kernel) -> String {
-    [include_str!("root.pem"), &kernel.cluster.root_certificates].concat()
+    [include_str!("root.pem"), &kernel.cluster.files.root_certificates].concat()
 }
 
 pub(super) fn uuid(random: &mut Random) -> String {
@@ -90,7 +90,7 @@ pub(super) fn uptime(kernel: &mut Kernel) -> String {
 
 /// Returns each file system with its source, its path and its type.
 fn mount_table(kernel: &Kernel) -> [(Mount, &'static str, &'static str, &'static str); 4] {
-    let disk = match kernel.cluster.file_system.magic() {
+    let disk = match kernel.cluster.files.file_system.magic() {
         libc::XFS_SUPER_MAGIC => "xfs",
         libc::BTRFS_SUPER_MAGIC => "btrfs",
         _ => "ext4",
