@@ -36,4 +36,6 @@ pub(crate) fn cluster() -> Cluster {
         .programs("printer", PRINTERS, printer)
         .clients("browser", 1, browser)
         .faults_for(Duration::from_secs(2))
+        // Its timers use the wall clock, so each step back, of up to 100 s, delays them by as much.
+        .settle(Duration::from_secs(1_200))
 }

@@ -16,7 +16,7 @@ pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Sen
 pub fn holding() -> Vec<Cluster> {
     let untorn = |cluster: Cluster| cluster.without(FaultFamily::PowerLosses);
     vec![
-        stores::plain::<Sqlite>().named("sqlite"),
+        careful::<Sqlite>().named("sqlite"),
         careful::<Lmdb>().named("lmdb"),
         careful::<Redb>().named("redb"),
         untorn(careful::<Fjall>()).named("fjall"),

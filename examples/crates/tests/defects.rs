@@ -76,7 +76,7 @@ macro_rules! defects {
             #[seedfast::test(seeds = 2_000)]
             #[should_panic(expected = "the store opens")]
             fn is_found() -> impl Scenario {
-                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| line.contains("Error: "))
+                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| line.contains($error))
             }
 
             #[test]
@@ -92,6 +92,6 @@ defects! {
     defect_16: plain::<Redb>().faults([FaultFamily::Crashes]), errors_after_kills::<Redb>(), "magic number";
     defect_17: plain::<Fjall>().faults([FaultFamily::Crashes]), errors_after_kills::<Fjall>(), "AlreadyExists";
     defect_18: careful::<Fjall>().faults([FaultFamily::PowerLosses]), error_after_a_torn_commit::<Fjall>(), "ChecksumMismatch";
-    defect_19: plain::<Okaywal>().faults([FaultFamily::Crashes]), errors_after_kills::<Okaywal>(), "UnexpectedEof";
+    defect_19: plain::<Okaywal>().faults([FaultFamily::Crashes]), errors_after_kills::<Okaywal>(), "magic code";
     defect_20: careful::<Okaywal>().faults([FaultFamily::PowerLosses]), error_after_a_torn_commit::<Okaywal>(), "crc";
 }

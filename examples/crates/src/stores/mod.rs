@@ -67,11 +67,14 @@ fn write<E: Engine>(directory: &Path) -> Result {
     }
 }
 
-fn sync_tree(path: &Path) -> Result {
+/// Syncs all files and drops them from the page cache, which keeps the pages of a failed sync although the disk lacks them.
+fn sync_and_evict(path: &Path) -> Result {
     if path.is_dir() {
-        fs::read_dir(path)?.try_for_each(|entry| sync_tree(&entry?.path()))?;
+        fs::read_dir(path)?.try_for_each(|entry| sync_and_evict(&entry?.path()))?;
     }
-    Ok(File::open(path)?.sync_all()?)
+    let file = File::open(path)?;
+    file.sync_all()?;
+    Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
 }
 
 fn create_and_write<E: Engine>() -> Result {
@@ -82,10 +85,10 @@ fn create_and_write<E: Engine>() -> Result {
         }
         fs::create_dir(new)?;
         drop(E::open(new)?);
-        sync_tree(new)?;
+        sync_and_evict(new)?;
         fs::rename(new, store)?;
     }
-    File::open("/data")?.sync_all()?;
+    sync_and_evict(Path::new("/data"))?;
     write::<E>(store)
 }
 
@@ -107,7 +110,7 @@ pub fn plain<E: Engine>() -> Cluster {
     judged(|| write::<E>(Path::new("/data")))
 }
 
-/// Returns the scenario of a program that creates its store under another name, syncs it, and renames it.
+/// Returns the scenario of a program that creates its store under another name, and recovers from the disk alone.
 pub fn careful<E: Engine>() -> Cluster {
     judged(create_and_write::<E>)
 }
