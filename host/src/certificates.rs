@@ -14,7 +14,7 @@ impl Cluster {
             pem.as_ref().contains("-----BEGIN CERTIFICATE-----"),
             "`root_certificate` got no `-----BEGIN CERTIFICATE-----`: pass the text of a PEM file, not its path"
         );
-        self.root_certificates.extend([pem.as_ref().trim(), "\n"]);
+        self.root_certificates.extend([pem.as_ref().trim_start_matches('\u{feff}').trim(), "\n"]);
         self
     }
 }

@@ -60,6 +60,12 @@ fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>
     (turns, actions)
 }
 
+/// Whether a run failed at a limit that requests reach when they pile up behind a hang.
+pub(crate) fn is_pile_up(output: &RunOutput) -> bool {
+    let invariant = output.outcome.broken.as_ref().map(|broken| broken.violation.invariant.as_str());
+    matches!(invariant, Some("thread limit" | "descriptor limit"))
+}
+
 /// Returns the explanation of a run that has just ended, and the node and its step at which `stop` lies.
 pub(crate) fn assemble(
     kernels: &[Rc<RefCell<Kernel>>],
@@ -84,8 +90,7 @@ pub(crate) fn assemble(
         let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
         let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
         let invariant = broken.violation.invariant.as_str();
-        explanation.is_hang =
-            output.is_judged_at_end || matches!(invariant, "thread limit" | "descriptor limit");
+        explanation.is_hang = output.is_judged_at_end || is_pile_up(output);
         if explanation.is_hang {
             // A run in which everything waits ends with its last event, and would have stayed so.
             let end = if invariant == "clients finish" { scheduled_end } else { output.outcome.sim_nanos };

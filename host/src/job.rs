@@ -183,6 +183,14 @@ impl Cluster {
         let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
         let output = world.run_branch(run, request.branch, &mut *scene, &mut sink);
         hindsight.suspect_locks = state.findings.suspect_locks.take();
+        if request.diagnosis.is_some() && explain::is_pile_up(&output) {
+            // The run ended before the judge of deadlocks, and a cycle of locks may be what the threads wait behind.
+            let suspects = kernels
+                .iter()
+                .enumerate()
+                .filter_map(|(node, kernel)| Some((node, kernel.borrow_mut().deadlock().err()?)));
+            hindsight.suspect_locks = suspects.collect();
+        }
         let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
             let (explanation, step) =
                 explain::assemble(&kernels, &output, &trace.0, plan.schedule.end, stop.unwrap_or_default());

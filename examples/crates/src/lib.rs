@@ -14,7 +14,9 @@ pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Sen
 
 /// Returns a scenario for each crate, with all default faults but those that expose a known defect.
 pub fn holding() -> Vec<Cluster> {
-    let untorn = |cluster: Cluster| cluster.without(FaultFamily::PowerLosses);
+    // Both can tear the last commit, after which these two stores do not open.
+    let untorn =
+        |cluster: Cluster| cluster.without(FaultFamily::PowerLosses).without(FaultFamily::DiskErrors);
     vec![
         careful::<Sqlite>().named("sqlite"),
         careful::<Lmdb>().named("lmdb"),

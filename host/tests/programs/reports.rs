@@ -256,3 +256,15 @@ fn gdb_stops_on_the_stack_of_the_program() {
         &[&["#0", "debugger_stop"], &["#", "reports.rs:"]],
     );
 }
+
+#[test]
+fn a_cycle_of_locks_is_named_when_a_limit_ends_the_run() {
+    fn main() {
+        spawn(opposite_orders);
+        sleep(5_000);
+        (0..10).for_each(|_| drop(spawn(std::thread::park)));
+        std::thread::park();
+    }
+    let cluster = calm().programs("pool", 1, main).max_threads(10);
+    assert_lines(&unshrunk(cluster), &[&["thread limit"], &["a cycle of locks"]]);
+}
