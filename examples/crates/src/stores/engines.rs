@@ -21,6 +21,8 @@ impl Engine for Sqlite {
              CREATE TABLE IF NOT EXISTS kv (key TEXT PRIMARY KEY, value BLOB)",
         )?;
         assert_eq!(connection.query_row("PRAGMA integrity_check", [], |row| row.get::<_, String>(0))?, "ok");
+        // SQLite ignores the result of its own sync of the directory, which makes the name of the log durable.
+        std::fs::File::open(directory)?.sync_all()?;
         Ok(Self(connection))
     }
 
