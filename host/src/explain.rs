@@ -104,7 +104,7 @@ pub(crate) fn assemble(
         let has_failed = explanation.failed_node == Some(node);
         let (backtrace, failing_step) = account.failure.filter(|_| has_failed).unzip();
         explanation.backtrace.extend(backtrace.unwrap_or_default());
-        explanation.causes.splice(0..0, account.causes.into_iter().filter(|_| has_failed));
+        explanation.causes.extend(account.causes.into_iter().filter(|_| has_failed));
         let turn_of = |step| account.first_steps.partition_point(|(_, first)| *first <= step).checked_sub(1);
         let mut logged =
             account.actions.iter().filter(|one| one.action.kind == ActionKind::Log && !explanation.is_hang);

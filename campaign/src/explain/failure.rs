@@ -97,9 +97,11 @@ impl TestFailure<'_> {
         }
         let what = if shrunk.seen.what == self.failure.what { "in the same way" } else { &shrunk.seen.what };
         lines.push(format!("breaks at {}: {}", seconds(shrunk.seen.at), violation(what).join(" ")));
+        let scheduled = self.failure.bundle.plan.schedule.faults.len();
         let heading = format!(
-            "shrunk from {} to {}{}{}",
-            count(self.failure.bundle.plan.schedule.faults.len() as u64, "fault"),
+            "shrunk from {}{} to {}{}{}",
+            count(scheduled as u64, "fault"),
+            if shrunk.faults.len() > scheduled { " and those drawn in the run" } else { "" },
             shrunk.faults.len(),
             if shrunk.is_whole { "" } else { " when the time was up" },
             if explanation.is_some() { "; all that follows is of this run" } else { "" }

@@ -93,6 +93,26 @@ fn identifiers(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.contains(|c: char| c.is_ascii_digit()))
 }
 
+fn without_digits(text: &str) -> String {
+    text.replace(|c: char| c.is_ascii_digit(), "")
+}
+
+/// Returns the words that only one form of log line mentions, although most words of that form recur in another. A judge
+/// that compares two sets cannot name what is missing, such as an order that was confirmed and never found.
+fn unmatched_identifiers<'a>(groups: &[ActionGroup<'a>]) -> Vec<&'a str> {
+    let (mut by_form, mut forms) =
+        (BTreeMap::<String, BTreeSet<&str>>::new(), BTreeMap::<&str, usize>::new());
+    for line in groups.iter().copied().flatten().filter(|action| action.kind == ActionKind::Log) {
+        by_form.entry(without_digits(&line.text)).or_default().extend(identifiers(&line.text));
+    }
+    by_form.values().flatten().for_each(|word| *forms.entry(word).or_default() += 1);
+    let exceptions = |words: &BTreeSet<&'a str>| {
+        let unmatched: Vec<_> = words.iter().copied().filter(|word| forms[word] == 1).collect();
+        (2 * unmatched.len() <= words.len()).then_some(unmatched)
+    };
+    by_form.values().filter_map(exceptions).flatten().take(ANCHORS).collect()
+}
+
 /// The relevance of each group of actions.
 struct Relevance<'a> {
     groups: &'a [ActionGroup<'a>],
@@ -136,7 +156,11 @@ impl Relevance<'_> {
         // The host in front and the place of a panic identify nothing that the programs handle.
         let message = what.split_once(": ").map_or(what, |(_, message)| message);
         let message = message.rsplit_once(" (").map_or(message, |(message, _)| message);
-        for word in identifiers(message).take(ANCHORS) {
+        let unmatched = unmatched_identifiers(self.groups);
+        self.anchor_latest(ANCHORS, 1.0, |action| {
+            is_log(action) && identifiers(&action.text).any(|word| unmatched.contains(&word))
+        });
+        for word in identifiers(message).chain(unmatched).take(ANCHORS) {
             let mentions = self.find(|action| {
                 identifiers(if is_log(action) { &action.text } else { &action.data })
                     .any(|other| other == word)
@@ -153,7 +177,7 @@ fn likeness(groups: &[ActionGroup<'_>]) -> Vec<usize> {
     let mut numbers = BTreeMap::new();
     let number = |group: &ActionGroup<'_>| {
         let ProgramAction { node, kind, places, text, .. } = group[0];
-        let (shape, next) = (text.replace(|c: char| c.is_ascii_digit(), ""), numbers.len());
+        let (shape, next) = (without_digits(text), numbers.len());
         *numbers.entry((*node, *kind, places.clone(), shape)).or_insert(next)
     };
     groups.iter().map(number).collect()
@@ -225,6 +249,18 @@ pub(super) fn most_relevant(explanation: &Explanation, what: &str, most: usize) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_line_that_lacks_its_counterpart_is_selected() {
+        let mut explanation = Explanation::default();
+        let found = (0..300).filter(|order| *order != 123).map(|order| format!("found order-{order}"));
+        for text in (0..300).map(|order| format!("confirmed order-{order}")).chain(found) {
+            let action = explanation.actions.push_mut(ProgramAction::default());
+            (action.kind, action.text) = (ActionKind::Log, text);
+        }
+        let lines = most_relevant(&explanation, "false at the end of the run", 3);
+        assert!(lines.iter().any(|line| line.ends_with("confirmed order-123")), "{lines:#?}");
+    }
 
     #[test]
     fn a_long_loop_does_not_displace_the_change_before_a_fault_or_a_quoted_line() {

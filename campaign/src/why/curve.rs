@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 const STEP_PENALTY: f64 = 5.0;
 /// A window contains all places of a step whose log-likelihood is at most this far below the best.
 const WINDOW_MARGIN: f64 = 3.0;
-/// Added to both probabilities when rises are ranked by their ratio, so that one from 0 % to 2 % does not come first.
-const RANK_OFFSET: f64 = 0.1;
 /// Maximum number of rises that are followed.
 const MOST_RISES: usize = 3;
 /// Number of runs on either side of a rise that confirm it.
@@ -56,7 +54,7 @@ pub(super) struct Rise {
 pub(super) struct FailureCurve(pub(super) BTreeMap<usize, FailureShare>);
 
 impl FailureCurve {
-    /// Returns the significant rises, the steepest first.
+    /// Returns the significant rises, the highest first.
     pub(super) fn rises(&self) -> Vec<Rise> {
         let positions: Vec<usize> = self.0.keys().copied().collect();
         let mut sums = vec![FailureShare::default()];
@@ -82,15 +80,13 @@ impl FailureCurve {
             let to = positions[(step..end).rfind(is_plausible).unwrap_or(step)];
             rises.push(Rise { from, to, likeliest: (positions[step - 1], positions[step]), before, after });
         }
-        let ratio = |rise: &Rise| {
-            (rise.after.probability() + RANK_OFFSET) / (rise.before.probability() + RANK_OFFSET)
-        };
-        rises.sort_by(|a, b| ratio(b).total_cmp(&ratio(a)));
+        let height = |rise: &Rise| rise.after.probability() - rise.before.probability();
+        rises.sort_by(|a, b| height(b).total_cmp(&height(a)));
         rises.truncate(MOST_RISES);
         rises
     }
 
-    /// Returns the positions whose samples narrow the steepest rise that is not yet confirmed as a single instant.
+    /// Returns the positions whose samples narrow the highest rise that is not yet confirmed as a single instant.
     pub(super) fn refinements(&self) -> Vec<usize> {
         let wanted = |rise: &Rise| {
             let (left, right) = rise.likeliest;
