@@ -100,7 +100,9 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
             swaps_always: first.cast() != second,
         }));
         LOADER.set(loader);
-        sys_traps::install(&raw mut (*loader).control.selector)
+        sys_traps::install(&raw mut (*loader).control.selector)?;
+        (*loader).statics.detect_processor();
+        Ok(())
     }
 }
 

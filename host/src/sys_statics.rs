@@ -163,7 +163,7 @@ impl ExecutableLayout {
         for segment in self.segments() {
             let part = to.split_off_mut(..segment.len()).expect("the copy has the length of all segments");
             // SAFETY: the segment is mapped, and the caller makes sure that no other thread changes it.
-            unsafe { ptr::copy_nonoverlapping(segment.start as *const u8, part.as_mut_ptr(), part.len()) };
+            unsafe { copy(segment.start as *const u8, part.as_mut_ptr(), part.len()) };
         }
     }
 
@@ -171,8 +171,20 @@ impl ExecutableLayout {
         for segment in self.segments() {
             let part = from.split_off(..segment.len()).expect("the copy has the length of all segments");
             // SAFETY: the segment is writable, and the caller makes sure that no code is using it.
-            unsafe { ptr::copy_nonoverlapping(part.as_ptr(), segment.start as *mut u8, part.len()) };
+            unsafe { copy(part.as_ptr(), segment.start as *mut u8, part.len()) };
         }
+    }
+}
+
+/// Copies in pieces that are too short for glibc to use `rep movsb`, which is slow on AMD's processors unless both
+/// addresses are aligned alike.
+unsafe fn copy(from: *const u8, to: *mut u8, length: usize) {
+    const PIECE: usize = 2048;
+    let mut done = 0;
+    while done < length {
+        // SAFETY: the caller passes two separate ranges of this length.
+        unsafe { ptr::copy_nonoverlapping(from.add(done), to.add(done), PIECE.min(length - done)) };
+        done += PIECE;
     }
 }
 
@@ -208,6 +220,16 @@ impl Statics {
         let mut statics = Statics { layout, pristine: bytes, saved: Vec::new(), loaded: Self::SIMULATOR };
         statics.reset(Self::BACKTRACES);
         statics
+    }
+
+    /// Lets every program start with the standard library's cache of processor features filled, because each `cpuid`
+    /// costs a signal. No backtrace may have been taken yet.
+    pub(crate) fn detect_processor(&mut self) {
+        self.load(Self::BACKTRACES);
+        // No build for the simulated processor can assume this feature, so the compiler cannot omit the detection.
+        std::hint::black_box(is_x86_feature_detected!("tbm"));
+        self.load(Self::SIMULATOR);
+        self.pristine = Box::leak(self.saved[Self::BACKTRACES].bytes.clone());
     }
 
     /// Gives a node the statics of a program that has not started yet.

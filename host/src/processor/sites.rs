@@ -6,7 +6,16 @@ use seedfast_boundary::random::mix;
 use std::sync::OnceLock;
 
 /// Parts of the symbols of code that runs often and is well tested.
-const RUNTIME: [&[u8]; 11] = [
+const RUNTIME: [&[u8]; 20] = [
+    b"5bytes5bytes",
+    b"bytes..bytes",
+    b"bytes_mut",
+    b"5hyper",
+    b"hyper_util",
+    b"7reqwest",
+    b"4want",
+    b"futures_channel",
+    b"atomic_waker",
     b"5tokio",
     b"tokio..",
     b"3mio",

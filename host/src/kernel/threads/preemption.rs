@@ -117,6 +117,7 @@ impl PointTable {
     }
 
     /// Draws the pass of the first switch after `passes`.
+    #[inline]
     fn draw_pass(&self, point: usize, passes: u64, entropy: u64) -> u64 {
         let divisor = match self.sites.get(point) {
             Some(CodeSite { kind: SiteKind::Atomic, origin: CodeOrigin::Runtime, .. }) => RUNTIME_DIVISOR,
@@ -126,7 +127,7 @@ impl PointTable {
         };
         let key = self.key_of(point);
         // A race needs one thread to stop and another to run on, so a start leaves many points alone.
-        if mix(self.favour ^ key) % (100 * divisor) >= self.percent && !self.is_futex(point) {
+        if ((mix(self.favour ^ key) >> 32) * 100 * divisor) >> 32 >= self.percent && !self.is_futex(point) {
             return u64::MAX;
         }
         let spread = match self.style.overlaps {
