@@ -7,8 +7,8 @@ const HEAD: &str = "\
 # System calls
 
 What the model of Linux does with the calls of [programs](programs.md). A call, flag, option or command that is not on this page is
-refused: the run ends as `unsupported`, with the line of code that asked. Where an error stands for the others, the lists contain all
-that Linux defines.
+refused: the run ends as `unsupported`, with the line of code that asked. Where an error stands for the others, it is that of a Linux which
+lacks them.
 
 `cargo test -p seedfast-host --test linux` runs each of its cases on the real kernel and in the model, and compares the results.
 
