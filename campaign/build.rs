@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Sources that can change a trace, relative to the workspace.
-const SOURCES: [&str; 12] = [
+const SOURCES: [&str; 13] = [
     "boundary",
     "typed",
     "sim",
     "harness",
     "campaign",
+    "linux",
     "host",
     "core",
     "kv",

@@ -114,63 +114,8 @@
 //! `docs/simulating/programs.md` lists every source of nondeterminism and all that is not simulated.
 //! `examples/services` tests five services that are built on public libraries.
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
-compile_error!(
-    "seedfast-host needs Linux on x86-64 with glibc: on an x86-64 machine, run the tests in a container of `rust:1`; on \
-     another, such as Apple silicon, in a virtual machine that emulates x86-64 with its own kernel (qemu-system-x86_64)"
-);
-
-// - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; `record`, `history`, `antithesis`: judges
-// - `kernel`: the model of Linux, in safe code
-// - `sys_names`, `sys_traps`: the two ways from a program into the kernel
-// - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
-// - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions that are emulated or preempted
-// - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions at which a thread is stopped
-// - `explain`, `place`, `symbols`, `sys_stack`, `sys_wakers`: what a diagnostic replay reports
-// - `job`, `sys_job`: the process in which one worker's runs take place
-
-mod antithesis;
-mod calendar;
-mod certificates;
-mod cluster;
-mod crashes;
-mod explain;
-mod file_system;
-mod history;
-mod imports;
-mod job;
-mod kernel;
-mod nodes_of;
-mod place;
-mod plan;
-mod processor;
-pub mod record;
-mod scene;
-mod switches;
-mod symbols;
-mod sys_code;
-mod sys_coverage;
-mod sys_heap;
-mod sys_job;
-mod sys_libc;
-mod sys_mappings;
-mod sys_names;
-mod sys_patch;
-mod sys_pthread;
-mod sys_resolver;
-mod sys_signals;
-mod sys_space;
-mod sys_spin;
-mod sys_stack;
-mod sys_start;
-mod sys_statics;
-mod sys_thread;
-mod sys_traps;
-mod sys_users;
-mod sys_wakers;
-
-pub use cluster::Cluster;
-pub use file_system::FileSystem;
+#[doc(inline)]
+pub use seedfast_linux::{Cluster, FileSystem, instance, record};
 
 /// Everything that a test needs, so that this crate is its only dependency.
 pub mod prelude {
@@ -184,13 +129,4 @@ pub mod prelude {
     pub use seedfast_harness::sampler::generic::FaultFamily;
     pub use seedfast_sim::{Scenario, Seen, Violation};
     pub use std::time::Duration;
-}
-
-/// Returns which instance of its program the calling node is, from 0.
-///
-/// # Panics
-/// If the caller is not a simulated program.
-pub fn instance() -> usize {
-    let number = std::env::var(cluster::INSTANCE).ok().and_then(|number| number.parse().ok());
-    number.expect("only a program of a `Cluster` has an instance")
 }

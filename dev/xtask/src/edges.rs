@@ -14,8 +14,9 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("sim", "boundary"),
     ("harness", "sim boundary"),
     ("campaign", "harness sim typed macros boundary"),
+    ("linux", "campaign harness sim boundary"),
     // Only its feature `full` needs `seedfast`.
-    ("host", "campaign harness sim boundary seedfast"),
+    ("host", "linux campaign harness sim boundary seedfast"),
     ("example-register", "boundary"),
 ];
 

@@ -167,7 +167,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
         let belongs = [
             "runtime-real/src/sys_",
-            "host/src/sys_",
+            "linux/src/sys_",
             "host/tests/programs/sys_",
             "host/tests/linux/sys_",
             "examples/crates/src/stores/sys_",
@@ -178,7 +178,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     };
     none(
         lines(rust(), outside),
-        "unsafe code is allowed only in the files sys_*.rs of runtime-real and host",
+        "unsafe code is allowed only in the files sys_*.rs of runtime-real and linux",
     );
 }
 

@@ -22,7 +22,7 @@ const RUNTIME: [&[u8]; 20] = [
     b"parking_lot",
     b"crossbeam",
     b"rayon_core",
-    b"seedfast_host",
+    b"seedfast_linux",
     b"std..thread",
     b"9drop_slow",
     b"3std6thread",

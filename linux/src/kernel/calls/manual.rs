@@ -1,4 +1,4 @@
-//! Writes the manual's page of system calls from the tables. `UPDATE_EXPECT=1 cargo test -p seedfast-host --lib` renews it.
+//! Writes the manual's page of system calls from the tables. `UPDATE_EXPECT=1 cargo test -p seedfast-linux --lib` renews it.
 
 use super::{CallEntry, SUBJECTS, call_name, pseudo};
 use crate::kernel::arguments::{NamedConstant, Vocabulary};
@@ -12,7 +12,7 @@ lacks them.
 
 `cargo test -p seedfast-host --test linux` runs each of its cases on the real kernel and in the model, and compares the results.
 
-<!-- written from the code by `UPDATE_EXPECT=1 cargo test -p seedfast-host --lib` -->
+<!-- written from the code by `UPDATE_EXPECT=1 cargo test -p seedfast-linux --lib` -->
 ";
 
 fn quoted(constants: &[NamedConstant]) -> String {

@@ -1,6 +1,7 @@
 //! Records the operations of a client, so that their linearizability is judged.
 //!
 //! ```
+//! # use seedfast_linux as seedfast_host;
 //! use seedfast_host::record;
 //! # fn put(_: &str, _: u64) -> Result<(), ()> { Ok(()) }
 //! let write = record::write("x", 7);

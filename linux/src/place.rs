@@ -32,7 +32,7 @@ fn owner(function: &str, file: &str) -> FrameOwner {
     // A backtrace abbreviates the working directory.
     let is_ours = std::path::absolute(file)
         .is_ok_and(|file| file.starts_with(concat!(env!("CARGO_MANIFEST_DIR"), "/src")));
-    if is_ours || is_in(&["seedfast_host::"]) {
+    if is_ours || is_in(&["seedfast_linux::"]) {
         FrameOwner::Simulator
     } else if is_below(&["/registry/src/", "/git/checkouts/", "/vendor/"]) {
         FrameOwner::Dependency
@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn the_dependency_and_its_caller_are_named() {
-        let backtrace = "   0: seedfast_host::sys_thread::capture
-             at /a/registry/src/index/seedfast-host-0.1.0/src/sys_thread.rs:140:35
+        let backtrace = "   0: seedfast_linux::sys_thread::capture
+             at /a/registry/src/index/seedfast-linux-0.1.0/src/sys_thread.rs:140:35
    1: std::sys::mmap
              at /rustc/1234/library/std/src/sys/mod.rs:3:9
    2: memmap2::os::MmapInner::new
