@@ -2,7 +2,7 @@
 
 use crate::kernel::ProgramRole;
 use crate::nodes_of::OuterScenario;
-use crate::sys_start::{ProgramMain, exit_status_of_main};
+use crate::sys_start::ProgramMain;
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::{Scenario, Seen, Violation};
@@ -25,6 +25,9 @@ pub(crate) struct ProgramSpec {
     pub(crate) role: ProgramRole,
     pub(crate) main: ProgramMain,
     pub(crate) arguments: Vec<String>,
+    /// What the setup runs instead of `main`, and the arguments that the audit has instead of the usual ones.
+    pub(crate) setup_main: Option<ProgramMain>,
+    pub(crate) audit_arguments: Option<Vec<String>>,
     pub(crate) setup_arguments: Option<Vec<String>>,
     pub(crate) setup_arguments_after_loss: Option<Vec<String>>,
     pub(crate) environment: Vec<(String, String)>,
@@ -66,6 +69,7 @@ pub struct Cluster {
     pub(crate) times: ClusterTimes,
     pub(crate) growth: crate::kernel::diagnosis::GrowthLimits,
     pub(crate) root_certificates: String,
+    pub(crate) executables: crate::executables::ExecutableSettings,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
     pub(crate) crashes: crate::crashes::CrashSettings,
@@ -85,7 +89,7 @@ impl Judged for Cluster {
     }
 }
 
-fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
+pub(crate) fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
     texts.into_iter().map(Into::into).collect()
 }
 
@@ -104,6 +108,7 @@ impl Cluster {
             outer: None,
             growth: Default::default(),
             root_certificates: String::new(),
+            executables: Default::default(),
             times: ClusterTimes {
                 date: None,
                 warm_up: Duration::from_millis(100),
@@ -131,7 +136,7 @@ impl Cluster {
         instances: u8,
         main: impl Fn() -> T + Copy + Send + Sync + 'static,
     ) -> Self {
-        self.add(name, instances, ProgramRole::Server, main)
+        self.add(name, instances, ProgramRole::Server, ProgramMain::function(main))
     }
 
     /// Adds instances of a client, which has to end with success. Faults strike only its links and clocks.
@@ -141,7 +146,7 @@ impl Cluster {
         instances: u8,
         main: impl Fn() -> T + Copy + Send + Sync + 'static,
     ) -> Self {
-        self.add(name, instances, ProgramRole::Client, main)
+        self.add(name, instances, ProgramRole::Client, ProgramMain::function(main))
     }
 
     /// Adds a client that starts when the faults and all other clients have ended, to examine the final state.
@@ -150,17 +155,16 @@ impl Cluster {
         name: &'static str,
         main: impl Fn() -> T + Copy + Send + Sync + 'static,
     ) -> Self {
-        self.add(name, 1, ProgramRole::AfterHeal, main)
+        self.add(name, 1, ProgramRole::AfterHeal, ProgramMain::function(main))
     }
 
-    fn add<T: Termination>(
+    pub(crate) fn add(
         mut self,
         name: &'static str,
         instances: u8,
         role: ProgramRole,
-        main: impl Fn() -> T + Send + Sync + 'static,
+        main: ProgramMain,
     ) -> Self {
-        let main = Arc::new(move || exit_status_of_main(&main));
         let (arguments, environment, files) = Default::default();
         self.programs.push(ProgramSpec {
             name,
@@ -168,6 +172,8 @@ impl Cluster {
             role,
             main,
             arguments,
+            setup_main: None,
+            audit_arguments: None,
             setup_arguments: None,
             setup_arguments_after_loss: None,
             environment,
@@ -177,7 +183,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn last(&mut self) -> &mut ProgramSpec {
+    pub(crate) fn last(&mut self) -> &mut ProgramSpec {
         self.programs.last_mut().expect("add a program before its arguments, variables and files")
     }
 
@@ -214,8 +220,8 @@ impl Cluster {
         self
     }
 
-    /// Puts a file on the disks of the program that was added last. Programs see none of the machine's files. They
-    /// start in `/srv`, to which a relative path refers.
+    /// Puts a file on the disks of the program that was added last. Programs start in `/srv`, to which a relative
+    /// path refers. A file that begins with `#!` or is an ELF file may be executed.
     #[track_caller]
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
         self.last().files.push((path.into(), contents.into()));

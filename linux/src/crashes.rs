@@ -3,14 +3,13 @@
 use crate::cluster::Cluster;
 use crate::file_system::FileSystem;
 use crate::kernel::ProgramRole;
-use crate::sys_start::{ProgramMain, exit_status_of_main};
+use crate::sys_start::ProgramMain;
 use seedfast_harness::sampler::generic::FaultMix;
 use seedfast_harness::sampler::{Draw, Draws};
 use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::process::Termination;
-use std::sync::Arc;
 
 /// The probability that a seed with crashes has one in a first start, and that a crash has one in its recovery.
 const FIRST_START_PERCENT: u64 = 40;
@@ -76,10 +75,15 @@ impl Cluster {
     /// # Panics
     /// If the program that was added last is not a server.
     #[track_caller]
-    pub fn audit_disk<T: Termination>(mut self, main: impl Fn() -> T + Copy + Send + Sync + 'static) -> Self {
+    pub fn audit_disk<T: Termination>(self, main: impl Fn() -> T + Copy + Send + Sync + 'static) -> Self {
+        self.audit_with(ProgramMain::function(main))
+    }
+
+    #[track_caller]
+    pub(crate) fn audit_with(mut self, main: ProgramMain) -> Self {
         let server = self.programs.last().filter(|program| program.role == ProgramRole::Server);
         let name = server.expect("call `audit_disk` after the `programs` whose disks it audits").name;
-        self.crashes.audits.insert(name, Arc::new(move || exit_status_of_main(&main)));
+        self.crashes.audits.insert(name, main);
         self
     }
 

@@ -5,6 +5,7 @@
 
 use crate::cluster::Cluster;
 use crate::file_system::{FileSystem, stricter_than_ext4};
+use crate::image::sys_process::{finish_run, go_home};
 use crate::imports;
 use crate::kernel::diagnosis::LockAddress;
 use crate::switches;
@@ -27,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read, Write};
 use std::ops::ControlFlow;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
@@ -72,6 +74,7 @@ struct JobResponse {
     effects: BTreeMap<String, u64>,
     probes: BTreeMap<String, u64>,
     declared: BTreeSet<String>,
+    executed: BTreeSet<PathBuf>,
     history: String,
     switches: Vec<Timed>,
     explanation: Option<Explanation>,
@@ -129,6 +132,7 @@ impl Cluster {
         while let Ok((request, _)) = receive::<JobRequest>(stream) {
             let mut trace = Memory::default();
             let response = is_ready.clone().and_then(|()| self.run_here(&mut world, &request, &mut trace));
+            finish_run();
             if send(stream, &response, &trace.0).is_err() {
                 return;
             }
@@ -182,6 +186,7 @@ impl Cluster {
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
         let output = world.run_branch(run, request.branch, &mut *scene, &mut sink);
+        go_home();
         hindsight.suspect_locks = state.findings.suspect_locks.take();
         if request.diagnosis.is_some() && explain::is_pile_up(&output) {
             // The run ended before the judge of deadlocks, and a cycle of locks may be what the threads wait behind.
@@ -198,6 +203,11 @@ impl Cluster {
             leave_nodes();
             explanation
         });
+        // The world keeps the kernels until its next run.
+        kernels
+            .iter()
+            .filter_map(|kernel| kernel.try_borrow_mut().ok())
+            .for_each(|mut kernel| kernel.discard_processes());
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
@@ -210,6 +220,7 @@ impl Cluster {
             probes: outcome.probes,
             losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),
             declared: state.findings.declared.take(),
+            executed: state.findings.executed.take(),
             history,
             explanation,
             switches: state.switches.recorded.take().unwrap_or_default(),
@@ -291,6 +302,7 @@ impl Cluster {
         let _ = trace.write(&bytes);
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
         self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
+        self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
         let [trace_bytes, events, delivered, sim_nanos] = response.counts;
         let outcome = Outcome {
             broken: response.broken.map(|(invariant, what, at, event)| Broken {

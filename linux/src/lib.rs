@@ -14,6 +14,7 @@ compile_error!(
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
 // - `processor`, `sys_code`, `sys_patch`, `sys_spin`, `switches`: the instructions that are emulated or preempted
+// - `executables`, `image`: executables as programs, and the real processes in which they run
 // - `explain`, `place`, `symbols`, `sys_stack`, `sys_wakers`: what a diagnostic replay reports
 // - `job`, `sys_job`: the process in which one worker's runs take place
 
@@ -22,9 +23,11 @@ mod calendar;
 mod certificates;
 mod cluster;
 mod crashes;
+mod executables;
 mod explain;
 mod file_system;
 mod history;
+mod image;
 mod imports;
 mod job;
 mod kernel;

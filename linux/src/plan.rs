@@ -1,6 +1,7 @@
 //! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
 
 use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
+use crate::executables::USUAL_PATH;
 use crate::kernel::{
     ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
 };
@@ -107,16 +108,23 @@ impl Cluster {
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
         let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
+            let (mut main, mut name, mut path) = (main.clone(), program.name.to_owned(), None);
+            if let ProgramMain::Executable(given) = &mut main {
+                *given = program.locate(given).unwrap_or_default().to_string_lossy().into_owned();
+                name.clone_from(given);
+                path = (!environment.contains_key("PATH")).then(|| format!("PATH={USUAL_PATH}"));
+            }
             Rc::new(Launch {
-                main: main.clone(),
-                arguments: [program.name.to_owned()]
-                    .into_iter()
-                    .chain(arguments.iter().map(expand))
+                main,
+                arguments: [name].into_iter().chain(arguments.iter().map(expand)).collect(),
+                environment: environment
+                    .iter()
+                    .map(|(name, value)| format!("{name}={value}"))
+                    .chain(path)
                     .collect(),
-                environment: environment.iter().map(|(name, value)| format!("{name}={value}")).collect(),
             })
         };
-        let launch = |arguments: &Vec<String>| launch_of(&program.main, arguments);
+        let setup = |arguments| launch_of(program.setup_main.as_ref().unwrap_or(&program.main), arguments);
         let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| {
@@ -125,10 +133,11 @@ impl Cluster {
         NodeSetup {
             node,
             role: program.role,
-            audit: audit.map(|main| launch_of(main, &program.arguments)),
-            launch: is_present.then(|| launch(&program.arguments)),
-            preparation: program.setup_arguments.as_ref().map(launch),
-            preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(launch),
+            audit: audit
+                .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
+            launch: is_present.then(|| launch_of(&program.main, &program.arguments)),
+            preparation: program.setup_arguments.as_ref().map(setup),
+            preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(setup),
             files: program.files.iter().map(|(path, contents)| (absolute(path), contents.clone())).collect(),
         }
     }
@@ -161,6 +170,7 @@ impl Cluster {
         let state = ClusterState {
             names: self.node_names(),
             files: FileSettings {
+                machine_paths: self.visible_paths()?,
                 root_certificates: self.root_certificates.clone(),
                 has_write_back: plan.workload[WRITE_BACK] > 0,
                 file_system: self.crashes.file_system,

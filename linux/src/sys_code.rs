@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io, ptr, slice};
 
 /// The version and the encodings of `.eh_frame_hdr` that all linkers write: 32 bits, relative to the section.
-const UNWIND_INDEX: [u8; 4] = [1, 0x1b, 0x03, 0x3b];
+pub(crate) const UNWIND_INDEX: [u8; 4] = [1, 0x1b, 0x03, 0x3b];
 
 pub(crate) struct CodeFunction<'a> {
     /// The load address of its executable or library.

@@ -5,6 +5,7 @@
 //! point into the heap of a program that has crashed.
 #![expect(unsafe_code, reason = "this is an allocator")]
 
+use crate::image::sys_shared::{self, ARENA, is_shared};
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::real;
 use crate::sys_space::{PAGE, SIMULATED};
@@ -126,6 +127,7 @@ unsafe fn heap_for<'a>(caller: usize) -> Option<&'a mut NodeHeap> {
     unsafe {
         (!fiber.is_null() && (*(*fiber).control).layout.contains(caller))
             .then(|| &mut (*(*fiber).shared).heap)
+            .or_else(|| is_shared().then(|| sys_shared::heap()))
     }
 }
 
@@ -194,7 +196,8 @@ unsafe extern "C" fn allocate_zeroed(count: usize, size: usize, caller: usize) -
         if start != 0 && length >= 1 << 20 {
             // Programs allocate large zeroed tables and touch little of them.
             let (first, last) = (start.next_multiple_of(PAGE), (start + length) / PAGE * PAGE);
-            untrapped(|| real!(madvise)(first, last - first, libc::MADV_DONTNEED as usize, 0, 0, 0));
+            let advice = if ARENA.contains(&start) { libc::MADV_REMOVE } else { libc::MADV_DONTNEED };
+            untrapped(|| real!(madvise)(first, last - first, advice as usize, 0, 0, 0));
             ptr::write_bytes(start as *mut u8, 0, first - start);
             ptr::write_bytes(last as *mut u8, 0, start + length - last);
         } else if start != 0 {
@@ -210,7 +213,7 @@ unsafe extern "C" fn reallocate(pointer: *mut c_void, size: usize, caller: usize
         if pointer.is_null() {
             return allocate(size, caller);
         }
-        if !SIMULATED.contains(&pointer.addr()) {
+        if !SIMULATED.contains(&pointer.addr()) && !is_shared() {
             return untrapped(|| __libc_realloc(pointer, size));
         }
         let usable = malloc_usable_size(pointer);
@@ -231,10 +234,15 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
     let fiber = current();
     // SAFETY: the contract is that of `free`. Only a node's own threads have pointers into its heap.
     unsafe {
-        if !SIMULATED.contains(&pointer.addr()) {
+        if SIMULATED.contains(&pointer.addr()) {
+            if !fiber.is_null() {
+                (*(*fiber).shared).heap.release(pointer);
+            }
+        } else if !is_shared() {
             untrapped(|| __libc_free(pointer));
-        } else if !fiber.is_null() {
-            (*(*fiber).shared).heap.release(pointer);
+        } else if ARENA.contains(&pointer.addr()) {
+            // Older blocks are kept, because glibc would unmap their memory in one process only.
+            sys_shared::heap().release(pointer);
         }
     }
 }
@@ -243,7 +251,7 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
 unsafe extern "C" fn malloc_usable_size(pointer: *mut c_void) -> usize {
     // SAFETY: the pointer is an allocation of one of the two heaps.
     unsafe {
-        if !SIMULATED.contains(&pointer.addr()) {
+        if !SIMULATED.contains(&pointer.addr()) && !ARENA.contains(&pointer.addr()) {
             return real!(malloc_usable_size)(pointer as usize, 0, 0, 0, 0, 0) as usize;
         }
         let AllocationHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<AllocationHeader>();

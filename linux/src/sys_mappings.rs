@@ -1,17 +1,21 @@
 //! The real mappings behind those of programs. The model chooses every address, and the real kernel provides the pages.
 #![expect(unsafe_code, reason = "memory is mapped by address")]
 
+use crate::image::sys_process::{RealProcess, go_home};
 use crate::kernel::{CallResult, CallStop};
 use crate::sys_thread::raw_call;
 use libc::*;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fs::File;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 /// The addresses that the nodes of a cluster divide among their mappings. Linux loads executables above them.
 pub(crate) const MAPPED: Range<usize> = 0x4000_0000_0000..0x5500_0000_0000;
+/// An executable has all of [`MAPPED`], and these addresses for its own code, its break and what it requests by address.
+pub(crate) const LOW: Range<usize> = 0x1_0000..0x100_0000_0000;
 const RESERVATION: i32 = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
 /// Makes a real call whose first two arguments are the start and the length of a range.
@@ -36,6 +40,10 @@ pub(crate) struct MappingArea {
     /// The program's heap, in which it may protect and discard pages too.
     heap: Range<usize>,
     has_protected_heap: bool,
+    /// [`LOW`] for an executable, and empty for a function.
+    low: Range<usize>,
+    /// Whether it lies in the process that outlasts its program.
+    is_at_home: bool,
 }
 
 impl MappingArea {
@@ -43,10 +51,38 @@ impl MappingArea {
     ///
     /// # Safety
     /// `heap` must be mapped, and belong to the same program.
-    pub(crate) unsafe fn reserve(range: Range<usize>, heap: Range<usize>) -> CallResult<Self> {
+    pub(crate) unsafe fn reserve(
+        range: Range<usize>,
+        heap: Range<usize>,
+        is_at_home: bool,
+    ) -> CallResult<Self> {
         // SAFETY: the mapping replaces nothing.
         unsafe { on_range(SYS_mmap, &range, [0, (RESERVATION | MAP_FIXED_NOREPLACE) as usize, 0, 0])? };
-        Ok(MappingArea { range, heap, has_protected_heap: false })
+        Ok(MappingArea { range, heap, has_protected_heap: false, low: 0..0, is_at_home })
+    }
+
+    /// Empties the addresses of an executable in its process.
+    pub(crate) fn of_executable(process: &RealProcess) -> CallResult<Self> {
+        process.enter();
+        let mut area =
+            MappingArea { range: MAPPED, heap: 0..0, has_protected_heap: false, low: LOW, is_at_home: false };
+        area.unmap(&MAPPED).and(area.unmap(&LOW)).map(|()| area)
+    }
+
+    /// Returns the copy that a fork of its process has.
+    pub(crate) fn fork(&self) -> Self {
+        MappingArea {
+            range: self.range(),
+            heap: self.heap.clone(),
+            low: self.low.clone(),
+            is_at_home: false,
+            ..*self
+        }
+    }
+
+    /// Returns the parts of a range that lie in the area.
+    pub(crate) fn parts_of(&self, range: &Range<usize>) -> [Range<usize>; 2] {
+        [&self.low, &self.range].map(|own| range.start.max(own.start)..range.end.min(own.end))
     }
 
     pub(crate) fn range(&self) -> Range<usize> {
@@ -54,7 +90,7 @@ impl MappingArea {
     }
 
     pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
-        self.range.start <= range.start && range.end <= self.range.end
+        self.parts_of(range).contains(range)
     }
 
     pub(crate) fn is_heap(&self, range: &Range<usize>) -> bool {
@@ -76,7 +112,7 @@ impl MappingArea {
         file: Option<(&SharedPages, u64)>,
     ) -> CallResult<()> {
         let (source, fd, offset) =
-            file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file.as_raw_fd(), offset));
+            file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file().as_raw_fd(), offset));
         let flags = source | MAP_FIXED | MAP_NORESERVE | if is_shared { MAP_SHARED } else { MAP_PRIVATE };
         self.call(SYS_mmap, range, [protection as usize, flags as usize, fd as usize, offset as usize])
     }
@@ -110,6 +146,10 @@ impl MappingArea {
 
 impl Drop for MappingArea {
     fn drop(&mut self) {
+        if !self.is_at_home {
+            return;
+        }
+        go_home();
         if self.has_protected_heap {
             self.protect(&self.heap.clone(), PROT_READ | PROT_WRITE).expect("the heap is mapped");
         }
@@ -120,30 +160,85 @@ impl Drop for MappingArea {
 /// The contents of a mapped file, as a sparse file in the real machine's memory.
 ///
 /// It has the length of the simulated file, so that an access beyond the end raises a real `SIGBUS`.
+/// A file of the machine is its own contents, and is opened for reading when they are first needed.
 pub(crate) struct SharedPages {
-    file: File,
+    file: OnceCell<File>,
+    machine_path: Option<PathBuf>,
     length: Cell<u64>,
+}
+
+/// Raises the soft limit of descriptors, because a run may map more files than it usually allows.
+pub(crate) fn raise_descriptor_limit() {
+    let mut limit = rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the limit is complete.
+    unsafe {
+        if getrlimit(RLIMIT_NOFILE, &mut limit) == 0 {
+            setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: limit.rlim_max, ..limit });
+        }
+    }
 }
 
 impl SharedPages {
     pub(crate) fn new() -> Option<Self> {
-        // SAFETY: the name is terminated, the limit is complete, and the descriptor has no other owner.
+        // SAFETY: the name is terminated, and the descriptor has no other owner.
         unsafe {
             let create = || memfd_create(c"seedfast".as_ptr(), MFD_CLOEXEC);
-            let (mut fd, mut limit) = (create(), std::mem::zeroed());
-            // A store may map more files than the usual soft limit allows descriptors.
-            if fd < 0 && getrlimit(RLIMIT_NOFILE, &mut limit) == 0 {
-                setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: limit.rlim_max, ..limit });
+            let mut fd = create();
+            if fd < 0 {
+                raise_descriptor_limit();
                 fd = create();
             }
-            (fd >= 0).then(|| SharedPages { file: File::from_raw_fd(fd), length: Cell::new(0) })
+            (fd >= 0).then(|| SharedPages {
+                file: File::from_raw_fd(fd).into(),
+                machine_path: None,
+                length: Cell::new(0),
+            })
+        }
+    }
+
+    pub(crate) fn of_machine(path: PathBuf, length: u64) -> Self {
+        SharedPages { file: OnceCell::new(), machine_path: Some(path), length: Cell::new(length) }
+    }
+
+    pub(crate) fn machine_path(&self) -> Option<&Path> {
+        self.machine_path.as_deref()
+    }
+
+    /// Returns the real file, unless the machine does not allow reading it.
+    pub(crate) fn open(&self) -> Option<&File> {
+        if self.file.get().is_none() {
+            self.file.set(File::open(self.machine_path()?).ok()?).ok()?;
+        }
+        self.file.get()
+    }
+
+    fn file(&self) -> &File {
+        self.open().expect("a file is opened before it is used")
+    }
+
+    /// Calls `read` with the whole contents, without copying them.
+    pub(crate) fn with_bytes<T>(&self, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
+        let (length, fd) = (self.length() as usize, self.open()?.as_raw_fd() as usize);
+        // SAFETY: no program runs meanwhile, and no reference outlasts the mapping.
+        unsafe {
+            let start = usize::try_from(raw_call(
+                SYS_mmap,
+                [0, length, PROT_READ as usize, MAP_PRIVATE as usize, fd, 0],
+            ))
+            .ok()?;
+            let result = read(std::slice::from_raw_parts(start as *const u8, length));
+            on_range(SYS_munmap, &(start..start + length), [0; 4]).ok().and(result)
         }
     }
 
     /// Opens the test's executable, which can only be read.
     pub(crate) fn of_executable() -> Option<Self> {
         let file = File::open("/proc/self/exe").ok()?;
-        Some(SharedPages { length: Cell::new(file.metadata().ok()?.len()), file })
+        Some(SharedPages {
+            length: Cell::new(file.metadata().ok()?.len()),
+            file: file.into(),
+            machine_path: None,
+        })
     }
 
     pub(crate) fn length(&self) -> u64 {
@@ -152,18 +247,18 @@ impl SharedPages {
 
     pub(crate) fn set_length(&self, length: u64) {
         if self.length.replace(length) != length {
-            self.file.set_len(length).expect("a file in memory can have any length");
+            self.file().set_len(length).expect("a file in memory can have any length");
         }
     }
 
     /// Reads a range, as far as it lies within the file.
     pub(crate) fn read(&self, at: u64, to: &mut [u8]) {
         let length = to.len().min(self.length().saturating_sub(at) as usize);
-        self.file.read_exact_at(&mut to[..length], at).expect("the range is within the file");
+        self.file().read_exact_at(&mut to[..length], at).expect("the range is within the file");
     }
 
     pub(crate) fn write(&self, at: u64, bytes: &[u8]) {
-        self.file.write_all_at(bytes, at).expect("the machine has memory for a mapped file");
+        self.file().write_all_at(bytes, at).expect("the machine has memory for a mapped file");
     }
 
     /// Replaces a range with zeros.
@@ -173,13 +268,13 @@ impl SharedPages {
         }
         let (mode, length) = (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.end - range.start);
         // SAFETY: the call takes no memory.
-        unsafe { fallocate(self.file.as_raw_fd(), mode, range.start as i64, length as i64) };
+        unsafe { fallocate(self.file().as_raw_fd(), mode, range.start as i64, length as i64) };
     }
 
     /// Returns the first range from an offset that may contain other bytes than zeros.
     pub(crate) fn next_data(&self, from: u64) -> Option<Range<u64>> {
         // SAFETY: the call takes no memory.
-        let seek = |from: u64, what| unsafe { lseek(self.file.as_raw_fd(), from as i64, what) };
+        let seek = |from: u64, what| unsafe { lseek(self.file().as_raw_fd(), from as i64, what) };
         let start = u64::try_from(seek(from, SEEK_DATA)).ok()?;
         Some(start..seek(start, SEEK_HOLE) as u64)
     }

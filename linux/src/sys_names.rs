@@ -90,9 +90,6 @@ system_calls! {
 names! {
     recv(fiber, [fd, to, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_recvfrom, &[fd, to, length, flags]));
     send(fiber, [fd, from, length, flags, ..]) => with_errno(simulate(fiber, libc::SYS_sendto, &[fd, from, length, flags]));
-    // glibc's `clone3` cannot be unwound, so that the trap would not find the caller.
-    posix_spawn(fiber, _) => simulate(fiber, libc::SYS_fork, &[]);
-    posix_spawnp(fiber, _) => simulate(fiber, libc::SYS_fork, &[]);
     abort(fiber, _) => simulate(fiber, pseudo::FAULT, &[libc::SIGABRT as usize]);
 
     clock_gettime(fiber, [clock, to, ..]) => {

@@ -35,12 +35,12 @@ const TRAPPING_COPY: usize = 78;
 /// The distances at which there may be room for a trampoline. Operands that are relative to a copy have to stay in reach.
 const NEARBY: [isize; 6] = [-1 << 28, 1 << 28, -1 << 29, 1 << 29, -1 << 30, 3 << 29];
 /// The registers in the order of their numbers.
-const REGISTERS: [c_int; 16] = [
+pub(crate) const REGISTERS: [c_int; 16] = [
     REG_RAX, REG_RCX, REG_RDX, REG_RBX, REG_RSP, REG_RBP, REG_RSI, REG_RDI, REG_R8, REG_R9, REG_R10, REG_R11,
     REG_R12, REG_R13, REG_R14, REG_R15,
 ];
 pub(crate) const ARITHMETIC_FLAGS: i64 = 0x8d5;
-const CARRY_FLAG: i64 = 1;
+pub(crate) const CARRY_FLAG: i64 = 1;
 
 thread_local! {
     /// The countdown of each site. It is null on a thread that is not preempted, and on the simulator, which shares
@@ -56,7 +56,7 @@ pub(crate) fn countdowns_offset() -> isize {
 /// The patches of one job.
 pub(crate) struct CodePatches {
     pub(crate) sites: &'static [CodeSite],
-    model: ProcessorModel,
+    pub(crate) model: ProcessorModel,
     /// The trampoline of each site, and the reverse. Both are empty until a program has a second thread or has read
     /// the cycle counter.
     trampolines: Vec<usize>,

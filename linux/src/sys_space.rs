@@ -4,8 +4,10 @@
 //! ends the job process, which holds nothing but the run.
 #![expect(unsafe_code, reason = "the memory of programs is mapped and accessed by address")]
 
+pub(crate) mod sys_fork;
 pub(crate) mod sys_inspect;
 
+use crate::image::ProcessImage;
 use crate::kernel::{CallStop, MappingTable, SystemCall, pseudo};
 use crate::processor::sites::CodeSite;
 use crate::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
@@ -19,7 +21,7 @@ use crate::sys_thread::{self, ClockPage, Fiber, JobControl, NodeShared, Register
 use crate::sys_traps;
 use std::cell::Cell;
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::ffi::{CStr, c_void};
+use std::ffi::c_void;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -91,6 +93,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
                 tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1),
                 patches: CodePatches::new()?,
                 reads_cycles: false,
+                is_shared: false,
                 vdso: crate::sys_names::vdso(),
             },
             statics,
@@ -128,14 +131,15 @@ pub(crate) struct AddressSpace {
     shared: *mut NodeShared,
     /// The threads by number. These are raw pointers because the threads change their own.
     fibers: Vec<*mut Fiber>,
-    /// The addresses that no mapping has used yet.
-    unmapped: Range<usize>,
+
     /// The addresses that are left for stacks which do not fit into a slot.
     long_stacks: Range<usize>,
     /// The countdowns to which its threads point.
     countdowns: Option<Rc<[Cell<u32>]>>,
     launch: Option<Rc<Launch>>,
+    /// The mappings of the current process, and its threads if it runs an executable.
     pub(crate) mappings: MappingTable,
+    pub(crate) image: Option<Box<ProcessImage>>,
 }
 
 impl AddressSpace {
@@ -149,11 +153,12 @@ impl AddressSpace {
             loader,
             shared,
             fibers,
-            unmapped: 0..0,
+
             long_stacks: 0..0,
             countdowns: None,
             launch: None,
             mappings: MappingTable::default(),
+            image: None,
         }
     }
 
@@ -168,12 +173,18 @@ impl AddressSpace {
         unsafe { &mut (*self.shared).clock }
     }
 
+    pub(crate) fn monotonic(&self) -> u64 {
+        // SAFETY: no thread of the node runs while the space is borrowed.
+        unsafe { (*self.shared).clock.monotonic }
+    }
+
     /// Discards all memory and threads, and returns the entry that runs a program from its beginning.
     pub(crate) fn start(&mut self, launch: Rc<Launch>) -> ThreadEntry {
         assert!(!self.loader.is_null(), "programs run only through `Scenario::executor`, in a job process");
         let (bit, writable) = (1 << self.node, libc::PROT_READ | libc::PROT_WRITE);
-        self.unmapped = self.part(MAPPINGS);
+
         self.mappings = MappingTable::default();
+        self.mappings.enter();
         // SAFETY: the ranges belong to this node, whose former threads are never resumed.
         unsafe {
             let (loader, shared) = (&mut *self.loader, &mut *self.shared);
@@ -212,6 +223,7 @@ impl AddressSpace {
         entry: ThreadEntry,
         mut stack: StackRequest,
     ) -> Option<(usize, usize)> {
+        self.mappings.enter();
         let (start, former) = (self.part(STACKS).start + thread * STACK, self.stack_of(thread));
         if self.part(LONG_STACKS).contains(&former.start) && former.len() == stack.length {
             stack.top.get_or_insert(former.end);
@@ -238,6 +250,7 @@ impl AddressSpace {
                 result: 0,
                 entry,
                 stack,
+                trapped_stack: usize::MAX,
                 watch: Default::default(),
                 visitor: None,
             };
@@ -249,9 +262,14 @@ impl AddressSpace {
         }
     }
 
-    pub(crate) fn sites(&self) -> &'static [CodeSite] {
+    pub(crate) fn control(&self) -> &JobControl {
         // SAFETY: the loader is never freed.
-        unsafe { (*self.loader).control.patches.sites }
+        unsafe { &(*self.loader).control }
+    }
+
+    /// Returns the sites of the current process. An executable is preempted only at its calls.
+    pub(crate) fn sites(&self) -> &'static [CodeSite] {
+        if self.image.is_some() { &[] } else { self.control().patches.sites }
     }
 
     fn countdowns_of(&self, thread: usize) -> *mut *const Cell<u32> {
@@ -261,6 +279,7 @@ impl AddressSpace {
 
     /// Makes a thread decrement the countdown of each site that it passes. All threads of a program share them.
     pub(crate) fn count_down(&mut self, thread: usize, countdowns: &Rc<[Cell<u32>]>) {
+        self.mappings.enter();
         assert!(countdowns.len() >= self.sites().len());
         // SAFETY: no simulated thread is running, and the space keeps the countdowns until the next program starts.
         unsafe {
@@ -272,12 +291,13 @@ impl AddressSpace {
     /// Whether a thread may be preempted now.
     pub(crate) fn is_counting(&self, thread: usize) -> bool {
         // SAFETY: the variable is in the thread's local storage.
-        unsafe { !(*self.countdowns_of(thread)).is_null() }
+        self.image.is_some() || unsafe { !(*self.countdowns_of(thread)).is_null() }
     }
 
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(crate) fn resume(&mut self, thread: usize, result: i64) -> SystemCall {
+        self.mappings.enter();
         let (fiber, loader) = (self.fibers[thread], self.loader);
         // SAFETY: the thread is suspended or new, and runs on its own statics.
         unsafe {
@@ -308,25 +328,41 @@ impl AddressSpace {
             return Err(CallStop::Errno(libc::EFAULT));
         }
         self.mappings.check_access(address, length, !libc::PROT_NONE)?;
+        self.mappings.enter();
         // SAFETY: the program lends this memory for the call, and none of its threads runs during the borrow.
         unsafe {
-            let address = (*self.loader).statics.translate(Statics::FIRST_NODE + self.node, address);
+            let address = match self.image {
+                Some(_) => address,
+                None => (*self.loader).statics.translate(Statics::FIRST_NODE + self.node, address),
+            };
             Ok(slice::from_raw_parts_mut(address as *mut u8, length))
         }
     }
 
     /// Returns a string that the program passed to a call, without its terminator.
     pub(crate) fn string(&mut self, address: usize) -> Result<Vec<u8>, CallStop> {
-        let start = self.bytes(address, 1)?.as_ptr();
-        // SAFETY: the program passed a terminated string.
-        Ok(unsafe { CStr::from_ptr(start.cast()) }.to_bytes().to_vec())
+        let mut string = Vec::new();
+        loop {
+            // The next page need not be mapped, and saved statics end anywhere, so the search stops at the terminator.
+            let next = address + string.len();
+            let start = self.bytes(next, 1)?.as_ptr();
+            let room = PAGE - next % PAGE;
+            // SAFETY: the bytes up to the terminator or the end of the page are readable.
+            let part = unsafe { slice::from_raw_parts(start, libc::strnlen(start.cast(), room)) };
+            string.extend_from_slice(part);
+            if part.len() < room {
+                return Ok(string);
+            }
+        }
     }
 
-    /// Maps zeroed memory, at `fixed` if that is given, and returns its address.
-    pub(crate) fn map(&mut self, fixed: Option<usize>, length: usize, protection: i32) -> Option<usize> {
-        let start = fixed.unwrap_or(self.unmapped.start);
+    /// Maps zeroed memory that the kernel shares with the process, and returns its address.
+    pub(crate) fn map(&mut self, length: usize, protection: i32) -> Option<usize> {
+        let first = self.part(MAPPINGS).start;
+        let start = self.mappings.of_kernel.end.max(first);
         let range = self.mapping(start, length)?;
-        self.unmapped.start = self.unmapped.start.max(range.end);
+        self.mappings.of_kernel = first..range.end;
+        self.mappings.enter();
         // SAFETY: the range belongs to this node.
         unsafe {
             (*self.loader).has_mappings |= 1 << self.node;
@@ -338,8 +374,10 @@ impl AddressSpace {
     pub(crate) fn mapping_area(&mut self, nodes: usize) -> Result<&mut MappingArea, CallStop> {
         let (share, heap) = (MAPPED.len() / nodes / HEAP.len() * HEAP.len(), self.part(HEAP));
         let start = MAPPED.start + self.node * share;
+        let is_at_home = self.mappings.process.is_none();
+        self.mappings.enter();
         // SAFETY: a program has started, so its heap is mapped.
-        let reserve = || unsafe { MappingArea::reserve(start..start + share, heap) };
+        let reserve = || unsafe { MappingArea::reserve(start..start + share, heap, is_at_home) };
         let area = self.mappings.area.take().map_or_else(reserve, Ok);
         Ok(self
             .mappings
@@ -364,7 +402,11 @@ impl AddressSpace {
     }
 
     pub(crate) fn launch(&self) -> &Launch {
-        self.launch.as_ref().expect("a program has started")
+        self.image
+            .as_ref()
+            .map(|image| &image.launch)
+            .or(self.launch.as_ref())
+            .expect("a program has started")
     }
 
     fn mapping(&self, start: usize, length: usize) -> Option<Range<usize>> {

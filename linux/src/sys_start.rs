@@ -11,8 +11,20 @@ use std::process::{ExitCode, Termination};
 use std::ptr;
 use std::sync::Arc;
 
-/// The `main` of a program, which returns its exit status.
-pub(crate) type ProgramMain = Arc<dyn Fn() -> i32 + Send + Sync>;
+/// What a program begins with.
+#[derive(Clone)]
+pub(crate) enum ProgramMain {
+    /// A function that returns the exit status.
+    Function(Arc<dyn Fn() -> i32 + Send + Sync>),
+    /// The name or the path of a file.
+    Executable(String),
+}
+
+impl ProgramMain {
+    pub(crate) fn function<T: Termination>(main: impl Fn() -> T + Send + Sync + 'static) -> Self {
+        ProgramMain::Function(Arc::new(move || exit_status_of_main(&main)))
+    }
+}
 
 /// The exit status of a Rust program whose main thread panicked.
 pub(crate) const PANICKED: i32 = 101;
@@ -59,6 +71,7 @@ pub(crate) unsafe fn run(entry: ThreadEntry) -> usize {
 }
 
 unsafe fn run_main(launch: &Launch) -> ! {
+    let ProgramMain::Function(main) = &launch.main else { unreachable!("an executable has no coroutines") };
     // SAFETY: the node's statics are pristine, so that the constructors run on them for the first time.
     unsafe {
         let arguments = c_strings(&launch.arguments);
@@ -68,7 +81,7 @@ unsafe fn run_main(launch: &Launch) -> ! {
         }
     }
     std::panic::set_hook(Box::new(report_panic));
-    std::process::exit(catch_unwind(AssertUnwindSafe(|| (launch.main)())).unwrap_or(PANICKED))
+    std::process::exit(catch_unwind(AssertUnwindSafe(|| main())).unwrap_or(PANICKED))
 }
 
 /// Copies strings to the node's heap, as an array that ends with null. The program's own allocator may need its

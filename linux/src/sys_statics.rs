@@ -189,7 +189,8 @@ unsafe fn copy(from: *const u8, to: *mut u8, length: usize) {
 }
 
 /// The values of all statics for one owner, while those of another are loaded.
-struct SavedStatics {
+#[derive(Clone)]
+pub(crate) struct SavedStatics {
     bytes: Box<[u8]>,
     /// The environment is the one variable of libc that has to differ between nodes.
     environment: *mut *mut c_char,
@@ -239,6 +240,12 @@ impl Statics {
             self.saved.push(SavedStatics { bytes: self.pristine.into(), environment: ptr::null_mut() });
         }
         self.saved[owner].bytes.copy_from_slice(self.pristine);
+    }
+
+    /// Returns the current values of the statics of a node.
+    pub(crate) fn of(&mut self, owner: usize) -> &mut SavedStatics {
+        self.load(Self::SIMULATOR);
+        &mut self.saved[owner]
     }
 
     #[inline]

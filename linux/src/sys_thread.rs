@@ -42,6 +42,8 @@ pub(crate) struct JobControl {
     pub(crate) reads_cycles: bool,
     /// The address of the vDSO.
     pub(crate) vdso: usize,
+    /// Whether the simulator's memory is shared with the processes of executables.
+    pub(crate) is_shared: bool,
 }
 
 /// What the watchdog keeps for a thread.
@@ -84,6 +86,8 @@ pub(crate) struct Fiber {
     pub(crate) result: i64,
     pub(crate) entry: ThreadEntry,
     pub(crate) stack: Range<usize>,
+    /// Its stack pointer at its last call that was trapped.
+    pub(crate) trapped_stack: usize,
     pub(crate) watch: ThreadWatch,
     /// If set, the thread is resumed only to call this.
     pub(crate) visitor: Option<ptr::NonNull<dyn FnMut()>>,

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The processor time between two ticks of the watchdog.
 pub(crate) const TICK: Duration = Duration::from_millis(4);
 /// For each tick that a thread computes, the watchdog searches it for a cycle of this many more instructions.
-const STEPS_PER_TICK: u32 = 32;
+pub(crate) const STEPS_PER_TICK: u32 = 32;
 /// Under a debugger, which stops at each step, the search begins only after this many ticks.
 const DEBUGGED_TICKS: u32 = 512;
 const PR_SET_SYSCALL_USER_DISPATCH: usize = 59;
@@ -32,7 +32,7 @@ const VDSO: usize = 4 * 4096;
 pub(crate) const NEEDS_A_KERNEL: &str = "use Linux 5.11 or newer that runs on x86-64 itself, or in a virtual machine that \
      emulates it (qemu-system-x86_64); an amd64 container under QEMU's user mode or Rosetta has no such kernel";
 
-type SignalHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
+pub(crate) type SignalHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
 
 /// Sets the traps for the calling thread. System calls are trapped while `selector` is 1.
 ///
@@ -55,6 +55,17 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
         handle(libc::SIGILL, on_patch, 0);
         handle(libc::SIGTRAP, on_debug_trap, 0);
         handle(libc::SIGSYS, on_system_call, 0);
+        arm(selector)
+    }
+}
+
+/// Sets the traps that a fork does not inherit.
+///
+/// # Safety
+/// As for [`install`], which must have run in this process or in one that it was forked from.
+pub(crate) unsafe fn arm(selector: *mut u8) -> Result<(), String> {
+    // SAFETY: all structures are complete.
+    unsafe {
         // Handlers return through a system call in libc, which must not be trapped. Unwinders recognise that code, so
         // it cannot be replaced. The third word of the kernel's `sigaction` is its address.
         let mut action = [0usize; 4];
@@ -72,7 +83,7 @@ pub(crate) unsafe fn install(selector: *mut u8) -> Result<(), String> {
     Ok(())
 }
 
-unsafe fn handle(signal: c_int, handler: SignalHandler, flags: c_int) {
+pub(crate) unsafe fn handle(signal: c_int, handler: SignalHandler, flags: c_int) {
     // SAFETY: zeros are a valid action. The signal stays unblocked, because a handler may be suspended for long.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
@@ -105,7 +116,13 @@ unsafe extern "C" fn on_system_call(_: c_int, _: *mut libc::siginfo_t, context: 
             // libc may hold a lock that all nodes share, and a crash would leave it locked.
             may_be_preempted: (*(*current()).control).layout.contains(value(REG_RIP)),
         };
+        (*current()).trapped_stack = value(libc::REG_RSP);
         registers[REG_RAX as usize] = call(current(), trapped);
+        // The child of `posix_spawn` continues on a stack of its own.
+        if trapped.number == libc::SYS_clone && registers[REG_RAX as usize] == 0 && trapped.arguments[1] != 0
+        {
+            registers[libc::REG_RSP as usize] = trapped.arguments[1] as i64;
+        }
     }
 }
 

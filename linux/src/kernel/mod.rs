@@ -20,6 +20,7 @@ mod memory;
 mod network;
 mod poll;
 mod process;
+mod processes;
 mod ring;
 mod signals;
 mod sockets;
@@ -46,7 +47,7 @@ use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;
 
-/// The process id of every program. Its threads have the following ones.
+/// The id of the first process of every program. Its threads and its children have the following ones.
 pub(crate) const PROCESS_ID: i64 = 1_000;
 /// The user and the group of every program.
 pub(crate) const USER_ID: u32 = 1_000;
@@ -81,7 +82,7 @@ pub(crate) enum CallStop {
     Refused(&'static str),
     /// It passes this value, or these bits, which the vocabulary does not model.
     Unmodelled(&'static arguments::Vocabulary, u32),
-    /// The thread or its program has ended.
+    /// The thread or its process has ended, or the call has set the state of the thread itself.
     Ended,
 }
 
@@ -118,7 +119,7 @@ impl CallState {
     }
 }
 
-/// Everything that ends with the program.
+/// Everything that ends with the program. The threads, signals, timers and attributes are those of the current process.
 #[derive(Default)]
 struct RunningProgram {
     threads: threads::ThreadTable,
@@ -126,6 +127,10 @@ struct RunningProgram {
     signals: signals::SignalTable,
     timers: time::timers::SignalTimers,
     process: process::ProcessAttributes,
+    processes: processes::ProcessTable,
+    segments: Vec<memory::segments::MemorySegment>,
+    /// The number of waits for futexes that have begun.
+    futex_waits: u64,
     /// The incomplete last line of each kind of console.
     lines: [Vec<u8>; 3],
     files: files::ProgramFiles,
@@ -236,6 +241,7 @@ impl Kernel {
         self.supervise();
         self.turn.has_changed = true;
         self.run_threads();
+        self.switch_to(processes::FIRST_PROCESS);
         self.submit_to_disk();
         self.set_timer();
         self.watch_turn_end();
@@ -245,9 +251,8 @@ impl Kernel {
     /// Sets the timer, unless it is due early enough: one turn in vain costs less than moving it with every message.
     fn set_timer(&mut self) {
         let deadlines = [
-            self.program.threads.next_attempt(),
+            self.processes_deadline(),
             self.descriptors_deadline(),
-            self.timers_deadline(),
             self.network.deadline(),
             self.supervisor.deadline(),
             std::mem::take(&mut self.turn.is_cut_short).then(|| self.now() + 1),

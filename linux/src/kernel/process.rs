@@ -1,11 +1,12 @@
-//! The attributes of a program's process: its ids, its limits and its settings.
+//! The attributes of a program's process: its user, its limits and its settings.
 //!
-//! It belongs to an ordinary user, leads its own session, and is a child of the supervisor, which has the id 1.
+//! It belongs to an ordinary user.
 
 use super::CallStop::{Errno, Refused};
 use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
-use super::{CallResult, Kernel, PROCESS_ID, USER_ID, pseudo};
+use super::processes::ProcessIds;
+use super::{CallResult, Kernel, USER_ID, pseudo};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -26,10 +27,10 @@ choices! {
     enum ProcessOption {
         modelled: [
             PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
-            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP,
+            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_SET_PDEATHSIG,
         ],
         ignored: [
-            PR_SET_PDEATHSIG | PR_SET_CHILD_SUBREAPER => "the parent never ends, and there are no children",
+            PR_SET_CHILD_SUBREAPER => "the supervisor awaits all orphans",
             PR_SET_DUMPABLE | PR_SET_PTRACER | PR_SET_VMA => "they concern only debuggers",
             PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
             PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
@@ -39,19 +40,7 @@ choices! {
 }
 
 calls! { |kernel, thread|
-    SYS_exit_group(status: Signed) => kernel.exit(status & 255);
     pseudo::PANIC(text: Address, length: Length) => kernel.panic(text, length);
-    /// It fails with `ENOSYS`, as under a filter of system calls.
-    SYS_pidfd_open() => Err(Errno(ENOSYS));
-    SYS_getpid() => Ok(PROCESS_ID);
-    SYS_getppid() => Ok(1);
-    SYS_getpgrp() => Ok(PROCESS_ID);
-    SYS_getpgid(process: Signed) => existing(process);
-    SYS_getsid(process: Signed) => existing(process);
-    /// A program leads its session already, as under systemd.
-    SYS_setsid() => Err(Errno(EPERM));
-    /// A program leads its session already, as under systemd.
-    SYS_setpgid(process: Signed) => existing(process).and(Err(Errno(EPERM)));
     SYS_getuid() => Ok(USER_ID.into());
     SYS_geteuid() => Ok(USER_ID.into());
     SYS_getgid() => Ok(USER_ID.into());
@@ -69,18 +58,19 @@ calls! { |kernel, thread|
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
     /// A limit that is ignored can be read back. A limit of memory below the machine's is refused.
-    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match existing(process)? {
-        PROCESS_ID => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
+    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.named_process(process)?.own {
+        id if id == kernel.process_id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
     };
     /// A setting that is ignored can be read back.
     SYS_prctl(option: ProcessOption, word: Dependent) => kernel.control_process(thread, option, word);
-    SYS_wait4() => Err(Errno(ECHILD));
-    SYS_waitid() => Err(Errno(ECHILD));
 }
 
 #[derive(Default)]
 pub(super) struct ProcessAttributes {
+    pub(super) ids: ProcessIds,
+    /// Whether it has ended, and is current only until the next switch.
+    pub(super) has_ended: bool,
     /// The soft and the hard limits that were changed.
     limits: BTreeMap<u32, [u64; 2]>,
     /// The arguments of the options of `prctl` that are only stored.
@@ -89,12 +79,21 @@ pub(super) struct ProcessAttributes {
     pub(super) processor_time: u64,
 }
 
-/// Returns the process that a call names. Both processes lead their group and their session.
-fn existing(process: i32) -> CallResult {
-    match process.into() {
-        0 | PROCESS_ID => Ok(PROCESS_ID),
-        1 => Ok(1),
-        _ => Err(Errno(ESRCH)),
+impl ProcessAttributes {
+    /// Returns the attributes with which a child begins.
+    pub(super) fn fork(&self, child: i32) -> Self {
+        let mut settings = self.settings.clone();
+        settings.remove(&ProcessOption::PR_SET_PDEATHSIG);
+        settings.remove(&ProcessOption::PR_SET_CHILD_SUBREAPER);
+        let ids = ProcessIds { own: child, parent: self.ids.own, ..self.ids };
+        ProcessAttributes { ids, limits: self.limits.clone(), settings, ..Self::default() }
+    }
+
+    pub(super) fn parent_death_signal(&self) -> Option<i32> {
+        self.settings
+            .get(&ProcessOption::PR_SET_PDEATHSIG)
+            .map(|word| *word as i32)
+            .filter(|signal| *signal != 0)
     }
 }
 

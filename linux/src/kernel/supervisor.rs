@@ -1,10 +1,11 @@
 //! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
 
 use super::CallStop::{self, Ended};
-use super::{CallResult, Kernel, PortDirectory, RunningProgram, SystemCall, pseudo};
+use super::{CallResult, Kernel, PortDirectory, SystemCall, pseudo};
 use crate::crashes::AimedCrash;
 use crate::file_system::{CrashRules, FileSystem};
-use crate::place;
+use std::path::PathBuf;
+
 use crate::sys_start::{Launch, PANICKED};
 use seedfast_sim::{Formatted, Loss, Violation};
 use std::cell::{Cell, RefCell};
@@ -95,6 +96,8 @@ pub(crate) struct SupervisionRules {
 /// What the file systems of all nodes have in common.
 #[derive(Default)]
 pub(crate) struct FileSettings {
+    /// The files and directories of the machine that the test makes visible.
+    pub(crate) machine_paths: Vec<PathBuf>,
     /// The certificates that the test adds to the roots of every node, in PEM format.
     pub(crate) root_certificates: String,
     /// Whether written data can reach the disk without a sync.
@@ -106,6 +109,8 @@ pub(crate) struct FileSettings {
 /// What a run reports beside its trace.
 #[derive(Default)]
 pub(crate) struct RunFindings {
+    /// The files of the machine that were executed or mapped as code.
+    pub(crate) executed: RefCell<BTreeSet<PathBuf>>,
     /// The `sometimes` assertions that programs have declared.
     pub(crate) declared: RefCell<BTreeSet<String>>,
     /// The first node whose program was stopped, and the place in its code. It depends on the debug information and, for a
@@ -145,12 +150,21 @@ impl Supervisor {
     }
 }
 
+fn crash_cause(signal: i32) -> &'static str {
+    match signal {
+        libc::SIGABRT => "the program aborted",
+        libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
+        libc::SIGSEGV => "a segmentation fault or a stack overflow",
+        _ => "an illegal instruction",
+    }
+}
+
 impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
         let warm_up_ends =
             if self.turn.incarnation.0 == 1 { self.now() + self.cluster.supervision.warm_up } else { 0 };
-        self.program = RunningProgram::default();
+        self.discard_processes();
         self.supervisor =
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
         // A crash may have dropped the report of this node.
@@ -276,7 +290,7 @@ impl Kernel {
     fn power_off(&mut self) -> CallStop {
         self.lose_power();
         // Its descriptors are not closed, so peers receive nothing.
-        self.program = RunningProgram::default();
+        self.discard_processes();
         self.reset_connections();
         let stop = self.kill("a power loss");
         self.mount(true);
@@ -291,6 +305,7 @@ impl Kernel {
 
     pub(super) fn exit(&mut self, status: i32) -> CallResult {
         let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
+        let was_function = !self.runs_image();
         self.files.is_prepared |= was_preparing && status == 0;
         if was_preparing {
             // The start goes on with the program itself.
@@ -298,7 +313,7 @@ impl Kernel {
         }
         self.end_program(status != 0 || was_asked);
         self.notice(format_args!("exited with status {status}"));
-        if status == PANICKED && !self.cluster.supervision.allows_panics {
+        if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
         } else if was_preparing {
@@ -328,7 +343,7 @@ impl Kernel {
         self.flush_console();
         self.release_files();
         self.close_all();
-        self.program = RunningProgram::default();
+        self.discard_processes();
         let start_at = restarts.then_some(self.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,
@@ -361,13 +376,24 @@ impl Kernel {
                 (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
             }
             (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => return self.kill("SIGABRT"),
-            (_, libc::SIGABRT) => ("crash", "the program aborted"),
-            (_, libc::SIGBUS) => ("crash", "an access to a mapping beyond the end of its file (SIGBUS)"),
-            (_, libc::SIGSEGV) => ("crash", "a segmentation fault or a stack overflow"),
-            _ => ("crash", "an illegal instruction"),
+            (_, signal) => ("crash", crash_cause(signal)),
         };
         self.cluster.findings.is_tainted.set(true);
         self.stop_at(thread, invariant, what);
+        Ended
+    }
+
+    /// Reports a process of an executable that a fault or an abort ends.
+    pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
+        let name = self
+            .space
+            .launch()
+            .arguments
+            .first()
+            .and_then(|path| path.rsplit('/').next())
+            .unwrap_or_default();
+        let what = format!("{} (process {} `{name}`)", crash_cause(signal), self.process_id());
+        self.stop_at(self.program.signals.caller, "crash", &what);
         Ended
     }
 
@@ -378,7 +404,7 @@ impl Kernel {
 
     fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
         if self.cluster.findings.place.borrow().is_none() {
-            let place = place::in_program(&self.space.backtrace(thread));
+            let place = self.place_of(thread);
             self.cluster.findings.place.replace(place.map(|place| (self.setup.node, place)));
         }
         self.end_program(false);

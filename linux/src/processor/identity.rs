@@ -31,6 +31,18 @@ impl ProcessorModel {
         }
     }
 
+    /// Like [`Self::cpuid`]. The dynamic loader of an executable saves registers in the compact format if there is one, whose
+    /// length is then the same on all machines.
+    pub(crate) fn cpuid_of_executables(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
+        const COMPACT: u32 = 2;
+        let length = crate::image::sys_context::VECTOR_STATE as u32;
+        match (leaf, subleaf, self.save_area[1][0] & COMPACT) {
+            (0xd, 0, COMPACT) => [0b111, length, length, 0],
+            (0xd, 1, COMPACT) => [COMPACT, length, 0, 0],
+            _ => self.cpuid(leaf, subleaf),
+        }
+    }
+
     pub(crate) fn cpuid(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
         let ([basic, structured, extended], word) = (self.features, u32::from_le_bytes);
         match (leaf, subleaf as usize) {

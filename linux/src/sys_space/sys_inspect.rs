@@ -49,6 +49,8 @@ fn load_backtrace_statics() {
 
 /// Looks up the functions and lines of a backtrace.
 pub(crate) fn resolve(backtrace: &Backtrace) -> String {
+    // The debug information is mapped in one process only.
+    crate::image::sys_process::go_home();
     load_backtrace_statics();
     backtrace.to_string()
 }
@@ -64,12 +66,14 @@ impl AddressSpace {
     /// Reads an aligned word of memory that the kernel has mapped and shares with the program.
     #[inline]
     pub(crate) fn mapped_word(&self, address: usize) -> u32 {
+        self.mappings.enter();
         // SAFETY: the kernel keeps this memory mapped, and none of the program's threads is running.
         unsafe { (address as *const u32).read() }
     }
 
     /// Calls `visitor` on the stack of a thread that is suspended in a call, with the simulator's thread-local storage.
     fn on_stack_of(&mut self, thread: usize, visitor: &mut dyn FnMut()) {
+        self.mappings.enter();
         let fiber = self.fibers[thread];
         // SAFETY: the thread runs nothing but the visitor, which it has removed again when the switch returns.
         unsafe {
@@ -102,6 +106,12 @@ impl AddressSpace {
 
     /// Reaches the debugger's breakpoint on the stack of a thread, with the statics of its program.
     pub(crate) fn stop_for_debugger(&mut self, thread: usize) {
+        if self.image.is_some() {
+            // The debugger is attached to the job.
+            crate::image::sys_process::go_home();
+            return seedfast_sim::explanation::debugger_stop();
+        }
+        self.mappings.enter();
         // SAFETY: no simulated thread is running.
         unsafe { (*self.loader).statics.load(Statics::FIRST_NODE + self.node) };
         self.on_stack_of(thread, &mut seedfast_sim::explanation::debugger_stop);
@@ -122,6 +132,7 @@ impl AddressSpace {
 
     /// Reads a number of at most eight bytes from memory that may not be mapped.
     pub(crate) fn peek(&mut self, address: usize, length: usize) -> Option<usize> {
+        self.mappings.enter();
         let mut word = [0; size_of::<usize>()];
         if self.is_always_mapped(address) {
             word[..length].copy_from_slice(self.bytes(address, length).ok()?);
@@ -141,6 +152,7 @@ impl AddressSpace {
     /// Captures the backtrace of a thread that is suspended in a call.
     pub(crate) fn capture(&mut self, thread: usize) -> Backtrace {
         let mut backtrace = Backtrace::disabled();
+        self.mappings.enter();
         load_backtrace_statics();
         self.on_stack_of(thread, &mut || backtrace = Backtrace::force_capture());
         backtrace

@@ -19,6 +19,10 @@ impl Timeline {
         Timeline { now: 0, end: 0, turns: 0, queue: Queue::new() }
     }
 
+    pub(crate) fn set_end(&mut self, end: u64) {
+        self.end = end.max(self.now);
+    }
+
     pub(super) fn reset(&mut self, end: u64) {
         (self.now, self.end, self.turns) = (0, end, 0);
         self.queue.clear();

@@ -1,10 +1,11 @@
 //! One run from its plan to its results, in this process or elsewhere.
 
 use super::World;
+use crate::context::QueuedEvent;
 use crate::draw::{Branch, SeedKeys};
 use crate::explanation::{Explanation, ExplanationRequest};
 use crate::outcome::Outcome;
-use crate::scene::{Plan, Scene};
+use crate::scene::{Plan, Scene, Violation};
 use crate::schedule::Schedule;
 use crate::trace::TraceSink;
 use seedfast_boundary::{Instant, NodeId};
@@ -102,7 +103,7 @@ impl World {
         scene: &mut dyn Scene,
         trace: &mut dyn TraceSink,
     ) -> Outcome {
-        self.run_at_most(None, None, seed, schedule, scene, trace).outcome
+        self.run_at_most(Self::reset, None, None, seed, schedule, scene, trace).outcome
     }
 
     /// Runs a plan as [`run`](Self::run) does, as far as it is requested.
@@ -128,12 +129,64 @@ impl World {
         if request.events {
             scene.collect_events();
         }
-        let output =
-            self.run_at_most(branch, request.until, request.seed, &request.plan.schedule, scene, trace);
+        let output = self.run_at_most(
+            Self::reset,
+            branch,
+            request.until,
+            request.seed,
+            &request.plan.schedule,
+            scene,
+            trace,
+        );
         RunOutput {
             history: if request.history { scene.history() } else { String::new() },
             events: if request.events { scene.events() } else { String::new() },
             ..output
+        }
+    }
+
+    /// Runs the beginning that many seeds have in common, up to [`RunRequest::until`].
+    #[doc(hidden)]
+    pub fn boot(&mut self, request: RunRequest<'_>, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
+        let ran = crate::panics::catch(|| {
+            self.reset(request.seed, &request.plan.schedule, scene);
+            self.run_until(request.until.unwrap_or(self.now()), scene, trace);
+        });
+        if let Err(panic) = ran {
+            self.cx.violate(self.cx.status.violation_of(&panic));
+        }
+    }
+
+    /// Continues a [boot](Self::boot) with the seed, the faults and the end of a plan. Overdue faults strike at once.
+    #[doc(hidden)]
+    pub fn run_booted(
+        &mut self,
+        request: RunRequest<'_>,
+        branch: Option<Branch>,
+        scene: &mut dyn Scene,
+        trace: &mut dyn TraceSink,
+    ) -> RunOutput {
+        let output = self.run_at_most(
+            Self::adopt,
+            branch,
+            request.until,
+            request.seed,
+            &request.plan.schedule,
+            scene,
+            trace,
+        );
+        RunOutput { history: if request.history { scene.history() } else { String::new() }, ..output }
+    }
+
+    fn adopt(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
+        if let Err(what) = schedule.check() {
+            return self.cx.violate(Violation { invariant: "schedule".into(), what });
+        }
+        self.redraw(seed, scene);
+        self.cx.timeline.set_end(schedule.end);
+        for timed in &schedule.faults {
+            let number = self.faults.add(timed.fault.clone());
+            self.cx.timeline.push(timed.at.max(self.cx.now()), QueuedEvent::Fault(number));
         }
     }
 
@@ -147,8 +200,10 @@ impl World {
         }
     }
 
+    #[expect(clippy::too_many_arguments, reason = "its callers differ in each of them")]
     fn run_at_most(
         &mut self,
+        begin: fn(&mut Self, u64, &Schedule, &mut dyn Scene),
         branch: Option<Branch>,
         until: Option<Instant>,
         seed: u64,
@@ -158,7 +213,7 @@ impl World {
     ) -> RunOutput {
         let (mut is_cut, mut held_until_end) = (false, false);
         let ran = crate::panics::catch(|| {
-            self.reset(seed, schedule, scene);
+            begin(self, seed, schedule, scene);
             if let Some(branch) =
                 branch.filter(|branch| until.is_none_or(|until| branch.after < until.as_nanos()))
             {

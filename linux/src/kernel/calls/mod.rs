@@ -33,12 +33,21 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     // Lengths, space and syncs.
     ("Contents of files", &[super::files::DATA_CALLS, super::files::SPACE_CALLS, super::files::SYNC_CALLS]),
     // Mappings, anonymous and of files.
-    ("Memory", &[super::memory::CALLS, super::memory::paging::CALLS]),
+    (
+        "Memory",
+        &[
+            super::memory::CALLS,
+            super::memory::paging::CALLS,
+            super::memory::loader::CALLS,
+            super::memory::segments::CALLS,
+        ],
+    ),
     // Futexes and scheduling.
     ("Threads", super::threads::TABLES),
     // Clocks, sleeps and timers.
     ("Time", &[super::time::CALLS, super::time::timers::CALLS]),
-    ("Signals", &[super::signals::CALLS]),
+    ("Signals", &[super::signals::CALLS, super::signals::frames::CALLS]),
+    ("Child processes", super::processes::TABLES),
     ("The process and the machine", &[super::process::CALLS, super::machine::CALLS]),
 ];
 
@@ -132,12 +141,6 @@ impl Kernel {
     fn undeclared(&mut self, thread: usize, call: &SystemCall) -> CallStop {
         match call.number {
             pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => self.stopped(thread, call),
-            libc::SYS_fork
-            | libc::SYS_vfork
-            | libc::SYS_clone
-            | libc::SYS_clone3
-            | libc::SYS_execve
-            | libc::SYS_execveat => CallStop::Refused("a child process"),
             libc::SYS_inotify_init | libc::SYS_inotify_init1 => CallStop::Refused("inotify"),
             _ => CallStop::Refused("a system call"),
         }

@@ -31,6 +31,10 @@ pub(crate) const PANIC: i64 = 1_005;
 pub(crate) const FAULT: i64 = 1_006;
 pub(crate) const SPIN: i64 = 1_007;
 pub(crate) const REAL_CLOCK: i64 = 1_008;
+/// Only executables have these: the start of the first, a fault of the processor, and a loop that a thread cannot leave.
+pub(crate) const EXECUTE: i64 = 1_020;
+pub(crate) const EXCEPTION: i64 = 1_021;
+pub(crate) const ENDLESS_LOOP: i64 = 1_022;
 /// Only a diagnostic replay has these. They never reach the scheduler.
 pub(crate) const WAKER: i64 = 1_098;
 pub(crate) const HEAP_GREW: i64 = 1_099;

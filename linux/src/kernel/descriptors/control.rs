@@ -87,7 +87,7 @@ impl Kernel {
     }
 
     fn set_close_on_exec(&mut self, fd: i32, closes: bool) -> CallResult {
-        self.program.descriptors.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
+        self.program.descriptors.own.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
             closes;
         Ok(0)
     }

@@ -28,6 +28,7 @@ impl Kernel {
             ObjectKind::Counter(_) => "an eventfd".into(),
             ObjectKind::Timer { .. } => "a timerfd".into(),
             ObjectKind::Signals(_) => "a signalfd".into(),
+            ObjectKind::Process(id) => format!("a pidfd of process {id}"),
             ObjectKind::Epoll(_) => "an epoll instance".into(),
             ObjectKind::Ring(_) => "an io_uring".into(),
         }
@@ -61,6 +62,7 @@ impl Kernel {
             Some(ObjectKind::Counter(_)) => "eventfd",
             Some(ObjectKind::Timer { .. }) => "timerfd",
             Some(ObjectKind::Signals(_)) => "signalfd",
+            Some(ObjectKind::Process(_)) => "pidfd",
             Some(ObjectKind::Epoll(_)) => "eventpoll",
             Some(ObjectKind::Ring(_)) => "io_uring",
             _ => return self.describe_object(id),

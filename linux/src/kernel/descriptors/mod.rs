@@ -44,6 +44,8 @@ pub(super) enum ObjectKind {
     Timer(super::time::Countdown),
     /// A `signalfd` for a set of signals.
     Signals(u64),
+    /// A `pidfd` for the process with this id.
+    Process(i32),
     Epoll(EpollObject),
     Ring(Box<RingObject>),
 }
@@ -57,7 +59,12 @@ impl ObjectKind {
     fn is_anonymous(&self) -> bool {
         matches!(
             self,
-            Self::Counter(_) | Self::Timer { .. } | Self::Signals(_) | Self::Epoll(_) | Self::Ring(_)
+            Self::Counter(_)
+                | Self::Timer { .. }
+                | Self::Signals(_)
+                | Self::Process(_)
+                | Self::Epoll(_)
+                | Self::Ring(_)
         )
     }
 
@@ -84,6 +91,8 @@ pub(super) struct OpenObject {
     pub(super) woken: [u64; 2],
     /// Number of descriptors, operations of rings and messages that refer to it.
     pub(super) references: u32,
+    /// The process that opened it. The operations of a ring use its memory.
+    pub(super) creator: i32,
 }
 
 impl OpenObject {
@@ -106,16 +115,25 @@ struct DescriptorEntry {
     is_path: bool,
 }
 
+/// The references of one process to open objects.
 #[derive(Default)]
-pub(super) struct DescriptorTable {
+pub(super) struct ProcessDescriptors {
     descriptors: Vec<Option<DescriptorEntry>>,
     /// All descriptors below this one are open.
     first_free: usize,
+    /// The rings that threads have registered, by thread and index.
+    pub(super) registered_rings: BTreeMap<(usize, u32), ObjectId>,
+    /// The objects that waiting calls [hold](Kernel::hold).
+    held: Vec<ObjectId>,
+}
+
+#[derive(Default)]
+pub(super) struct DescriptorTable {
+    pub(super) own: ProcessDescriptors,
     pub(super) objects: Vec<Option<OpenObject>>,
     /// The Unix sockets that are bound.
     pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
-    /// The rings that threads have registered, by thread and index. Each entry holds a reference.
-    pub(super) registered_rings: BTreeMap<(usize, u32), ObjectId>,
+
     /// The timers and rings, which make progress without a call.
     pub(super) active: Vec<ObjectId>,
     /// The last sequence number. They order the events that `epoll` reports.
@@ -133,12 +151,12 @@ impl DescriptorTable {
 
     #[inline]
     fn entry(&self, fd: i32) -> CallResult<DescriptorEntry> {
-        self.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
+        self.own.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
     }
 
     /// The number of descriptors for which Linux would have allocated room.
     pub(super) fn capacity(&self) -> usize {
-        self.descriptors.len().next_power_of_two().max(64)
+        self.own.descriptors.len().next_power_of_two().max(64)
     }
 }
 
@@ -175,7 +193,7 @@ impl Kernel {
 
     pub(super) fn open_descriptors(&self) -> impl Iterator<Item = (i32, ObjectId)> {
         (0..)
-            .zip(&self.program.descriptors.descriptors)
+            .zip(&self.program.descriptors.own.descriptors)
             .filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
     }
 
@@ -205,8 +223,8 @@ impl Kernel {
 
     fn free_descriptor(&self, lowest: usize) -> CallResult<usize> {
         let table = &self.program.descriptors;
-        let is_free = |fd: &usize| table.descriptors.get(*fd).is_none_or(Option::is_none);
-        (lowest.max(table.first_free)..self.soft_limit(RLIMIT_NOFILE) as usize)
+        let is_free = |fd: &usize| table.own.descriptors.get(*fd).is_none_or(Option::is_none);
+        (lowest.max(table.own.first_free)..self.soft_limit(RLIMIT_NOFILE) as usize)
             .find(is_free)
             .ok_or(Errno(EMFILE))
     }
@@ -251,6 +269,7 @@ impl Kernel {
             edges: 0,
             woken: [0; 2],
             references: 0,
+            creator: self.program.process.ids.own,
         }));
         id
     }
@@ -264,10 +283,10 @@ impl Kernel {
     ) -> CallResult {
         let (fd, is_path) = (self.free_descriptor(lowest)?, self.object(object)?.flags & O_PATH != 0);
         let table = &mut self.program.descriptors;
-        table.descriptors.resize(table.descriptors.len().max(fd + 1), None);
-        table.descriptors[fd] = Some(DescriptorEntry { object, closes_on_exec, is_path });
-        if lowest <= table.first_free {
-            table.first_free = fd + 1;
+        table.own.descriptors.resize(table.own.descriptors.len().max(fd + 1), None);
+        table.own.descriptors[fd] = Some(DescriptorEntry { object, closes_on_exec, is_path });
+        if lowest <= table.own.first_free {
+            table.own.first_free = fd + 1;
         }
         self.retain(object);
         Ok(fd as i64)
@@ -286,8 +305,8 @@ impl Kernel {
     pub(super) fn close_descriptor(&mut self, fd: i32) -> CallResult {
         let id = self.path_object_id(fd)?;
         let table = &mut self.program.descriptors;
-        table.descriptors[fd as usize] = None;
-        table.first_free = table.first_free.min(fd as usize);
+        table.own.descriptors[fd as usize] = None;
+        table.own.first_free = table.own.first_free.min(fd as usize);
         self.drop_process_locks(id);
         self.release(id);
         Ok(0)
@@ -314,6 +333,7 @@ impl Kernel {
     pub(super) fn hold(&mut self, fd: Option<i32>, id: ObjectId) {
         if self.call.held.is_none() {
             self.call.held = Some((fd, id));
+            self.program.descriptors.own.held.push(id);
             self.retain(id);
         }
     }
@@ -321,7 +341,10 @@ impl Kernel {
     /// Releases the object of a call that has ended or was interrupted.
     #[inline]
     pub(super) fn release_held(&mut self) {
-        if let Some((_, id)) = self.call.held.take() {
+        if let Some((_, id)) = self.call.held.take()
+            && let Some(index) = self.program.descriptors.own.held.iter().position(|held| *held == id)
+        {
+            self.program.descriptors.own.held.swap_remove(index);
             self.release(id);
         }
     }
@@ -353,6 +376,25 @@ impl Kernel {
             ObjectKind::Pipe(end) => self.close_pipe(id, &end),
             ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
             _ => {}
+        }
+    }
+
+    /// Returns the descriptors with which a child begins.
+    pub(super) fn fork_descriptors(&mut self) -> ProcessDescriptors {
+        let descriptors = self.program.descriptors.own.descriptors.clone();
+        descriptors.iter().flatten().for_each(|entry| self.retain(entry.object));
+        ProcessDescriptors { descriptors, ..ProcessDescriptors::default() }
+    }
+
+    /// Releases what the current process has open when it ends, or when it executes another program.
+    pub(super) fn close_descriptors(&mut self, is_for_exec: bool) {
+        let own = &mut self.program.descriptors.own;
+        let (held, rings) = (std::mem::take(&mut own.held), std::mem::take(&mut own.registered_rings));
+        held.into_iter().chain(rings.into_values()).for_each(|id| self.release(id));
+        for fd in 0..self.program.descriptors.own.descriptors.len() as i32 {
+            if self.program.descriptors.entry(fd).is_ok_and(|entry| entry.closes_on_exec || !is_for_exec) {
+                self.close_descriptor(fd).expect("it is open");
+            }
         }
     }
 

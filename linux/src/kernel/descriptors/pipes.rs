@@ -149,6 +149,12 @@ impl Kernel {
         Ok(0)
     }
 
+    /// Opens another end of a pipe, by its path in `/proc/self/fd`.
+    pub(in crate::kernel) fn reopen_pipe(&mut self, id: ObjectId, flags: i32) -> CallResult {
+        let end = self.create_end(&self.pipe_of(id)?, flags | LARGE_FILE);
+        self.add_descriptor(end, 0, flags & O_CLOEXEC != 0)
+    }
+
     /// Opens a FIFO. Without `O_NONBLOCK`, that waits until its other side is opened too.
     pub(in crate::kernel) fn open_fifo(&mut self, inode: InodeId, flags: i32) -> CallResult {
         let id = match self.call.held {

@@ -187,7 +187,7 @@ impl Kernel {
         let object = self.program.descriptors.objects[id].as_mut();
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
         match &mut object.kind {
-            ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
+            ObjectKind::Epoll(_) | ObjectKind::Ring(_) | ObjectKind::Process(_) => return Err(Errno(EINVAL)),
             _ if most == 0 && matches!(buffers, IoBuffers::Vector(..)) => {}
             ObjectKind::Console(_) | ObjectKind::Null => {}
             ObjectKind::Zero { .. } => self.scratch.resize(most, 0),

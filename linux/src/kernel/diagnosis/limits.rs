@@ -34,7 +34,7 @@ impl Cluster {
     }
 
     /// Fails a run in which any program has allocated more bytes than this while its threads wait. The report names the
-    /// lines at which the heap grew. It needs the default global allocator.
+    /// lines at which the heap grew. It needs the default global allocator, and does not apply to executables.
     pub fn max_memory(mut self, bytes: usize) -> Self {
         self.growth.memory = Some(bytes);
         self
@@ -52,7 +52,7 @@ impl Kernel {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) = threads.filter(|limit| self.program.threads.records().count() > *limit) {
             self.exceed("thread limit", limit, "threads", Self::thread_origins);
-        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running) {
+        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running && !self.runs_image()) {
             match self.space.global_heap().map(|heap| heap.allocated) {
                 Some(bytes) if bytes <= limit => {}
                 Some(_) => self.exceed("memory limit", limit, "allocated bytes", |kernel| {

@@ -172,6 +172,9 @@ impl Kernel {
 
     /// Returns the lock for which a thread waits without a timeout.
     pub(super) fn awaited_lock(&mut self, thread: usize) -> Option<LockAddress> {
+        if self.runs_image() {
+            return None;
+        }
         let record = self.program.threads.get(thread);
         let (ThreadState::Waiting(call, _), Some(_)) = (record.state, record.futex) else { return None };
         let (word, value) = (call.arguments[0], call.arguments[2] as u32);

@@ -4,6 +4,7 @@
 //! clock of the program or has an output, so that the replay has the trace of the run that it explains.
 
 mod hangs;
+mod images;
 mod limits;
 mod locks;
 mod narration;
@@ -145,7 +146,9 @@ impl Kernel {
     fn thread_label(&mut self, thread: usize) -> String {
         match (self.program.threads.get(thread).id - PROCESS_ID as i32, self.thread_name(thread)) {
             (0, _) => "main".to_owned(),
-            (ordinal, name) if name == self.thread_name(0) => format!("#{ordinal}"),
+            (ordinal, name) if name == self.thread_name(0) && i64::from(self.process_id()) == PROCESS_ID => {
+                format!("#{ordinal}")
+            }
             (ordinal, name) => format!("{}#{ordinal}", name.escape_ascii()),
         }
     }
@@ -162,11 +165,15 @@ impl Kernel {
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(super) fn resume_watched(&mut self, thread: usize, result: i64) -> SystemCall {
-        let mut call = self.space.resume(thread, result);
+        let mut call = if self.runs_image() {
+            self.resume_image(thread, result)
+        } else {
+            self.space.resume(thread, result)
+        };
         if self.diagnosis.is_some() {
             call = self.record_call(thread, call);
         }
-        if call.number == libc::SYS_futex || self.locks.is_active() {
+        if (call.number == libc::SYS_futex || self.locks.is_active()) && !self.runs_image() {
             self.sample_locks(thread, &call);
         }
         call

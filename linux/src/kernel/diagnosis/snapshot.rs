@@ -75,16 +75,8 @@ impl Kernel {
         threads
     }
 
-    /// Returns the state of the node. `times` has the true time of each of its turns.
-    pub(crate) fn snapshot(&mut self, times: &[u64], is_up: bool) -> ProgramSnapshot {
-        let mut snapshot = ProgramSnapshot::default();
-        snapshot.name = self.cluster.names[usize::from(self.setup.node)].clone();
-        snapshot.files = self.list_files();
-        if !is_up || !self.supervisor.is_running {
-            return snapshot;
-        }
-        snapshot.descriptors =
-            self.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
+    /// Returns the name, the state, the last turn and the stack of each thread of the current process.
+    fn thread_waits(&mut self) -> Vec<(String, String, u64, StackId)> {
         let mut waits = Vec::new();
         for thread in self.started_threads() {
             let state = self.program.threads.get(thread).state;
@@ -103,6 +95,26 @@ impl Kernel {
             };
             let name = format!("thread {}", self.thread_label(thread));
             waits.push((name, state, self.activity(thread).turn, self.stack_id(thread)));
+        }
+        waits
+    }
+
+    /// Returns the state of the node. `times` has the true time of each of its turns.
+    pub(crate) fn snapshot(&mut self, times: &[u64], is_up: bool) -> ProgramSnapshot {
+        let mut snapshot = ProgramSnapshot::default();
+        snapshot.name = self.cluster.names[usize::from(self.setup.node)].clone();
+        snapshot.files = self.list_files();
+        if !is_up || !self.supervisor.is_running {
+            return snapshot;
+        }
+        snapshot.descriptors =
+            self.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
+        let mut waits = Vec::new();
+        for process in self.live_processes() {
+            // A parent has no memory while its child uses it.
+            if !self.program.processes.is_suspended(process.own) {
+                waits.extend(self.in_process(process.own, Self::thread_waits).into_iter().flatten());
+            }
         }
         for TaskWait { turn, stack, awaited } in self.task_waits() {
             waits.push(("a task".to_owned(), format!("awaits {awaited}"), turn, stack));

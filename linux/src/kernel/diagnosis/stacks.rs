@@ -1,5 +1,6 @@
 //! The distinct stacks of a node's threads. Each is captured once, and resolved when it is needed.
 
+use super::images::CodePlace;
 use crate::kernel::Kernel;
 use crate::place;
 use crate::sys_space::sys_inspect::{UnwoundFrame, resolve};
@@ -15,17 +16,27 @@ const PLACES: usize = 4;
 
 pub(super) type StackId = usize;
 
+enum CapturedStack {
+    Function(Backtrace),
+    Executable(Vec<CodePlace>),
+}
+
 #[derive(Default)]
 pub(super) struct StackTable {
     ids: BTreeMap<Vec<UnwoundFrame>, StackId>,
-    stacks: Vec<(Backtrace, OnceCell<Vec<SourceFrame>>)>,
+    /// The stacks of executables, by the files and offsets of their places.
+    image_ids: BTreeMap<Vec<(String, u64)>, StackId>,
+    stacks: Vec<(CapturedStack, OnceCell<Vec<SourceFrame>>)>,
 }
 
 impl StackTable {
     pub(super) fn frames(&self, stack: StackId) -> &[SourceFrame] {
-        let (backtrace, frames) = &self.stacks[stack];
+        let (captured, frames) = &self.stacks[stack];
         frames.get_or_init(|| {
-            let mut frames = place::frames(&resolve(backtrace));
+            let mut frames = match captured {
+                CapturedStack::Function(backtrace) => place::frames(&resolve(backtrace)),
+                CapturedStack::Executable(places) => places.iter().map(CodePlace::frame).collect(),
+            };
             frames.dedup_by(|one, other| !one.place.is_empty() && one.place == other.place);
             frames.truncate(DEPTH);
             frames
@@ -54,13 +65,21 @@ impl StackTable {
 impl Kernel {
     /// Returns the stack of a thread that is suspended in a call.
     pub(super) fn stack_id(&mut self, thread: usize) -> StackId {
+        if self.runs_image() {
+            let (places, table) = (self.code_places(thread), &mut self.diagnosis().stacks);
+            let key = places.iter().map(|place| (place.path.clone(), place.offset)).collect();
+            return *table.image_ids.entry(key).or_insert_with(|| {
+                table.stacks.push((CapturedStack::Executable(places), OnceCell::new()));
+                table.stacks.len() - 1
+            });
+        }
         let frames = self.space.unwind(thread, DEPTH);
         if let Some(known) = self.diagnosis().stacks.ids.get(&frames) {
             return *known;
         }
         let (backtrace, table) = (self.space.capture(thread), &mut self.diagnosis().stacks);
         table.ids.insert(frames, table.stacks.len());
-        table.stacks.push((backtrace, OnceCell::new()));
+        table.stacks.push((CapturedStack::Function(backtrace), OnceCell::new()));
         table.stacks.len() - 1
     }
 

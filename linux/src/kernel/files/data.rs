@@ -55,7 +55,7 @@ impl Kernel {
     /// Returns the position and the length of a regular file that is open.
     pub(in crate::kernel) fn file_cursor(&mut self, id: ObjectId) -> CallResult<(&mut u64, u64)> {
         let (inode, _) = self.regular_file(id)?;
-        let length = self.files.store.length(inode);
+        let length = self.files.length(inode);
         Ok((&mut self.open_inode(id)?.position, length))
     }
 
@@ -124,6 +124,18 @@ impl Kernel {
         if bits.is_multiple_of(SECTOR) { Ok(()) } else { Err(Errno(EINVAL)) }
     }
 
+    /// Reads a range that lies within a file and in the cache into the empty `scratch`.
+    pub(super) fn read_cached(&mut self, inode: InodeId, bytes: Range<u64>) {
+        self.collect_mapped(inode, bytes.clone());
+        match &self.files.inode(inode).kind {
+            InodeKind::Real(real) => {
+                self.scratch.resize((bytes.end - bytes.start) as usize, 0);
+                real.read(bytes.start, &mut self.scratch);
+            }
+            _ => self.files.store.read(inode, bytes, &mut self.scratch),
+        }
+    }
+
     /// Reads as much into `scratch` as the buffers take.
     pub(in crate::kernel) fn read_file(
         &mut self,
@@ -141,14 +153,7 @@ impl Kernel {
             self.check_direct_alignment(buffers, start)?;
         }
         self.load(inode, start..end)?;
-        self.collect_mapped(inode, start..end);
-        match &self.files.inode(inode).kind {
-            InodeKind::Executable(real) => {
-                self.scratch.resize((end - start) as usize, 0);
-                real.read(start, &mut self.scratch);
-            }
-            _ => self.files.store.read(inode, start..end, &mut self.scratch),
-        }
+        self.read_cached(inode, start..end);
         self.note_access(inode, flags);
         if at.is_none() {
             self.open_inode(id)?.position = end;
@@ -224,7 +229,10 @@ impl Kernel {
                 let from = u64::try_from(offset).ok().filter(|from| *from < length).ok_or(Errno(ENXIO))?;
                 self.collect_mapped(inode, WHOLE_FILE);
                 let mut written = self.files.store.written_pages(inode, from / PAGE);
+                let is_real = matches!(self.files.inode(inode).kind, InodeKind::Real(_));
                 let page = match origin {
+                    SeekOrigin::SEEK_DATA if is_real => Some(0),
+                    _ if is_real => Some(length.div_ceil(PAGE)),
                     SeekOrigin::SEEK_DATA => written.next(),
                     _ => (from / PAGE..).find(|page| written.next() != Some(*page)),
                 };

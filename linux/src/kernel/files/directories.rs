@@ -263,6 +263,9 @@ impl Kernel {
         if start == END_OF_DIRECTORY {
             return Vec::new();
         }
+        if start == 0 {
+            self.import_all(directory);
+        }
         let (salt, is_numbered) = (self.files.salt, self.files.inode(directory).mount == Mount::Proc);
         let mut entries = vec![(0, b".".to_vec(), directory), (1, b"..".to_vec(), self.parent(directory))];
         entries.extend(self.children(directory).into_iter().map(|(name, inode)| {

@@ -29,8 +29,8 @@ pub(super) enum InodeKind {
     File,
     /// A regular file whose contents the kernel writes when they are read.
     Generated(FileGenerator),
-    /// The real file behind `/proc/self/exe`.
-    Executable(std::rc::Rc<crate::sys_mappings::SharedPages>),
+    /// A file of the real machine, which can only be read.
+    Real(std::rc::Rc<crate::sys_mappings::SharedPages>),
     Link(LinkTarget),
     Device(CharacterDevice),
     Fifo,
@@ -111,7 +111,7 @@ impl Inode {
     pub(super) fn file_type(&self) -> u32 {
         match self.kind {
             InodeKind::Directory => S_IFDIR,
-            InodeKind::File | InodeKind::Executable(_) | InodeKind::Generated(_) => S_IFREG,
+            InodeKind::File | InodeKind::Real(_) | InodeKind::Generated(_) => S_IFREG,
             InodeKind::Link(_) => S_IFLNK,
             InodeKind::Device(_) => S_IFCHR,
             InodeKind::Fifo => S_IFIFO,
@@ -182,7 +182,7 @@ impl NodeFiles {
     /// The number of bytes that can be read from a regular file.
     pub(super) fn length(&self, id: InodeId) -> u64 {
         match &self.inode(id).kind {
-            InodeKind::Executable(real) => real.length(),
+            InodeKind::Real(real) => real.length(),
             _ => self.store.length(id),
         }
     }

@@ -1,14 +1,13 @@
 //! Advisory locks: those of `flock`, and the record locks of a process and of an open file.
 //!
-//! A node runs one process, so its own record locks conflict only with those of open files. The locks of `flock` are
-//! independent of both. Sources: `flock(2)`, `fcntl_locking(2)`.
+//! The locks of `flock` are independent of the others. Sources: `flock(2)`, `fcntl_locking(2)`.
 
 use super::InodeId;
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{CallArgument, Fd, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel, PROCESS_ID};
+use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use std::mem::offset_of;
 use std::ops::Range;
@@ -31,7 +30,7 @@ const UNBOUNDED: u64 = 1 << 63;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LockOwner {
-    Process,
+    Process(i32),
     OpenFile(ObjectId),
     Flock(ObjectId),
 }
@@ -128,7 +127,8 @@ impl Kernel {
             && self.object(id).is_ok_and(|open| open.flags & O_PATH == 0)
         {
             let target = self.lock_target(id);
-            self.drop_locks(|held| (held.target, held.owner) == (target, LockOwner::Process));
+            let owner = LockOwner::Process(self.process_id());
+            self.drop_locks(|held| (held.target, held.owner) == (target, owner));
         }
     }
 
@@ -178,7 +178,7 @@ impl Kernel {
     ) -> CallResult {
         let kind = LockType::decode(u16::from_ne_bytes(self.get(address)?).into())?;
         let owner = match command {
-            F_GETLK | F_SETLK | F_SETLKW => LockOwner::Process,
+            F_GETLK | F_SETLK | F_SETLKW => LockOwner::Process(self.process_id()),
             _ if self.get_u32(address + offset_of!(flock, l_pid))? != 0 => return Err(Errno(EINVAL)),
             _ => LockOwner::OpenFile(id),
         };
@@ -201,7 +201,7 @@ impl Kernel {
             return self.put(to, &(F_UNLCK as u16).to_ne_bytes()).map(|()| 0);
         };
         let length = if bytes.end == UNBOUNDED { 0 } else { bytes.end - bytes.start };
-        let process = if owner == LockOwner::Process { PROCESS_ID as i32 } else { -1 };
+        let process = if let LockOwner::Process(id) = owner { id } else { -1 };
         let fields = [
             (offset_of!(flock, l_type), &(kind as u16).to_ne_bytes()[..]),
             (offset_of!(flock, l_start), &bytes.start.to_ne_bytes()),

@@ -44,7 +44,7 @@ impl Kernel {
                 return Err(Errno(ENODEV));
             }
             _ if is_sealed && is_shared && writes => return Err(Errno(EPERM)),
-            InodeKind::Executable(ref pages) => pages.clone(),
+            InodeKind::Real(ref pages) => pages.clone(),
             _ => self.share_pages(inode)?,
         };
         let may_write = is_shared && !is_sealed && self.object(object)?.is_writable();

@@ -6,6 +6,7 @@
 mod attributes;
 mod data;
 mod directories;
+mod imported;
 mod inodes;
 mod locks;
 mod mapped;
@@ -58,9 +59,9 @@ pub(super) struct OpenInode {
 
 /// The state that concerns files and ends with the program.
 pub(super) struct ProgramFiles {
-    working_directory: InodeId,
+    pub(super) working_directory: InodeId,
     /// The permissions that new files do not get.
-    umask: u32,
+    pub(super) umask: u32,
     locks: locks::LockTable,
     /// Whether it has had a shared writable mapping of a file, through which it changes files without a call.
     stores_to_files: bool,
@@ -91,6 +92,7 @@ pub(super) struct NodeFiles {
     formatted_at: i128,
     salt: u64,
     power_losses: u64,
+    pub(super) machine: imported::MachineView,
     /// Whether the preparation of the node has succeeded on this disk.
     pub(super) is_prepared: bool,
 }

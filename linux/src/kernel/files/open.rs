@@ -4,7 +4,7 @@ use super::inodes::{CharacterDevice, Inode, InodeKind, Mount};
 use super::names::ROOT;
 use super::paths::{LONGEST_NAME, PathArgument, ResolveFlags, ResolvedFile};
 use super::{InodeId, OpenInode};
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Unsigned, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
@@ -121,6 +121,7 @@ impl Kernel {
         }
         match inode.kind {
             InodeKind::Socket => return Err(Errno(ENXIO)),
+            InodeKind::Real(ref file) if file.open().is_none() => return Err(Errno(EACCES)),
             InodeKind::File if !flags.has(O_TRUNC) => {}
             InodeKind::File if self.files.size(id) == 0 => self.touch(id),
             InodeKind::File => self.truncate_inode(id, 0)?,
@@ -130,7 +131,7 @@ impl Kernel {
         Ok(())
     }
 
-    fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
+    pub(super) fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
         let fd = match self.files.inode(inode).kind {
             InodeKind::Fifo if flags & O_PATH == 0 => self.open_fifo(inode, flags)?,
             InodeKind::Device(device) if flags & O_PATH == 0 => {
@@ -159,7 +160,7 @@ impl Kernel {
         let kind = match self.object(id)?.kind {
             ObjectKind::Console(console) => ObjectKind::Console(console),
             ObjectKind::Null => ObjectKind::Null,
-            _ if is_pipe => return Err(Refused("a pipe by its path in `/proc/self/fd`")),
+            _ if is_pipe => return self.reopen_pipe(id, flags.bits()),
             _ => return Err(Errno(ENXIO)),
         };
         self.open_object(kind, flags.bits())

@@ -229,7 +229,7 @@ impl Kernel {
         self.existing(&target, follows)
     }
 
-    fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
+    pub(super) fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
         let entries =
             std::iter::successors(self.files.last_entry(inode), |(parent, _)| self.files.last_entry(*parent));
         // After a power loss, the former entries of lost directories may form a cycle.
@@ -250,6 +250,9 @@ impl Kernel {
     fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
         let file = match link {
             LinkTarget::Path(path) => return Ok(path.to_vec()),
+            LinkTarget::Executable if self.runs_image() => {
+                ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
+            }
             LinkTarget::Executable => {
                 return Ok(format!("{WORKING_DIRECTORY}/{}", self.space.launch().arguments[0]).into());
             }

@@ -1,9 +1,12 @@
 //! The calls that create, move, protect and remove mappings. Sources: `mmap(2)`, `mremap(2)`, `mprotect(2)`.
 //!
-//! The table has what a program maps itself. Its heap, stacks, statics and rings lie elsewhere, and stay mapped.
+//! The table has all memory of an executable but its rings. A function's heap, stacks and statics lie elsewhere too,
+//! and stay mapped.
 
+pub(super) mod loader;
 pub(super) mod paging;
 mod regions;
+pub(super) mod segments;
 
 pub(super) use regions::MappingSource;
 pub(crate) use regions::MappingTable;
@@ -13,7 +16,7 @@ use super::arguments::{Address, Fd, Length, Offset, flags};
 use super::calls::calls;
 use super::descriptors::ObjectKind;
 use super::{CallResult, Kernel};
-use crate::sys_mappings::{MAPPED, MappingArea};
+use crate::sys_mappings::{MAPPED, MappingArea, SharedPages};
 use crate::sys_space::PAGE;
 use libc::*;
 use regions::MappedRegion;
@@ -61,13 +64,21 @@ fn pages(at: usize, length: usize, error: i32) -> CallResult<Range<usize>> {
     Ok(at..end.next_multiple_of(PAGE))
 }
 
+/// Creates memory that processes can share without a file.
+fn shared_zeros(length: usize) -> CallResult<Rc<SharedPages>> {
+    let pages = SharedPages::new().ok_or(Refused("more shared mappings than `ulimit -Hn` allows"))?;
+    pages.set_length(length as u64);
+    Ok(Rc::new(pages))
+}
+
 impl Kernel {
     fn area(&mut self) -> CallResult<&mut MappingArea> {
         self.space.mapping_area(self.cluster.names.len())
     }
 
     fn check_mapped(&self, range: &Range<usize>) -> CallResult<()> {
-        let is_mapped = match MAPPED.contains(&range.start) {
+        let is_mapped = match MAPPED.contains(&range.start) || self.space.mappings.is_complete {
+            _ if self.space.mappings.of_kernel.contains(&range.start) => true,
             true => self.space.mappings.covers(range, |_| true),
             false => range.is_empty() || crate::sys_mappings::is_mapped(range),
         };
@@ -145,20 +156,34 @@ impl Kernel {
             }
         }
         let (protection, offset) = (protection.bits(), if source.is_some() { offset as u64 } else { 0 });
-        let file = source.as_ref().map(|source| (&*source.pages, offset));
-        self.area()?
-            .map(&range, protection, is_shared, file)
-            .map_err(|_| Refused("more mappings than this machine allows"))?;
         let is_populated = flags.has(MAP_POPULATE) && !flags.has(MAP_NONBLOCK);
-        Ok(self.replace_regions(MappedRegion {
-            range,
-            protection,
+        let shared_zeros = (is_shared && source.is_none()).then(|| shared_zeros(range.len())).transpose()?;
+        self.map_region(MappedRegion {
             is_shared,
             is_locked,
             is_populated,
             source,
+            shared_zeros,
             offset,
-        }))
+            ..MappedRegion::anonymous(range, protection)
+        })
+    }
+
+    /// Maps a region in place of what was there, and returns its address.
+    fn map_region(&mut self, region: MappedRegion) -> CallResult {
+        let file = region.pages().map(|pages| (pages, region.offset));
+        self.area()?
+            .map(&region.range, region.protection, region.is_shared, file)
+            .map_err(|_| Refused("more mappings than this machine allows"))?;
+        let code = (self.runs_image() && region.protection & PROT_EXEC != 0 && !region.is_shared)
+            .then(|| region.clone());
+        let start = self.replace_regions(region);
+        code.map_or(Ok(()), |code| self.patch_code(&code)).map(|()| start)
+    }
+
+    /// Closes the mapped files of a process whose memory is about to be discarded.
+    pub(super) fn remove_all_regions(&mut self) {
+        self.remove_regions(&USER_ADDRESSES);
     }
 
     /// Enters a region in place of what was there, and returns its address.
@@ -185,7 +210,7 @@ impl Kernel {
         if area.is_heap(&range) {
             return Err(Refused("the removal of memory that `malloc` has returned"));
         }
-        area.unmap(&(range.start.max(area.range().start)..range.end.min(area.range().end)))?;
+        area.parts_of(&range).iter().try_for_each(|part| area.unmap(part))?;
         self.remove_regions(&range);
         Ok(0)
     }

@@ -12,12 +12,15 @@ use std::ops::Range;
 
 choices! {
     enum MemoryAdvice {
-        modelled: [MADV_DONTNEED, MADV_DONTNEED_LOCKED, MADV_FREE, MADV_REMOVE, MADV_POPULATE_READ, MADV_POPULATE_WRITE],
+        modelled: [
+            MADV_DONTNEED, MADV_DONTNEED_LOCKED, MADV_FREE, MADV_REMOVE, MADV_POPULATE_READ, MADV_POPULATE_WRITE,
+            MADV_WIPEONFORK, MADV_KEEPONFORK,
+        ],
         ignored: [
             MADV_NORMAL | MADV_RANDOM | MADV_SEQUENTIAL | MADV_WILLNEED | MADV_COLD | MADV_PAGEOUT | MADV_HUGEPAGE
                 | MADV_NOHUGEPAGE | MADV_COLLAPSE | MADV_MERGEABLE | MADV_UNMERGEABLE => "they affect only performance",
-            MADV_DONTFORK | MADV_DOFORK | MADV_WIPEONFORK | MADV_KEEPONFORK | MADV_DONTDUMP | MADV_DODUMP
-                => "there are no child processes and no core dumps",
+            MADV_DONTFORK | MADV_DOFORK => "a correct child does not touch the pages",
+            MADV_DONTDUMP | MADV_DODUMP => "there are no core dumps",
         ],
         refused: [MADV_HWPOISON, MADV_SOFT_OFFLINE],
         otherwise: EINVAL,
@@ -87,6 +90,11 @@ impl Kernel {
             _ if range.is_empty() => {}
             MemoryAdvice::MADV_DONTNEED | MemoryAdvice::MADV_DONTNEED_LOCKED => {
                 self.discard_pages(&range, MADV_DONTNEED)?
+            }
+            MemoryAdvice::MADV_WIPEONFORK | MemoryAdvice::MADV_KEEPONFORK => {
+                self.space
+                    .mappings
+                    .update(&range, |part| part.is_wiped_on_fork = advice == MemoryAdvice::MADV_WIPEONFORK);
             }
             MemoryAdvice::MADV_REMOVE => {
                 for part in self.space.mappings.within(&range).collect::<Vec<_>>() {

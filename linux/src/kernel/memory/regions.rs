@@ -1,5 +1,6 @@
 //! The table of a program's mappings.
 
+use crate::image::sys_process::{RealProcess, go_home};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
 use crate::kernel::{CallResult, CallStop};
@@ -28,11 +29,34 @@ pub(in crate::kernel) struct MappedRegion {
     /// Whether all pages were made resident.
     pub(super) is_populated: bool,
     pub(in crate::kernel) source: Option<Rc<MappingSource>>,
+    /// The pages of shared memory that is no file.
+    pub(super) shared_zeros: Option<Rc<SharedPages>>,
+    /// Whether a child gets zeros instead of a copy.
+    pub(super) is_wiped_on_fork: bool,
     /// The offset of the first page in the file.
     pub(in crate::kernel) offset: u64,
 }
 
 impl MappedRegion {
+    pub(super) fn anonymous(range: Range<usize>, protection: i32) -> Self {
+        MappedRegion {
+            range,
+            protection,
+            is_shared: false,
+            is_locked: false,
+            is_populated: false,
+            source: None,
+            shared_zeros: None,
+            is_wiped_on_fork: false,
+            offset: 0,
+        }
+    }
+
+    /// Returns the real file behind it.
+    pub(super) fn pages(&self) -> Option<&SharedPages> {
+        self.source.as_ref().map(|source| &*source.pages).or(self.shared_zeros.as_deref())
+    }
+
     /// Returns the part that lies within a range.
     fn clipped(&self, to: &Range<usize>) -> Self {
         let range = self.range.start.max(to.start)..self.range.end.min(to.end);
@@ -72,9 +96,79 @@ pub(crate) struct MappingTable {
     regions: BTreeMap<usize, MappedRegion>,
     /// Whether `MCL_FUTURE` is in effect.
     pub(super) locks_new: bool,
+    /// The real process that has these mappings, unless it is the home of all functions.
+    pub(crate) process: Option<RealProcess>,
+    /// Whether the process has no other memory, as is the case for an executable.
+    pub(super) is_complete: bool,
+    /// The memory of its rings.
+    pub(crate) of_kernel: Range<usize>,
+    /// The memory of an executable up to its break.
+    pub(super) heap: Range<usize>,
 }
 
 impl MappingTable {
+    /// Removes all memory of a program from a process, and returns the table for an executable there.
+    pub(in crate::kernel) fn of_executable(process: RealProcess) -> CallResult<Self> {
+        let area = Some(MappingArea::of_executable(&process)?);
+        Ok(MappingTable { area, process: Some(process), is_complete: true, ..Self::default() })
+    }
+
+    /// Returns the table of a real fork of this table's process.
+    pub(in crate::kernel) fn fork(&self, process: RealProcess) -> CallResult<Self> {
+        process.enter();
+        let mut area = self.area.as_ref().map(MappingArea::fork);
+        if let Some(area) = &mut area {
+            let mut wiped = self.regions().filter(|region| region.is_wiped_on_fork);
+            wiped.try_for_each(|region| area.discard(&region.range, libc::MADV_DONTNEED))?;
+        }
+        Ok(MappingTable {
+            area,
+            regions: self.regions.clone(),
+            locks_new: false,
+            process: Some(process),
+            is_complete: self.is_complete,
+            of_kernel: self.of_kernel.clone(),
+            heap: self.heap.clone(),
+        })
+    }
+
+    /// Continues in the real process that has these mappings.
+    #[inline(always)]
+    pub(crate) fn enter(&self) {
+        match &self.process {
+            Some(process) => process.enter(),
+            None => go_home(),
+        }
+    }
+
+    pub(crate) fn own_process(&self) -> &RealProcess {
+        self.process.as_ref().expect("an executable has a process of its own")
+    }
+
+    pub(in crate::kernel) fn region_at(&self, address: usize) -> Option<&MappedRegion> {
+        self.regions
+            .range(address.checked_add(1)?..)
+            .next()
+            .map(|(_, region)| region)
+            .filter(|region| region.range.start <= address)
+    }
+
+    /// Returns what identifies a byte of shared memory in all processes.
+    pub(in crate::kernel) fn shared_place(&self, address: usize) -> Option<(usize, u64)> {
+        let region = self.region_at(address).filter(|region| region.is_shared)?;
+        Some((
+            std::ptr::from_ref(region.pages()?).addr(),
+            region.offset + (address - region.range.start) as u64,
+        ))
+    }
+
+    pub(crate) fn writable_ranges(&self) -> Vec<Range<usize>> {
+        self.regions()
+            .filter(|region| region.protection & libc::PROT_WRITE != 0)
+            .map(|region| region.range.clone())
+            .collect()
+    }
+
     pub(in crate::kernel) fn regions(&self) -> impl Iterator<Item = &MappedRegion> {
         self.regions.values()
     }
@@ -93,12 +187,22 @@ impl MappingTable {
     /// Checks that memory of a call has one of these protections, if it lies among the mappings.
     #[inline]
     pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
-        let is_allowed = |part: &MappedRegion| part.protection & protections != 0 && part.is_backed();
-        match !MAPPED.contains(&address)
-            || self.covers(&(address..address.saturating_add(length)), is_allowed)
-        {
+        let is_listed = self.is_complete || MAPPED.contains(&address);
+        match !is_listed || self.allows(address..address.saturating_add(length), protections) {
             true => Ok(()),
             false => Err(CallStop::Errno(libc::EFAULT)),
+        }
+    }
+
+    fn allows(&self, range: Range<usize>, protections: i32) -> bool {
+        let is_allowed = |part: &MappedRegion| part.protection & protections != 0 && part.is_backed();
+        match self.region_at(range.start) {
+            Some(first) => {
+                (range.end <= first.range.end && is_allowed(first)) || self.covers(&range, is_allowed)
+            }
+            None => {
+                range.is_empty() || (self.of_kernel.start <= range.start && range.end <= self.of_kernel.end)
+            }
         }
     }
 
@@ -111,7 +215,7 @@ impl MappingTable {
     /// Returns the highest free range of a length, as Linux chooses it.
     pub(super) fn find_free(&self, area: Range<usize>, length: usize) -> Option<Range<usize>> {
         let mut end = area.end;
-        for region in self.regions.values().rev() {
+        for region in self.regions.values().rev().take_while(|region| region.range.start >= area.start) {
             if end - region.range.end >= length {
                 break;
             }

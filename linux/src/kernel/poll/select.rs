@@ -56,7 +56,14 @@ impl Kernel {
         self.put(time, [left / SECOND, left % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
     }
 
+    fn polled(&mut self) -> &mut Vec<(i32, u32)> {
+        &mut self.program.threads.get(self.program.signals.caller).polled
+    }
+
     fn events_of(&mut self, fd: i32, interest: u32) -> Option<u32> {
+        if self.runs_image() && fd >= 0 {
+            self.polled().push((fd, interest));
+        }
         let now = self.now();
         Some(self.poll_object(self.object_id(fd).ok()?, interest, now)?.events)
     }
@@ -65,6 +72,7 @@ impl Kernel {
         if u64::from(count) > self.soft_limit(RLIMIT_NOFILE) {
             return Err(Errno(EINVAL));
         }
+        self.polled().clear();
         let mut ready = 0;
         for entry in (0..count as usize).map(|index| array + index * size_of::<pollfd>()) {
             let fd = self.get_u32(entry)? as i32;
@@ -79,6 +87,7 @@ impl Kernel {
     fn select(&mut self, count: i32, sets: [usize; 3], timeout: Option<u64>) -> CallResult {
         let count =
             usize::try_from(count).map_err(|_| Errno(EINVAL))?.min(self.program.descriptors.capacity());
+        self.polled().clear();
         let (mut results, mut ready) = (Vec::new(), 0);
         for (set, interest) in sets.into_iter().zip(SELECTED).filter(|(set, _)| *set != 0) {
             let asked = self.space.bytes(set, count.next_multiple_of(64) / 8)?.to_vec();

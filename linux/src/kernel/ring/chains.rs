@@ -201,7 +201,9 @@ impl Kernel {
         let mut index = 0;
         while let Some(id) = self.program.descriptors.active.get(index).copied() {
             // Other active objects are no rings, and a program that has ended has none left.
-            let _ = self.advance_ring(id);
+            if self.peek_object(id).is_some_and(|object| object.creator == self.process_id()) {
+                let _ = self.advance_ring(id);
+            }
             index += 1;
         }
     }

@@ -187,7 +187,7 @@ impl Kernel {
         self.check_free_descriptor()?;
         let mut layout = RingLayout { flags, submission_count, completion_count, queues: 0, entries: 0 };
         let (submissions, completions) = (submission_count as usize, completion_count as usize);
-        let mut map = |length| self.space.map(None, length, PROT_READ | PROT_WRITE).ok_or(Errno(ENOMEM));
+        let mut map = |length| self.space.map(length, PROT_READ | PROT_WRITE).ok_or(Errno(ENOMEM));
         layout.queues = map(layout.array_offset() + 4 * submissions)?;
         layout.entries = map(layout.submission_size() * submissions)?;
         let needs_wake_up = when(flags.has(IORING_SETUP_SQPOLL), IORING_SQ_NEED_WAKEUP) as usize;

@@ -135,7 +135,7 @@ impl Kernel {
             return self.object_id(fd);
         }
         invalid_if(fd as u32 >= MOST_RINGS)?;
-        self.program.descriptors.registered_rings.get(&(thread, fd as u32)).copied().ok_or(Errno(EBADF))
+        self.program.descriptors.own.registered_rings.get(&(thread, fd as u32)).copied().ok_or(Errno(EBADF))
     }
 
     /// Returns the object of a descriptor, or the file that is registered with a ring under this index.
@@ -389,6 +389,7 @@ impl Kernel {
             if !adds {
                 self.program
                     .descriptors
+                    .own
                     .registered_rings
                     .remove(&(thread, index))
                     .into_iter()
@@ -397,7 +398,7 @@ impl Kernel {
             }
             let id = self.object_id(fd as i32)?;
             self.ring(id)?;
-            let rings = &mut self.program.descriptors.registered_rings;
+            let rings = &mut self.program.descriptors.own.registered_rings;
             let is_free =
                 |one: &u32| (index == ANY_INDEX || index == *one) && !rings.contains_key(&(thread, *one));
             let index = (0..MOST_RINGS).find(is_free).ok_or(Errno(EBUSY))?;

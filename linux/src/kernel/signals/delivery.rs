@@ -1,10 +1,12 @@
 //! The delivery of signals, as in `signal(7)`: a handler runs on the thread that takes the signal, at the end of a call.
 //!
 //! Such a call returns [`INTERRUPTED`]. The thread then fetches a [`SignalFrame`] with `ENTER_HANDLER`, runs the
-//! handler, and gets the true result of its call from `LEAVE_HANDLER`.
+//! handler, and gets the true result of its call from `LEAVE_HANDLER`. For a thread of an executable, the kernel
+//! builds a [frame](super::frames) instead.
 
 use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
 use libc::*;
 use std::mem::offset_of;
@@ -54,8 +56,10 @@ pub(crate) struct SignalFrame {
 
 /// The contents of a [`SignalFrame`] that was not fetched yet.
 pub(super) struct HandlerEntry {
-    words: [usize; 3],
-    sent: SentSignal,
+    pub(super) action: SignalAction,
+    pub(super) mask: u64,
+    pub(super) result: i64,
+    pub(super) sent: SentSignal,
 }
 
 impl Kernel {
@@ -84,6 +88,10 @@ impl Kernel {
         willing.find(|(_, own)| sent.thread_id.is_none_or(|id| id == own.id)).map(|(thread, _)| thread)
     }
 
+    pub(super) fn has_signal_for(&self, thread: usize) -> bool {
+        self.program.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
+    }
+
     /// Discards the unblocked signals that are ignored, and ends the program if another one has no handler.
     pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
         while let Some(index) =
@@ -91,8 +99,7 @@ impl Kernel {
         {
             match self.program.signals.pending.remove(index).number {
                 signal if self.program.signals.is_ignored(signal) => {}
-                SIGKILL => return Err(self.kill("SIGKILL")),
-                signal => return Err(self.kill(&format!("signal {signal}"))),
+                signal => return Err(self.end_process(ProcessEnd::Killed(signal))),
             }
         }
         Ok(())
@@ -129,9 +136,7 @@ impl Kernel {
             signals.actions.insert(sent.number, SignalAction { handler: SIG_DFL, ..action });
         }
         let usual = signals.usual_masks.remove(&thread).unwrap_or(mask);
-        signals
-            .entering
-            .insert(thread, HandlerEntry { words: [action.handler, usual as usize, value as usize], sent });
+        signals.entering.insert(thread, HandlerEntry { action, mask: usual, result: value, sent });
         Ok(INTERRUPTED)
     }
 
@@ -153,9 +158,12 @@ impl Kernel {
     }
 
     pub(super) fn enter_handler(&mut self, thread: usize, frame: usize) -> CallResult {
-        let HandlerEntry { words, sent } =
+        let HandlerEntry { action, mask, result, sent } =
             self.program.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
-        self.put(frame, words.map(usize::to_ne_bytes).as_flattened())?;
+        self.put(
+            frame,
+            [action.handler, mask as usize, result as usize].map(usize::to_ne_bytes).as_flattened(),
+        )?;
         self.put_signal_info(frame + offset_of!(SignalFrame, info), sent)
     }
 

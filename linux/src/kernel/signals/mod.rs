@@ -1,6 +1,7 @@
 //! Signals: their actions, the masks of threads, and those that are pending. [`delivery`] runs the handlers.
 
 mod delivery;
+pub(super) mod frames;
 mod system_calls;
 
 pub(crate) use delivery::{INTERRUPTED, RESTART, SignalFrame};
@@ -44,14 +45,6 @@ pub(super) struct SentSignal {
     pub(super) thread_id: Option<i32>,
 }
 
-impl SentSignal {
-    /// Creates a signal that the program sends to itself.
-    fn own(number: i32, code: i32, thread_id: Option<i32>) -> Self {
-        let origin = [super::PROCESS_ID as i32, super::USER_ID as i32];
-        SentSignal { number, code, origin, value: 0, thread_id }
-    }
-}
-
 #[derive(Default)]
 pub(super) struct SignalTable {
     actions: BTreeMap<i32, SignalAction>,
@@ -63,7 +56,7 @@ pub(super) struct SignalTable {
     /// The `stack_t` of `sigaltstack`, by thread id.
     stacks: BTreeMap<i32, [u8; size_of::<stack_t>()]>,
     /// The thread whose call is being attempted.
-    caller: usize,
+    pub(super) caller: usize,
 }
 
 impl SignalTable {
@@ -75,6 +68,31 @@ impl SignalTable {
     /// Returns the pending signal of a POSIX timer.
     pub(super) fn pending_of_timer(&mut self, timer: i32) -> Option<&mut SentSignal> {
         self.pending.iter_mut().find(|sent| sent.code == SI_TIMER && sent.origin[0] == timer)
+    }
+
+    /// Returns the table with which a child of the thread with the id `creator` begins.
+    pub(super) fn fork(&self, creator: i32, child: i32) -> Self {
+        let stacks = self.stacks.get(&creator).map(|stack| (child, *stack)).into_iter().collect();
+        SignalTable { actions: self.actions.clone(), stacks, caller: self.caller, ..Self::default() }
+    }
+
+    /// Removes what refers to the memory or the threads of a program that is replaced.
+    pub(super) fn forget_handlers(&mut self) {
+        for action in self.actions.values_mut().filter(|action| action.handler != SIG_IGN) {
+            *action = SignalAction::default();
+        }
+        self.pending.retain(|sent| sent.thread_id.is_none());
+        (self.stacks, self.entering, self.usual_masks) = Default::default();
+    }
+
+    pub(super) fn restore_default(&mut self, signal: i32) {
+        self.actions.insert(signal, SignalAction::default());
+    }
+
+    /// Whether children that have ended are kept for `wait`.
+    pub(super) fn awaits_children(&self) -> bool {
+        let action = self.action(SIGCHLD);
+        action.handler != SIG_IGN && !action.flags.has(SA_NOCLDWAIT)
     }
 
     fn action(&self, signal: i32) -> SignalAction {
@@ -100,6 +118,11 @@ impl SignalTable {
 }
 
 impl Kernel {
+    /// Creates a signal that the current process sends.
+    fn own_signal(&self, number: i32, code: i32, thread_id: Option<i32>) -> SentSignal {
+        SentSignal { number, code, origin: [self.process_id(), super::USER_ID as i32], value: 0, thread_id }
+    }
+
     fn caller_id(&self) -> Option<i32> {
         self.program.threads.id_of(self.program.signals.caller)
     }
@@ -127,7 +150,7 @@ impl Kernel {
 
     /// Sends a signal to the calling thread, whose call then fails.
     pub(super) fn signal_caller(&mut self, number: i32) {
-        self.post_signal(SentSignal::own(number, SI_USER, self.caller_id()));
+        self.post_signal(self.own_signal(number, SI_USER, self.caller_id()));
     }
 
     pub(super) fn raise_sigpipe(&mut self) {
@@ -161,14 +184,15 @@ impl Kernel {
         {
             let ([process, user], [timer, overruns]) =
                 if code == SI_TIMER { ([0; 2], origin) } else { (origin, [0; 2]) };
-            let fields = [number, 0, code, process, user, 0, timer, 0, overruns, 0, 0, value as i32];
+            let (status, value) = if number == SIGCHLD { (value as i32, 0) } else { (0, value) };
+            let fields = [number, 0, code, process, user, 0, timer, 0, overruns, 0, status, value as i32];
             self.scratch.extend(fields.into_iter().flat_map(i32::to_ne_bytes).chain(value.to_ne_bytes()));
             self.scratch.resize(self.scratch.len().next_multiple_of(RECORD), 0);
         }
         if self.scratch.is_empty() { Err(Errno(EAGAIN)) } else { Ok(()) }
     }
 
-    fn put_signal_info(&mut self, to: usize, sent: SentSignal) -> CallResult {
+    pub(super) fn put_signal_info(&mut self, to: usize, sent: SentSignal) -> CallResult {
         let fields = [sent.number, 0, sent.code, 0, sent.origin[0], sent.origin[1]].map(i32::to_ne_bytes);
         self.put_fields(
             to,

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectKind;
-use crate::kernel::{CallResult, Kernel, PROCESS_ID, pseudo};
+use crate::kernel::{CallResult, Kernel, pseudo};
 use libc::*;
 
 const SA_RESTORER: i32 = 0x0400_0000;
@@ -14,17 +14,15 @@ const SS_AUTODISARM: u32 = 1 << 31;
 
 flags! {
     pub(super) struct ActionFlags {
-        modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND],
+        modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND, SA_ONSTACK, SA_NOCLDWAIT, SA_RESTORER],
         ignored: [
-            SA_ONSTACK => "a handler runs on its thread's stack, whose overflow ends the run",
-            SA_NOCLDSTOP | SA_NOCLDWAIT => "there are no children",
-            SA_RESTORER => "it concerns only libc",
+            SA_NOCLDSTOP => "no process is ever stopped",
             SA_INTERRUPT => "Linux ignores it too",
         ],
     }
     struct SignalStackFlags {
         modelled: [SS_DISABLE],
-        ignored: [SS_ONSTACK | SS_AUTODISARM => "no handler runs on this stack"],
+        ignored: [SS_ONSTACK => "Linux ignores it too", SS_AUTODISARM => "a handler never reuses the stack that it runs on"],
         otherwise: EINVAL,
     }
     struct SignalFileFlags { modelled: [SFD_NONBLOCK, SFD_CLOEXEC], otherwise: EINVAL }
@@ -35,8 +33,8 @@ choices! {
 }
 
 calls! { |kernel, thread|
-    /// A handler runs at the end of its thread's next call, and its context has no registers. A fault of the
-    /// processor, such as `SIGSEGV`, ends the run instead of running a handler.
+    /// A handler runs at the end of its thread's next call. That of a function runs on the thread's own stack, its context
+    /// has no registers, and a fault of the processor, such as `SIGSEGV`, ends the run instead.
     SYS_rt_sigaction(signal: Signed, new: Address, old: Address, size: Length) with [ActionFlags] =>
         kernel.set_action(signal, new, old, size);
     SYS_rt_sigprocmask(how: Dependent, new: Address, old: Address, size: Length) with [MaskChange] =>
@@ -50,25 +48,25 @@ calls! { |kernel, thread|
     SYS_rt_sigsuspend(set: Address, size: Length) =>
         kernel.get_signal_set(set, size).and(kernel.mask_during_call(set, size)).and(Err(Wait));
     SYS_pause() => Err(Wait);
-    SYS_sigaltstack(new: Address, old: Address) with [SignalStackFlags] => kernel.set_signal_stack(new, old);
+    SYS_sigaltstack(new: Address, old: Address) with [SignalStackFlags] => kernel.set_signal_stack(thread, new, old);
     SYS_signalfd(fd: Fd, set: Address, size: Length) => kernel.signal_file(fd, set, size, SignalFileFlags::default());
     SYS_signalfd4(fd: Fd, set: Address, size: Length, flags: SignalFileFlags) => kernel.signal_file(fd, set, size, flags);
-    /// A program that stops itself is refused.
-    SYS_kill(process: Signed, signal: Signed) => {
-        // The program is alone in its process group.
-        let process = if process == 0 || i64::from(process) == -PROCESS_ID { PROCESS_ID as i32 } else { process };
-        kernel.send_signal(process, SentSignal::own(signal, SI_USER, None))
+    /// A signal that would stop a process is refused.
+    SYS_kill(selector: Signed, signal: Signed) => kernel.signal_selected(selector, signal);
+    SYS_pidfd_send_signal(fd: Fd, signal: Signed, info: Address) => {
+        let process = kernel.process_of(fd)?;
+        if info == 0 { kernel.signal_selected(process, signal) } else { kernel.queue_signal(process, None, signal, info) }
     };
-    SYS_tkill(id: Signed, signal: Signed) => kernel.send_signal(PROCESS_ID as i32, SentSignal::own(signal, SI_TKILL, Some(id)));
+    SYS_tkill(id: Signed, signal: Signed) => kernel.send_signal(kernel.process_id(), kernel.own_signal(signal, SI_TKILL, Some(id)));
     SYS_tgkill(process: Signed, id: Signed, signal: Signed) =>
-        kernel.send_signal(process, SentSignal::own(signal, SI_TKILL, Some(id)));
+        kernel.send_signal(process, kernel.own_signal(signal, SI_TKILL, Some(id)));
     SYS_rt_sigqueueinfo(process: Signed, signal: Signed, info: Address) => kernel.queue_signal(process, None, signal, info);
     SYS_rt_tgsigqueueinfo(process: Signed, id: Signed, signal: Signed, info: Address) =>
         kernel.queue_signal(process, Some(id), signal, info);
     pseudo::SIGNAL_THREAD(handle: Address, signal: Signed) => {
         // A thread that has ended, but was not joined, accepts every signal.
         let Some(id) = kernel.program.threads.id_of(kernel.program.threads.by_handle(handle)?) else { return Ok(0) };
-        kernel.send_signal(PROCESS_ID as i32, SentSignal::own(signal, SI_TKILL, Some(id)))
+        kernel.send_signal(kernel.process_id(), kernel.own_signal(signal, SI_TKILL, Some(id)))
     };
     pseudo::ENTER_HANDLER(frame: Address) => kernel.enter_handler(thread, frame);
     pseudo::LEAVE_HANDLER(mask: Dependent, result: Dependent) => kernel.leave_handler(thread, mask as u64, result as i64);
@@ -121,24 +119,32 @@ impl Kernel {
         Ok(0)
     }
 
-    fn set_signal_stack(&mut self, new: usize, old: usize) -> CallResult {
-        let id = self.caller_id().unwrap_or_default();
-        let former = self.program.signals.stacks.get(&id).copied();
+    pub(super) fn put_signal_stack(&mut self, thread: usize, to: usize) -> CallResult {
+        let Some(mut stack) = self.program.signals.stacks.get(&self.program.threads.get(thread).id).copied()
+        else {
+            return self.put_fields(to, size_of::<stack_t>(), &[(8, &SS_DISABLE.to_ne_bytes())]);
+        };
+        stack[8] = if self.is_on_signal_stack(thread) { SS_ONSTACK as u8 } else { 0 };
+        self.put(to, &stack).map(|()| 0)
+    }
+
+    fn set_signal_stack(&mut self, thread: usize, new: usize, old: usize) -> CallResult {
+        let stack = match new {
+            0 => None,
+            _ if self.is_on_signal_stack(thread) => return Err(Errno(EPERM)),
+            _ if SignalStackFlags::decode(self.get_word(new + 8)?)?.has(SS_DISABLE) => None,
+            _ if self.get_word(new + 16)? < MINSIGSTKSZ => return Err(Errno(ENOMEM)),
+            _ => Some(self.get(new)?),
+        };
+        if old != 0 {
+            self.put_signal_stack(thread, old)?;
+        }
         if new != 0 {
-            let stack = self.get(new)?;
-            if SignalStackFlags::decode(self.get_word(new + 8)?)?.has(SS_DISABLE) {
-                self.program.signals.stacks.remove(&id);
-            } else if self.get_word(new + 16)? < MINSIGSTKSZ {
-                return Err(Errno(ENOMEM));
-            } else {
-                self.program.signals.stacks.insert(id, stack);
-            }
+            let (id, stacks) = (self.program.threads.get(thread).id, &mut self.program.signals.stacks);
+            stacks.remove(&id);
+            stacks.extend(stack.map(|stack| (id, stack)));
         }
-        match former {
-            _ if old == 0 => Ok(0),
-            Some(stack) => self.put(old, &stack).map(|()| 0),
-            None => self.put_fields(old, size_of::<stack_t>(), &[(8, &SS_DISABLE.to_ne_bytes())]),
-        }
+        Ok(0)
     }
 
     fn signal_file(&mut self, fd: i32, set: usize, size: usize, flags: SignalFileFlags) -> CallResult {
@@ -159,17 +165,37 @@ impl Kernel {
         self.send_signal(process, SentSignal { number, code, origin, value, thread_id })
     }
 
+    fn signal_selected(&mut self, selector: i32, signal: i32) -> CallResult {
+        let sent = self.own_signal(signal, SI_USER, None);
+        if selector > 0 {
+            return self.send_signal(selector, sent);
+        }
+        let mut result = Err(Errno(ESRCH));
+        for process in self.selected_processes(selector) {
+            result = Ok(self.send_signal(process.own, sent)?);
+        }
+        result
+    }
+
     fn send_signal(&mut self, process: i32, sent: SentSignal) -> CallResult {
-        match sent.thread_id {
-            Some(id) if id <= 0 || process <= 0 => return Err(Errno(EINVAL)),
-            Some(id) => self.program.threads.by_id(id).map(drop)?,
+        match (process, sent.thread_id) {
+            (_, Some(..=0)) | (..=0, Some(_)) => Err(Errno(EINVAL)),
+            (..=0, None) | (1, Some(_)) => Err(Errno(ESRCH)),
             // The supervisor belongs to root.
-            None if process == 1 => return Err(Errno(EPERM)),
-            None => {}
+            (1, None) => Err(Errno(EPERM)),
+            // A process that has ended, but was not awaited, accepts every signal.
+            _ => self
+                .in_process(process, |kernel| kernel.receive_signal(sent))
+                .unwrap_or_else(|| self.named_process(process).map(|_| 0)),
+        }
+    }
+
+    fn receive_signal(&mut self, sent: SentSignal) -> CallResult {
+        if let Some(id) = sent.thread_id {
+            self.program.threads.by_id(id)?;
         }
         let is_full = self.program.signals.pending.len() as u64 >= self.soft_limit(RLIMIT_SIGPENDING);
         match sent.number {
-            _ if i64::from(process) != PROCESS_ID => return Err(Errno(ESRCH)),
             0 => {}
             SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
                 if self.program.signals.action(sent.number).handler == SIG_DFL =>

@@ -1,6 +1,6 @@
 //! Futexes. Sources: `futex(2)`, `get_robust_list(2)`.
 
-use super::ThreadState;
+use super::{ThreadRecord, ThreadState};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
@@ -49,10 +49,19 @@ calls! { |kernel, thread|
 }
 
 /// The identity of a futex. A private and a shared one at the same address do not wake each other.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(in crate::kernel) struct FutexKey {
     pub(in crate::kernel) address: usize,
     is_private: bool,
+    /// The identity of its memory and its offset there, if other processes may have it too, at any address.
+    shared: Option<(usize, u64)>,
+}
+
+impl PartialEq for FutexKey {
+    fn eq(&self, other: &Self) -> bool {
+        (self.is_private, self.shared) == (other.is_private, other.shared)
+            && (self.shared.is_some() || self.address == other.address)
+    }
 }
 
 /// A thread's entry in the queue of a futex.
@@ -72,6 +81,23 @@ enum FutexTimeout {
 }
 
 impl Kernel {
+    #[inline]
+    fn futex_key(&self, address: usize, is_private: bool) -> FutexKey {
+        FutexKey {
+            address,
+            is_private,
+            shared: if is_private { None } else { self.space.mappings.shared_place(address) },
+        }
+    }
+
+    /// Reports the end of a thread to the one that joins it.
+    pub(super) fn clear_id_word(&mut self, thread: usize) {
+        let word = self.program.threads.get(thread).id_word;
+        if self.put(word, &0_u32.to_ne_bytes()).is_ok() {
+            self.wake_first(self.futex_key(word, false), ANY);
+        }
+    }
+
     /// `fourth` is the address of a timeout or a second count, depending on the operation.
     fn futex(
         &mut self,
@@ -89,16 +115,16 @@ impl Kernel {
             (_, true) => return Err(Errno(ENOSYS)),
             (_, false) => CLOCK_MONOTONIC,
         };
-        let key_of = |address: usize| match address % size_of::<u32>() {
+        let key_of = |kernel: &Self, address: usize| match address % size_of::<u32>() {
             // A shared futex is identified by its page.
             0 if address < PAGE && !options.has(FUTEX_PRIVATE_FLAG) => Err(Errno(EFAULT)),
-            0 => Ok(FutexKey { address, is_private: options.has(FUTEX_PRIVATE_FLAG) }),
+            0 => Ok(kernel.futex_key(address, options.has(FUTEX_PRIVATE_FLAG))),
             _ => Err(Errno(EINVAL)),
         };
         let deadline =
             |time: Option<u64>| time.map_or(FutexTimeout::After(None), |time| FutexTimeout::At(clock, time));
         // Linux compares with the count only after it has woken a thread.
-        let (key, count) = (key_of(word)?, (value as i32).max(1));
+        let (key, count) = (key_of(self, word)?, (value as i32).max(1));
         match operation {
             Op::FUTEX_WAIT_BITSET | Op::FUTEX_WAKE_BITSET if last == 0 => Err(Errno(EINVAL)),
             Op::FUTEX_WAIT | Op::FUTEX_WAIT_BITSET => {
@@ -119,11 +145,11 @@ impl Kernel {
             }
             Op::FUTEX_CMP_REQUEUE if self.get_u32(word)? != last => Err(Errno(EAGAIN)),
             Op::FUTEX_REQUEUE | Op::FUTEX_CMP_REQUEUE => {
-                let to = key_of(other)?;
+                let to = key_of(self, other)?;
                 Ok(self.wake_waiters(key, ANY, value as i32) + self.requeue(key, to, fourth as u32))
             }
             Op::FUTEX_WAKE_OP => {
-                let second = key_of(other)?;
+                let second = key_of(self, other)?;
                 let more = if self.change_and_compare(other, last)? { (fourth as i32).max(1) } else { 0 };
                 Ok(self.wake_waiters(key, ANY, count) + self.wake_waiters(second, ANY, more))
             }
@@ -161,21 +187,24 @@ impl Kernel {
     }
 
     fn enqueue_waiter(&mut self, thread: usize, key: FutexKey, bitset: u32) {
-        let threads = &mut self.program.threads;
-        threads.tickets += 1;
-        threads.get(thread).futex = Some(FutexWait { key, bitset, ticket: threads.tickets });
+        self.program.futex_waits += 1;
+        self.program.threads.get(thread).futex =
+            Some(FutexWait { key, bitset, ticket: self.program.futex_waits });
     }
 
-    fn waiters(&self, key: FutexKey, bitset: u32) -> impl Iterator<Item = (usize, FutexWait)> {
-        self.program.threads.records().filter_map(move |(thread, record)| {
-            Some((thread, record.futex.filter(|wait| wait.key == key && wait.bitset & bitset != 0)?))
+    /// Returns the threads that wait for a futex, in all processes that have it.
+    fn waiters(&mut self, key: FutexKey, bitset: u32) -> impl Iterator<Item = &mut ThreadRecord> {
+        let others = if key.shared.is_some() { &mut self.program.processes.parked[..] } else { &mut [] };
+        let others = others.iter_mut().flat_map(|other| &mut other.threads.slots);
+        let records = self.program.threads.slots.iter_mut().chain(others).flatten();
+        records.filter(move |record| {
+            record.futex.as_ref().is_some_and(|wait| wait.key == key && wait.bitset & bitset != 0)
         })
     }
 
     /// Wakes the first thread of a queue, and returns its id.
     fn wake_first(&mut self, key: FutexKey, bitset: u32) -> Option<i32> {
-        let (thread, _) = self.waiters(key, bitset).min_by_key(|(_, wait)| wait.ticket)?;
-        let record = self.program.threads.get(thread);
+        let record = self.waiters(key, bitset).min_by_key(|record| record.futex.map(|wait| wait.ticket))?;
         (record.state, record.futex) = (ThreadState::Ready(0), None);
         Some(record.id)
     }
@@ -185,11 +214,16 @@ impl Kernel {
     }
 
     fn requeue(&mut self, from: FutexKey, to: FutexKey, most: u32) -> i64 {
-        let mut moved: Vec<_> = self.waiters(from, ANY).collect();
-        moved.sort_by_key(|(_, wait)| wait.ticket);
+        let last = self.program.futex_waits;
+        let mut moved: Vec<_> = self.waiters(from, ANY).flat_map(|record| &mut record.futex).collect();
+        moved.sort_by_key(|wait| wait.ticket);
         moved.truncate(most as usize);
-        moved.iter().for_each(|(thread, wait)| self.enqueue_waiter(*thread, to, wait.bitset));
-        moved.len() as i64
+        let count = moved.len();
+        for (wait, ticket) in moved.into_iter().zip(last + 1..) {
+            (wait.key, wait.ticket) = (to, ticket);
+        }
+        self.program.futex_waits += count as u64;
+        count as i64
     }
 
     /// Applies the encoded operation of `FUTEX_WAKE_OP` to a word, and compares its former value.
@@ -230,6 +264,10 @@ impl Kernel {
             owner if owner == id => Err(Errno(EDEADLK)),
             owner => {
                 self.put(word, &(value | FUTEX_WAITERS).to_ne_bytes())?;
+                let mut others = self.program.processes.parked.iter();
+                if others.any(|other| other.threads.by_id(owner as i32).is_ok()) {
+                    return Ok(false);
+                }
                 self.program.threads.by_id(owner as i32).map(|_| false)
             }
         }
@@ -250,7 +288,7 @@ impl Kernel {
             if entry == head {
                 break;
             }
-            let key = FutexKey { address: entry.wrapping_add(offset), is_private: false };
+            let key = self.futex_key(entry.wrapping_add(offset), false);
             link = self.get_word(entry)?;
             match (self.owns_futex(thread, key.address)?, inherits_priority) {
                 (false, _) => {}

@@ -4,10 +4,11 @@ use super::{ThreadRecord, ThreadState};
 use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel, PROCESS_ID, pseudo};
+use crate::kernel::processes::ProcessEnd;
+use crate::kernel::{CallResult, Kernel, pseudo};
 use crate::sys_space::{PAGE, THREADS};
 use crate::sys_stack::StackRequest;
-use crate::sys_start::{Launch, ThreadEntry};
+use crate::sys_start::{Launch, ProgramMain, ThreadEntry};
 use libc::*;
 use std::rc::Rc;
 
@@ -62,6 +63,9 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Loads a program and creates its main thread.
     pub(in crate::kernel) fn start_main_thread(&mut self, launch: Rc<Launch>) {
+        if matches!(launch.main, ProgramMain::Executable(_)) {
+            return self.start_executable(launch);
+        }
         self.space.clock().jitter = self.random.next();
         let entry = self.space.start(launch.clone());
         self.watch_program();
@@ -77,27 +81,36 @@ impl Kernel {
         entry: ThreadEntry,
         stack: StackRequest,
     ) -> CallResult<usize> {
-        let running = self.program.threads.records().filter(|(_, record)| record.is_running()).count();
-        if running as u64 >= self.soft_limit(RLIMIT_NPROC) {
-            return Err(Errno(EAGAIN));
+        if self.is_forked_function() {
+            return Err(Refused("a thread in the child of a function"));
         }
-        let table = &mut self.program.threads;
-        let thread = table.slots.iter().position(Option::is_none).unwrap_or(table.slots.len());
-        let id = PROCESS_ID as i32 + table.created;
-        let spawned = if thread < THREADS { self.space.spawn(thread, id, entry, stack) } else { None };
-        let (handle, robust_list) = spawned.ok_or(Errno(EAGAIN))?;
-        let mut record = ThreadRecord { id, handle, robust_list, ..ThreadRecord::default() };
-        if let Some(parent) = parent.map(|parent| table.get(parent)) {
-            (record.name, record.scheduling) = (parent.name, parent.scheduling.inherited());
-            record.mask = parent.mask;
-        }
-        table.created += 1;
-        table.slots.resize_with(table.slots.len().max(thread + 1), || None);
-        table.slots[thread] = Some(record);
+        let (thread, id) = (self.free_thread()?, self.program.processes.next_id());
+        let spawned = self.space.spawn(thread, id, entry, stack).ok_or(Errno(EAGAIN))?;
+        let record = self.add_thread(thread, parent);
+        (record.handle, record.robust_list) = spawned;
         if let Some(parent) = parent {
             self.count_passes([parent, thread]);
         }
         Ok(thread)
+    }
+
+    /// Returns an unused number, if the process may have another thread.
+    pub(super) fn free_thread(&self) -> CallResult<usize> {
+        let table = &self.program.threads;
+        let running = table.records().filter(|(_, record)| record.is_running()).count();
+        let thread = table.slots.iter().position(Option::is_none).unwrap_or(table.slots.len());
+        if thread < THREADS && (running as u64) < self.soft_limit(RLIMIT_NPROC) {
+            Ok(thread)
+        } else {
+            Err(Errno(EAGAIN))
+        }
+    }
+
+    pub(super) fn add_thread(&mut self, thread: usize, parent: Option<usize>) -> &mut ThreadRecord {
+        let (id, table) = (self.program.processes.take_id(), &mut self.program.threads);
+        let inherited = parent.map(|parent| table.get(parent).inherited()).unwrap_or_default();
+        table.slots.resize_with(table.slots.len().max(thread + 1), || None);
+        table.slots[thread].insert(ThreadRecord { id, ..inherited })
     }
 
     /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
@@ -152,10 +165,11 @@ impl Kernel {
     /// Ends a thread with `result`, and its program with `status` if it is the last one.
     fn end_thread(&mut self, thread: usize, result: usize, status: i32) -> CallResult {
         if self.program.threads.is_alone() {
-            return self.exit(status);
+            return Err(self.end_process(ProcessEnd::Exited(status)));
         }
         // Linux too stops silently at an entry that it cannot read.
         let _ = self.abandon_mutexes(thread);
+        self.clear_id_word(thread);
         match self.program.threads.get(thread) {
             ThreadRecord { is_detached: true, .. } => self.program.threads.slots[thread] = None,
             record => record.state = ThreadState::Ended(result),

@@ -1,6 +1,7 @@
 //! The threads of a program, and the loop that runs them one at a time.
 
 mod futex;
+mod images;
 mod lifecycle;
 mod policy;
 mod preemption;
@@ -11,7 +12,7 @@ use super::{CallResult, CallState, Kernel, SystemCall, pseudo};
 use libc::ESRCH;
 
 pub(super) const TABLES: &[&[CallEntry]] =
-    &[futex::CALLS, lifecycle::CALLS, policy::CALLS, preemption::CALLS];
+    &[futex::CALLS, lifecycle::CALLS, images::CALLS, policy::CALLS, preemption::CALLS];
 
 /// The first and the longest time for which a thread that polls is preempted, in nanoseconds. It doubles in between,
 /// so that a short wait ends on time and a long one costs few turns.
@@ -49,13 +50,29 @@ pub(super) struct ThreadRecord {
     pub(super) futex: Option<futex::FutexWait>,
     /// The address of its list of robust mutexes.
     robust_list: usize,
+    /// The address of a futex that is cleared and woken at its end, or 0.
+    pub(super) id_word: usize,
+    /// The time for which it has been held in an endless loop, and the turn in which the last hold ended.
+    looping: (u64, u64),
     scheduling: policy::SchedulingAttributes,
     holds: preemption::ThreadHolds,
+    /// The descriptors and events for which it waits in `poll` or `select`, if it belongs to an executable.
+    pub(super) polled: Vec<(i32, u32)>,
     /// The signals that it blocks.
     pub(super) mask: u64,
 }
 
 impl ThreadRecord {
+    /// Returns what a thread or a process that it creates begins with.
+    fn inherited(&self) -> Self {
+        ThreadRecord {
+            name: self.name,
+            scheduling: self.scheduling.inherited(),
+            mask: self.mask,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn is_running(&self) -> bool {
         !matches!(self.state, ThreadState::Ended(_))
     }
@@ -66,10 +83,7 @@ impl ThreadRecord {
 pub(super) struct ThreadTable {
     /// The threads by number.
     slots: Vec<Option<ThreadRecord>>,
-    /// The number of threads that the program has had.
-    created: i32,
-    /// The number of waits for futexes that have begun.
-    tickets: u64,
+
     /// The commands of `membarrier` that have succeeded.
     barrier_commands: u32,
     points: Option<preemption::PointTable>,
@@ -97,6 +111,10 @@ impl ThreadTable {
     /// Returns the threads with their numbers, including those that have ended and were not joined.
     pub(super) fn records(&self) -> impl Iterator<Item = (usize, &ThreadRecord)> {
         self.slots.iter().enumerate().filter_map(|(thread, record)| Some((thread, record.as_ref()?)))
+    }
+
+    pub(super) fn has_ready(&self) -> bool {
+        self.records().any(|(_, record)| matches!(record.state, ThreadState::Ready(_)))
     }
 
     fn is_alone(&self) -> bool {
@@ -127,10 +145,15 @@ impl Kernel {
         loop {
             while std::mem::take(&mut self.turn.has_changed) {
                 self.deliver_loopback();
-                self.advance_rings();
-                self.attempt_waiting();
+                if self.has_other_processes() {
+                    self.advance_processes();
+                } else {
+                    self.advance_rings();
+                    self.attempt_waiting();
+                }
             }
-            match self.draw_thread(|record| matches!(record.state, ThreadState::Ready(_))) {
+            let may_run = !self.has_other_processes() || self.draw_process();
+            match self.draw_thread(|record| may_run && matches!(record.state, ThreadState::Ready(_))) {
                 Some(_) if self.has_outputs_before_stores() => return self.turn.is_cut_short = true,
                 Some(thread) => self.run_thread(thread),
                 // Acknowledgements are sent last, because the program's data may carry them.
@@ -200,12 +223,13 @@ impl Kernel {
         }
     }
 
-    fn attempt_waiting(&mut self) {
+    pub(super) fn attempt_waiting(&mut self) {
         let mut thread = 0;
         // An attempt may end the program, and with it the table.
         while let Some(record) = self.program.threads.slots.get(thread) {
             if let Some(ThreadRecord { state: ThreadState::Waiting(call, state), futex, .. }) = record
                 && (futex.is_none() || state.deadline.is_some() || self.program.signals.has_pending())
+                && !(self.runs_image() && self.keeps_waiting(thread, call, state))
             {
                 let call = *call;
                 self.call = *state;
@@ -229,6 +253,11 @@ impl Kernel {
             _ if !self.supervisor.is_running => {}
             Ok(value) => return Some(value),
             Err(Errno(number)) => return Some(-i64::from(number)),
+            Err(Wait)
+                if self.is_forked_function() && self.call.paused.is_none() && self.call.ticket.is_none() =>
+            {
+                self.refuse(thread, call, "a wait before `execve` in the child of a function");
+            }
             Err(Wait) => {
                 let record = self.program.threads.get(thread);
                 record.state = ThreadState::Waiting(*call, self.call);

@@ -6,7 +6,7 @@
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel, PROCESS_ID};
+use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use std::ops::RangeInclusive;
 
@@ -188,11 +188,11 @@ impl Kernel {
         scope: PriorityScope,
         id: i32,
     ) -> impl Iterator<Item = &mut SchedulingAttributes> {
-        let own = self.program.threads.get(caller).id;
+        let (own, group) = (self.program.threads.get(caller).id, self.program.process.ids.group);
         let running = self.program.threads.slots.iter_mut().flatten().filter(|record| record.is_running());
         let chosen = running.filter(move |record| match scope {
             PriorityScope::PRIO_PROCESS => record.id == if id == 0 { own } else { id },
-            PriorityScope::PRIO_PGRP => id == 0 || i64::from(id) == PROCESS_ID,
+            PriorityScope::PRIO_PGRP => id == 0 || id == group,
             PriorityScope::PRIO_USER => id == 0 || id == crate::kernel::USER_ID as i32,
         });
         chosen.map(|record| &mut record.scheduling)

@@ -9,7 +9,7 @@ use super::ThreadState;
 use crate::kernel::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
-use crate::place;
+
 use crate::processor::sites::{CodeOrigin, CodeSite, SiteKind};
 use crate::switches::{SwitchTrigger, ThreadSwitch};
 use seedfast_boundary::random::{Random, mix};
@@ -161,14 +161,16 @@ impl Kernel {
         threads.into_iter().for_each(|thread| self.space.count_down(thread, &countdowns));
     }
 
-    fn create_points(&mut self) {
+    pub(super) fn create_points(&mut self) {
         let (cluster, node, sites) = (self.cluster.clone(), self.setup.node, self.space.sites());
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
         let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
         let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
         let build =
             if is_listing { sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32 } else { 0 };
-        let is_stale = plan.listed.values().any(|switch| switch.build != build);
+        // An executable has no sites, so its switches have the build 0.
+        let is_stale =
+            !sites.is_empty() && plan.listed.values().any(|switch| ![0, build].contains(&switch.build));
         self.program.threads.points = Some(PointTable {
             sites,
             countdowns: vec![Cell::new(QUANTUM as u32); count].into(),
@@ -221,7 +223,8 @@ impl Kernel {
     /// Handles a countdown that has expired, and returns the switch that is due at this pass.
     fn expire(&mut self, point: usize, depth: usize) -> Option<ThreadSwitch> {
         let (cluster, entropy, now) = (self.cluster.clone(), self.switch_entropy(), self.now());
-        let (is_alone, table) = (self.program.threads.is_alone(), self.points());
+        let (is_alone, table) =
+            (self.program.threads.is_alone() && !self.has_other_processes(), self.points());
         let PointState { due: pass, drawn, .. } = table.states[point];
         let mut trigger = SwitchTrigger { point, pass, ..table.trigger };
         if depth != 0 && pass <= PASSES_BY_DEPTH {
@@ -343,7 +346,7 @@ impl Kernel {
             self.thread_name(thread).escape_ascii()
         );
         if (1..=MOST_PLACES).contains(&cluster.switches.listed.len()) {
-            remark.extend(place::in_program(&self.space.backtrace(thread)).map(|place| format!(", {place}")));
+            remark.extend(self.place_of(thread).map(|place| format!(", {place}")));
         }
         recorded.push(switch.to_fault(&remark));
     }

@@ -21,6 +21,9 @@ const PROCESSOR_STEP: u64 = 10 * MICRO;
 /// The world does not report a step of the wall clock, so a wait for one of its readings checks at this interval.
 const STEP_CHECK: u64 = SECOND / 20;
 
+/// An executable's sleeps last at least this long, as with a coarse timer. Go's runtime would wake up every 20 µs.
+const SHORTEST_SLEEP: u64 = 1_000 * MICRO;
+
 choices! {
     enum ClockId {
         modelled: [
@@ -71,6 +74,7 @@ calls! { |kernel, _|
     SYS_clock_settime(clock: Dependent) => Err(Errno(if clock as i32 == CLOCK_REALTIME { EPERM } else { EINVAL }));
     /// Programs have no privileges.
     SYS_settimeofday() => Err(Errno(EPERM));
+    /// An executable sleeps for at least a millisecond.
     SYS_nanosleep(time: Address) => kernel.sleep(CLOCK_MONOTONIC, DeadlineFlags::default(), time);
     /// A wait for processor time is refused.
     SYS_clock_nanosleep(clock: AnyClock, flags: DeadlineFlags, time: Address) => kernel.sleep(clock, flags, time);
@@ -194,7 +198,11 @@ impl Kernel {
         if flags.has(TIMER_ABSTIME) {
             self.wait_until(clock, time)?
         } else {
-            self.wait_at_most(Some(time))?
+            self.wait_at_most(Some(if self.runs_image() && time > 0 {
+                time.max(SHORTEST_SLEEP)
+            } else {
+                time
+            }))?
         }
         Ok(0)
     }

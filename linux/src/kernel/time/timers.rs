@@ -91,6 +91,11 @@ pub(in crate::kernel) struct SignalTimers {
 }
 
 impl SignalTimers {
+    /// Deletes the POSIX timers, as `execve` does.
+    pub(in crate::kernel) fn keep_only_alarm(&mut self) {
+        self.by_id.retain(|id, _| *id == ALARM);
+    }
+
     fn alarm(&mut self) -> &mut SignalTimer {
         let signal = Some(SentSignal { number: SIGALRM, code: SI_KERNEL, ..SentSignal::default() });
         self.by_id.entry(ALARM).or_insert(SignalTimer { signal, ..SignalTimer::default() })
@@ -196,13 +201,16 @@ impl Kernel {
     }
 
     #[inline]
-    pub(in crate::kernel) fn timers_deadline(&self) -> Option<u64> {
-        self.program.timers.by_id.values().filter_map(|timer| self.countdown_deadline(&timer.countdown)).min()
+    pub(in crate::kernel) fn timers_deadline(&self, timers: &SignalTimers) -> Option<u64> {
+        timers.by_id.values().filter_map(|timer| self.countdown_deadline(&timer.countdown)).min()
     }
 
     /// Moves the timers that were set to a reading of the wall clock, which has stepped.
     pub(in crate::kernel) fn follow_clock_step(&mut self, step: i64) {
-        self.program.timers.by_id.values_mut().for_each(|timer| timer.countdown.follow_step(step));
+        let parked = self.program.processes.parked.iter_mut().map(|other| &mut other.timers);
+        for timers in parked.chain([&mut self.program.timers]) {
+            timers.by_id.values_mut().for_each(|timer| timer.countdown.follow_step(step));
+        }
         for id in self.program.descriptors.active.clone() {
             if let Ok(countdown) = self.timer_file(id) {
                 countdown.follow_step(step);

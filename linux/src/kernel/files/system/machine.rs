@@ -14,8 +14,11 @@ pub(super) fn host_name(kernel: &mut Kernel) -> String {
 }
 
 pub(super) fn hosts(kernel: &mut Kernel) -> String {
-    let nodes =
-        kernel.cluster.names.iter().zip(0..).map(|(name, node)| format!("{} {name}\n", node_address(node)));
+    let nodes = kernel.cluster.names.iter().zip(0..).map(|(name, node)| match name.rsplit_once('-') {
+        // An executable resolves the name of a program here.
+        Some((program, _)) if kernel.runs_image() => format!("{} {name} {program}\n", node_address(node)),
+        _ => format!("{} {name}\n", node_address(node)),
+    });
     format!("127.0.0.1 localhost\n{}", nodes.collect::<String>())
 }
 

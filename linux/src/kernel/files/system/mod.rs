@@ -9,6 +9,7 @@ mod process;
 use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
 use super::names::ROOT;
 use super::{InodeId, NodeFiles};
+use crate::image::format::has_magic;
 use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
 use crate::kernel::machine::RELEASE;
 use crate::kernel::{Kernel, PROCESS_ID};
@@ -231,7 +232,9 @@ impl NodeFiles {
         while let Some(name) = names.next() {
             self.populate(inode);
             let (kind, permissions) = match self.names.get(inode, name) {
-                _ if names.peek().is_none() => (InodeKind::File, 0o644),
+                _ if names.peek().is_none() => {
+                    (InodeKind::File, if has_magic(contents) { 0o755 } else { 0o644 })
+                }
                 Some(directory) if self.is_directory(directory) => {
                     inode = directory;
                     continue;
@@ -289,9 +292,24 @@ impl Kernel {
         }
     }
 
+    /// A process sees only itself in `/proc`, in the directory that is stored under the id of the first.
+    fn stored_name<'a>(&self, directory: InodeId, name: &'a [u8]) -> &'a [u8] {
+        if i64::from(self.process_id()) == PROCESS_ID
+            || TREE.get(directory).is_none_or(|(path, _)| *path != "/proc")
+        {
+            return name;
+        }
+        match name {
+            b"1000" => b"",
+            _ if name == b"self" || name == self.process_id().to_string().as_bytes() => b"1000",
+            _ => name,
+        }
+    }
+
     pub(super) fn child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
         self.update_directory(directory);
-        self.files.names.get(directory, name).filter(|inode| self.is_current(*inode))
+        let found = self.files.names.get(directory, self.stored_name(directory, name));
+        found.or_else(|| self.import(directory, name)).filter(|inode| self.is_current(*inode))
     }
 
     pub(super) fn children(&mut self, directory: InodeId) -> Vec<(Vec<u8>, InodeId)> {
@@ -305,16 +323,22 @@ impl Kernel {
         let contents = match self.files.inode(inode).kind {
             Generated(FileGenerator::Text(text)) => text.to_owned(),
             Generated(FileGenerator::OfNode(generate)) => generate(self),
+            Generated(FileGenerator::OfThread(generate, _)) if inode < FIRST_TASK => {
+                generate(self, self.process_id())
+            }
             Generated(FileGenerator::OfThread(generate, thread)) => generate(self, thread),
             _ => return,
         };
         self.files.store.generate(inode, contents.as_bytes());
     }
 
-    /// Returns the inode of the test's own executable, from which backtraces take their names.
+    /// Returns the inode of the process's executable. That of a function is the test, from which backtraces take names.
     pub(super) fn executable(&mut self) -> Option<InodeId> {
+        if let Some(image) = &self.space.image {
+            return Some(image.inode);
+        }
         if !self.files.inodes.contains_key(&EXECUTABLE) {
-            let kind = InodeKind::Executable(crate::sys_mappings::SharedPages::of_executable()?.into());
+            let kind = InodeKind::Real(crate::sys_mappings::SharedPages::of_executable()?.into());
             let inode = Inode::new(kind, Mount::Disk, 0o755, self.files.formatted_at);
             self.files.inodes.insert(EXECUTABLE, Inode { owner: 0, ..inode });
         }

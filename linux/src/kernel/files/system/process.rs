@@ -2,7 +2,8 @@
 
 use crate::kernel::files::status::inode_number;
 use crate::kernel::machine::{CLOCK_TICK, RESIDENT};
-use crate::kernel::{Kernel, PROCESS_ID, USER_ID};
+use crate::kernel::processes::ProcessIds;
+use crate::kernel::{Kernel, USER_ID};
 use crate::sys_mappings::MAPPED;
 use crate::sys_space::PAGE;
 use libc::*;
@@ -49,10 +50,11 @@ pub(super) fn name(kernel: &mut Kernel, id: i32) -> String {
 pub(super) fn stat(kernel: &mut Kernel, id: i32) -> String {
     let (name, ticks, threads) =
         (name(kernel, id), kernel.processor_time() / CLOCK_TICK, thread_ids(kernel).len());
+    let ProcessIds { parent, group, session, .. } = kernel.program.process.ids;
     let (size, resident, limit) =
         (virtual_size(kernel), RESIDENT / PAGE as u64, kernel.soft_limit(RLIMIT_RSS));
     format!(
-        "{id} ({}) R 1 {PROCESS_ID} {PROCESS_ID} 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0 {threads} 0 0 {size} {resident} {limit}{}\n",
+        "{id} ({}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0 {threads} 0 0 {size} {resident} {limit}{}\n",
         name.trim_end(),
         " 0".repeat(27)
     )
@@ -65,6 +67,7 @@ pub(super) fn memory(kernel: &mut Kernel) -> String {
 
 pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
     let (name, umask, ids) = (name(kernel, id), kernel.program.files.umask, format!("\t{USER_ID}").repeat(4));
+    let ProcessIds { own, parent, .. } = kernel.program.process.ids;
     let (size, locked) = (virtual_size(kernel), kernel.locked_memory(&MAPPED) as u64);
     let memory =
         [("Peak", size), ("Size", size), ("Lck", locked), ("HWM", RESIDENT), ("RSS", RESIDENT), ("Swap", 0)];
@@ -72,7 +75,7 @@ pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
     let sets = ["SigPnd", "ShdPnd", "SigBlk", "SigIgn", "SigCgt", "CapInh", "CapPrm", "CapEff"];
     let sets = sets.map(|name| format!("{name}:\t{:016x}\n", 0)).concat();
     format!(
-        "Name:\t{name}Umask:\t{umask:04o}\nState:\tR (running)\nTgid:\t{PROCESS_ID}\nPid:\t{id}\nPPid:\t1\nTracerPid:\t0\n\
+        "Name:\t{name}Umask:\t{umask:04o}\nState:\tR (running)\nTgid:\t{own}\nPid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\n\
          Uid:{ids}\nGid:{ids}\nFDSize:\t{}\nGroups:\t\n{memory}Threads:\t{}\nSigQ:\t0/{}\n{sets}\
          Cpus_allowed:\t3\nCpus_allowed_list:\t0-1\n",
         kernel.program.descriptors.capacity(),
@@ -117,6 +120,9 @@ pub(super) fn maps(kernel: &mut Kernel) -> String {
         let sharing = if region.is_shared { 's' } else { 'p' };
         format!("{:x}-{:x} {access}{sharing} {file}\n", region.range.start, region.range.end)
     });
+    if kernel.runs_image() {
+        return own.collect();
+    }
     let (code, number) = (kernel.space.executable_extent(), inode_number(super::EXECUTABLE));
     let executable = format!("{:x}-{:x} r-xp 00000000 08:01 {number} /proc/self/exe\n", code.start, code.end);
     fixed.chain(own).chain([executable]).collect()

@@ -1,0 +1,157 @@
+//! The files of the real machine that a node can read, and the files that it executes.
+//!
+//! A name of the machine enters the node's tree when it is first looked up, unless the node has that name itself. It
+//! belongs to root, and the real file is only ever opened for reading. Its inode number and its times are the model's.
+
+use super::InodeId;
+use super::inodes::{Inode, InodeKind, LinkTarget, Mount, SECOND};
+use super::names::EntryKey;
+use super::store::WHOLE_FILE;
+use super::system::FileGenerator;
+use crate::executables::SYSTEM_PATHS;
+use crate::image::format::ExecutableFormat;
+use crate::kernel::CallStop::Errno;
+use crate::kernel::memory::MappingSource;
+use crate::kernel::{CallResult, Kernel};
+use crate::sys_mappings::SharedPages;
+use libc::*;
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// The files that make an executable's own libc resolve names from `/etc/hosts`.
+const RESOLVER_FILES: [(&str, &str); 2] = [
+    ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\nservices: files\nprotocols: files\n"),
+    ("/etc/host.conf", "multi on\n"),
+];
+
+#[derive(Default)]
+pub(in crate::kernel) struct MachineView {
+    /// Whether [`SYSTEM_PATHS`] are visible, which they are once the node has started a child or an executable.
+    pub(in crate::kernel) shows_system: bool,
+    /// The names that were looked up on the machine. One that the node has removed must not return.
+    examined: BTreeSet<EntryKey>,
+}
+
+impl Kernel {
+    fn visible_paths(&self) -> impl Iterator<Item = &Path> {
+        let system = if self.files.machine.shows_system { &SYSTEM_PATHS[..] } else { &[] };
+        system.iter().map(Path::new).chain(self.cluster.files.machine_paths.iter().map(PathBuf::as_path))
+    }
+
+    /// Returns the path of a directory, if anything of the machine can be in it.
+    fn path_for_import(&self, directory: InodeId) -> Option<PathBuf> {
+        self.visible_paths()
+            .next()
+            .filter(|_| !matches!(self.files.inode(directory).mount, Mount::Proc | Mount::Sys))?;
+        Some(OsString::from_vec(self.absolute_path(directory)).into())
+    }
+
+    fn is_visible(&self, path: &Path) -> bool {
+        self.visible_paths().any(|visible| path.starts_with(visible))
+    }
+
+    fn machine_inode(&self, path: PathBuf) -> Option<Inode> {
+        let of_root = |kind, permissions| Inode {
+            owner: 0,
+            ..Inode::new(kind, Mount::Disk, permissions, self.files.formatted_at)
+        };
+        if let Some((_, text)) = RESOLVER_FILES.iter().find(|(own, _)| path == Path::new(own)) {
+            return Some(of_root(InodeKind::Generated(FileGenerator::Text(text)), 0o644));
+        }
+        let metadata = path.symlink_metadata().ok()?;
+        match metadata.mode() & S_IFMT {
+            S_IFDIR => Some(of_root(InodeKind::Directory, 0o755)),
+            S_IFLNK => {
+                let target = path.read_link().ok()?.into_os_string().into_vec();
+                Some(of_root(InodeKind::Link(LinkTarget::Path(target.into())), 0o777))
+            }
+            S_IFREG => {
+                // Python compiles a module again at every start unless it has the time that its cache has recorded.
+                let keeps_time = path.extension().is_some_and(|extension| extension == "py");
+                let kind = InodeKind::Real(SharedPages::of_machine(path, metadata.len()).into());
+                let mut inode = of_root(kind, if metadata.mode() & 0o111 == 0 { 0o644 } else { 0o755 });
+                if keeps_time {
+                    inode.times.modified = i128::from(metadata.mtime()) * SECOND;
+                }
+                Some(inode)
+            }
+            // Devices, sockets and FIFOs would reach beyond the simulation.
+            _ => None,
+        }
+    }
+
+    /// Adds the machine's entry for a name that the node lacks.
+    pub(super) fn import(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
+        let path = self.path_for_import(directory)?.join(OsStr::from_bytes(name));
+        let is_visible =
+            self.is_visible(&path) || RESOLVER_FILES.iter().any(|(own, _)| path == Path::new(own));
+        let is_on_the_way = || self.visible_paths().any(|visible| visible.starts_with(&path));
+        if !(is_visible || is_on_the_way()) || !self.files.machine.examined.insert((directory, name.to_vec()))
+        {
+            return None;
+        }
+        let inode = match is_visible {
+            true => self.machine_inode(path)?,
+            false => Inode::new(InodeKind::Directory, Mount::Disk, 0o755, self.files.formatted_at),
+        };
+        let inode = self.files.add_inode(inode);
+        self.files.names.install((directory, name.to_vec()), inode);
+        Some(inode)
+    }
+
+    /// Adds all entries of the machine to a directory that is about to be listed.
+    pub(super) fn import_all(&mut self, directory: InodeId) {
+        let Some(path) = self.path_for_import(directory) else { return };
+        // The order decides the inode numbers, so it must not be that of the real directory.
+        let names: BTreeSet<OsString> = match self.is_visible(&path) {
+            true => path.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name()).collect(),
+            false => {
+                let below = self
+                    .visible_paths()
+                    .filter_map(|visible| visible.strip_prefix(&path).ok()?.iter().next());
+                below.map(OsStr::to_owned).collect()
+            }
+        };
+        names.iter().for_each(|name| _ = self.child(directory, name.as_bytes()));
+    }
+
+    /// Records that the run depends on the code in a file, if that is one of the machine.
+    pub(in crate::kernel) fn note_executed(&self, file: &SharedPages) {
+        self.cluster.findings.executed.borrow_mut().extend(file.machine_path().map(Path::to_owned));
+    }
+
+    /// Returns a file that `execve` may run, once it is in the page cache.
+    pub(in crate::kernel) fn executable_file(
+        &mut self,
+        fd: i32,
+        path: &[u8],
+        flags: i32,
+    ) -> CallResult<(InodeId, ExecutableFormat)> {
+        let found = self.find_path(fd, path, flags)?.inode();
+        let inode =
+            found.filter(|inode| self.files.inode(*inode).file_type() == S_IFREG).ok_or(Errno(EACCES))?;
+        self.files.inode(inode).check_access(X_OK)?;
+        if let InodeKind::Real(file) = &self.files.inode(inode).kind {
+            file.open().ok_or(Errno(EACCES))?;
+            self.note_executed(file);
+        }
+        self.load(inode, WHOLE_FILE)?;
+        let length = self.files.length(inode);
+        let format = ExecutableFormat::of(&mut |at, most| {
+            self.scratch.clear();
+            self.read_cached(inode, at.min(length)..at.saturating_add(most as u64).min(length));
+            self.scratch.clone()
+        });
+        Ok((inode, format.ok_or(Errno(ENOEXEC))?))
+    }
+
+    /// Opens an [executable file](Self::executable_file) for the loader's mappings.
+    pub(in crate::kernel) fn open_executable(&mut self, inode: InodeId) -> CallResult<MappingSource> {
+        let fd = self.open_descriptor(inode, O_RDONLY)? as i32;
+        let source = self.open_mapping(self.object_id(fd)?, false, false);
+        self.close_descriptor(fd).and(source)
+    }
+}

@@ -1,0 +1,202 @@
+//! Maps an executable, its dynamic loader, the vDSO and the first stack. Sources: `elf(5)`, `getauxval(3)`, `brk(2)`.
+//!
+//! The model chooses every address, so the real kernel's randomisation does not reach a program.
+
+use super::{MapFlags, MappedRegion};
+use crate::image::format::ElfProgram;
+use crate::image::sys_context::ThreadContext;
+use crate::image::sys_scan::{ESCAPE, PATCH, emulated_instructions};
+use crate::image::sys_vdso;
+use crate::kernel::CallStop::Refused;
+use crate::kernel::arguments::Address;
+use crate::kernel::calls::calls;
+use crate::kernel::files::InodeId;
+use crate::kernel::machine::CLOCK_TICK;
+use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::sys_mappings::LOW;
+use crate::sys_space::PAGE;
+use libc::*;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// Where a position-independent executable begins. Its heap follows it.
+const RELOCATED_BASE: usize = 0x55_0000_0000;
+/// The bounds of the first stack, whose length is `ulimit -s`, and the inaccessible memory below it.
+const SHORTEST_STACK: u64 = 8 << 20;
+const LONGEST_STACK: u64 = 1 << 30;
+const STACK_GUARD: usize = 1 << 20;
+const WRITABLE: i32 = PROT_READ | PROT_WRITE;
+
+calls! { |kernel, _|
+    /// Only an executable has a break.
+    SYS_brk(end: Address) => if kernel.runs_image() { kernel.move_break(end) } else { Err(Refused("a system call")) };
+}
+
+/// The strings that `execve` passes to a program.
+pub(in crate::kernel) struct ProgramStart {
+    pub(in crate::kernel) path: Vec<u8>,
+    pub(in crate::kernel) arguments: Vec<Vec<u8>>,
+    pub(in crate::kernel) variables: Vec<Vec<u8>>,
+}
+
+impl Kernel {
+    /// Maps zeros wherever there is room.
+    fn map_anywhere(&mut self, length: usize, protection: i32) -> CallResult<Range<usize>> {
+        let range = self.place(0, length, MapFlags::default())?;
+        self.map_region(MappedRegion::anonymous(range.clone(), protection)).map(|_| range)
+    }
+
+    fn map_segments(&mut self, (inode, program): (InodeId, &ElfProgram), base: usize) -> CallResult<()> {
+        let source = Some(Rc::new(self.open_executable(inode)?));
+        for segment in program.segments.iter().filter(|segment| segment.p_memsz > 0) {
+            let bits = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)];
+            let protection =
+                bits.iter().filter(|(flag, _)| segment.p_flags & flag != 0).map(|(_, bit)| bit).sum();
+            let (start, skipped) = (base + segment.p_vaddr as usize, segment.p_vaddr as usize % PAGE);
+            let all =
+                self.place(start - skipped, skipped + segment.p_memsz as usize, MapFlags(MAP_FIXED as u32))?;
+            let stored_end =
+                if segment.p_filesz == 0 { all.start } else { start + segment.p_filesz as usize };
+            let zeros = stored_end.next_multiple_of(PAGE)..all.end;
+            if all.start < zeros.start {
+                let (stored, offset) = (all.start..zeros.start, segment.p_offset - skipped as u64);
+                self.map_region(MappedRegion {
+                    source: source.clone(),
+                    offset,
+                    ..MappedRegion::anonymous(stored, protection)
+                })?;
+            }
+            if segment.p_memsz > segment.p_filesz && protection & PROT_WRITE != 0 {
+                self.space.writable(stored_end, zeros.start - stored_end)?.fill(0);
+            }
+            if !zeros.is_empty() {
+                self.map_region(MappedRegion::anonymous(zeros, protection))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes the bytes of a private mapping that the program may not write to.
+    fn change_code(
+        &mut self,
+        pages: &Range<usize>,
+        protection: i32,
+        change: impl FnOnce(&mut [u8]),
+    ) -> CallResult<()> {
+        self.area()?.protect(pages, WRITABLE)?;
+        change(self.space.bytes(pages.start, pages.len())?);
+        self.area()?.protect(pages, protection)
+    }
+
+    /// Makes the instructions of a file's mapping trap whose results would differ from run to run.
+    pub(super) fn patch_code(&mut self, region: &MappedRegion) -> CallResult<()> {
+        let Some(source) = &region.source else { return Ok(()) };
+        self.note_executed(&source.pages);
+        let (offsets, mapped) = (emulated_instructions(&source.pages), region.bytes_of_file());
+        for near in offsets.chunk_by(|first, second| first / PAGE == second / PAGE) {
+            if mapped.contains(&(near[0] as u64)) {
+                let page = region.range.start + near[0] / PAGE * PAGE - region.offset as usize;
+                self.change_code(&(page..page + PAGE), region.protection, |code| {
+                    for offset in near {
+                        // The file may have been replaced since it was scanned.
+                        if code[offset % PAGE] == ESCAPE {
+                            code[offset % PAGE] = PATCH;
+                        }
+                    }
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills an empty address space, and returns the registers with which the program begins.
+    pub(in crate::kernel) fn load_program(
+        &mut self,
+        (inode, program): (InodeId, &ElfProgram),
+        loader: Option<(InodeId, &ElfProgram)>,
+        start: &ProgramStart,
+    ) -> CallResult<ThreadContext> {
+        let length = self.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
+        let stack = self.map_anywhere(length as usize, WRITABLE)?;
+        self.map_anywhere(STACK_GUARD, PROT_NONE)?;
+        let vdso = self.map_anywhere(PAGE, PROT_READ | PROT_EXEC)?;
+        self.change_code(&vdso, PROT_READ | PROT_EXEC, |code| code.copy_from_slice(&sys_vdso::file()))?;
+
+        let base = if program.header.e_type == ET_DYN { RELOCATED_BASE } else { 0 };
+        self.map_segments((inode, program), base)?;
+        self.space.mappings.heap = base + program.end()..base + program.end();
+        let entry = base + program.header.e_entry as usize;
+        let (mut loader_base, mut first_instruction) = (0, entry);
+        if let Some((inode, loader)) = loader {
+            loader_base = self.place(0, loader.end(), MapFlags::default())?.start;
+            first_instruction = loader_base + loader.header.e_entry as usize;
+            self.map_segments((inode, loader), loader_base)?;
+        }
+        let mut auxiliary = vec![
+            (AT_SYSINFO_EHDR, vdso.start),
+            (AT_PAGESZ, PAGE),
+            (AT_CLKTCK, 1_000_000_000 / CLOCK_TICK as usize),
+            (AT_HWCAP, self.space.control().patches.model.cpuid(1, 0)[3] as usize),
+            (AT_PHDR, base + program.headers_address()),
+            (AT_PHENT, size_of::<Elf64_Phdr>()),
+            (AT_PHNUM, program.header.e_phnum.into()),
+            (AT_BASE, loader_base),
+            (AT_ENTRY, entry),
+            (AT_SECURE, 0),
+        ];
+        auxiliary.extend([AT_UID, AT_EUID, AT_GID, AT_EGID].map(|kind| (kind, USER_ID as usize)));
+        Ok(ThreadContext::new(first_instruction, self.fill_stack(stack.end, start, auxiliary)?))
+    }
+
+    /// Writes the strings, and below them the vectors that point to them. Returns the stack pointer.
+    fn fill_stack(
+        &mut self,
+        top: usize,
+        start: &ProgramStart,
+        mut auxiliary: Vec<(u64, usize)>,
+    ) -> CallResult<usize> {
+        let random = [self.random.next(), self.random.next()].map(u64::to_ne_bytes);
+        let mut lowest = top - size_of::<usize>();
+        let mut push = |bytes: &[u8]| {
+            // The stack consists of zeros, so each string has its terminator.
+            lowest -= bytes.len() + 1;
+            self.put(lowest, bytes).map(|()| lowest)
+        };
+        auxiliary.push((AT_EXECFN, push(&start.path)?));
+        // Programs that change their title rely on the strings being adjacent and in order.
+        let mut words = Vec::new();
+        for strings in [&start.variables, &start.arguments] {
+            words.push(0);
+            for string in strings.iter().rev() {
+                words.push(push(string)?);
+            }
+        }
+        words.push(start.arguments.len());
+        words.reverse();
+        auxiliary.extend([
+            (AT_PLATFORM, push(b"x86_64")?),
+            (AT_RANDOM, push(random.as_flattened())?),
+            (AT_NULL, 0),
+        ]);
+        words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
+        let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();
+        let pointer = (lowest - bytes.len()) & !15;
+        self.put(pointer, &bytes).map(|()| pointer)
+    }
+
+    /// Returns the new end of the heap, or the former one if it cannot move.
+    fn move_break(&mut self, end: usize) -> CallResult {
+        let heap = self.space.mappings.heap.clone();
+        let [former, new] = [heap.end, end.min(LOW.end)].map(|end| end.next_multiple_of(PAGE));
+        if !(heap.start..LOW.end).contains(&end) || (new > former && !self.is_free(&(former..new))?) {
+            return Ok(heap.end as i64);
+        }
+        if new > former {
+            self.map_region(MappedRegion::anonymous(former..new, WRITABLE))?;
+        } else if new < former {
+            self.unmap(new, former - new)?;
+        }
+        self.space.mappings.heap.end = end;
+        Ok(end as i64)
+    }
+}

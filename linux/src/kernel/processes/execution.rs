@@ -1,0 +1,179 @@
+//! The calls that replace the program of a process. Sources: `execve(2)`, `arch_prctl(2)`.
+
+use super::spawning::NO_REAL_PROCESS;
+use crate::image::ProcessImage;
+use crate::image::format::{ElfProgram, ExecutableFormat};
+use crate::image::sys_process::RealProcess;
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::arguments::{Address, Fd, choices, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::files::InodeId;
+use crate::kernel::memory::loader::ProgramStart;
+use crate::kernel::threads::ThreadState;
+use crate::kernel::{CallResult, CallState, Kernel, MappingTable, SystemCall, pseudo};
+use crate::sys_start::{Launch, ProgramMain};
+use libc::*;
+use std::rc::Rc;
+
+/// Maximum number of scripts of which each is the interpreter of the former.
+const MOST_SCRIPTS: usize = 4;
+/// Maximum length of the arguments, and of the variables, with their pointers.
+const LONGEST_STRINGS: usize = 2 << 20;
+/// The status with which a shell reports a program that it cannot start.
+const CANNOT_EXECUTE: i32 = 127;
+const ARCH_SET_GS: i32 = 0x1001;
+const ARCH_SET_FS: i32 = 0x1002;
+const ARCH_GET_FS: i32 = 0x1003;
+const ARCH_GET_GS: i32 = 0x1004;
+
+flags! {
+    struct ExecutionFlags { modelled: [AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW], otherwise: EINVAL }
+}
+
+choices! {
+    enum ArchitectureOption { modelled: [ARCH_SET_FS, ARCH_GET_FS], refused: [ARCH_SET_GS, ARCH_GET_GS], otherwise: EINVAL }
+}
+
+calls! { |kernel, thread|
+    /// It runs ELF files for x86-64 and scripts with `#!`. No file grants privileges.
+    SYS_execve(path: Address, arguments: Address, variables: Address) =>
+        kernel.execute_at(thread, (AT_FDCWD, path), [arguments, variables], 0);
+    SYS_execveat(fd: Fd, path: Address, arguments: Address, variables: Address, flags: ExecutionFlags) =>
+        kernel.execute_at(thread, (fd, path), [arguments, variables], flags.bits());
+    SYS_arch_prctl(option: ArchitectureOption, word: Address) => match option {
+        _ if !kernel.runs_image() => Err(Refused("a change of a function's thread pointer")),
+        ArchitectureOption::ARCH_SET_FS if word >= 1 << 47 => Err(Errno(EPERM)),
+        ArchitectureOption::ARCH_SET_FS => {
+            kernel.space.context(thread).tls = word;
+            Ok(0)
+        }
+        ArchitectureOption::ARCH_GET_FS => {
+            let tls = kernel.space.context(thread).tls;
+            kernel.put(word, &tls.to_ne_bytes()).map(|()| 0)
+        }
+    };
+    pseudo::EXECUTE() => kernel.execute_launch(thread);
+}
+
+impl Kernel {
+    /// Creates the first process for an executable. Loading it may wait for the disk, so that is its first call.
+    pub(in crate::kernel) fn start_executable(&mut self, launch: Rc<Launch>) {
+        (self.space.mappings, self.space.image) =
+            (MappingTable::default(), Some(ProcessImage::new(launch, 0)));
+        self.program.signals.restore_default(SIGPIPE);
+        self.watch_program();
+        let main = self.create_image_thread(None).expect("the main thread can be created");
+        self.program.threads.get(main).state =
+            ThreadState::Waiting(SystemCall::new(pseudo::EXECUTE, &[]), CallState::default());
+    }
+
+    fn execute_launch(&mut self, thread: usize) -> CallResult {
+        let Launch { main: ProgramMain::Executable(path), arguments, environment } = self.space.launch()
+        else {
+            return Err(Errno(ENOSYS));
+        };
+        let [arguments, variables] = [arguments, environment]
+            .map(|strings| strings.iter().map(|string| string.clone().into_bytes()).collect());
+        let (name, start) =
+            (path.clone(), ProgramStart { path: path.clone().into_bytes(), arguments, variables });
+        match self.execute(thread, AT_FDCWD, 0, start) {
+            Err(Errno(number)) => {
+                self.notice(format_args!(
+                    "cannot execute {name}: {}",
+                    std::io::Error::from_raw_os_error(number)
+                ));
+                self.exit(CANNOT_EXECUTE)
+            }
+            result => result,
+        }
+    }
+
+    /// Reads an array of strings that ends with null.
+    fn get_strings(&mut self, array: usize) -> CallResult<Vec<Vec<u8>>> {
+        let (mut strings, mut length) = (Vec::new(), 0);
+        while array != 0
+            && let address @ 1.. = self.get_word(array + strings.len() * size_of::<usize>())?
+        {
+            length += strings.push_mut(self.space.string(address)?).len() + 1 + size_of::<usize>();
+            if length > LONGEST_STRINGS {
+                return Err(Errno(E2BIG));
+            }
+        }
+        Ok(strings)
+    }
+
+    fn execute_at(
+        &mut self,
+        thread: usize,
+        (fd, path): (i32, usize),
+        arrays: [usize; 2],
+        flags: i32,
+    ) -> CallResult {
+        let [arguments, variables] = arrays.map(|array| self.get_strings(array));
+        let start =
+            ProgramStart { path: self.space.string(path)?, arguments: arguments?, variables: variables? };
+        self.execute(thread, fd, flags, start)
+    }
+
+    /// Follows `#!` lines to an ELF file, and puts the interpreters before the arguments.
+    fn find_program(
+        &mut self,
+        fd: i32,
+        flags: i32,
+        start: &mut ProgramStart,
+    ) -> CallResult<(InodeId, ElfProgram)> {
+        let mut found = self.executable_file(fd, &start.path, flags)?;
+        let mut path =
+            if start.path.is_empty() { format!("/dev/fd/{fd}").into() } else { start.path.clone() };
+        for _ in 0..=MOST_SCRIPTS {
+            let words = match found {
+                (inode, ExecutableFormat::Elf(program)) => return Ok((inode, program)),
+                (_, ExecutableFormat::Script(words)) => words,
+            };
+            let script = std::mem::replace(&mut path, words[0].clone());
+            start.arguments.splice(..start.arguments.len().min(1), words.into_iter().chain([script]));
+            found = self.executable_file(AT_FDCWD, &path, 0)?;
+        }
+        Err(Errno(ELOOP))
+    }
+
+    fn execute(&mut self, thread: usize, fd: i32, flags: i32, mut start: ProgramStart) -> CallResult {
+        self.files.machine.shows_system = true;
+        let (inode, program) = self.find_program(fd, flags, &mut start)?;
+        let loader = match program
+            .interpreter
+            .as_ref()
+            .map(|path| self.executable_file(AT_FDCWD, path, 0))
+            .transpose()?
+        {
+            Some((inode, ExecutableFormat::Elf(loader))) => Some((inode, loader)),
+            Some(_) => return Err(Errno(ELIBBAD)),
+            None => None,
+        };
+        // From here on, the call cannot return to the former program.
+        self.release_memory();
+        let former = std::mem::take(&mut self.space.mappings).process.filter(|_| self.runs_image());
+        let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
+        let launch = Launch {
+            main: ProgramMain::Executable(text(&start.path)),
+            arguments: start.arguments.iter().map(text).collect(),
+            environment: start.variables.iter().map(text).collect(),
+        };
+        self.space.image = Some(ProcessImage::new(Rc::new(launch), inode));
+        let process = former.map_or_else(RealProcess::empty, Ok).or(Err(NO_REAL_PROCESS))?;
+        self.space.mappings = MappingTable::of_executable(process)?;
+        *self.space.context(thread) = self
+            .load_program((inode, &program), loader.as_ref().map(|(inode, loader)| (*inode, loader)), &start)
+            .or(Err(Refused("an executable with a layout")))?;
+
+        self.program.threads = self.program.threads.fork(thread, self.program.process.ids.own);
+        self.set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
+        self.program.signals.forget_handlers();
+        self.program.timers.keep_only_alarm();
+        self.close_descriptors(true);
+        if self.has_other_processes() {
+            self.count_calls();
+        }
+        Ok(0)
+    }
+}

@@ -1,0 +1,116 @@
+//! The ids of a process, its group and its session. Sources: `credentials(7)`, `setpgid(2)`, `pidfd_open(2)`.
+//!
+//! The first process leads its own session, as under systemd, and is a child of the supervisor.
+
+use super::FIRST_PROCESS;
+use crate::kernel::CallStop::Errno;
+use crate::kernel::arguments::{Signed, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::{CallResult, Kernel};
+use libc::*;
+
+/// The id of the supervisor, which also adopts and awaits orphans.
+pub(super) const SUPERVISOR: i32 = 1;
+
+flags! {
+    struct ProcessFileFlags { modelled: [PIDFD_NONBLOCK], otherwise: EINVAL }
+}
+
+calls! { |kernel, _|
+    SYS_getpid() => Ok(kernel.process_id().into());
+    SYS_getppid() => Ok(kernel.program.process.ids.parent.into());
+    SYS_getpgrp() => Ok(kernel.program.process.ids.group.into());
+    SYS_getpgid(process: Signed) => Ok(kernel.named_process(process)?.group.into());
+    SYS_getsid(process: Signed) => Ok(kernel.named_process(process)?.session.into());
+    /// The first process of a node leads its session already, as under systemd.
+    SYS_setsid() => kernel.begin_session();
+    SYS_setpgid(process: Signed, group: Signed) => kernel.join_group(process, group);
+    SYS_pidfd_open(process: Signed, flags: ProcessFileFlags) => {
+        let id = if process <= 0 { Err(Errno(EINVAL)) } else { kernel.named_process(process) }?.own;
+        kernel.open_object(ObjectKind::Process(id), flags.bits() | O_CLOEXEC)
+    };
+}
+
+#[derive(Clone, Copy)]
+pub(in crate::kernel) struct ProcessIds {
+    pub(in crate::kernel) own: i32,
+    pub(in crate::kernel) parent: i32,
+    pub(in crate::kernel) group: i32,
+    pub(in crate::kernel) session: i32,
+}
+
+impl Default for ProcessIds {
+    fn default() -> Self {
+        ProcessIds { own: FIRST_PROCESS, parent: SUPERVISOR, group: FIRST_PROCESS, session: FIRST_PROCESS }
+    }
+}
+
+impl Kernel {
+    /// Returns the processes, including those that have ended and were not awaited.
+    fn all_processes(&self) -> impl Iterator<Item = ProcessIds> {
+        self.live_processes().into_iter().chain(self.program.processes.zombies.iter().map(|(ids, _)| *ids))
+    }
+
+    /// Returns the process that a call names, where 0 stands for the caller.
+    pub(in crate::kernel) fn named_process(&self, id: i32) -> CallResult<ProcessIds> {
+        match id {
+            0 => Ok(self.program.process.ids),
+            SUPERVISOR => Ok(ProcessIds { own: id, parent: 0, group: id, session: id }),
+            _ => self.all_processes().find(|ids| ids.own == id).ok_or(Errno(ESRCH)),
+        }
+    }
+
+    /// Returns the processes that the first argument of `kill` or `waitpid` selects.
+    pub(in crate::kernel) fn selected_processes(&self, selector: i32) -> Vec<ProcessIds> {
+        let is_selected = |ids: &ProcessIds| match selector {
+            1.. => ids.own == selector,
+            0 => ids.group == self.program.process.ids.group,
+            -1 => ids.own != self.process_id(),
+            _ => -ids.group == selector,
+        };
+        self.all_processes().filter(is_selected).collect()
+    }
+
+    pub(in crate::kernel) fn has_process_ended(&self, id: i32) -> bool {
+        id != SUPERVISOR && self.live_processes().iter().all(|ids| ids.own != id)
+    }
+
+    /// Returns the process that a descriptor refers to.
+    pub(in crate::kernel) fn process_of(&mut self, fd: i32) -> CallResult<i32> {
+        match self.object(self.object_id(fd)?)?.kind {
+            ObjectKind::Process(id) => Ok(id),
+            _ => Err(Errno(EBADF)),
+        }
+    }
+
+    fn begin_session(&mut self) -> CallResult {
+        let own = self.process_id();
+        if self.all_processes().any(|ids| ids.group == own) {
+            return Err(Errno(EPERM));
+        }
+        let ids = &mut self.program.process.ids;
+        (ids.group, ids.session) = (own, own);
+        Ok(own.into())
+    }
+
+    fn join_group(&mut self, process: i32, group: i32) -> CallResult {
+        let (caller, target) = (self.program.process.ids, self.named_process(process)?);
+        let group = if group == 0 { target.own } else { group };
+        let exists = self.all_processes().any(|ids| (ids.group, ids.session) == (group, caller.session));
+        if group < 0 {
+            return Err(Errno(EINVAL));
+        }
+        if caller.own != target.own && caller.own != target.parent {
+            return Err(Errno(ESRCH));
+        }
+        if target.session == target.own
+            || target.session != caller.session
+            || (group != target.own && !exists)
+        {
+            return Err(Errno(EPERM));
+        }
+        self.in_process(target.own, |kernel| kernel.program.process.ids.group = group);
+        Ok(0)
+    }
+}

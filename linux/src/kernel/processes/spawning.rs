@@ -1,0 +1,191 @@
+//! The calls that create processes, and the threads of executables. Sources: `clone(2)`, `fork(2)`, `vfork(2)`.
+
+use super::ParkedProcess;
+use crate::image::sys_process::{ProcessUse, RealProcess};
+use crate::kernel::CallStop::{Ended, Errno, Refused};
+use crate::kernel::arguments::{Address, CallArgument, Dependent, flags};
+use crate::kernel::calls::calls;
+use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::threads::ThreadState;
+use crate::kernel::{CallResult, CallStop, Kernel};
+use crate::sys_space::sys_fork::LentThread;
+use libc::*;
+
+/// Maximum number of processes of a node. Each is a real one.
+const MOST_PROCESSES: usize = 512;
+/// The bits of `clone` that hold the signal which the parent receives.
+const EXIT_SIGNAL: usize = 0xff;
+/// What a thread shares with its creator beside memory, and a process cannot.
+const SHARED_BY_THREADS: i32 = CLONE_THREAD | CLONE_SIGHAND | CLONE_FILES | CLONE_FS;
+/// Linux has ignored this flag since version 2.6, but musl passes it.
+const CLONE_DETACHED: i32 = 0x40_0000;
+pub(super) const NO_REAL_PROCESS: CallStop = Refused(
+    "a process beyond this machine's limits (see `ulimit -u -v -f`; the test has to be position-independent)",
+);
+
+flags! {
+    struct CloneFlags {
+        modelled: [
+            CLONE_VM, CLONE_FS, CLONE_FILES, CLONE_SIGHAND, CLONE_THREAD, CLONE_VFORK, CLONE_SETTLS, CLONE_PIDFD,
+            CLONE_PARENT_SETTID, CLONE_CHILD_SETTID, CLONE_CHILD_CLEARTID,
+        ],
+        ignored: [CLONE_SYSVSEM | CLONE_DETACHED | CLONE_IO | CLONE_UNTRACED => "they have no effect on a node"],
+        refused: [CLONE_PARENT, CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET, CLONE_NEWIPC, CLONE_NEWUTS],
+    }
+}
+
+calls! { |kernel, thread|
+    /// A node has at most 512 processes. The child of a function has to execute a program or end before it waits for
+    /// anything, and its parent is suspended until then.
+    SYS_fork() => kernel.create_process(thread, CloneRequest::default());
+    /// All threads of the parent are suspended, not only the caller.
+    SYS_vfork() => {
+        let flags = CloneFlags((CLONE_VM | CLONE_VFORK) as u32);
+        kernel.create_process(thread, CloneRequest { flags, ..CloneRequest::default() })
+    };
+    /// It creates a thread of an executable, or a process as `fork` or `vfork` does.
+    SYS_clone(word: Dependent, stack: Address, parent_word: Address, child_word: Address, tls: Address) with [CloneFlags] => {
+        let flags = CloneFlags::decode(word & !EXIT_SIGNAL)?;
+        let request = CloneRequest { flags, stack, parent_word, child_word, tls };
+        match (flags.bits() & SHARED_BY_THREADS, flags.has(CLONE_VM), flags.has(CLONE_VFORK)) {
+            (SHARED_BY_THREADS, true, false) if kernel.runs_image() => kernel.clone_thread(thread, request),
+            (0, false, _) | (0, true, true) => kernel.create_process(thread, request),
+            _ => Err(Refused("a way of sharing between processes")),
+        }
+    };
+    /// It fails with `ENOSYS`, as in a container, and libraries then use `clone`.
+    SYS_clone3() => Err(Errno(ENOSYS));
+}
+
+#[derive(Clone, Copy, Default)]
+struct CloneRequest {
+    flags: CloneFlags,
+    stack: usize,
+    /// Where the new id is stored for the parent and for the child.
+    parent_word: usize,
+    child_word: usize,
+    tls: usize,
+}
+
+/// What a child uses of its suspended parent.
+pub(super) struct ParentLoan {
+    pub(super) parent: i32,
+    child: i32,
+    has_memory: bool,
+    /// The thread, if the parent is a function.
+    thread: Option<Box<LentThread>>,
+}
+
+impl Kernel {
+    /// Whether the current process is the child of a function, and has not executed a program yet.
+    #[inline]
+    pub(in crate::kernel) fn is_forked_function(&self) -> bool {
+        self.process_id() != super::FIRST_PROCESS && !self.runs_image()
+    }
+
+    fn clone_thread(&mut self, parent: usize, request: CloneRequest) -> CallResult {
+        let child = self.create_image_thread(Some(parent))?;
+        *self.space.context(child) = self.space.context(parent).clone();
+        self.begin_clone(child, request);
+        let id = self.program.threads.get(child).id;
+        self.report_clone(id, request)
+    }
+
+    /// Prepares a thread that has the registers of its creator.
+    fn begin_clone(
+        &mut self,
+        thread: usize,
+        CloneRequest { flags, stack, child_word, tls, .. }: CloneRequest,
+    ) {
+        if self.runs_image() && stack != 0 {
+            self.space.context(thread)[REG_RSP] = stack;
+        }
+        if self.runs_image() && flags.has(CLONE_SETTLS) {
+            self.space.context(thread).tls = tls;
+        }
+        let record = self.program.threads.get(thread);
+        record.id_word = if flags.has(CLONE_CHILD_CLEARTID) { child_word } else { 0 };
+        let id = record.id;
+        if flags.has(CLONE_CHILD_SETTID) {
+            // Linux ignores a wrong address too.
+            let _ = self.put(child_word, &id.to_ne_bytes());
+        }
+    }
+
+    /// Gives the creator the new id in the forms that it has requested.
+    fn report_clone(&mut self, id: i32, request: CloneRequest) -> CallResult {
+        if request.flags.has(CLONE_PIDFD) {
+            let fd = self.open_object(ObjectKind::Process(id), O_CLOEXEC)? as i32;
+            self.put(request.parent_word, &fd.to_ne_bytes())?;
+        } else if request.flags.has(CLONE_PARENT_SETTID) {
+            self.put(request.parent_word, &id.to_ne_bytes())?;
+        }
+        Ok(id.into())
+    }
+
+    fn create_process(&mut self, thread: usize, request: CloneRequest) -> CallResult {
+        let count = self.program.processes.parked.len() + 1;
+        if count >= MOST_PROCESSES || count as u64 >= self.soft_limit(RLIMIT_NPROC) {
+            return Err(Errno(EAGAIN));
+        }
+        let (parent, child) = (self.process_id(), self.program.processes.take_id());
+        let (has_memory, is_function) = (request.flags.has(CLONE_VM), !self.runs_image());
+        self.report_clone(child, request)?;
+        self.files.machine.shows_system = true;
+        let lent = is_function.then(|| self.space.lend_thread(thread, has_memory));
+        let mappings = if has_memory {
+            std::mem::take(&mut self.space.mappings)
+        } else {
+            self.space.mappings.enter();
+            let purpose = if is_function { ProcessUse::Functions } else { ProcessUse::Executable };
+            self.space.mappings.fork(RealProcess::fork(purpose).or(Err(NO_REAL_PROCESS))?)?
+        };
+        let process = ParkedProcess {
+            attributes: self.program.process.fork(child),
+            signals: self.program.signals.fork(self.program.threads.get(thread).id, child),
+            threads: self.program.threads.fork(thread, child),
+            timers: Default::default(),
+            descriptors: self.fork_descriptors(),
+            working_directory: self.program.files.working_directory,
+            umask: self.program.files.umask,
+            mappings,
+            image: self.space.image.clone(),
+        };
+        self.program.processes.parked.push(process);
+        self.in_process(child, |kernel| kernel.begin_clone(thread, request));
+        if is_function {
+            self.pass_points_to(child);
+        } else {
+            self.count_calls();
+            self.in_process(child, Self::count_calls);
+        }
+        if is_function || request.flags.has(CLONE_VFORK) {
+            self.program.processes.loans.push(ParentLoan { parent, child, has_memory, thread: lent });
+        }
+        // Either process may run first, so the caller returns to the scheduler.
+        self.program.threads.get(thread).state = ThreadState::Ready(child.into());
+        Err(Ended)
+    }
+
+    /// Gives up the memory of the current process, and lets its parent continue if that is suspended for it.
+    pub(super) fn release_memory(&mut self) {
+        let own = self.process_id();
+        let loan = self.program.processes.loans.extract_if(.., |loan| loan.child == own).next();
+        let lent =
+            loan.as_ref().filter(|loan| loan.has_memory).map(|_| std::mem::take(&mut self.space.mappings));
+        self.remove_all_regions();
+        let Some(ParentLoan { parent, thread, .. }) = loan else { return };
+        if thread.is_some() {
+            self.pass_points_to(parent);
+        }
+        self.in_process(parent, |kernel| {
+            if let Some(mappings) = lent {
+                kernel.space.mappings = mappings;
+            }
+            if let Some(thread) = thread {
+                kernel.space.return_thread(*thread);
+            }
+        });
+        self.turn.has_changed = true;
+    }
+}

@@ -1,0 +1,137 @@
+//! The frames in which the handlers of an executable run. Sources: `sigreturn(2)`, `sigaltstack(2)`.
+//!
+//! They have the layout of Linux, because runtimes read and change the saved registers: Go to preempt a goroutine, and
+//! to turn a fault into a panic.
+
+use super::delivery::HandlerEntry;
+use super::{INTERRUPTED, RESTART, SentSignal, bit};
+use crate::image::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
+use crate::kernel::CallStop::Refused;
+use crate::kernel::arguments::{Address, Signed};
+use crate::kernel::calls::calls;
+use crate::kernel::processes::ProcessEnd;
+use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
+use libc::*;
+use std::mem::offset_of;
+use std::ops::Range;
+
+const WORD: usize = size_of::<usize>();
+/// The bytes below the stack pointer that a function may use.
+const RED_ZONE: usize = 128;
+/// The offsets of the parts of a frame from its `ucontext_t`, which follows the return address.
+const REGISTERS: usize = offset_of!(ucontext_t, uc_mcontext.gregs);
+const VECTORS_POINTER: usize = offset_of!(ucontext_t, uc_mcontext.fpregs);
+const MASK: usize = offset_of!(ucontext_t, uc_sigmask);
+const INFO: usize = MASK + WORD;
+const VECTORS: usize = (INFO + size_of::<siginfo_t>()).next_multiple_of(64);
+const FRAME: usize = VECTORS + VECTOR_STATE;
+const DIRECTION_FLAG: usize = 0x400;
+/// The length of the instruction `syscall`.
+const SYSCALL: usize = 2;
+const SEGV_MAPERR: i32 = 1;
+const SEGV_ACCERR: i32 = 2;
+
+calls! { |kernel, thread|
+    SYS_rt_sigreturn() => match kernel.runs_image() {
+        true => kernel.pop_frame(thread).map_err(|_| kernel.end_process(ProcessEnd::Killed(SIGSEGV))),
+        false => Err(Refused("a system call")),
+    };
+    pseudo::EXCEPTION(signal: Signed, code: Signed, address: Address) => kernel.raise_exception(thread, signal, code, address);
+}
+
+impl Kernel {
+    /// Runs a thread of an executable, whose last call returned `result`, until its next call.
+    pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
+        if result == INTERRUPTED
+            && let Some(entry) = self.program.signals.entering.remove(&thread)
+            && self.push_frame(thread, entry).is_err()
+        {
+            // The stack has overflowed, and no handler can run.
+            self.program.signals.restore_default(SIGSEGV);
+            return SystemCall::new(pseudo::EXCEPTION, &[SIGSEGV as usize]);
+        }
+        if self.has_signal_for(thread) {
+            // Signals are delivered at the end of a call, and the thread must not run before this one is.
+            return SystemCall::new(pseudo::HELD, &[if result == INTERRUPTED { 0 } else { result as usize }]);
+        }
+        self.space.resume_image(thread, result, &mut self.random)
+    }
+
+    /// Returns the stack that a thread has set for handlers.
+    pub(super) fn signal_stack(&mut self, thread: usize) -> Option<Range<usize>> {
+        let (words, _) = self.program.signals.stacks.get(&self.program.threads.get(thread).id)?.as_chunks();
+        let [start, length] = [words[0], words[2]].map(usize::from_ne_bytes);
+        Some(start..start.saturating_add(length))
+    }
+
+    pub(super) fn is_on_signal_stack(&mut self, thread: usize) -> bool {
+        self.runs_image()
+            && self
+                .signal_stack(thread)
+                .is_some_and(|stack| stack.contains(&self.space.context(thread)[REG_RSP]))
+    }
+
+    fn push_frame(
+        &mut self,
+        thread: usize,
+        HandlerEntry { action, mask, result, sent }: HandlerEntry,
+    ) -> CallResult<()> {
+        let mut context = self.space.context(thread).clone();
+        match (std::mem::take(&mut context.is_in_call), result) {
+            // The register still holds the number of the call.
+            (true, RESTART) => context[REG_RIP] -= SYSCALL,
+            (true, _) => context[REG_RAX] = result as usize,
+            (false, _) => {}
+        }
+        let top = match self.signal_stack(thread) {
+            Some(stack) if action.flags.has(SA_ONSTACK) && !self.is_on_signal_stack(thread) => stack.end,
+            _ => context[REG_RSP].saturating_sub(RED_ZONE),
+        };
+        let frame = top.saturating_sub(FRAME) & !63;
+        let registers = context.registers.map(usize::to_ne_bytes);
+        let fields = [
+            (REGISTERS, registers.as_flattened()),
+            (VECTORS_POINTER, &(frame + VECTORS).to_ne_bytes()),
+            (MASK, &mask.to_ne_bytes()),
+            (VECTORS, &context.vectors()),
+        ];
+        self.put_fields(frame, FRAME, &fields)?;
+        self.put_signal_stack(thread, frame + offset_of!(ucontext_t, uc_stack))?;
+        self.put_signal_info(frame + INFO, sent)?;
+        self.put(frame - WORD, &action.restorer.to_ne_bytes())?;
+        (context[REG_RIP], context[REG_RSP], context[REG_RAX]) = (action.handler, frame - WORD, 0);
+        (context[REG_RDI], context[REG_RSI], context[REG_RDX]) = (sent.number as usize, frame + INFO, frame);
+        context[REG_EFL] &= !DIRECTION_FLAG;
+        context.reset_vectors();
+        *self.space.context(thread) = context;
+        Ok(())
+    }
+
+    fn pop_frame(&mut self, thread: usize) -> CallResult {
+        let frame = self.space.context(thread)[REG_RSP];
+        let saved: [u8; INFO] = self.get(frame)?;
+        let word = |offset: usize| usize::from_ne_bytes(saved.as_chunks().0[offset / WORD]);
+        let vectors = self.get(word(VECTORS_POINTER))?;
+        self.replace_mask(thread, word(MASK) as u64);
+        let context = self.space.context(thread);
+        context.registers =
+            std::array::from_fn::<_, GENERAL_REGISTERS, _>(|index| word(REGISTERS + index * WORD));
+        context.set_vectors(vectors);
+        context.is_in_call = false;
+        Ok(0)
+    }
+
+    /// Sends the signal for a fault of the processor, which ends the process unless a handler can run.
+    fn raise_exception(&mut self, thread: usize, number: i32, code: i32, address: usize) -> CallResult {
+        if !self.handles(number) || self.program.threads.get(thread).mask & bit(number) != 0 {
+            return Err(self.end_process(ProcessEnd::Killed(number)));
+        }
+        // To the real kernel, the addresses that the program has not mapped are mapped without access.
+        let is_unmapped =
+            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.region_at(address).is_none();
+        let (code, origin) =
+            (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
+        self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });
+        Ok(0)
+    }
+}

@@ -1,0 +1,95 @@
+//! What differs for the threads of executables and of child processes. Source: `set_tid_address(2)`.
+
+use super::{ThreadRecord, ThreadTable};
+use crate::kernel::arguments::Address;
+use crate::kernel::calls::calls;
+use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
+use libc::*;
+
+/// A thread in an endless loop is held for this many nanoseconds plus half of its wait so far. Proving the loop again
+/// takes milliseconds of real time, so the holds grow quickly.
+const FIRST_LOOP_HOLD: u64 = 200_000;
+
+calls! { |kernel, thread|
+    SYS_set_tid_address(word: Address) => {
+        let record = kernel.program.threads.get(thread);
+        record.id_word = word;
+        Ok(record.id.into())
+    };
+    pseudo::ENDLESS_LOOP() => kernel.hold_in_loop(thread);
+}
+
+impl ThreadTable {
+    /// Returns the table of a process whose only thread continues this one, under the same number and another id.
+    pub(in crate::kernel) fn fork(&mut self, thread: usize, id: i32) -> Self {
+        let parent = self.get(thread);
+        let mut slots = Vec::from_iter((0..thread).map(|_| None));
+        slots.push(Some(ThreadRecord { id, handle: parent.handle, is_detached: true, ..parent.inherited() }));
+        ThreadTable { slots, ..ThreadTable::default() }
+    }
+}
+
+impl Kernel {
+    /// Returns the number of a new thread of an executable, whose own libc joins it.
+    pub(in crate::kernel) fn create_image_thread(&mut self, parent: Option<usize>) -> CallResult<usize> {
+        let thread = self.free_thread()?;
+        self.add_thread(thread, parent).is_detached = true;
+        if parent.is_some() {
+            self.count_calls();
+        }
+        Ok(thread)
+    }
+
+    /// Lets the threads of an executable be preempted at their calls.
+    pub(in crate::kernel) fn count_calls(&mut self) {
+        if self.program.threads.points.is_none() {
+            self.create_points();
+        }
+    }
+
+    /// Moves the points of a function to the process that runs its code from now on.
+    pub(in crate::kernel) fn pass_points_to(&mut self, process: i32) {
+        let points = self.program.threads.points.take();
+        self.in_process(process, |kernel| kernel.program.threads.points = points);
+    }
+
+    /// Marks the robust mutexes that a process holds at its end. Others may share them.
+    pub(in crate::kernel) fn abandon_all_mutexes(&mut self) {
+        for thread in Vec::from_iter(self.program.threads.records().map(|(thread, _)| thread)) {
+            // Linux too stops silently at an entry that it cannot read.
+            let _ = self.abandon_mutexes(thread);
+        }
+    }
+
+    fn hold_in_loop(&mut self, thread: usize) -> CallResult {
+        let (turn, looping) = (self.turn.number, &mut self.program.threads.get(thread).looping);
+        if std::mem::replace(&mut self.call.stage, 1) == 1 {
+            looping.1 = turn;
+            return Ok(0);
+        }
+        let waited = if looping.1 == turn { looping.0 } else { 0 };
+        let hold = FIRST_LOOP_HOLD + waited / 2;
+        looping.0 = waited + hold;
+        Err(self.pause(hold))
+    }
+
+    /// Whether another attempt of a call would certainly wait again. It would read the call's arguments, for which the
+    /// simulator has to migrate to the process.
+    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+    pub(super) fn keeps_waiting(&self, thread: usize, call: &SystemCall, state: &CallState) -> bool {
+        let now = self.space.monotonic();
+        let is_due = state.paused.is_some() || state.deadline.is_some_and(|deadline| deadline <= now);
+        let is_idle = |(fd, interest): &(i32, u32)| {
+            let polled = self.path_object_id(*fd).ok().and_then(|id| self.poll_object(id, *interest, now));
+            polled.is_some_and(|polled| polled.events == 0)
+        };
+        match call.number {
+            _ if is_due || self.program.signals.has_pending() => false,
+            SYS_futex | SYS_nanosleep | SYS_clock_nanosleep | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => true,
+            SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 => {
+                self.program.threads.slots[thread].iter().flat_map(|record| &record.polled).all(is_idle)
+            }
+            _ => false,
+        }
+    }
+}
