@@ -1,4 +1,4 @@
-//! Runs batches of plans on several workers, and returns their results in order.
+//! Runs plans on several workers, one by one or in batches.
 
 use crate::campaign::TICK;
 use crate::shrink::case::Trial;
@@ -15,11 +15,15 @@ pub(crate) type PooledRun = (Trial, Option<Branch>);
 /// The outcome of a run, or the scenario's reason to refuse its plan.
 pub(crate) type PooledResult = Result<Outcome, UserError>;
 
-/// Workers that keep their worlds between batches. They end when the pool is dropped.
+/// Workers that keep their worlds between runs. They end when the pool is dropped.
 pub(crate) struct RunPool {
+    scenario: &'static dyn Scenario,
     tasks: Sender<(usize, PooledRun)>,
+    queue: Arc<Mutex<Receiver<(usize, PooledRun)>>>,
+    done: Sender<(usize, PooledResult)>,
     results: Receiver<(usize, PooledResult)>,
-    watchdog: Duration,
+    /// A run that takes longer counts as looping forever.
+    pub(crate) watchdog: Duration,
 }
 
 impl RunPool {
@@ -29,34 +33,50 @@ impl RunPool {
         watchdog: Duration,
     ) -> Result<Self, UserError> {
         let ((tasks, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
-        let queue = Arc::new(Mutex::new(queue));
-        for _ in 0..jobs {
-            let (queue, done) = (queue.clone(), done.clone());
-            let work = move || {
-                let mut world = World::new();
-                let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                while let Ok((index, run)) = next() {
-                    let result = panics::caught(|| run_one(&mut world, scenario, &run));
-                    if done.send((index, result.map_err(UserError::new).flatten())).is_err() {
-                        return;
-                    }
+        let pool = RunPool { scenario, tasks, queue: Arc::new(Mutex::new(queue)), done, results, watchdog };
+        (0..jobs).try_for_each(|_| pool.add_worker())?;
+        Ok(pool)
+    }
+
+    pub(crate) fn add_worker(&self) -> Result<(), UserError> {
+        let (scenario, queue, done) = (self.scenario, self.queue.clone(), self.done.clone());
+        let work = move || {
+            let mut world = World::new();
+            let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+            while let Ok((number, run)) = next() {
+                let result = panics::caught(|| run_one(&mut world, scenario, &run));
+                if result.is_err() {
+                    // The harness itself panicked, so the world may be inconsistent.
+                    world = World::new();
                 }
-            };
-            std::thread::Builder::new().name("pool".to_owned()).spawn(work).map_err(|error| {
-                UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
-            })?;
-        }
-        Ok(RunPool { tasks, results, watchdog })
+                if done.send((number, result.map_err(UserError::new).flatten())).is_err() {
+                    return;
+                }
+            }
+        };
+        std::thread::Builder::new().name("pool".to_owned()).spawn(work).map(drop).map_err(|error| {
+            UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
+        })
+    }
+
+    /// Queues a run, whose result will carry `number`.
+    pub(crate) fn submit(&self, number: usize, run: PooledRun) {
+        self.tasks.send((number, run)).expect("the pool holds the other end");
+    }
+
+    /// Returns the result of the run that ends next, if one does within `timeout`.
+    pub(crate) fn next_result(&self, timeout: Duration) -> Option<(usize, PooledResult)> {
+        self.results.recv_timeout(timeout).ok()
     }
 
     /// Runs a batch. After an error, which means that a run does not end, the pool must not be used again.
     pub(crate) fn run(&self, batch: &[PooledRun]) -> Result<Vec<PooledResult>, UserError> {
-        for task in batch.iter().cloned().enumerate() {
-            self.tasks.send(task).expect("the workers run until the pool is dropped");
+        for (index, run) in batch.iter().cloned().enumerate() {
+            self.submit(index, run);
         }
         let mut results = vec![None; batch.len()];
         while let Some(open) = results.iter().position(Option::is_none) {
-            let (index, result) = self.results.recv_timeout(self.watchdog.max(TICK)).map_err(|_| {
+            let (index, result) = self.next_result(self.watchdog.max(TICK)).ok_or_else(|| {
                 UserError::new(format!(
                     "a run with seed {} has not ended after {:?}, so a turn may loop forever; --watchdog sets a \
                      longer limit",

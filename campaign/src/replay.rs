@@ -213,23 +213,20 @@ pub(crate) fn guarded<T: Send + 'static>(
     patience: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, UserError> {
-    let (sender, receiver) = mpsc::channel();
+    // The channel only reports the thread's end, by closing. One for each `T` would be much code in every user's build.
+    let (running, ended) = mpsc::channel::<()>();
     let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || {
-        let _ = sender.send(panics::escaping(work));
+        let _running = running;
+        panics::escaping(work)
     });
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let began = std::time::Instant::now();
-    while began.elapsed() < patience && interrupt::received().is_none() {
-        match receiver.recv_timeout(patience.min(crate::campaign::TICK)) {
-            Ok(result) => return Ok(Some(result)),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => match thread.join() {
-                Err(panic) => std::panic::resume_unwind(panic),
-                Ok(()) => unreachable!("a thread that ended well has sent its result"),
-            },
+    while ended.recv_timeout(patience.min(crate::campaign::TICK)) == Err(RecvTimeoutError::Timeout) {
+        if began.elapsed() >= patience || interrupt::received().is_some() {
+            return Ok(None);
         }
     }
-    Ok(receiver.try_recv().ok())
+    Ok(Some(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))))
 }
 
 /// Runs the plan in a new world.

@@ -2,14 +2,10 @@
 //! depends neither on the number of workers nor on their speed.
 
 use super::case::{FailureKind, Trial, TrialResult};
-use crate::execute;
-use crate::panics;
+use crate::pool::{PooledResult, RunPool};
 use crate::user_error::UserError;
-use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Scenario, World};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
+use seedfast_sim::Scenario;
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// Interval at which progress is reported.
@@ -17,36 +13,19 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// The workers, the signature that they look for, and the cases that they have tried.
 pub(crate) struct TrialRunner {
-    scenario: &'static dyn Scenario,
+    pool: RunPool,
     signature: FailureKind,
     workers: usize,
     /// The time after which no case is started.
     pub(crate) deadline: Option<Instant>,
-    /// Maximum duration of one run. A run that takes longer counts as looping forever, and so as not breaking the same
-    /// way.
-    patience: Duration,
-    tasks: Sender<TrialTask>,
-    queue: Arc<Mutex<Receiver<TrialTask>>>,
-    replies: Receiver<TrialReply>,
-    answers: Sender<TrialReply>,
     /// The number of the last task. A reply with the number of a task that was given up is ignored.
-    next: u64,
+    next: usize,
     tried: HashMap<u128, Option<TrialResult>>,
     /// Number of cases that were looked at, up to each one that was taken. It does not depend on what the workers did
     /// ahead.
     pub(crate) looked_at: u64,
     /// Whether the time was up before everything had been tried.
     pub(crate) is_late: bool,
-}
-
-struct TrialTask {
-    number: u64,
-    case: Trial,
-}
-
-struct TrialReply {
-    number: u64,
-    seen: Option<TrialResult>,
 }
 
 /// The first case that breaks, and its index in the order.
@@ -57,7 +36,8 @@ pub(crate) struct Hit {
 }
 
 impl TrialRunner {
-    /// Creates a lab with `jobs` workers that looks for `signature`, without a time limit.
+    /// Creates a lab with `jobs` workers that looks for `signature`, without a time limit. A run that exceeds
+    /// `patience` counts as not breaking the same way.
     ///
     /// # Errors
     /// If a worker cannot be started.
@@ -67,51 +47,15 @@ impl TrialRunner {
         jobs: usize,
         patience: Duration,
     ) -> Result<Self, UserError> {
-        let (tasks, queue) = mpsc::channel();
-        let (answers, replies) = mpsc::channel();
-        let lab = TrialRunner {
-            scenario,
+        Ok(TrialRunner {
+            pool: RunPool::start(scenario, jobs.max(1), patience)?,
             signature,
             workers: jobs.max(1),
             deadline: None,
-            patience,
-            tasks,
-            queue: Arc::new(Mutex::new(queue)),
-            replies,
-            answers,
             next: 0,
             tried: HashMap::new(),
             looked_at: 0,
             is_late: false,
-        };
-        (0..lab.workers).try_for_each(|_| lab.start_worker())?;
-        Ok(lab)
-    }
-
-    /// Starts a worker, which ends when the lab is dropped.
-    fn start_worker(&self) -> Result<(), UserError> {
-        let (queue, answers) = (self.queue.clone(), self.answers.clone());
-        let (scenario, signature) = (self.scenario, self.signature.clone());
-        let work = move || {
-            let mut world = World::new();
-            loop {
-                let task = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                let Ok(TrialTask { number, case }) = task else { return };
-                let seen = panics::caught(|| run(&mut world, scenario, &case, &signature));
-                let seen = seen.unwrap_or_else(|_| {
-                    // The harness itself panicked and has reported it. This is not the failure that is looked for, and
-                    // the world may be inconsistent.
-                    world = World::new();
-                    None
-                });
-                if answers.send(TrialReply { number, seen }).is_err() {
-                    return;
-                }
-            }
-        };
-        let thread = std::thread::Builder::new().name("shrink".to_owned());
-        thread.spawn(work).map(drop).map_err(|error| {
-            UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
         })
     }
 
@@ -132,7 +76,7 @@ impl TrialRunner {
         tick: &mut dyn FnMut(u64),
     ) -> Result<Option<Hit>, UserError> {
         // Pending tasks: the number of the task, the case's index in the order, and the case.
-        let mut open: BTreeMap<u64, (usize, Trial)> = BTreeMap::new();
+        let mut open: HashMap<usize, (usize, Trial)> = HashMap::new();
         let mut best: Option<Hit> = None;
         let (mut index, mut is_over) = (0, false);
         let mut last_reply = Instant::now();
@@ -149,8 +93,7 @@ impl TrialRunner {
                     Some(Some(seen)) => best = Some(Hit { index: place, case, seen: seen.clone() }),
                     None => {
                         self.next += 1;
-                        let task = TrialTask { number: self.next, case: case.clone() };
-                        self.tasks.send(task).expect("the lab itself holds the other end");
+                        self.pool.submit(self.next, (case.clone(), None));
                         open.insert(self.next, (place, case));
                     }
                 }
@@ -162,40 +105,35 @@ impl TrialRunner {
                 self.looked_at += best.as_ref().map_or(index, |hit| hit.index + 1) as u64;
                 return Ok(best);
             }
-            match self.replies.recv_timeout(TICK) {
-                Ok(TrialReply { number, seen }) => {
+            match self.pool.next_result(TICK) {
+                Some((number, result)) => {
                     last_reply = Instant::now();
                     let Some((place, case)) = open.remove(&number) else { continue };
+                    let seen = same_failure(result, &self.signature);
                     self.tried.insert(case.key(), seen.clone());
                     if let Some(seen) = seen.filter(|_| awaited(&best, place)) {
                         best = Some(Hit { index: place, case, seen });
                     }
                 }
-                Err(RecvTimeoutError::Timeout) if last_reply.elapsed() > self.patience => {
+                None if last_reply.elapsed() > self.pool.watchdog => {
                     // Each worker that is still running loops forever. Its thread cannot be stopped, so another one
                     // takes its place.
                     for (_, (_, case)) in std::mem::take(&mut open) {
                         self.tried.insert(case.key(), None);
-                        self.start_worker()?;
+                        self.pool.add_worker()?;
                     }
                     last_reply = Instant::now();
                 }
-                Err(_) => {}
+                None => {}
             }
             tick(self.looked_at + index as u64);
         }
     }
 }
 
-/// Runs a case and returns what was seen if it breaks the same way.
-fn run(
-    world: &mut World,
-    scenario: &dyn Scenario,
-    case: &Trial,
-    signature: &FailureKind,
-) -> Option<TrialResult> {
-    // If the scenario refuses the plan, there is no run.
-    let outcome = execute::execute(world, scenario, case.seed, &case.plan, &mut NoTrace).ok()?;
+/// Returns what was seen if a run broke the same way. A refused plan or a panic of the harness is another failure.
+fn same_failure(result: PooledResult, signature: &FailureKind) -> Option<TrialResult> {
+    let outcome = result.ok()?;
     let broken = outcome.broken.as_ref().filter(|_| FailureKind::of(&outcome).as_ref() == Some(signature))?;
     Some(TrialResult { at: broken.at, what: broken.violation.what.clone(), hash: outcome.trace_hash })
 }
