@@ -21,7 +21,7 @@ impl Cluster {
     /// 2026-01-01.
     pub fn date(mut self, date: impl Into<String>) -> Self {
         self.times.date = Some(date.into());
-        self
+        self.changed()
     }
 
     pub(crate) fn calendar(&self, schedule: &Schedule) -> Result<RunCalendar, String> {

@@ -15,6 +15,6 @@ impl Cluster {
             "`root_certificate` got no `-----BEGIN CERTIFICATE-----`: pass the text of a PEM file, not its path"
         );
         self.root_certificates.extend([pem.as_ref().trim_start_matches('\u{feff}').trim(), "\n"]);
-        self
+        self.changed()
     }
 }

@@ -81,6 +81,7 @@ impl Default for Cluster {
 
 impl Judged for Cluster {
     fn judges(&mut self) -> &mut Judges {
+        self.declared = Arc::default();
         &mut self.judges
     }
 }
@@ -118,10 +119,15 @@ impl Cluster {
         }
     }
 
+    /// Ends every method that changes a setting. A job has a copy of the cluster, so later runs need new jobs.
+    pub(crate) fn changed(self) -> Self {
+        Cluster { declared: Arc::default(), ..self }
+    }
+
     /// Sets the name of the scenario, for the command line and for bundles.
     pub fn named(mut self, name: &'static str) -> Self {
         self.name = name;
-        self
+        self.changed()
     }
 
     /// Adds instances of a server. Faults strike these nodes.
@@ -173,7 +179,7 @@ impl Cluster {
             environment,
             files,
         });
-        self
+        self.changed()
     }
 
     #[track_caller]
@@ -189,7 +195,7 @@ impl Cluster {
     #[track_caller]
     pub fn args(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.last().arguments = strings(arguments);
-        self
+        self.changed()
     }
 
     /// Lets the program that was added last run with these arguments before each start, until that has succeeded once
@@ -197,21 +203,21 @@ impl Cluster {
     #[track_caller]
     pub fn setup(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.last().setup_arguments = Some(strings(arguments));
-        self
+        self.changed()
     }
 
     /// Replaces the arguments of [`setup`](Self::setup) on a disk that takes the place of a lost one.
     #[track_caller]
     pub fn setup_after_loss(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.last().setup_arguments_after_loss = Some(strings(arguments));
-        self
+        self.changed()
     }
 
     /// Sets a variable for the program that was added last. Programs see none of the test's own variables.
     #[track_caller]
     pub fn env(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.last().environment.push((name.into(), value.into()));
-        self
+        self.changed()
     }
 
     /// Puts a file on the disks of the program that was added last. Programs see none of the machine's files. They
@@ -219,13 +225,13 @@ impl Cluster {
     #[track_caller]
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
         self.last().files.push((path.into(), contents.into()));
-        self
+        self.changed()
     }
 
     /// Sets a variable for all programs to a number that each seed draws. Shrinking lowers it.
     pub fn number(mut self, variable: &'static str, range: RangeInclusive<u64>) -> Self {
         self.numbers.push((variable, range));
-        self
+        self.changed()
     }
 
     /// Adds a judge with a state of its own, which `create` returns for each run. It receives every line, and every
@@ -235,7 +241,7 @@ impl Cluster {
         create: impl Fn() -> O + Send + Sync + 'static,
     ) -> Self {
         self.observers.push(Box::new(move || Box::new(create())));
-        self
+        self.changed()
     }
 
     /// Makes the programs the nodes of `scenario`, on the hosts `n0` and up. It draws the faults, its clients connect
@@ -244,7 +250,7 @@ impl Cluster {
     pub fn as_nodes_of(mut self, scenario: impl Scenario + Send + 'static, device: &'static str) -> Self {
         self.name = scenario.name();
         self.outer = Some(OuterScenario { scenario: Box::new(scenario), device });
-        self
+        self.changed()
     }
 
     /// Replaces the families of faults, including [preemption](Self::with_preemption).
@@ -256,7 +262,7 @@ impl Cluster {
     /// Removes a family of faults.
     pub fn without(mut self, family: FaultFamily) -> Self {
         self.families.retain(|other| *other != family);
-        self
+        self.changed()
     }
 
     /// Sets the time for which the servers run before clients and faults begin. Without this call it is 100 ms, in which a
@@ -264,38 +270,38 @@ impl Cluster {
     pub fn warm_up(mut self, time: Duration) -> Self {
         self.times.warm_up = time;
         self.crashes.spares_first_start = !time.is_zero();
-        self
+        self.changed()
     }
 
     /// Sets the time in which faults strike; 10 s by default.
     pub fn faults_for(mut self, time: Duration) -> Self {
         self.times.faults = time;
-        self
+        self.changed()
     }
 
     /// Sets the time from the heal to the end of the run at the latest; by default a minute, or 10 s without clients.
     pub fn settle(mut self, time: Duration) -> Self {
         self.times.settle = Some(time);
-        self
+        self.changed()
     }
 
     /// Sets the real processor time for which a thread may compute without a system call; 5 s by default.
     pub fn spin_limit(mut self, time: Duration) -> Self {
         self.times.spin_limit = time;
-        self
+        self.changed()
     }
 
     /// Lets a panic take its course, as in production: it ends its task or thread, or the program, which is restarted.
     pub fn allow_panics(mut self) -> Self {
         self.allows_panics = true;
-        self
+        self.changed()
     }
 
     /// Lets a sync of any file make all earlier changes of names durable, as ext4 does. By default only a sync of their
     /// directory does, which is all that POSIX promises.
     pub fn sync_names_with_files(mut self) -> Self {
         self.syncs_names = true;
-        self
+        self.changed()
     }
 
     /// Returns the program and the instance of each node.

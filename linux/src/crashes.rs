@@ -80,7 +80,7 @@ impl Cluster {
         let server = self.programs.last().filter(|program| program.role == ProgramRole::Server);
         let name = server.expect("call `audit_disk` after the `programs` whose disks it audits").name;
         self.crashes.audits.insert(name, Arc::new(move || exit_status_of_main(&main)));
-        self
+        self.changed()
     }
 
     /// Adds a signal or an aimed kill for each crash of a process in a schedule.

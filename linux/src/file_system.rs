@@ -84,7 +84,7 @@ impl Cluster {
     /// Selects what a power loss can leave of files; by default everything that POSIX allows.
     pub fn file_system(mut self, file_system: FileSystem) -> Self {
         self.crashes.file_system = file_system;
-        self
+        self.changed()
     }
 
     pub(crate) fn crash_rules(&self, file_system: FileSystem) -> CrashRules {

@@ -17,13 +17,13 @@ impl Cluster {
     /// [`faults`](Self::faults) replaces this family too.
     pub fn with_preemption(mut self) -> Self {
         self.preempts = true;
-        self
+        self.changed()
     }
 
     /// Lets each thread run until it waits, yields or spins.
     pub fn without_preemption(mut self) -> Self {
         self.preempts = false;
-        self
+        self.changed()
     }
 
     pub(crate) fn draw_preemption(&self, draws: &Draws) -> u64 {

@@ -98,3 +98,12 @@ fn the_last_program_runs_after_the_heal_and_the_clients() {
     };
     assert_eq!([is_audited(5), is_audited(15)], [false, true]);
 }
+
+#[test]
+fn a_cluster_that_is_changed_after_a_run_has_its_new_settings_and_judges() {
+    let cluster = calm().clients("a", 1, || println!("{}", std::env::var("NEW").is_ok()));
+    assert_eq!(run(&cluster, 1).printed(), ["false"]);
+    let cluster = cluster.env("NEW", "1");
+    assert_eq!(run(&cluster, 1).printed(), ["true"]);
+    assert!(run(&cluster.never("new", |line| line.contains("true")), 1).failure().starts_with("new: "));
+}

@@ -23,21 +23,21 @@ impl Cluster {
     /// lines that opened them.
     pub fn max_descriptors(mut self, descriptors: usize) -> Self {
         self.growth.descriptors = Some(descriptors);
-        self
+        self.changed()
     }
 
     /// Fails a run in which any program has more threads than this, including those that have ended and were neither
     /// joined nor detached. The report names the lines that spawned them.
     pub fn max_threads(mut self, threads: usize) -> Self {
         self.growth.threads = Some(threads);
-        self
+        self.changed()
     }
 
     /// Fails a run in which any program has allocated more bytes than this while its threads wait. The report names the
     /// lines at which the heap grew. It needs the default global allocator.
     pub fn max_memory(mut self, bytes: usize) -> Self {
         self.growth.memory = Some(bytes);
-        self
+        self.changed()
     }
 }
 

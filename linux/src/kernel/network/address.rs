@@ -31,7 +31,7 @@ impl Cluster {
     /// from other hosts, and a loopback port leads to the one host that uses it.
     pub fn strict_loopback(mut self) -> Self {
         self.network.has_strict_loopback = true;
-        self
+        self.changed()
     }
 
     pub(crate) fn network_settings(&self) -> NetworkSettings {
