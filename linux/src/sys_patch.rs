@@ -5,8 +5,9 @@
 //! jumps back. Only a countdown that expires costs a signal, in which the kernel may preempt the thread.
 //!
 //! A jump has five bytes and many sites have fewer. The bytes behind them stay as they are and serve as the upper part of
-//! the distance, which decides where the trampoline has to be (instruction punning). If
-//! those addresses are taken, the site raises a signal each time. Runs are the same either way.
+//! the distance, which decides where the trampoline has to be (instruction punning). If those addresses are taken, the jump
+//! leads to a *relay*, a second jump that needs little room, and prefixes may shift it onto other bytes. If that fails
+//! too, the site raises a signal each time. Runs are the same either way.
 #![expect(unsafe_code, reason = "the executable's own code is changed")]
 
 use crate::kernel::{SystemCall, pseudo};
@@ -17,7 +18,7 @@ use crate::sys_thread::{Fiber, call, current_offset, raw_call, tls_base};
 use crate::sys_traps::read_cycles;
 use libc::*;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::{io, ptr};
 
 /// An opcode that raises `SIGILL`. Unlike `int3`, a debugger can pass it on, but it is slower in a virtual machine.
@@ -25,6 +26,13 @@ const INVALID: u8 = 0x06;
 const INT3: u8 = 0xcc;
 const JMP: u8 = 0xe9;
 const JUMP_LENGTH: usize = 5;
+/// A segment prefix, which has no effect on a jump.
+const PADDING: u8 = 0x2e;
+/// A relay is `jmp [rip]` and an address.
+const RELAY: [u8; 6] = [0xff, 0x25, 0, 0, 0, 0];
+const RELAY_LENGTH: usize = RELAY.len() + size_of::<usize>();
+/// The lowest addresses have to stay inaccessible, for null pointers.
+const LOWEST_ADDRESS: isize = 1 << 20;
 const EXECUTABLE: c_int = PROT_READ | PROT_WRITE | PROT_EXEC;
 /// The addresses of one trampoline, and the offsets of its parts: two copies of the instruction, of which the first
 /// jumps back and the second raises a signal, and between them the signal of an expired countdown.
@@ -34,6 +42,8 @@ const EXPIRED: usize = 77;
 const TRAPPING_COPY: usize = 78;
 /// The distances at which there may be room for a trampoline. Operands that are relative to a copy have to stay in reach.
 const NEARBY: [isize; 6] = [-1 << 28, 1 << 28, -1 << 29, 1 << 29, -1 << 30, 3 << 29];
+/// A distance of which each byte leads far from the code if it is the highest of a pun.
+const SCATTERED: isize = 0x3030_3030;
 /// The registers in the order of their numbers.
 const REGISTERS: [c_int; 16] = [
     REG_RAX, REG_RCX, REG_RDX, REG_RBX, REG_RSP, REG_RBP, REG_RSI, REG_RDI, REG_R8, REG_R9, REG_R10, REG_R11,
@@ -73,7 +83,8 @@ impl CodePatches {
     pub(crate) unsafe fn new() -> Result<Self, String> {
         let (sites, model) = (sites::all()?, ProcessorModel::of_this_machine());
         for near in sites.chunk_by(|first, second| first.object == second.object) {
-            let (start, end) = (near[0].address & !(PAGE - 1), near[near.len() - 1].address + JUMP_LENGTH);
+            let (start, end) =
+                (near[0].address & !(PAGE - 1), near[near.len() - 1].address + 2 * JUMP_LENGTH);
             // SAFETY: the pages only become more accessible.
             if unsafe { mprotect(start as *mut c_void, end - start, EXECUTABLE) } != 0 {
                 let why = io::Error::last_os_error();
@@ -119,6 +130,14 @@ impl CodePatches {
             }
             let trampoline =
                 target.or_else(|| room.near(end)).expect("there are unused addresses near the code");
+            if target.is_none() && !self.is_debugged {
+                // SAFETY: as above.
+                let byte = |at: usize| changes.get(&at).copied().unwrap_or(unsafe { *(at as *const u8) });
+                let code = std::array::from_fn(|at| byte(site.address + at));
+                changes.extend(
+                    (site.address..).zip(room.relayed_jump(site, code, trampoline).unwrap_or_default()),
+                );
+            }
             let code = match site.kind {
                 SiteKind::CycleCounter => cycle_counter_code(site, trampoline),
                 _ => countdown_code(site, index, trampoline, trap),
@@ -286,9 +305,15 @@ fn countdown_code(site: &CodeSite, index: usize, address: usize, trap: u8) -> Ve
     [&code, RESTORE, &[trap], &copy(TRAPPING_COPY), &[trap]].concat()
 }
 
-/// For each page that was tried, a bit for each trampoline that still fits into it.
+/// The addresses around the code, as far as they are used.
 #[derive(Default)]
-struct TrampolineRoom(BTreeMap<usize, u32>);
+struct TrampolineRoom {
+    /// For each page that was tried, a bit for each trampoline that still fits into it.
+    pages: BTreeMap<usize, u32>,
+    relays: BTreeSet<usize>,
+    /// The places of trampolines that hold relays instead.
+    for_relays: BTreeSet<usize>,
+}
 
 impl TrampolineRoom {
     /// Takes the room at `address`, or at the first free place behind it in the same page that is below `end`.
@@ -296,7 +321,7 @@ impl TrampolineRoom {
         let page = address & !(PAGE - 1);
         // SAFETY: the mapping replaces nothing.
         let is_mapped = || unsafe { map(page..page + PAGE, EXECUTABLE, MAP_FIXED_NOREPLACE).is_ok() };
-        let free = self.0.entry(page).or_insert_with(|| if is_mapped() { u32::MAX } else { 0 });
+        let free = self.pages.entry(page).or_insert_with(|| if is_mapped() { u32::MAX } else { 0 });
         let place = (*free & u32::MAX << (address % PAGE / TRAMPOLINE)).trailing_zeros();
         let found = page + place as usize * TRAMPOLINE;
         (found < end.min(page + PAGE)).then(|| {
@@ -307,8 +332,7 @@ impl TrampolineRoom {
 
     /// Takes room among `count` addresses. Round ones are tried first, so that sites share pages.
     fn within(&mut self, first: isize, count: usize) -> Option<usize> {
-        // The lowest addresses have to stay inaccessible, for null pointers.
-        let first = usize::try_from(first).ok().filter(|first| *first >= 1 << 20)?;
+        let first = (first >= LOWEST_ADDRESS).then_some(first as usize)?;
         let mut starts = (first.next_multiple_of(count / 2)..first + count).step_by(count / 2);
         starts.find_map(|start| {
             (start..first + count).step_by(PAGE).take(256).find_map(|at| self.take(at, first + count))
@@ -321,6 +345,53 @@ impl TrampolineRoom {
         let found = self.within(end as isize + (present as isize & -count), count as usize)?;
         // The jump back begins a little further away.
         (found.abs_diff(end) < i32::MAX as usize - PAGE).then_some(found)
+    }
+
+    /// Writes a relay to `target` at one of the first of `count` addresses.
+    fn relay(&mut self, first: isize, count: usize, target: usize) -> Option<usize> {
+        let first = (first >= LOWEST_ADDRESS).then_some(first as usize)?;
+        let address = (first..first + count.min(PAGE)).step_by(RELAY_LENGTH).find(|&at| {
+            let places = [at, at + RELAY_LENGTH - 1].map(|byte| byte & !(TRAMPOLINE - 1));
+            self.relays.range(at + 1 - RELAY_LENGTH..at + RELAY_LENGTH).next().is_none()
+                && places.into_iter().all(|place| {
+                    self.for_relays.contains(&place)
+                        || (self.take(place, place + 1).is_some() && self.for_relays.insert(place))
+                })
+        })?;
+        self.relays.insert(address);
+        let code = [&RELAY[..], &target.to_le_bytes()].concat();
+        // SAFETY: the room was mapped for relays, and no other overlaps this one.
+        unsafe { ptr::copy_nonoverlapping(code.as_ptr(), address as *mut u8, code.len()) };
+        Some(address)
+    }
+
+    /// Returns the bytes that lead from a site that is shorter than a jump through a relay to its trampoline. `code` begins at the site.
+    fn relayed_jump(
+        &mut self,
+        site: &CodeSite,
+        mut code: [u8; 2 * JUMP_LENGTH],
+        trampoline: usize,
+    ) -> Option<Vec<u8>> {
+        let length = site.instruction.length;
+        let distance_in = |jump: &[u8]| i32::from_le_bytes([jump[1], jump[2], jump[3], jump[4]]) as isize;
+        // The distance of a jump that ends a loop is small, so a pun on it points into the code. A relay changes it.
+        // The jump of a following site has a large one, and has to stay because it may be a pun itself.
+        if code[length] == JMP && distance_in(&code[length..]).abs() < 1 << 16 {
+            let end = site.address + length + JUMP_LENGTH;
+            let target = end.wrapping_add_signed(distance_in(&code[length..]));
+            let relay = self.relay(end as isize + SCATTERED, TRAMPOLINE, target)?;
+            code[length + 1..][..4].copy_from_slice(&distance(end, relay));
+        }
+        (0..length).find_map(|padding| {
+            let (end, count) = (site.address + padding + JUMP_LENGTH, 1 << (8 * (length - 1 - padding)));
+            let relay = self.relay(
+                end as isize + (distance_in(&code[padding..]) & -count),
+                count as usize,
+                trampoline,
+            )?;
+            let rest = &code[padding + JUMP_LENGTH..length + JUMP_LENGTH];
+            Some([&vec![PADDING; padding], &[JMP][..], &distance(end, relay), rest].concat())
+        })
     }
 
     fn near(&mut self, address: usize) -> Option<usize> {

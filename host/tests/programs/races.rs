@@ -159,3 +159,51 @@ fn spin_loops_end_after_the_same_number_of_rounds_in_every_job() {
     }
     assert_eq!(alone(main).printed(), alone(main).printed());
 }
+
+/// A worker takes a message from a queue and puts it back until the other takes it, as those of fjall do.
+fn requeue<const READS_CLOCK: bool, const BLOCKS: bool>() {
+    let (queue, began) = (Mutex::new(true), std::time::Instant::now());
+    let pass_on = || {
+        while let Ok(has_message) = queue.lock()
+            && *has_message
+        {
+            assert!(!READS_CLOCK || began.elapsed() < Duration::from_secs(1));
+        }
+    };
+    let take = || {
+        sleep(1);
+        loop {
+            match if BLOCKS { queue.lock().ok() } else { queue.try_lock().ok() } {
+                Some(mut has_message) => return *has_message = false,
+                None => sleep(1),
+            }
+        }
+    };
+    together(pass_on, take);
+    assert!(began.elapsed() < Duration::from_secs(1));
+}
+
+#[test]
+fn a_busy_loop_does_not_keep_its_lock_from_another_thread() {
+    for main in
+        [requeue::<false, true>, requeue::<false, false>, requeue::<true, true>, requeue::<true, false>]
+    {
+        assert_eq!(first_failure(&preempted(main), 12), None);
+    }
+}
+
+#[test]
+fn a_wait_takes_few_rounds_and_a_computation_little_time() {
+    let ran = alone(|| {
+        let (rounds, is_set, began) = (AtomicU32::new(0), AtomicBool::new(false), std::time::Instant::now());
+        together(|| (0..1_000_000).for_each(|_| _ = rounds.fetch_add(1, SeqCst)), || ());
+        assert!(began.elapsed() < Duration::from_millis(101));
+        let wait = || {
+            while !is_set.fetch_or(false, SeqCst) {
+                assert!(rounds.fetch_sub(1, SeqCst) > 0);
+            }
+        };
+        together(wait, || _ = (sleep(700), is_set.store(true, SeqCst)));
+    });
+    assert_eq!(ran.broken, None);
+}

@@ -93,3 +93,23 @@ fn a_site_keeps_the_flags_and_the_memory_below_the_stack_pointer() {
     let cluster = calm().with_preemption().clients("exact", 1, main);
     (0..20).for_each(|seed| assert_eq!(run(&cluster, seed).printed(), ["200"]));
 }
+
+#[test]
+fn crowded_sites_and_one_before_a_jump_cost_no_signal() {
+    const INT3: u8 = 0xcc;
+    const SITES: usize = 8;
+    const SPACING: usize = 16;
+    let ran = alone(|| {
+        std::thread::spawn(|| sleep(1_000));
+        let (code, sum): (*const u8, u32);
+        // SAFETY: the instructions write the static and the declared registers, and code is readable.
+        unsafe {
+            // The puns of the exchanges share their addresses. That of the pause would lead into the code.
+            asm!(".balign {spacing}", "2:", ".rept {sites}", "xchg [rcx], eax", "lea eax, [rax + 0x20]", "push rax", "pop rax",
+                ".balign {spacing}", ".endr", "pause", ".byte 0xe9, 0, 0, 0, 0", "lea rdx, [rip + 2b]",
+                sites = const SITES, spacing = const SPACING, in("rcx") FLAG.as_ptr(), inout("eax") 0 => sum, out("rdx") code);
+            println!("{sum} {}", (0..=SITES).filter(|site| *code.add(site * SPACING) == INT3).count());
+        }
+    });
+    assert_eq!(ran.printed(), ["128 0"]);
+}

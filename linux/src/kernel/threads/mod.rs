@@ -4,6 +4,7 @@ mod futex;
 mod lifecycle;
 mod policy;
 mod preemption;
+mod spinning;
 
 use super::CallStop::{Ended, Errno, Refused, Unmodelled, Wait};
 use super::calls::CallEntry;
@@ -13,10 +14,7 @@ use libc::ESRCH;
 pub(super) const TABLES: &[&[CallEntry]] =
     &[futex::CALLS, lifecycle::CALLS, policy::CALLS, preemption::CALLS];
 
-/// The first and the longest time for which a thread that polls is preempted, in nanoseconds. It doubles in between,
-/// so that a short wait ends on time and a long one costs few turns.
-const PREEMPTION: [u64; 2] = [50_000, 6_400_000];
-/// What a call that finds nothing takes from the budget of a turn, once its thread has polled that long.
+/// What a call that finds nothing takes from the budget of a turn, once its thread has polled for long.
 const FRUITLESS_CALL: i32 = 100;
 
 #[derive(Clone, Copy)]
@@ -169,14 +167,12 @@ impl Kernel {
             // libc makes some calls only once in a process, so that its own calls must not count.
             clock.budget -= i32::from(call.may_be_preempted);
             if clock.budget < 0 && call.may_be_preempted {
-                let record = self.program.threads.get(thread);
-                let lasts = record.holds.polling.max(PREEMPTION[0]);
-                record.holds.polling = (2 * lasts).min(PREEMPTION[1]);
+                let lasts = self.program.threads.get(thread).holds.busy.next_polling_hold();
                 self.pause(lasts);
             }
             let mut value = self.attempt(thread, &call).filter(|_| self.run_task_work());
             if let Some(value @ ..=0) = value
-                && self.program.threads.get(thread).holds.polling == PREEMPTION[1]
+                && self.program.threads.get(thread).holds.busy.has_polled_long()
                 && call.may_be_preempted
                 && (value == -i64::from(libc::EAGAIN)
                     || matches!(call.number, libc::SYS_read | libc::SYS_recvfrom | libc::SYS_accept4))
@@ -185,6 +181,9 @@ impl Kernel {
             }
             if has_points {
                 value = value.and_then(|value| self.switch_if_pending(thread, value));
+                if let (libc::SYS_futex, Some(woken @ 1..)) = (call.number, value) {
+                    value = self.give_way_to_woken(thread, woken);
+                }
             }
             match value {
                 Some(value)

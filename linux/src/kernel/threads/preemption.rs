@@ -1,4 +1,4 @@
-//! Decides where a thread that could continue is preempted: at a switch, which is a fault, or because it spins.
+//! Decides where a thread that could continue is preempted: at a switch, which is a fault, or because it [spins](super::spinning).
 //!
 //! Each site of the code and each number of a call is a *point*. Its countdown is the number of passes until the kernel has
 //! to decide again. Switches become rarer the more often a point is passed, so that a cold point gets nearly as many as a
@@ -18,13 +18,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A thread spins if it passes a site this often without a call. Locks and channels give up much sooner.
+/// A site is checked for spinning after about this many passes. Locks and channels give up much sooner.
 const QUANTUM: u64 = 2_000;
-/// A thread that spins is held for this many nanoseconds plus a sixteenth of its wait so far. It may only be computing,
-/// so the holds are bounded, but less so while a disk stalls, which can take seconds.
-const FIRST_SPIN_HOLD: u64 = 50_000;
-const LONGEST_SPIN_HOLD: u64 = 1_600_000;
-const LONGEST_SPIN_HOLD_FOR_DISK: u64 = 100_000_000;
+/// The intervals vary by this much, so that they do not keep step with a loop that passes a site several times.
+const QUANTUM_JITTER: u64 = 64;
 /// The longest gap between two switches at a point grows by a quarter with each pass. After the first passes it grows by
 /// one of these amounts more, so that most starts are cheap and some still switch often at hot points.
 const FIRST_PASSES: u64 = 6;
@@ -71,7 +68,9 @@ struct PointState {
     due: u64,
     /// The pass of the next drawn switch.
     drawn: u64,
-    /// The turn and its budget of calls at the last multiple of [`QUANTUM`]. Every call changes them.
+    /// The pass of the next check for spinning.
+    check: u64,
+    /// The turn and its budget of calls at the last check. Every call changes them.
     checked: (u64, i32),
 }
 
@@ -98,9 +97,7 @@ pub(super) struct PointTable {
 /// What preemption keeps for one thread.
 #[derive(Default)]
 pub(super) struct ThreadHolds {
-    /// The time for which it was last held because it polls, and for which it has been held because it spins.
-    pub(super) polling: u64,
-    spinning: u64,
+    pub(super) busy: super::spinning::BusyHolds,
     /// The switch that follows its current instruction or call.
     pending: Option<ThreadSwitch>,
 }
@@ -172,7 +169,8 @@ impl Kernel {
         self.program.threads.points = Some(PointTable {
             sites,
             countdowns: vec![Cell::new(QUANTUM as u32); count].into(),
-            states: [PointState { due: QUANTUM, drawn: u64::MAX, checked: (0, 0) }].repeat(count),
+            states: [PointState { due: QUANTUM, drawn: u64::MAX, check: QUANTUM, checked: (0, 0) }]
+                .repeat(count),
             passes: BTreeMap::new(),
             trigger: SwitchTrigger { node, start, ..SwitchTrigger::default() },
             percent: if is_stale { FALLBACK_PERCENT } else { plan.percent },
@@ -198,7 +196,10 @@ impl Kernel {
     fn set_countdown(&mut self, point: usize, passes: u64) {
         let (plan, Some(table)) = (&self.cluster.switches, &mut self.program.threads.points) else { return };
         let state = &mut table.states[point];
-        state.due = state.drawn.min(passes - passes % QUANTUM + QUANTUM);
+        if state.check == passes {
+            state.check += QUANTUM + mix(passes) % QUANTUM_JITTER;
+        }
+        state.due = state.drawn.min(state.check);
         let mut needs_depths = state.drawn != u64::MAX && plan.recorded.borrow().is_some();
         if !plan.listed.is_empty() {
             let first = |depth, pass| {
@@ -256,28 +257,16 @@ impl Kernel {
     pub(super) fn reach_site(&mut self, thread: usize, call: &SystemCall) -> Option<i64> {
         match (call.number, call.arguments) {
             (pseudo::AFTER_SITE, _) => self.switch_if_pending(thread, 0),
-            (pseudo::CYCLE, [is_unchanged, ..]) => {
-                if is_unchanged == 0 {
-                    self.program.threads.get(thread).holds.spinning = 0;
-                }
-                // It certainly does nothing but wait.
-                self.hold_spinning(thread, u64::MAX)
-            }
+            (pseudo::CYCLE, [is_unchanged, ..]) => self.hold_in_cycle(thread, is_unchanged != 0),
             (_, [site, stack_pointer, ..]) => {
                 let progress = (self.turn.number, self.space.clock().budget);
                 let state = &mut self.points().states[site];
-                let spins = state.due.is_multiple_of(QUANTUM)
-                    && std::mem::replace(&mut state.checked, progress) == progress;
+                let is_check = state.due == state.check;
+                let made_no_call = is_check && std::mem::replace(&mut state.checked, progress) == progress;
                 let depth = self.space.stack_of(thread).end.wrapping_sub(stack_pointer);
                 let switch = self.expire(site, depth);
-                if spins && !self.program.threads.is_alone() {
-                    let awaits_disk = self.program.threads.records().any(|(_, record)| {
-                        matches!(record.state, ThreadState::Waiting(_, CallState { ticket: Some(_), .. }))
-                    });
-                    return self.hold_spinning(
-                        thread,
-                        if awaits_disk { LONGEST_SPIN_HOLD_FOR_DISK } else { LONGEST_SPIN_HOLD },
-                    );
+                if is_check && let Some(nanos) = self.busy_hold_at_site(thread, made_no_call) {
+                    return self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos);
                 }
                 let Some(switch) = switch else { return Some(0) };
                 self.program.threads.get(thread).holds.pending = Some(switch);
@@ -319,14 +308,7 @@ impl Kernel {
         self.hold_thread(thread, held, switch.hold)
     }
 
-    fn hold_spinning(&mut self, thread: usize, longest: u64) -> Option<i64> {
-        let spinning = &mut self.program.threads.get(thread).holds.spinning;
-        let nanos = (FIRST_SPIN_HOLD + *spinning / 16).min(longest);
-        *spinning += nanos;
-        self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
-    }
-
-    fn hold_thread(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
+    pub(super) fn hold_thread(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
         self.call = CallState::default();
         self.pause(nanos);
         self.program.threads.get(thread).state = ThreadState::Waiting(call, self.call);
