@@ -9,12 +9,16 @@ use libc::*;
 use std::mem::offset_of;
 
 const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
+const VERSION: &str = "LINUX_2.6";
+const LIBRARY: &str = "linux-vdso.so.1";
 /// The room for the code of each function.
 const FUNCTION: usize = 256;
 /// The offsets of the parts of the file.
 const SEGMENTS: usize = size_of::<Elf64_Ehdr>();
 const DYNAMIC: usize = 0x100;
-const HASH: usize = 0x180;
+const HASH: usize = 0x1b0;
+const SYMBOL_VERSIONS: usize = 0x1d0;
+const VERSION_DEFINITION: usize = 0x1e0;
 const SYMBOLS: usize = 0x200;
 const STRINGS: usize = 0x300;
 const CODE: usize = 0x400;
@@ -107,12 +111,16 @@ pub(crate) fn file() -> [u8; PAGE] {
         (abi::DT_SYMENT, size_of::<Elf64_Sym>()),
         (abi::DT_STRTAB, STRINGS),
         (abi::DT_STRSZ, CODE - STRINGS),
-        (abi::DT_SONAME, 1),
+        (abi::DT_SONAME, 1), (abi::DT_VERSYM, SYMBOL_VERSIONS), (abi::DT_VERDEF, VERSION_DEFINITION), (abi::DT_VERDEFNUM, 1),
     ];
     put(&mut file, DYNAMIC, dynamic.map(|(tag, value)| [tag as usize, value]));
     // The table has one bucket, whose chain leads through all symbols.
     put(&mut file, HASH, [1_u32, 4, 1, 0, 2, 3, 0]);
-    let mut strings = "\0linux-vdso.so.1\0".to_owned();
+    // All symbols have the version with the index 2. Its `Elf64_Verdef` is followed by an `Elf64_Verdaux` with its name.
+put(&mut file, SYMBOL_VERSIONS, [0_u16, 2, 2, 2]);
+put(&mut file, VERSION_DEFINITION, [abi::VER_DEF_CURRENT, 0, 2, 1]);
+put(&mut file, VERSION_DEFINITION + 8, [elf::hash::sysv_hash(VERSION.as_bytes()), 20, 0, LIBRARY.len() as u32 + 2, 0]);
+let mut strings = format!("\0{LIBRARY}\0{VERSION}\0");
     for (index, name) in NAMES.iter().enumerate() {
         let symbol = Elf64_Sym {
             st_name: strings.len() as u32,

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 /// The length of a thread's name, with its terminator.
 const NAME: usize = 16;
+const CAP_LAST_CAP: u32 = 40;
 
 choices! {
     enum LimitedResource {
@@ -26,8 +27,10 @@ choices! {
     }
     enum ProcessOption {
         modelled: [
+            PR_SET_PDEATHSIG,
             PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
-            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_SET_PDEATHSIG,
+            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_CAPBSET_READ,
+            PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_GET_SECUREBITS,
         ],
         ignored: [
             PR_SET_CHILD_SUBREAPER => "the supervisor awaits all orphans",
@@ -35,7 +38,7 @@ choices! {
             PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
             PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
         ],
-        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM, PR_CAPBSET_READ, PR_CAPBSET_DROP, PR_CAP_AMBIENT],
+        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM],
     }
 }
 
@@ -169,6 +172,15 @@ impl Kernel {
                 Ok(stored(self, O::PR_SET_TIMERSLACK).filter(|slack| *slack > 0).unwrap_or(50_000))
             }
             O::PR_GET_SECCOMP => Ok(SECCOMP_MODE_DISABLED.into()),
+            O::PR_GET_SECUREBITS => Ok(0),
+            O::PR_CAPBSET_READ if word as u32 > CAP_LAST_CAP => Err(Errno(EINVAL)),
+            O::PR_CAPBSET_READ => Ok(1),
+            O::PR_CAPBSET_DROP => Err(Errno(EPERM)),
+            O::PR_CAP_AMBIENT => match word as i32 {
+                PR_CAP_AMBIENT_IS_SET | PR_CAP_AMBIENT_LOWER | PR_CAP_AMBIENT_CLEAR_ALL => Ok(0),
+                PR_CAP_AMBIENT_RAISE => Err(Errno(EPERM)),
+                _ => Err(Errno(EINVAL)),
+            },
             O::PR_SET_PDEATHSIG if word as u32 > SIGRTMAX() as u32 => Err(Errno(EINVAL)),
             O::PR_SET_DUMPABLE | O::PR_SET_KEEPCAPS if word as u32 > 1 => Err(Errno(EINVAL)),
             O::PR_SET_NO_NEW_PRIVS if word as u32 != 1 => Err(Errno(EINVAL)),

@@ -97,7 +97,7 @@ pub(crate) struct SupervisionRules {
 #[derive(Default)]
 pub(crate) struct FileSettings {
     /// The files and directories of the machine that the test makes visible.
-    pub(crate) machine_paths: Vec<PathBuf>,
+    pub(crate) machine_paths: Vec<crate::executables::VisiblePath>,
     /// The certificates that the test adds to the roots of every node, in PEM format.
     pub(crate) root_certificates: String,
     /// Whether written data can reach the disk without a sync.
