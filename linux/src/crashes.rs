@@ -83,7 +83,8 @@ impl Cluster {
     pub(crate) fn audit_with(mut self, main: ProgramMain) -> Self {
         let server = self.programs.last().filter(|program| program.role == ProgramRole::Server);
         let name = server.expect("call `audit_disk` after the `programs` whose disks it audits").name;
-self.crashes.audits.insert(name, main); self.changed()
+        self.crashes.audits.insert(name, main);
+        self.changed()
     }
 
     /// Adds a signal or an aimed kill for each crash of a process in a schedule.

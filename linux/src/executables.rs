@@ -26,21 +26,27 @@ pub(crate) const SYSTEM_PATHS: [&str; 9] = [
 ];
 
 /// A file or a directory of the machine that nodes can read.
-pub(crate) struct VisiblePath { pub(crate) on_node: PathBuf, on_machine: PathBuf, }
+pub(crate) struct VisiblePath {
+    pub(crate) on_node: PathBuf,
+    on_machine: PathBuf,
+}
 
 impl VisiblePath {
-fn in_place(path: PathBuf) -> Self { VisiblePath { on_node: path.clone(), on_machine: path } }
+    fn in_place(path: PathBuf) -> Self {
+        VisiblePath { on_node: path.clone(), on_machine: path }
+    }
 
-/// Returns the machine's path for one of a node, if that lies within this.
-pub(crate) fn translate(&self, path: &Path) -> Option<PathBuf> {
-Some(self.on_machine.iter().chain(path.strip_prefix(&self.on_node).ok()?).collect())
-}}
+    /// Returns the machine's path for one of a node, if that lies within this.
+    pub(crate) fn translate(&self, path: &Path) -> Option<PathBuf> {
+        Some(self.on_machine.iter().chain(path.strip_prefix(&self.on_node).ok()?).collect())
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct ExecutableSettings {
     machine_paths: Vec<PathBuf>,
-/// The paths of the machine that nodes see under another.
-moved_paths: Vec<VisiblePath>,
+    /// The paths of the machine that nodes see under another.
+    moved_paths: Vec<VisiblePath>,
     /// The files of the machine that runs have executed.
     pub(crate) used: Mutex<BTreeSet<PathBuf>>,
 }
@@ -95,14 +101,17 @@ impl Cluster {
     /// Lets all programs read a file or a directory of the machine, under the same absolute path. Executables see `/usr`,
     /// `/bin`, `/sbin` and `/lib` without this call. Nothing of the machine is ever written.
     pub fn machine_path(mut self, path: impl Into<PathBuf>) -> Self {
-        self.executables.machine_paths.push(path.into()); self.changed() }
+        self.executables.machine_paths.push(path.into());
+        self.changed()
+    }
 
-/// Like [`machine_path`](Self::machine_path), under another path on the nodes. Runs then do not depend on where the
-/// files are, so that a seed replays in another checkout.
-pub fn machine_path_at(mut self, on_machine: impl Into<PathBuf>, on_node: impl AsRef<Path>) -> Self {
-let on_node = Path::new(WORKING_DIRECTORY).join(on_node);
-self.executables.moved_paths.push(VisiblePath { on_node, on_machine: on_machine.into() });
-self.changed() }
+    /// Like [`machine_path`](Self::machine_path), under another path on the nodes. Runs then do not depend on where the
+    /// files are, so that a seed replays in another checkout.
+    pub fn machine_path_at(mut self, on_machine: impl Into<PathBuf>, on_node: impl AsRef<Path>) -> Self {
+        let on_node = Path::new(WORKING_DIRECTORY).join(on_node);
+        self.executables.moved_paths.push(VisiblePath { on_node, on_machine: on_machine.into() });
+        self.changed()
+    }
 
     /// Returns the files of the machine that the runs so far have executed or loaded as libraries, in any process.
     pub fn machine_files_used(&self) -> Vec<PathBuf> {
@@ -119,18 +128,26 @@ self.changed() }
 
     /// Returns what programs see of the machine beside [`SYSTEM_PATHS`].
     pub(crate) fn visible_paths(&self) -> Result<Vec<VisiblePath>, String> {
-let unreadable = |path: &Path, why| format!("the machine's path {} cannot be read ({why}): install it, or leave it out", path.display());
-let mut paths = Vec::new();
-for VisiblePath { on_node, on_machine } in &self.executables.moved_paths {
-let on_machine = on_machine.canonicalize().map_err(|why| unreadable(on_machine, why))?;
-paths.push(VisiblePath { on_node: on_node.clone(), on_machine }); }
-for path in &self.executables.machine_paths {
-let absolute = path.metadata().and_then(|_| std::path::absolute(path));
-add_with_links(&absolute.map_err(|why| unreadable(path, why))?, &mut paths); }
+        let unreadable = |path: &Path, why| {
+            format!(
+                "the machine's path {} cannot be read ({why}): install it, or leave it out",
+                path.display()
+            )
+        };
+        let mut paths = Vec::new();
+        for VisiblePath { on_node, on_machine } in &self.executables.moved_paths {
+            let on_machine = on_machine.canonicalize().map_err(|why| unreadable(on_machine, why))?;
+            paths.push(VisiblePath { on_node: on_node.clone(), on_machine });
+        }
+        for path in &self.executables.machine_paths {
+            let absolute = path.metadata().and_then(|_| std::path::absolute(path));
+            add_with_links(&absolute.map_err(|why| unreadable(path, why))?, &mut paths);
+        }
         for spec in &self.programs {
             for main in [Some(&spec.main), spec.setup_main.as_ref(), self.crashes.audits.get(spec.name)] {
                 if let Some(ProgramMain::Executable(program)) = main {
-                    self.executables.add(spec, program, &mut paths)
+                    self.executables
+                        .add(spec, program, &mut paths)
                         .map_err(|why| format!("the executable `{program}` of `{}` {why}", spec.name))?;
                 }
             }
@@ -165,38 +182,51 @@ impl ProgramSpec {
     fn search_path(&self) -> &str {
         self.environment.iter().rfind(|(name, _)| name == "PATH").map_or(USUAL_PATH, |(_, value)| value)
     }
-
-    }
-
-impl ExecutableSettings {
-/// Returns the file of the machine that nodes see under another path.
-fn moved_file(&self, on_node: &Path) -> Option<PathBuf> {
-self.moved_paths.iter().find_map(|moved| moved.translate(on_node)).filter(|path| path.is_file()) }
-
-fn is_provided(&self, spec: &ProgramSpec, path: &Path) -> bool { spec.own_file(path).is_some() || self.moved_file(path).is_some() }
-
-/// Returns the absolute path under which the nodes of a program find an executable.
-pub(crate) fn locate(&self, spec: &ProgramSpec, program: &str) -> Option<PathBuf> {
-let own = Path::new(WORKING_DIRECTORY).join(program);
-if self.is_provided(spec, &own) { return Some(own); }
-if program.contains('/') {
-// The name stays, because an executable with several names acts by it.
-let path = Some(Path::new(program)).filter(|path| path.is_file())?;
-return Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?)); }
-let mut candidates = spec.search_path().split(':').map(|directory| Path::new(directory).join(program));
-candidates.find(|path| path.is_absolute() && (self.is_provided(spec, path) || path.is_file()))
 }
 
-/// Checks an executable, and adds the paths of the machine that it needs in order to start.
-fn add(&self, spec: &ProgramSpec, program: &str, paths: &mut Vec<VisiblePath>) -> Result<(), String> {
-let path = self.locate(spec, program).ok_or_else(|| match program.contains('/') {
-true => "does not exist: build or install it, or correct its path".to_owned(),
-false => format!("is not in {}: install it, or give its path", spec.search_path()), })?;
-let format = match (spec.own_file(&path), self.moved_file(&path)) {
-(Some(contents), _) => ExecutableFormat::of(&mut |at, most| contents.iter().skip(at as usize).take(most).copied().collect()),
-(_, Some(moved)) => format_on_machine(&moved)?,
-_ => { add_with_links(&path, paths); format_on_machine(&path)? } };
-let interpreter =
+impl ExecutableSettings {
+    /// Returns the file of the machine that nodes see under another path.
+    fn moved_file(&self, on_node: &Path) -> Option<PathBuf> {
+        self.moved_paths.iter().find_map(|moved| moved.translate(on_node)).filter(|path| path.is_file())
+    }
+
+    fn is_provided(&self, spec: &ProgramSpec, path: &Path) -> bool {
+        spec.own_file(path).is_some() || self.moved_file(path).is_some()
+    }
+
+    /// Returns the absolute path under which the nodes of a program find an executable.
+    pub(crate) fn locate(&self, spec: &ProgramSpec, program: &str) -> Option<PathBuf> {
+        let own = Path::new(WORKING_DIRECTORY).join(program);
+        if self.is_provided(spec, &own) {
+            return Some(own);
+        }
+        if program.contains('/') {
+            // The name stays, because an executable with several names acts by it.
+            let path = Some(Path::new(program)).filter(|path| path.is_file())?;
+            return Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        }
+        let mut candidates =
+            spec.search_path().split(':').map(|directory| Path::new(directory).join(program));
+        candidates.find(|path| path.is_absolute() && (self.is_provided(spec, path) || path.is_file()))
+    }
+
+    /// Checks an executable, and adds the paths of the machine that it needs in order to start.
+    fn add(&self, spec: &ProgramSpec, program: &str, paths: &mut Vec<VisiblePath>) -> Result<(), String> {
+        let path = self.locate(spec, program).ok_or_else(|| match program.contains('/') {
+            true => "does not exist: build or install it, or correct its path".to_owned(),
+            false => format!("is not in {}: install it, or give its path", spec.search_path()),
+        })?;
+        let format = match (spec.own_file(&path), self.moved_file(&path)) {
+            (Some(contents), _) => ExecutableFormat::of(&mut |at, most| {
+                contents.iter().skip(at as usize).take(most).copied().collect()
+            }),
+            (_, Some(moved)) => format_on_machine(&moved)?,
+            _ => {
+                add_with_links(&path, paths);
+                format_on_machine(&path)?
+            }
+        };
+        let interpreter =
             match format.ok_or("is not built for Linux on x86-64; if it is a script, begin it with `#!`")? {
                 ExecutableFormat::Script(words) => words.into_iter().next(),
                 ExecutableFormat::Elf(program) => program.interpreter,

@@ -110,7 +110,12 @@ impl Cluster {
         let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
             let (mut main, mut name, mut path) = (main.clone(), program.name.to_owned(), None);
             if let ProgramMain::Executable(given) = &mut main {
-                *given = self.executables.locate(program, given).unwrap_or_default().to_string_lossy().into_owned();
+                *given = self
+                    .executables
+                    .locate(program, given)
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned();
                 name.clone_from(given);
                 path = (!environment.contains_key("PATH")).then(|| format!("PATH={USUAL_PATH}"));
             }

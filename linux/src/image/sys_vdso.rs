@@ -111,16 +111,23 @@ pub(crate) fn file() -> [u8; PAGE] {
         (abi::DT_SYMENT, size_of::<Elf64_Sym>()),
         (abi::DT_STRTAB, STRINGS),
         (abi::DT_STRSZ, CODE - STRINGS),
-        (abi::DT_SONAME, 1), (abi::DT_VERSYM, SYMBOL_VERSIONS), (abi::DT_VERDEF, VERSION_DEFINITION), (abi::DT_VERDEFNUM, 1),
+        (abi::DT_SONAME, 1),
+        (abi::DT_VERSYM, SYMBOL_VERSIONS),
+        (abi::DT_VERDEF, VERSION_DEFINITION),
+        (abi::DT_VERDEFNUM, 1),
     ];
     put(&mut file, DYNAMIC, dynamic.map(|(tag, value)| [tag as usize, value]));
     // The table has one bucket, whose chain leads through all symbols.
     put(&mut file, HASH, [1_u32, 4, 1, 0, 2, 3, 0]);
     // All symbols have the version with the index 2. Its `Elf64_Verdef` is followed by an `Elf64_Verdaux` with its name.
-put(&mut file, SYMBOL_VERSIONS, [0_u16, 2, 2, 2]);
-put(&mut file, VERSION_DEFINITION, [abi::VER_DEF_CURRENT, 0, 2, 1]);
-put(&mut file, VERSION_DEFINITION + 8, [elf::hash::sysv_hash(VERSION.as_bytes()), 20, 0, LIBRARY.len() as u32 + 2, 0]);
-let mut strings = format!("\0{LIBRARY}\0{VERSION}\0");
+    put(&mut file, SYMBOL_VERSIONS, [0_u16, 2, 2, 2]);
+    put(&mut file, VERSION_DEFINITION, [abi::VER_DEF_CURRENT, 0, 2, 1]);
+    put(
+        &mut file,
+        VERSION_DEFINITION + 8,
+        [elf::hash::sysv_hash(VERSION.as_bytes()), 20, 0, LIBRARY.len() as u32 + 2, 0],
+    );
+    let mut strings = format!("\0{LIBRARY}\0{VERSION}\0");
     for (index, name) in NAMES.iter().enumerate() {
         let symbol = Elf64_Sym {
             st_name: strings.len() as u32,

@@ -38,7 +38,10 @@ pub(in crate::kernel) struct MachineView {
 impl Kernel {
     fn visible_paths(&self) -> impl Iterator<Item = &Path> {
         let system = if self.files.machine.shows_system { &SYSTEM_PATHS[..] } else { &[] };
-        system.iter().map(Path::new).chain(self.cluster.files.machine_paths.iter().map(|visible| &*visible.on_node))
+        system
+            .iter()
+            .map(Path::new)
+            .chain(self.cluster.files.machine_paths.iter().map(|visible| &*visible.on_node))
     }
 
     /// Returns the path of a directory, if anything of the machine can be in it.
@@ -53,9 +56,11 @@ impl Kernel {
         self.visible_paths().any(|visible| path.starts_with(visible))
     }
 
-    fn on_machine(&self, path: PathBuf) -> PathBuf { self.cluster.files.machine_paths.iter().find_map(|visible| visible.translate(&path)).unwrap_or(path) }
+    fn on_machine(&self, path: PathBuf) -> PathBuf {
+        self.cluster.files.machine_paths.iter().find_map(|visible| visible.translate(&path)).unwrap_or(path)
+    }
 
-fn machine_inode(&self, path: PathBuf) -> Option<Inode> {
+    fn machine_inode(&self, path: PathBuf) -> Option<Inode> {
         let of_root = |kind, permissions| Inode {
             owner: 0,
             ..Inode::new(kind, Mount::Disk, permissions, self.files.formatted_at)
@@ -109,7 +114,14 @@ fn machine_inode(&self, path: PathBuf) -> Option<Inode> {
         let Some(path) = self.path_for_import(directory) else { return };
         // The order decides the inode numbers, so it must not be that of the real directory.
         let names: BTreeSet<OsString> = match self.is_visible(&path) {
-            true => self.on_machine(path).read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name()).collect(),
+            true => self
+                .on_machine(path)
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.file_name())
+                .collect(),
             false => {
                 let below = self
                     .visible_paths()
