@@ -110,7 +110,7 @@
 //!
 //! # Limits
 //!
-//! Memory is sequentially consistent, so an atomic ordering that is too weak passes. Child processes are refused.
+//! Memory is sequentially consistent, so an atomic ordering that is too weak passes.
 //! `docs/simulating/programs.md` lists every source of nondeterminism and all that is not simulated.
 //! `examples/services` tests five services that are built on public libraries.
 

@@ -21,3 +21,11 @@ fn allocate() {
 fn programs_with_mimalloc_see_the_same_addresses_in_every_run() -> impl Scenario {
     Cluster::new().programs("a", 2, allocate).at_end("the programs ran", |log| log.contains(" 495000"))
 }
+
+#[seedfast::test(seeds = 4, rerun = 100)]
+fn the_simulator_takes_its_allocator_to_the_processes_of_executables() -> impl Scenario {
+    let script = "head -c 2000000 /dev/zero | wc -c";
+    let cluster =
+        Cluster::new().programs("a", 1, allocate).client_executables("b", 1, "sh").args(["-c", script]);
+    cluster.at_end("the pipeline ran", |log| log.contains("2000000"))
+}

@@ -1,4 +1,5 @@
-//! The differential suite: runs each case on the real kernel and in the model, and compares what it prints.
+//! The differential suite: runs each case on the real kernel and in the model, as a function and as an executable, and
+//! compares what it prints.
 //!
 //! `cargo test -p seedfast-host --test linux -- tcp::` selects cases by a part of their name. A native run has a process
 //! and a directory of its own, and uses only loopback addresses. The cases `faults::` run in the model alone.
@@ -11,6 +12,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_children;
 mod sys_contents;
 mod sys_descriptors;
 mod sys_epoll;
@@ -52,6 +54,7 @@ fn main() -> std::process::ExitCode {
         sys_metadata::CASES,
         sys_paths::CASES,
         // The process.
+        sys_children::CASES,
         sys_process::CASES,
         sys_signals::CASES,
         sys_time::CASES,

@@ -2,7 +2,7 @@
 
 use seedfast_host::prelude::*;
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
-use seedfast_sim::{RunRequest, Violation};
+use seedfast_sim::{Plan, RunRequest, Violation};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
@@ -15,14 +15,21 @@ const NATIVE_JOBS: usize = 6;
 /// Number of native runs of a case before it counts as different. A busy machine may delay one beyond its pauses.
 const NATIVE_ATTEMPTS: usize = 3;
 
+/// The variable with the index of the case that this executable runs in the model. One job then serves all cases.
+const CASE: &str = "DIFFERENTIAL_CASE";
+
 fn name_of((module, name, _): &Case) -> String {
     format!("{}::{name}", module.rsplit("sys_").next().unwrap())
 }
 
 /// Runs a seed, and returns the lines that it logged and its violation.
 pub fn simulate(cluster: &Cluster, seed: u64) -> (Vec<String>, Option<Violation>) {
-    let (mut trace, plan) = (Memory::default(), cluster.plan(seed));
-    let outcome = match cluster.executor().unwrap().execute(RunRequest::whole(seed, &plan), &mut trace) {
+    simulate_plan(cluster, seed, &cluster.plan(seed))
+}
+
+fn simulate_plan(cluster: &Cluster, seed: u64, plan: &Plan) -> (Vec<String>, Option<Violation>) {
+    let mut trace = Memory::default();
+    let outcome = match cluster.executor().unwrap().execute(RunRequest::whole(seed, plan), &mut trace) {
         Ok(output) => output.outcome,
         Err(what) => return (Vec::new(), Some(Violation { invariant: "the job".into(), what })),
     };
@@ -56,11 +63,24 @@ fn native_lines(case: &Case) -> Vec<String> {
         .collect()
 }
 
-/// Returns the lines up to the program's first end.
-fn simulated_lines(&(_, _, function): &Case) -> Vec<String> {
-    // SAFETY: a case is a whole program.
-    let (logged, broken) =
-        simulate(&Cluster::new().faults([]).clients("case", 1, move || unsafe { function() }), 0);
+/// Returns the lines of a case in each way in which the model can run it.
+fn simulated_lines(
+    case @ &(_, _, function): &Case,
+    index: usize,
+    executable: &Cluster,
+) -> Vec<(&'static str, Vec<String>)> {
+    let mut plan = executable.plan(0);
+    plan.workload.insert(CASE.into(), index as u64);
+    let mut ways = vec![("executable", until_first_end(simulate_plan(executable, 0, &plan)))];
+    if !name_of(case).starts_with("children::") {
+        // SAFETY: a case is a whole program.
+        let cluster = Cluster::new().faults([]).clients("case", 1, move || unsafe { function() });
+        ways.push(("function", until_first_end(simulate(&cluster, 0))));
+    }
+    ways
+}
+
+fn until_first_end((logged, broken): (Vec<String>, Option<Violation>)) -> Vec<String> {
     let mut lines = Vec::new();
     for line in logged {
         match line.strip_prefix("[seedfast] ") {
@@ -79,29 +99,33 @@ fn simulated_lines(&(_, _, function): &Case) -> Vec<String> {
     lines
 }
 
-fn compare(case: &Case, simulated: &[String]) -> Result<(), String> {
+fn compare(case: &Case, ways: &[(&str, Vec<String>)]) -> Result<(), String> {
     let mut native = Vec::new();
     for _ in 0..NATIVE_ATTEMPTS {
         native = native_lines(case);
-        if native == simulated {
+        if ways.iter().all(|(_, simulated)| *simulated == native) {
             return Ok(());
         }
     }
+    let (way, simulated) = ways.iter().find(|(_, simulated)| *simulated != native).expect("one differs");
     let line = |lines: &[String], at: usize| lines.get(at).cloned().unwrap_or_default();
     let pairs = (0..native.len().max(simulated.len())).map(|at| (line(&native, at), line(simulated, at)));
     let different = pairs.filter(|(native, simulated)| native != simulated);
     Err(different
-        .map(|(native, simulated)| format!("\n    linux      {native}\n    simulated  {simulated}"))
+        .map(|(native, simulated)| format!("\n    linux      {native}\n    {way:<10} {simulated}"))
         .collect())
 }
 
 /// Runs the cases that the command line selects.
 pub fn run(modules: &[&[Case]]) -> ExitCode {
     let (cases, arguments) = (modules.concat(), std::env::args().skip(1).collect::<Vec<_>>());
-    if let [flag, name] = &arguments[..]
-        && flag == "--native"
-    {
-        let (_, _, function) = cases.iter().find(|case| name_of(case) == *name).expect("the case exists");
+    let single = match &arguments[..] {
+        [flag, name] if flag == "--native" => {
+            Some(cases.iter().find(|case| name_of(case) == *name).expect("the case exists"))
+        }
+        _ => std::env::var(CASE).ok().map(|index| &cases[index.parse::<usize>().unwrap()]),
+    };
+    if let Some((_, _, function)) = single {
         // SAFETY: a case is a whole program. It starts as in the model, whatever the shell has set.
         unsafe {
             libc::umask(0o022);
@@ -130,8 +154,15 @@ pub fn run(modules: &[&[Case]]) -> ExitCode {
         }
     }
     // A job would inherit the pipes of native runs, so all simulations come first.
-    let selected = cases.iter().filter(|case| is_selected(&name_of(case)));
-    let left = Mutex::new(selected.map(|case| (case, simulated_lines(case))).collect::<Vec<_>>().into_iter());
+    let executable = Cluster::new()
+        .faults([])
+        .faults_for(Duration::ZERO)
+        .number(CASE, 0..=cases.len() as u64)
+        .machine_path_at(std::env::current_exe().unwrap(), "/opt/case")
+        .client_executables("case", 1, "/opt/case");
+    let selected = cases.iter().enumerate().filter(|(_, case)| is_selected(&name_of(case)));
+    let simulated = selected.map(|(index, case)| (case, simulated_lines(case, index, &executable)));
+    let left = Mutex::new(simulated.collect::<Vec<_>>().into_iter());
     let next = || left.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..NATIVE_JOBS {

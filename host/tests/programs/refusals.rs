@@ -4,11 +4,11 @@ use super::*;
 use std::hint::black_box;
 
 #[test]
-fn a_child_process_is_refused_with_the_line_that_asked() {
-    let (main, line) = (|| std::process::Command::new("true").status().map(drop), line!());
+fn an_unknown_call_is_refused_with_the_line_that_asked() {
+    let (main, line) = (|| std::os::unix::fs::chroot("/srv"), line!());
     // The second node starts although the first has failed, and must not replace its report.
     let failure = run(&calm().programs("a", 2, main), 1).failure();
-    assert!(failure.starts_with("unsupported: a-0: asked for a child process"), "{failure}");
+    assert!(failure.starts_with("unsupported: a-0: asked for a system call"), "{failure}");
     assert!(failure.ends_with(&format!("at tests/programs/refusals.rs:{line}")), "{failure}");
 }
 

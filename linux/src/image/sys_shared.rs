@@ -68,13 +68,6 @@ pub(crate) unsafe fn heap<'a>() -> &'a mut NodeHeap {
     unsafe { &mut (*HEADER).heap }
 }
 
-/// Returns the descriptor of the file.
-pub(super) fn descriptor() -> i32 {
-    assert!(is_shared());
-    // SAFETY: the header was written before the flag.
-    unsafe { (*HEADER).file.as_raw_fd() }
-}
-
 /// The real kernel's record of the pages that this process has touched. Reading it allocates nothing.
 pub(super) struct PageMap(File);
 

@@ -174,6 +174,11 @@ impl Kernel {
             return self.report_sync_error(id).map(|_| written.into());
         }
         let ((inode, flags), length) = (self.regular_file(id)?, self.length_of(buffers)? as u64);
+        if let Some(thread) = self.thread_named_by(inode) {
+            self.gather(buffers, length as usize)?;
+            self.set_thread_name(thread, &self.scratch.clone());
+            return Ok(length as i64);
+        }
         if length == 0 {
             return Ok(0);
         }

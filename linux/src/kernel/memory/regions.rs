@@ -4,7 +4,7 @@ use crate::image::sys_process::{RealProcess, go_home};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
 use crate::kernel::{CallResult, CallStop};
-use crate::sys_mappings::{MAPPED, MappingArea, SharedPages};
+use crate::sys_mappings::{LOW, MAPPED, MappingArea, SharedPages};
 use crate::sys_space::PAGE;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -100,6 +100,8 @@ pub(crate) struct MappingTable {
     pub(crate) process: Option<RealProcess>,
     /// Whether the process has no other memory, as is the case for an executable.
     pub(super) is_complete: bool,
+    /// Whether a ring is at work, whose operations refer to the kernel's copies of their arguments.
+    pub(in crate::kernel) is_in_ring: bool,
     /// The memory of its rings.
     pub(crate) of_kernel: Range<usize>,
     /// The memory of an executable up to its break.
@@ -125,6 +127,7 @@ impl MappingTable {
             area,
             regions: self.regions.clone(),
             locks_new: false,
+            is_in_ring: false,
             process: Some(process),
             is_complete: self.is_complete,
             of_kernel: self.of_kernel.clone(),
@@ -187,7 +190,8 @@ impl MappingTable {
     /// Checks that memory of a call has one of these protections, if it lies among the mappings.
     #[inline]
     pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
-        let is_listed = self.is_complete || MAPPED.contains(&address);
+        let is_listed =
+            MAPPED.contains(&address) || (self.is_complete && (address < LOW.end || !self.is_in_ring));
         match !is_listed || self.allows(address..address.saturating_add(length), protections) {
             true => Ok(()),
             false => Err(CallStop::Errno(libc::EFAULT)),

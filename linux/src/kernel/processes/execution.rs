@@ -5,7 +5,7 @@ use crate::image::ProcessImage;
 use crate::image::format::{ElfProgram, ExecutableFormat};
 use crate::image::sys_process::RealProcess;
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::arguments::{Address, Fd, choices, flags};
+use crate::kernel::arguments::{Address, Fd, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::memory::loader::ProgramStart;
@@ -52,6 +52,9 @@ calls! { |kernel, thread|
             kernel.put(word, &tls.to_ne_bytes()).map(|()| 0)
         }
     };
+    /// Addresses are never random, and no other execution domain is offered.
+    SYS_personality(persona: Signed) =>
+        if matches!(persona, -1 | 0 | ADDR_NO_RANDOMIZE) { Ok(ADDR_NO_RANDOMIZE.into()) } else { Err(Errno(EINVAL)) };
     pseudo::EXECUTE() => kernel.execute_launch(thread);
 }
 

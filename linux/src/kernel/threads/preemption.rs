@@ -47,6 +47,8 @@ const HOLD_DIVISOR: u64 = 20;
 const PASSES_BY_DEPTH: u64 = 5_000;
 /// The percentage that replaces the listed switches of another build, which would otherwise pass without a test.
 const FALLBACK_PERCENT: u64 = 50;
+/// The build of the switches in executables, whose points are only calls and do not depend on the test's code.
+const EXECUTABLE_BUILD: u32 = u32::MAX;
 /// The longest list of switches for which lines of code are looked up.
 const MOST_PLACES: usize = 64;
 
@@ -163,11 +165,15 @@ impl Kernel {
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
         let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
         let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
-        let build =
-            if is_listing { sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32 } else { 0 };
-        // An executable has no sites, so its switches have the build 0.
-        let is_stale =
-            !sites.is_empty() && plan.listed.values().any(|switch| ![0, build].contains(&switch.build));
+        let build = if self.runs_image() {
+            EXECUTABLE_BUILD
+        } else if is_listing {
+            sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32
+        } else {
+            0
+        };
+        let is_stale = !self.runs_image()
+            && plan.listed.values().any(|switch| ![EXECUTABLE_BUILD, build].contains(&switch.build));
         self.program.threads.points = Some(PointTable {
             sites,
             countdowns: vec![Cell::new(QUANTUM as u32); count].into(),

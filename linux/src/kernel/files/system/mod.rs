@@ -56,6 +56,8 @@ const FIRST_TASK: InodeId = 1 << 33;
 
 const THREAD_FILES: [(&str, ThreadReport); 3] =
     [("comm", process::name), ("stat", process::stat), ("status", process::status)];
+/// The distance from the inode of a task to that of its `comm`.
+const NAME_FILE: usize = 1;
 const INODES_PER_TASK: usize = 1 + THREAD_FILES.len();
 
 /// The index of an entry is its inode.
@@ -275,6 +277,7 @@ impl Kernel {
                             Generated(FileGenerator::OfThread(generate, thread)),
                         );
                     }
+                    self.files.inode_mut(task + NAME_FILE).permissions = 0o666;
                 }
             }
             _ => self.files.populate(directory),
@@ -316,6 +319,12 @@ impl Kernel {
         self.update_directory(directory);
         let current = self.files.names.entries(directory).filter(|(_, inode)| self.is_current(*inode));
         current.map(|(name, inode)| (name.to_vec(), inode)).collect()
+    }
+
+    /// Returns the thread that a write to a file renames, which is how glibc names another thread.
+    pub(super) fn thread_named_by(&self, inode: InodeId) -> Option<usize> {
+        let index = inode.checked_sub(FIRST_TASK).filter(|index| index % INODES_PER_TASK == NAME_FILE)?;
+        self.program.threads.by_id((index / INODES_PER_TASK) as i32).ok()
     }
 
     /// Writes the current contents of a file, if it is a generated one.

@@ -1,0 +1,187 @@
+//! What only executables can do: `fork(2)`, `wait(2)`, `execve(2)`, `shmget(2)`, `sigreturn(2)`.
+
+use crate::sys_support::*;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+
+cases![
+    waiting,
+    groups_and_orphans,
+    inheritance,
+    scripts,
+    shared_futexes,
+    segments,
+    locks_of_two_processes,
+    a_fault_on_the_signal_stack,
+    a_loop_that_a_handler_ends,
+];
+
+unsafe fn child(main: impl FnOnce()) -> i32 {
+    let id = fork();
+    if id == 0 {
+        main();
+        _exit(0);
+    }
+    id
+}
+
+unsafe fn status_of(selector: i32) -> String {
+    let mut status = 0;
+    if waitpid(selector, &mut status, 0) < 0 { error_name(errno()) } else { format!("{status:#x}") }
+}
+
+unsafe fn shared<T>(fd: i32) -> *mut T {
+    mmap(null_mut(), 4096, PROT_READ | PROT_WRITE, MAP_SHARED | if fd < 0 { MAP_ANONYMOUS } else { 0 }, fd, 0)
+        .cast()
+}
+
+unsafe fn waiting() {
+    say("none", status_of(-1));
+    say("exit", status_of(child(|| _exit(3))));
+    let (id, mut info) = (child(|| _ = pause()), zeroed());
+    let fd = syscall(SYS_pidfd_open, id, 0) as i32;
+    let mut entry = pollfd { fd, events: POLLIN, revents: 0 };
+    say("running", [waitpid(id, null_mut(), WNOHANG), poll(&mut entry, 1, 0)]);
+    show("signal", syscall(SYS_pidfd_send_signal, fd, SIGTERM, 0, 0));
+    show("ended", poll(&mut entry, 1, -1));
+    show("look", waitid(P_PIDFD, fd as u32, &mut info, WEXITED | WNOWAIT));
+    say("info", (info.si_signo, info.si_code, info.si_status(), info.si_pid() == id));
+    show("a zombie", kill(id, 0));
+    say("killed", status_of(id));
+    show("gone", kill(id, 0));
+    signal(SIGCHLD, SIG_IGN);
+    say("ignored", status_of(child(|| ())));
+}
+
+unsafe fn groups_and_orphans() {
+    let [first, second] = [0; 2].map(|_| child(|| _ = pause()));
+    show("no such group", setpgid(second, first));
+    say("join", (setpgid(first, 0), setpgid(second, first), getpgid(second) == first));
+    show("signal", kill(-first, SIGKILL));
+    say("both", [0; 3].map(|_| status_of(-first)));
+    status_of(child(|| say("session", (setsid() == getpid(), setsid(), getsid(0) == getpid()))));
+    let mut ends = [0; 2];
+    pipe(ends.as_mut_ptr());
+    status_of(child(|| {
+        child(|| _ = (prctl(PR_SET_PDEATHSIG, SIGKILL as usize), put(ends[1], b"x"), pause()));
+        get("the grandchild runs", ends[0], 1);
+    }));
+    close(ends[1]);
+    get("it has ended with its parent", ends[0], 1);
+}
+
+unsafe fn inheritance() {
+    let (fd, mut private) = (open(c"file".as_ptr(), O_RDWR | O_CREAT, 0o600), 1);
+    let wiped =
+        mmap(null_mut(), 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0).cast::<u8>();
+    madvise(wiped.cast(), 4096, MADV_WIPEONFORK);
+    *wiped = 7;
+    status_of(child(|| {
+        private = 2;
+        say("child", (put(fd, b"abc"), close(fd), chdir(c"/".as_ptr()), umask(0), wiped.read_volatile()));
+    }));
+    say("parent", (private, lseek(fd, 0, SEEK_CUR), access(c"file".as_ptr(), F_OK), umask(0), *wiped));
+    dup2(fd, 8);
+    dup3(fd, 9, O_CLOEXEC);
+    signal(SIGUSR1, SIG_IGN);
+    let script = "kill -USR1 $$; for fd in 8 9; do [ -e /proc/self/fd/$fd ]; echo $?; done";
+    io("after exec", Command::new("/bin/sh").args(["-c", script]).status());
+}
+
+unsafe fn scripts() {
+    let files = [
+        ("./echo", "#! /bin/echo  one argument \n", 0o755),
+        ("./nested", "#!./echo\n", 0o755),
+        ("./loop", "#!./loop\n", 0o755),
+        ("./orphan", "#!/missing\n", 0o755),
+        ("./private", "#!/bin/sh\n", 0o644),
+        ("./cut", "\x7fELF\x02\x01\x01", 0o755),
+    ];
+    for (path, text, mode) in files {
+        std::fs::write(path, text).unwrap();
+        std::fs::set_permissions(path, PermissionsExt::from_mode(mode)).unwrap();
+        say(path, Command::new(path).arg("last").status().map_err(|error| error.raw_os_error()));
+    }
+    io("a directory", Command::new("/usr").status());
+}
+
+unsafe fn shared_futexes() {
+    let fd = memfd_create(c"shared".as_ptr(), 0);
+    ftruncate(fd, 4096);
+    let semaphore = shared::<sem_t>(fd);
+    sem_init(semaphore, 1, 0);
+    let id = child(|| show("at another address", sem_wait(shared(fd))));
+    settle();
+    sem_post(semaphore);
+    status_of(id);
+    let (mutex, mut attributes) = (shared::<pthread_mutex_t>(-1), zeroed());
+    pthread_mutexattr_setpshared(&mut attributes, PTHREAD_PROCESS_SHARED);
+    pthread_mutexattr_setrobust(&mut attributes, PTHREAD_MUTEX_ROBUST);
+    pthread_mutex_init(mutex, &attributes);
+    child(|| _ = (pthread_mutex_lock(mutex), sem_post(semaphore), settle()));
+    sem_wait(semaphore);
+    code("its owner has ended", pthread_mutex_lock(mutex));
+}
+
+unsafe fn segments() {
+    show("empty", shmget(IPC_PRIVATE, 0, 0o600));
+    let id = shmget(IPC_PRIVATE, 100, 0o600);
+    let state = |label| {
+        let mut state = zeroed();
+        say(label, (shmctl(id, IPC_STAT, &mut state), state.shm_segsz, state.shm_nattch));
+    };
+    let memory = shmat(id, null(), 0).cast::<u8>();
+    show("remove", shmctl(id, IPC_RMID, null_mut()));
+    status_of(child(|| {
+        memory.write_volatile(5);
+        state("in the child");
+    }));
+    state("in the parent");
+    say("stored, detach twice", (memory.read_volatile(), shmdt(memory.cast()), shmdt(memory.cast())));
+    state("gone");
+}
+
+unsafe fn locks_of_two_processes() {
+    let fd = open(c"file".as_ptr(), O_RDWR | O_CREAT, 0o600);
+    let mut lock = flock { l_type: F_WRLCK as i16, ..zeroed() };
+    status_of(child(|| show("until its end", fcntl(fd, F_SETLK, &lock))));
+    show("free again", fcntl(fd, F_SETLK, &lock));
+    status_of(child(|| {
+        show("not inherited", fcntl(fd, F_SETLK, &lock));
+        say("the holder", (fcntl(fd, F_GETLK, &mut lock), lock.l_pid == getppid()));
+    }));
+}
+
+unsafe fn a_fault_on_the_signal_stack() {
+    unsafe extern "C" fn skip(_: i32, info: *mut siginfo_t, context: *mut ucontext_t) {
+        let mut stack = zeroed();
+        sigaltstack(null(), &mut stack);
+        say("handler", ((*info).si_code, (*info).si_addr(), stack.ss_flags));
+        let registers = &mut (*context).uc_mcontext.gregs;
+        registers[REG_RAX as usize] = 42;
+        registers[REG_RIP as usize] += 3;
+    }
+    let memory = vec![0_u8; 1 << 16].leak();
+    sigaltstack(
+        &stack_t { ss_sp: memory.as_mut_ptr().cast(), ss_flags: 0, ss_size: memory.len() },
+        null_mut(),
+    );
+    let action =
+        sigaction { sa_sigaction: skip as *const () as usize, sa_flags: SA_SIGINFO | SA_ONSTACK, ..zeroed() };
+    sigaction(SIGSEGV, &action, null_mut());
+    let (mut value, mut vector) = (0x12_3456_usize, 1.5);
+    std::arch::asm!("mov rax, [rax]", inout("rax") value, inout("xmm0") vector);
+    say("registers", (value, vector));
+}
+
+unsafe fn a_loop_that_a_handler_ends() {
+    static FLAG: AtomicU32 = AtomicU32::new(0);
+    extern "C" fn set(signal: i32) {
+        FLAG.store(signal as u32, SeqCst);
+    }
+    signal(SIGUSR1, set as *const () as usize);
+    child(|| _ = (pause_for(1), kill(getppid(), SIGUSR1)));
+    while FLAG.load(SeqCst) == 0 {}
+    say("signal", &FLAG);
+}
