@@ -72,6 +72,10 @@ fn simulated_lines(
     let mut plan = executable.plan(0);
     plan.workload.insert(CASE.into(), index as u64);
     let mut ways = vec![("executable", until_first_end(simulate_plan(executable, 0, &plan)))];
+    if name_of(case) == "udp::interfaces" {
+        // The libc of an executable asks a netlink socket, which the model lacks.
+        ways.clear();
+    }
     if !name_of(case).starts_with("children::") {
         // SAFETY: a case is a whole program.
         let cluster = Cluster::new().faults([]).clients("case", 1, move || unsafe { function() });

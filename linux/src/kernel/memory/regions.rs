@@ -100,8 +100,7 @@ pub(crate) struct MappingTable {
     pub(crate) process: Option<RealProcess>,
     /// Whether the process has no other memory, as is the case for an executable.
     pub(super) is_complete: bool,
-    /// Whether a ring is at work, whose operations refer to the kernel's copies of their arguments.
-    pub(in crate::kernel) is_in_ring: bool,
+
     /// The memory of its rings.
     pub(crate) of_kernel: Range<usize>,
     /// The memory of an executable up to its break.
@@ -127,7 +126,7 @@ impl MappingTable {
             area,
             regions: self.regions.clone(),
             locks_new: false,
-            is_in_ring: false,
+
             process: Some(process),
             is_complete: self.is_complete,
             of_kernel: self.of_kernel.clone(),
@@ -190,8 +189,9 @@ impl MappingTable {
     /// Checks that memory of a call has one of these protections, if it lies among the mappings.
     #[inline]
     pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
-        let is_listed =
-            MAPPED.contains(&address) || (self.is_complete && (address < LOW.end || !self.is_in_ring));
+        // Rings lie elsewhere, and their operations refer to the kernel's copies of their arguments.
+        let is_listed = MAPPED.contains(&address)
+            || (self.is_complete && (address < LOW.end || self.of_kernel.is_empty()));
         match !is_listed || self.allows(address..address.saturating_add(length), protections) {
             true => Ok(()),
             false => Err(CallStop::Errno(libc::EFAULT)),
@@ -204,9 +204,7 @@ impl MappingTable {
             Some(first) => {
                 (range.end <= first.range.end && is_allowed(first)) || self.covers(&range, is_allowed)
             }
-            None => {
-                range.is_empty() || (self.of_kernel.start <= range.start && range.end <= self.of_kernel.end)
-            }
+            None => range.is_empty(),
         }
     }
 

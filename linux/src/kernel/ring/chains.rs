@@ -212,9 +212,7 @@ impl Kernel {
     pub(super) fn advance_ring(&mut self, id: ObjectId) -> CallResult<()> {
         self.ring(id)?;
         let caller = self.call;
-        self.space.mappings.is_in_ring = true;
         while self.advance_chains(id)? {}
-        self.space.mappings.is_in_ring = false;
         self.call = caller;
         self.post_completions(id)
     }
