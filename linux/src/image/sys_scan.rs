@@ -139,7 +139,7 @@ mod tests {
     use seedfast_boundary::random::Random;
 
     #[test]
-    fn an_instruction_is_told_from_an_operand_and_from_a_table() {
+    fn an_instruction_is_distinguished_from_an_operand_and_from_a_table() {
         let moves = [0x48, 0x89, 0xc8].repeat(60);
         assert!(follows_code(&[&moves[..], &[0x0f, 0xa2]].concat(), moves.len()));
         assert!(!follows_code(&[&moves[..], &[0xb8, 0x0f, 0xa2, 0, 0]].concat(), moves.len() + 1));

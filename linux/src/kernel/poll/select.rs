@@ -57,7 +57,7 @@ impl Kernel {
     }
 
     fn polled(&mut self) -> &mut Vec<(i32, u32)> {
-        &mut self.program.threads.get(self.program.signals.caller).polled
+        &mut self.program.threads.get(self.program.signals.caller).image.polled
     }
 
     fn events_of(&mut self, fd: i32, interest: u32) -> Option<u32> {

@@ -104,7 +104,7 @@ impl Kernel {
             self.space.context(thread).tls = tls;
         }
         let record = self.program.threads.get(thread);
-        record.id_word = if flags.has(CLONE_CHILD_CLEARTID) { child_word } else { 0 };
+        record.image.id_word = if flags.has(CLONE_CHILD_CLEARTID) { child_word } else { 0 };
         let id = record.id;
         if flags.has(CLONE_CHILD_SETTID) {
             // Linux ignores a wrong address too.

@@ -92,7 +92,7 @@ impl Kernel {
 
     /// Reports the end of a thread to the one that joins it.
     pub(super) fn clear_id_word(&mut self, thread: usize) {
-        let word = self.program.threads.get(thread).id_word;
+        let word = self.program.threads.get(thread).image.id_word;
         if self.put(word, &0_u32.to_ne_bytes()).is_ok() {
             self.wake_first(self.futex_key(word, false), ANY);
         }

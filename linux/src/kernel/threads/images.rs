@@ -13,10 +13,22 @@ const FIRST_LOOP_HOLD: u64 = 200_000;
 calls! { |kernel, thread|
     SYS_set_tid_address(word: Address) => {
         let record = kernel.program.threads.get(thread);
-        record.id_word = word;
+        record.image.id_word = word;
         Ok(record.id.into())
     };
     pseudo::ENDLESS_LOOP() => kernel.hold_in_loop(thread);
+}
+
+/// What only the threads of executables use.
+#[derive(Default)]
+pub(in crate::kernel) struct ImageThread {
+    /// The address of a futex that is cleared and woken at its end, or 0.
+    pub(in crate::kernel) id_word: usize,
+    /// The descriptors and events for which it waits in `poll` or `select`.
+    pub(in crate::kernel) polled: Vec<(i32, u32)>,
+    /// The time for which it has been held in an endless loop, and the turn in which the last hold ended.
+    looped: u64,
+    released_in: u64,
 }
 
 impl ThreadTable {
@@ -62,14 +74,14 @@ impl Kernel {
     }
 
     fn hold_in_loop(&mut self, thread: usize) -> CallResult {
-        let (turn, looping) = (self.turn.number, &mut self.program.threads.get(thread).looping);
+        let (turn, own) = (self.turn.number, &mut self.program.threads.get(thread).image);
         if std::mem::replace(&mut self.call.stage, 1) == 1 {
-            looping.1 = turn;
+            own.released_in = turn;
             return Ok(0);
         }
-        let waited = if looping.1 == turn { looping.0 } else { 0 };
+        let waited = if own.released_in == turn { own.looped } else { 0 };
         let hold = FIRST_LOOP_HOLD + waited / 2;
-        looping.0 = waited + hold;
+        own.looped = waited + hold;
         Err(self.pause(hold))
     }
 
@@ -87,7 +99,7 @@ impl Kernel {
             _ if is_due || self.program.signals.has_pending() => false,
             SYS_futex | SYS_nanosleep | SYS_clock_nanosleep | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => true,
             SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 => {
-                self.program.threads.slots[thread].iter().flat_map(|record| &record.polled).all(is_idle)
+                self.program.threads.slots[thread].iter().flat_map(|record| &record.image.polled).all(is_idle)
             }
             _ => false,
         }

@@ -48,14 +48,10 @@ pub(super) struct ThreadRecord {
     pub(super) futex: Option<futex::FutexWait>,
     /// The address of its list of robust mutexes.
     robust_list: usize,
-    /// The address of a futex that is cleared and woken at its end, or 0.
-    pub(super) id_word: usize,
-    /// The time for which it has been held in an endless loop, and the turn in which the last hold ended.
-    looping: (u64, u64),
+
     scheduling: policy::SchedulingAttributes,
     holds: preemption::ThreadHolds,
-    /// The descriptors and events for which it waits in `poll` or `select`, if it belongs to an executable.
-    pub(super) polled: Vec<(i32, u32)>,
+    pub(super) image: images::ImageThread,
     /// The signals that it blocks.
     pub(super) mask: u64,
 }
