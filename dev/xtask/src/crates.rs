@@ -3,9 +3,17 @@
 use crate::{TaskResult, cannot, shell};
 use std::hash::{BuildHasher, RandomState};
 
+/// The scenarios of each campaign, and its percentage of the seeds. A worker of fjall spins during compactions, and
+/// aws-lc-rs collects jitter entropy at each start, so their seeds cost many times as much as the others.
+const CAMPAIGNS: [(&[&str], u64); 3] = [
+    (&["fjall"], 8),
+    (&["rustls", "quinn"], 2),
+    (&["sqlite", "lmdb", "redb", "okaywal", "mdns-sd", "rayon", "moka"], 90),
+];
+
 #[derive(clap::Args)]
 pub(crate) struct CratesArgs {
-    /// Seeds of the campaign, from a random base; each runs twice
+    /// Seeds over all crates, from a random base; each runs twice
     #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = crate::positive())]
     seeds: u64,
 }
@@ -19,7 +27,10 @@ pub(crate) fn run(args: &CratesArgs) -> TaskResult {
         shell::run(shell::cargo().current_dir(shell::root().join("examples/crates")).args(arguments))
     };
     let first = RandomState::new().hash_one(()) >> 20;
-    let seeds = format!("{first}..{}", first.saturating_add(args.seeds));
     cargo(&["test", "--locked", "--test", "defects"])?;
-    cargo(&["run", "--locked", "--", "run", "--seeds", &seeds, "--rerun", "100"])
+    CAMPAIGNS.into_iter().try_for_each(|(scenarios, percent)| {
+        let count = (args.seeds.saturating_mul(percent) / 100).max(scenarios.len() as u64);
+        let seeds = format!("{first}..{}", first + count);
+        cargo(&[&["run", "--locked", "--", "run", "--seeds", &seeds, "--rerun", "100"], scenarios].concat())
+    })
 }

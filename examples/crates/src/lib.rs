@@ -13,6 +13,7 @@ use stores::{Fjall, Lmdb, Okaywal, Redb, Sqlite, careful};
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Returns a scenario for each crate, with all default faults but those that expose a known defect.
+/// `dev/xtask/src/crates.rs` gives each its share of the seeds.
 pub fn holding() -> Vec<Cluster> {
     // Both can tear the last commit, after which these two stores do not open.
     let untorn =
