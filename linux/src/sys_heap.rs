@@ -55,13 +55,27 @@ pub(crate) struct NodeHeap {
     free: [usize; CLASSES],
     /// The length of all blocks that are in use.
     pub(crate) allocated: usize,
+    /// What the limits of the program's memory leave for the heap, in bytes.
+    pub(crate) limit: usize,
     /// The value of `allocated` that was last reported to the kernel, and the one above which the next is.
     reported: Range<usize>,
 }
 
 impl NodeHeap {
     pub(crate) fn new(memory: Range<usize>) -> Self {
-        NodeHeap { unused: memory, free: [0; CLASSES], allocated: 0, reported: 0..usize::MAX }
+        NodeHeap {
+            unused: memory,
+            free: [0; CLASSES],
+            allocated: 0,
+            limit: usize::MAX,
+            reported: 0..usize::MAX,
+        }
+    }
+
+    /// Returns a lower bound of the bytes in use. A block is up to a quarter longer than its request.
+    #[inline]
+    pub(crate) fn least_requested(&self) -> usize {
+        self.allocated / 5 * 4
     }
 
     /// Lets each allocation that raises the peak by another `step` bytes call the kernel, which samples its stack.
@@ -79,8 +93,17 @@ impl NodeHeap {
 
     #[inline]
     unsafe fn allocate(&mut self, size: usize, alignment: usize) -> *mut c_void {
+        // SAFETY: the contract is the same.
+        unsafe { self.allocate_instead(size, alignment, 0) }
+    }
+
+    /// Allocates for a caller that then frees `replaced` bytes. glibc would not need both at once.
+    #[inline]
+    unsafe fn allocate_instead(&mut self, size: usize, alignment: usize, replaced: usize) -> *mut c_void {
         let needed = size.saturating_add(alignment.max(HEADER));
-        if needed > 1 << 35 {
+        if needed > 1 << 35 || self.least_requested() + size - replaced > self.limit {
+            // SAFETY: every thread has its `errno`.
+            unsafe { *libc::__errno_location() = libc::ENOMEM };
             return ptr::null_mut();
         }
         let (class, length) = class(needed);
@@ -217,7 +240,10 @@ unsafe extern "C" fn reallocate(pointer: *mut c_void, size: usize, caller: usize
         if size <= usable {
             return pointer;
         }
-        let moved = allocate(size, caller);
+        let moved = match heap_for(caller) {
+            Some(heap) => heap.allocate_instead(size, HEADER, usable),
+            None => allocate(size, caller),
+        };
         if !moved.is_null() {
             ptr::copy_nonoverlapping(pointer.cast::<u8>(), moved.cast(), usable);
             free(pointer);

@@ -2,7 +2,18 @@
 
 use crate::sys_support::*;
 
-cases![limits, settings, ids, the_machine, state_of_libc, the_order_at_exit, an_immediate_exit];
+cases![
+    limits,
+    limit_of_addresses,
+    limit_of_data,
+    capabilities,
+    settings,
+    ids,
+    the_machine,
+    state_of_libc,
+    the_order_at_exit,
+    an_immediate_exit
+];
 
 unsafe fn limits() {
     let mut old = zeroed();
@@ -77,4 +88,43 @@ unsafe fn the_order_at_exit() {
 unsafe fn an_immediate_exit() {
     atexit(announce::<1>);
     _exit(256 + 4);
+}
+
+unsafe fn limit_of_memory(resource: u32) {
+    const PART: usize = 600 << 20;
+    let map = |at, protection, flags| mmap(at, PART, protection, flags | MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    let allocate = |old, length| {
+        let new = std::hint::black_box(realloc(old, length));
+        code("realloc", if new.is_null() { errno() } else { 0 });
+        new
+    };
+    show("setrlimit", setrlimit(resource, &rlimit { rlim_cur: 1 << 30, rlim_max: 1 << 30 }));
+    allocate(null_mut(), 2 * PART);
+    let block = allocate(allocate(null_mut(), 100), PART);
+    ok("beside the heap", map(null_mut(), PROT_WRITE, 0) as isize);
+    free(block);
+    let first = map(null_mut(), PROT_WRITE, 0);
+    ok("in place", map(first, PROT_WRITE, MAP_FIXED) as isize);
+    ok("mremap", mremap(first, PART, 2 * PART, MREMAP_MAYMOVE) as isize);
+    allocate(null_mut(), PART);
+    let reserved = map(null_mut(), PROT_NONE, 0);
+    ok("inaccessible", reserved as isize);
+    show("mprotect", mprotect(reserved, PART, PROT_WRITE));
+    munmap(first, PART);
+    allocate(null_mut(), PART);
+}
+
+unsafe fn limit_of_addresses() {
+    limit_of_memory(RLIMIT_AS);
+}
+
+unsafe fn limit_of_data() {
+    limit_of_memory(RLIMIT_DATA);
+}
+
+unsafe fn capabilities() {
+    [0usize, 200].into_iter().for_each(|capability| ok("bounding set", prctl(PR_CAPBSET_READ, capability)));
+    for command in [PR_CAP_AMBIENT_CLEAR_ALL, PR_CAP_AMBIENT_IS_SET, 9] {
+        show("ambient set", prctl(PR_CAP_AMBIENT, command as usize, 0usize, 0usize, 0usize));
+    }
 }

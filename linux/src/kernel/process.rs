@@ -2,7 +2,7 @@
 //!
 //! It belongs to an ordinary user, leads its own session, and is a child of the supervisor, which has the id 1.
 
-use super::CallStop::{Errno, Refused};
+use super::CallStop::Errno;
 use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
 use super::{CallResult, Kernel, PROCESS_ID, USER_ID, pseudo};
@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 /// The length of a thread's name, with its terminator.
 const NAME: usize = 16;
+const CAP_LAST_CAP: u32 = 40;
 
 choices! {
     enum LimitedResource {
@@ -26,7 +27,8 @@ choices! {
     enum ProcessOption {
         modelled: [
             PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
-            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP,
+            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_CAPBSET_READ,
+            PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_GET_SECUREBITS,
         ],
         ignored: [
             PR_SET_PDEATHSIG | PR_SET_CHILD_SUBREAPER => "the parent never ends, and there are no children",
@@ -34,7 +36,7 @@ choices! {
             PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
             PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
         ],
-        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM, PR_CAPBSET_READ, PR_CAPBSET_DROP, PR_CAP_AMBIENT],
+        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM],
     }
 }
 
@@ -68,7 +70,7 @@ calls! { |kernel, thread|
     SYS_setgroups() => Err(Errno(EPERM));
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
-    /// A limit that is ignored can be read back. A limit of memory below the machine's is refused.
+    /// A limit that is ignored can be read back. Limits of memory count the heap and the mappings, but no stacks or code.
     SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match existing(process)? {
         PROCESS_ID => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
@@ -130,11 +132,9 @@ impl Kernel {
             match resource as u32 {
                 _ if soft > hard => return Err(Errno(EINVAL)),
                 _ if hard > former[1] => return Err(Errno(EPERM)),
-                RLIMIT_AS | RLIMIT_DATA if soft < super::machine::MEMORY => {
-                    return Err(Refused("a limit of memory"));
-                }
                 resource => self.program.process.limits.insert(resource, [soft, hard]),
             };
+            self.limit_heap();
         }
         old.map_or(Ok(()), |old| self.put(old, former.map(u64::to_ne_bytes).as_flattened())).map(|()| 0)
     }
@@ -170,6 +170,15 @@ impl Kernel {
                 Ok(stored(self, O::PR_SET_TIMERSLACK).filter(|slack| *slack > 0).unwrap_or(50_000))
             }
             O::PR_GET_SECCOMP => Ok(SECCOMP_MODE_DISABLED.into()),
+            O::PR_GET_SECUREBITS => Ok(0),
+            O::PR_CAPBSET_READ if word as u32 > CAP_LAST_CAP => Err(Errno(EINVAL)),
+            O::PR_CAPBSET_READ => Ok(1),
+            O::PR_CAPBSET_DROP => Err(Errno(EPERM)),
+            O::PR_CAP_AMBIENT => match word as i32 {
+                PR_CAP_AMBIENT_IS_SET | PR_CAP_AMBIENT_LOWER | PR_CAP_AMBIENT_CLEAR_ALL => Ok(0),
+                PR_CAP_AMBIENT_RAISE => Err(Errno(EPERM)),
+                _ => Err(Errno(EINVAL)),
+            },
             O::PR_SET_PDEATHSIG if word as u32 > SIGRTMAX() as u32 => Err(Errno(EINVAL)),
             O::PR_SET_DUMPABLE | O::PR_SET_KEEPCAPS if word as u32 > 1 => Err(Errno(EINVAL)),
             O::PR_SET_NO_NEW_PRIVS if word as u32 != 1 => Err(Errno(EINVAL)),

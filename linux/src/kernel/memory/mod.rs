@@ -2,6 +2,7 @@
 //!
 //! The table has what a program maps itself. Its heap, stacks, statics and rings lie elsewhere, and stay mapped.
 
+mod limits;
 pub(super) mod paging;
 mod regions;
 
@@ -95,12 +96,17 @@ impl Kernel {
         }
     }
 
-    /// Checks that the program's limits allow further mapped bytes.
-    fn check_growth(&self, bytes: usize, is_locked: bool) -> CallResult<()> {
-        let limit = self.soft_limit(RLIMIT_AS);
-        let mapped = || self.space.mappings.regions().map(|region| region.range.len()).sum::<usize>();
-        if limit != RLIM_INFINITY && (mapped() + bytes) as u64 > limit {
-            return Err(Errno(ENOMEM));
+    /// Checks that the program's limits allow further mapped bytes, in place of those in `replaced`.
+    fn check_growth(
+        &mut self,
+        bytes: usize,
+        replaced: &Range<usize>,
+        is_data: bool,
+        is_locked: bool,
+    ) -> CallResult<()> {
+        self.check_memory_limit(RLIMIT_AS, bytes, replaced)?;
+        if is_data {
+            self.check_memory_limit(RLIMIT_DATA, bytes, replaced)?;
         }
         if is_locked && !self.may_lock(bytes) { Err(Errno(EAGAIN)) } else { Ok(()) }
     }
@@ -124,7 +130,7 @@ impl Kernel {
         };
         let (range, writes) = (self.place(at, length, flags)?, protection.has(PROT_WRITE));
         let is_locked = flags.has(MAP_LOCKED) || self.space.mappings.locks_new;
-        self.check_growth(range.len(), is_locked)?;
+        self.check_growth(range.len(), &range, writes && !is_shared, is_locked)?;
         if writes && length > MOST_COMMITTED && !(flags.has(MAP_NORESERVE) || (is_shared && object.is_some()))
         {
             return Err(Errno(ENOMEM));
@@ -166,6 +172,7 @@ impl Kernel {
         let start = region.range.start;
         self.remove_regions(&region.range);
         self.space.mappings.insert(region);
+        self.limit_heap();
         start as i64
     }
 
@@ -187,11 +194,17 @@ impl Kernel {
         }
         area.unmap(&(range.start.max(area.range().start)..range.end.min(area.range().end)))?;
         self.remove_regions(&range);
+        self.limit_heap();
         Ok(0)
     }
 
     fn protect(&mut self, range: Range<usize>, protection: PageProtection) -> CallResult {
         self.check_mapped(&range)?;
+        let parts = self.space.mappings.within(&range).filter(|part| !part.is_shared && !part.is_data());
+        let new_data: usize = parts.map(|part| part.range.len()).sum();
+        if protection.has(PROT_WRITE) && new_data > 0 {
+            self.check_memory_limit(RLIMIT_DATA, new_data, &(0..0))?;
+        }
         let shared =
             self.space.mappings.within(&range).filter(|part| part.is_shared && protection.has(PROT_WRITE));
         for source in shared.filter_map(|part| part.source).collect::<Vec<_>>() {
@@ -205,6 +218,7 @@ impl Kernel {
             _ => return Err(Refused("another protection of a stack or a static")),
         }
         self.space.mappings.update(&range, |part| part.protection = protection.bits());
+        self.limit_heap();
         Ok(0)
     }
 
@@ -229,7 +243,7 @@ impl Kernel {
         if !table.covers(&kept, |_| true) || !table.within(&kept).is_sorted_by(MappedRegion::continues_in) {
             return Err(Errno(EFAULT));
         }
-        self.check_growth(length - kept.len(), first.is_locked)?;
+        self.check_growth(length - kept.len(), &(0..0), first.is_data(), first.is_locked)?;
         let range = match is_fixed {
             true => self.place(to, length, MapFlags(MAP_FIXED as u32))?,
             false if self.is_free(&(kept.end..in_place.end))? => in_place,
