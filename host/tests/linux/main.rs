@@ -19,12 +19,14 @@ mod sys_files;
 mod sys_futexes;
 mod sys_memory;
 mod sys_metadata;
+mod sys_netlink;
 mod sys_paths;
 mod sys_pipes;
 mod sys_process;
 mod sys_rings;
 mod sys_runner;
 mod sys_signals;
+mod sys_socket_extras;
 mod sys_support;
 mod sys_tcp;
 mod sys_tcp_options;
@@ -45,6 +47,8 @@ fn main() -> std::process::ExitCode {
         sys_tcp::CASES,
         sys_tcp_options::CASES,
         sys_udp::CASES,
+        sys_socket_extras::CASES,
+        sys_netlink::CASES,
         // Files and memory.
         sys_contents::CASES,
         sys_files::CASES,

@@ -34,7 +34,7 @@ unsafe fn send_to(fd: i32, bytes: &[u8], to: SocketAddr) -> isize {
 }
 
 /// Returns a sender that is connected to a receiver.
-unsafe fn ends() -> (i32, i32) {
+pub unsafe fn ends() -> (i32, i32) {
     let ((sender, _), (receiver, address)) = (bound(SOCK_DGRAM), bound(SOCK_DGRAM));
     dial(sender, address);
     (sender, receiver)
@@ -45,7 +45,7 @@ unsafe fn refusing() -> SocketAddr {
     local(ends().0)
 }
 
-unsafe fn show_message(fd: i32, room: usize, flags: i32) {
+pub unsafe fn show_message(fd: i32, room: usize, flags: i32) {
     let (mut bytes, mut control) = ([0; 4], [0u64; 32]);
     let mut buffer = vector(&mut bytes);
     let mut header =
@@ -57,7 +57,7 @@ unsafe fn show_message(fd: i32, room: usize, flags: i32) {
     );
 }
 
-unsafe fn send_with<T>(fd: i32, level: i32, kind: i32, value: T) {
+pub unsafe fn send_with<T>(fd: i32, level: i32, kind: i32, value: T) {
     #[repr(C)]
     struct Control<T>(cmsghdr, T);
     let cmsg_len = size_of::<cmsghdr>() + size_of::<T>();

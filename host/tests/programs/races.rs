@@ -162,12 +162,14 @@ fn spin_loops_end_after_the_same_number_of_rounds_in_every_job() {
 
 /// A worker takes a message from a queue and puts it back until the other takes it, as those of fjall do.
 fn requeue<const READS_CLOCK: bool, const BLOCKS: bool>() {
-    let (queue, began) = (Mutex::new(true), std::time::Instant::now());
+    let (queue, references, began) = (Mutex::new(true), AtomicU32::new(0), std::time::Instant::now());
     let pass_on = || {
         while let Ok(has_message) = queue.lock()
             && *has_message
         {
-            assert!(!READS_CLOCK || began.elapsed() < Duration::from_secs(1));
+            // The site that is passed most often lies within the critical section.
+            (0..8).for_each(|_| _ = references.fetch_add(1, SeqCst));
+            assert!(!READS_CLOCK || began.elapsed() < Duration::from_secs(5));
         }
     };
     let take = || {
@@ -180,7 +182,7 @@ fn requeue<const READS_CLOCK: bool, const BLOCKS: bool>() {
         }
     };
     together(pass_on, take);
-    assert!(began.elapsed() < Duration::from_secs(1));
+    assert!(began.elapsed() < Duration::from_secs(5));
 }
 
 #[test]

@@ -35,3 +35,50 @@ fn a_leak_reaches_the_limit_that_the_program_has_set() {
     });
     assert!(leaking.failure().contains("Too many open files"));
 }
+
+#[test]
+fn an_option_is_accepted_and_only_the_use_that_would_differ_is_refused() {
+    use libc::*;
+    fn exchange<T>(name: i32, value: T) {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let fd = std::os::fd::AsRawFd::as_raw_fd(&socket);
+        // SAFETY: the pointer and the length are those of the value.
+        println!("{}", unsafe {
+            setsockopt(fd, SOL_SOCKET, name, (&raw const value).cast(), size_of::<T>() as u32)
+        });
+        socket.send_to(b"abc", socket.local_addr().unwrap()).unwrap();
+        socket.recv(&mut [0]).unwrap();
+    }
+    let stamped = alone(|| exchange(SO_TIMESTAMPING, SOF_TIMESTAMPING_TX_SOFTWARE));
+    let filtered = alone(|| {
+        let mut truncate = sock_filter { code: BPF_RET as u16, jt: 0, jf: 0, k: 9 };
+        exchange(SO_ATTACH_FILTER, sock_fprog { len: 1, filter: &mut truncate });
+    });
+    for (ran, name) in [(stamped, "`SO_TIMESTAMPING`"), (filtered, "`SO_ATTACH_FILTER`")] {
+        assert!(ran.lines.contains(&"0".into()) && ran.failure().contains(name), "{}", ran.failure());
+    }
+    // SAFETY: the call takes no memory.
+    let generic = alone(|| _ = unsafe { socket(AF_NETLINK, SOCK_RAW, NETLINK_GENERIC) });
+    assert!(generic.failure().contains("`NETLINK_GENERIC`"));
+}
+
+#[test]
+fn the_getifaddrs_of_glibc_finds_the_interfaces_through_netlink() {
+    type ListInterfaces = unsafe extern "C" fn(*mut *mut libc::ifaddrs) -> i32;
+    // SAFETY: this is the signature of the function, which the simulator's own would hide.
+    let list: ListInterfaces =
+        unsafe { std::mem::transmute(libc::dlsym(libc::RTLD_NEXT, c"getifaddrs".as_ptr())) };
+    // SAFETY: each entry has a name, and an address of at least the length of one of IPv4.
+    let main = move || unsafe {
+        let mut next = std::ptr::null_mut();
+        assert_eq!(list(&mut next), 0);
+        while let Some(entry) = next.as_ref() {
+            let (name, address) = (std::ffi::CStr::from_ptr(entry.ifa_name), *entry.ifa_addr);
+            if address.sa_family == libc::AF_INET as u16 {
+                println!("{} {:?}", name.to_string_lossy(), &address.sa_data[2..6]);
+            }
+            next = entry.ifa_next;
+        }
+    };
+    assert_eq!(run(&calm().clients("a", 1, main), 1).printed(), ["lo [127, 0, 0, 1]", "eth0 [10, 0, 0, 1]"]);
+}

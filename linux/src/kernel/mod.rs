@@ -17,6 +17,7 @@ pub(crate) mod diagnosis;
 mod files;
 mod machine;
 mod memory;
+mod netlink;
 mod network;
 mod poll;
 mod process;

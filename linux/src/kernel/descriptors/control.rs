@@ -178,7 +178,7 @@ impl Kernel {
             (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
             (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
-            (ObjectKind::Socket(_) | ObjectKind::Unix(_), _) => {
+            (kind, _) if kind.is_socket() => {
                 return self.socket_ioctl(id, request, argument);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,

@@ -25,6 +25,7 @@ impl Kernel {
             ObjectKind::Pipe(_) if self.fifo_inode(id).is_some() => "a FIFO".into(),
             ObjectKind::Pipe(_) => "a pipe".into(),
             ObjectKind::Unix(socket) => socket.describe(),
+            ObjectKind::Netlink(_) => "a netlink socket".into(),
             ObjectKind::Counter(_) => "an eventfd".into(),
             ObjectKind::Timer { .. } => "a timerfd".into(),
             ObjectKind::Signals(_) => "a signalfd".into(),

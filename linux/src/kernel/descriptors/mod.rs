@@ -38,6 +38,7 @@ pub(super) enum ObjectKind {
     File(OpenInode),
     Socket(SocketObject),
     Unix(Box<UnixSocket>),
+    Netlink(Box<super::netlink::NetlinkSocket>),
     Pipe(pipes::PipeEnd),
     Counter(counter::EventCounter),
     /// A `timerfd`.
@@ -50,7 +51,7 @@ pub(super) enum ObjectKind {
 
 impl ObjectKind {
     pub(super) fn is_socket(&self) -> bool {
-        matches!(self, Self::Socket(_) | Self::Unix(_))
+        matches!(self, Self::Socket(_) | Self::Unix(_) | Self::Netlink(_))
     }
 
     /// Whether Linux gives it an anonymous inode.

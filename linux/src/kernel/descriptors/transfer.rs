@@ -193,8 +193,8 @@ impl Kernel {
             ObjectKind::Zero { .. } => self.scratch.resize(most, 0),
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, buffers, at)?,
-            ObjectKind::Socket(_) | ObjectKind::Unix(_) if most == 0 => {}
-            ObjectKind::Socket(_) | ObjectKind::Unix(_) => {
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) if most == 0 => {}
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) => {
                 return self.try_receive(
                     id,
                     buffers,

@@ -57,7 +57,7 @@ impl NetworkInterface {
         Self::ALL.into_iter().find(|interface| *interface as i32 == index)
     }
 
-    fn select<T>(self, of_loopback: T, of_ethernet: T) -> T {
+    pub(in crate::kernel) fn select<T>(self, of_loopback: T, of_ethernet: T) -> T {
         if self == Self::Loopback { of_loopback } else { of_ethernet }
     }
 
@@ -81,7 +81,16 @@ impl NetworkInterface {
         IFF_UP | IFF_RUNNING | IFF_LOWER_UP | self.select(IFF_LOOPBACK, IFF_BROADCAST | IFF_MULTICAST)
     }
 
-    pub(super) fn mtu(self) -> i32 {
+    pub(in crate::kernel) fn hardware_type(self) -> u16 {
+        self.select(ARPHRD_LOOPBACK, ARPHRD_ETHER)
+    }
+
+    /// Returns its MAC address, which is a locally administered one.
+    pub(in crate::kernel) fn hardware_address(self, node: u8) -> [u8; 6] {
+        self.select([0; 6], [2, 0, 0, 0, 0, node + 1])
+    }
+
+    pub(in crate::kernel) fn mtu(self) -> i32 {
         self.select(65_536, 1_500)
     }
 }

@@ -81,7 +81,7 @@ pub(super) struct TcpConnection {
     /// Whether this end closed its half first, so that it goes through `TIME_WAIT`.
     pub(super) closed_first: bool,
     timeouts: TcpTimeouts,
-    last_arrival: u64,
+    pub(super) last_arrival: u64,
     /// Since when this end has been waiting for an acknowledgement that makes progress.
     stalled_since: Option<u64>,
     /// The number of retransmissions and probes since the last arrival, and the time of the last one.

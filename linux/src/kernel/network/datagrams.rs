@@ -208,7 +208,9 @@ impl Kernel {
     fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
         let (time, socket) = (self.wall_clock(), &mut self.network.sockets[slot]);
         let queues = &mut socket.datagrams;
-        if queues.charged > 0 && queues.charged + datagram.charge() > socket.options.receive_buffer {
+        let is_full =
+            queues.charged > 0 && queues.charged + datagram.charge() > socket.options.receive_buffer;
+        if is_full || socket.options.drops_all() {
             queues.drops = queues.drops.wrapping_add(1);
             return;
         }

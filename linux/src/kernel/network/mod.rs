@@ -5,6 +5,7 @@
 mod address;
 mod connection;
 mod datagrams;
+mod error_queue;
 mod http;
 mod options;
 mod ports;
@@ -15,7 +16,7 @@ mod udp;
 pub(crate) use address::{NetworkInterface, NetworkSettings, PortDirectory, encode_address, node_address};
 pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
 pub(super) use queries::SocketRequest;
-pub(super) use udp::{Ipv4Control, Ipv6Control};
+pub(super) use udp::{Ipv4Control, Ipv6Control, SocketControl};
 
 use super::CallStop::Errno;
 use super::arguments::choices;
@@ -88,6 +89,8 @@ struct InternetSocket {
     backlog: usize,
     accept_queue: VecDeque<SocketSlot>,
     datagrams: DatagramQueues,
+    /// The numbers of the sends with `MSG_ZEROCOPY` whose completion has not been read.
+    completed_sends: std::ops::Range<u32>,
 }
 
 impl InternetSocket {
@@ -105,6 +108,7 @@ impl InternetSocket {
             backlog: 0,
             accept_queue: VecDeque::new(),
             datagrams: DatagramQueues::default(),
+            completed_sends: 0..0,
         }
     }
 

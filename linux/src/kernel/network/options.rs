@@ -1,13 +1,15 @@
 //! The options of TCP, UDP, IPv4 and IPv6.
 
+use super::address::decode_address;
 use super::datagrams::GroupMembership;
 use super::{NetworkInterface, SocketSlot};
-use crate::kernel::CallStop::Errno;
+use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::choices;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::sockets::{OptionValue, SocketOptions, decode_option};
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
+use std::mem::offset_of;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
@@ -21,15 +23,16 @@ const ECN_BITS: i32 = 3;
 
 choices! {
     pub(in crate::kernel) enum TcpOption {
-        modelled: [TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT, TCP_USER_TIMEOUT, TCP_SYNCNT],
+        modelled: [TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT, TCP_USER_TIMEOUT, TCP_SYNCNT, TCP_INQ, TCP_ULP],
         ignored: [
             TCP_NODELAY | TCP_CORK | TCP_QUICKACK | TCP_DEFER_ACCEPT | TCP_FASTOPEN | TCP_FASTOPEN_CONNECT
-                => "they only change when the same bytes arrive",
+                | TCP_FASTOPEN_NO_COOKIE => "they only change when the same bytes arrive",
             TCP_MAXSEG | TCP_CONGESTION | TCP_WINDOW_CLAMP | TCP_NOTSENT_LOWAT | TCP_THIN_LINEAR_TIMEOUTS | TCP_LINGER2
                 => "they only tune speed and memory",
+            TCP_SAVE_SYN => "only `TCP_SAVED_SYN` shows its effect",
             TCP_INFO => "it reports the state, and zeros for the statistics",
         ],
-        refused: [TCP_MD5SIG, TCP_REPAIR, TCP_ULP, TCP_INQ, TCP_SAVE_SYN, TCP_ZEROCOPY_RECEIVE],
+        refused: [TCP_MD5SIG, TCP_REPAIR, TCP_SAVED_SYN, TCP_ZEROCOPY_RECEIVE],
     }
     pub(in crate::kernel) enum UdpOption {
         modelled: [UDP_CORK, UDP_SEGMENT],
@@ -40,22 +43,29 @@ choices! {
         modelled: [
             IP_TOS, IP_TTL, IP_PKTINFO, IP_RECVTOS, IP_RECVTTL, IP_RECVERR, IP_MTU, IP_MTU_DISCOVER, IP_FREEBIND,
             IP_MULTICAST_IF, IP_MULTICAST_TTL, IP_MULTICAST_LOOP, IP_MULTICAST_ALL, IP_ADD_MEMBERSHIP,
-            IP_DROP_MEMBERSHIP, IP_ADD_SOURCE_MEMBERSHIP, IP_DROP_SOURCE_MEMBERSHIP,
+            IP_DROP_MEMBERSHIP, IP_ADD_SOURCE_MEMBERSHIP, IP_DROP_SOURCE_MEMBERSHIP, IP_TRANSPARENT,
+            IP_RECVORIGDSTADDR, SO_ORIGINAL_DST,
+            MCAST_JOIN_GROUP, MCAST_LEAVE_GROUP, MCAST_JOIN_SOURCE_GROUP, MCAST_LEAVE_SOURCE_GROUP,
         ],
-        ignored: [IP_BIND_ADDRESS_NO_PORT => "it only saves ports"],
-        refused: [IP_OPTIONS, IP_HDRINCL, IP_TRANSPARENT, IP_RECVORIGDSTADDR, IP_BLOCK_SOURCE, MCAST_JOIN_GROUP],
+        ignored: [
+            IP_BIND_ADDRESS_NO_PORT => "it only saves ports",
+            IP_OPTIONS | IP_RECVOPTS | IP_RETOPTS => "no packet has options, and setting some is refused",
+        ],
+        refused: [IP_HDRINCL, IP_MINTTL, IP_BLOCK_SOURCE, MCAST_BLOCK_SOURCE],
     }
     pub(in crate::kernel) enum Ipv6Option {
         modelled: [
             IPV6_V6ONLY, IPV6_TCLASS, IPV6_UNICAST_HOPS, IPV6_RECVPKTINFO, IPV6_RECVTCLASS, IPV6_RECVHOPLIMIT,
             IPV6_RECVERR, IPV6_MTU, IPV6_MTU_DISCOVER, IPV6_DONTFRAG, IPV6_FREEBIND, IPV6_ADD_MEMBERSHIP,
-            IPV6_DROP_MEMBERSHIP,
+            IPV6_DROP_MEMBERSHIP, IPV6_TRANSPARENT, IPV6_RECVORIGDSTADDR, IP6T_SO_ORIGINAL_DST,
+            MCAST_JOIN_GROUP, MCAST_LEAVE_GROUP, MCAST_JOIN_SOURCE_GROUP, MCAST_LEAVE_SOURCE_GROUP,
         ],
         ignored: [
             IPV6_MULTICAST_IF | IPV6_MULTICAST_HOPS | IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL
                 => "only loopback has an address of IPv6, so groups are unreachable",
+            IPV6_FLOWINFO_SEND | IPV6_AUTOFLOWLABEL | IPV6_RECVPATHMTU => "they concern routers",
         ],
-        refused: [IPV6_ADDRFORM, IPV6_TRANSPARENT, IPV6_RECVORIGDSTADDR],
+        refused: [IPV6_ADDRFORM],
     }
 }
 
@@ -70,6 +80,8 @@ fn default_and_range(level: i32, name: i32) -> (i32, Option<RangeInclusive<i32>>
         (SOL_TCP, TCP_LINGER2) => (60, Some(i32::MIN..=i32::MAX)),
         (SOL_TCP, TCP_USER_TIMEOUT | TCP_FASTOPEN) => (0, Some(0..=i32::MAX)),
         (SOL_TCP, TCP_DEFER_ACCEPT | TCP_WINDOW_CLAMP | TCP_NOTSENT_LOWAT) => (0, Some(i32::MIN..=i32::MAX)),
+        (SOL_TCP, TCP_INQ | TCP_FASTOPEN_NO_COOKIE) => (0, Some(0..=1)),
+        (SOL_TCP, TCP_SAVE_SYN) => (0, Some(0..=2)),
         (SOL_UDP, UDP_SEGMENT) => (0, Some(0..=65_535)),
         (SOL_IP, IP_TTL) | (SOL_IPV6, IPV6_UNICAST_HOPS) => (64, Some(-1..=255)),
         (SOL_IP, IP_MULTICAST_TTL) | (SOL_IPV6, IPV6_MULTICAST_HOPS) => (1, Some(-1..=255)),
@@ -80,7 +92,7 @@ fn default_and_range(level: i32, name: i32) -> (i32, Option<RangeInclusive<i32>>
         (SOL_IPV6, IPV6_MULTICAST_IF) => (0, Some(0..=NetworkInterface::Ethernet as i32)),
         (SOL_TCP, TCP_QUICKACK)
         | (SOL_IP, IP_MULTICAST_LOOP | IP_MULTICAST_ALL)
-        | (SOL_IPV6, IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL) => (1, None),
+        | (SOL_IPV6, IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL | IPV6_AUTOFLOWLABEL) => (1, None),
         _ => (0, None),
     }
 }
@@ -92,6 +104,7 @@ fn is_membership(level: i32, name: i32) -> bool {
             SOL_IP,
             IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP | IP_DROP_SOURCE_MEMBERSHIP
         ) | (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP)
+            | (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP..=MCAST_LEAVE_SOURCE_GROUP)
     )
 }
 
@@ -133,6 +146,9 @@ impl Kernel {
     ) -> CallResult<()> {
         let (slot, socket) = self.internet(id)?;
         socket.options.check_option(level, name, ENOPROTOOPT)?;
+        if (level, name) == (SOL_IP, IP_OPTIONS) && !value.0.is_empty() {
+            return Err(Refused("a header with `IP_OPTIONS`"));
+        }
         // IPv4 also takes a single byte.
         let widened = [value.0.first().copied().unwrap_or(0), 0, 0, 0];
         let value =
@@ -140,8 +156,11 @@ impl Kernel {
         let (is_udp, (default, range)) = (socket.is_udp(), default_and_range(level, name));
         let number = match (level, name) {
             _ if is_membership(level, name) && !is_udp => return Err(Errno(EPROTO)),
-            _ if is_membership(level, name) => return self.change_membership(slot, name, value),
-            (SOL_TCP, TCP_INFO) | (SOL_IP, IP_MTU) | (SOL_IPV6, IPV6_MTU) => return Err(Errno(ENOPROTOOPT)),
+            _ if is_membership(level, name) => return self.change_membership(slot, level, name, value),
+            (SOL_TCP, TCP_INFO)
+            | (SOL_IP, IP_MTU | SO_ORIGINAL_DST)
+            | (SOL_IPV6, IPV6_MTU | IP6T_SO_ORIGINAL_DST) => return Err(Errno(ENOPROTOOPT)),
+            (SOL_TCP, TCP_ULP) => return Err(Errno(ENOENT)),
             (SOL_TCP, TCP_CONGESTION) => CONGESTION_CONTROLS
                 .iter()
                 .position(|name| name.as_bytes() == value.name())
@@ -196,15 +215,32 @@ impl Kernel {
         found.map(Some).ok_or(Errno(error))
     }
 
-    fn change_membership(&mut self, slot: SocketSlot, name: i32, value: OptionValue<'_>) -> CallResult<()> {
+    fn change_membership(
+        &mut self,
+        slot: SocketSlot,
+        level: i32,
+        name: i32,
+        value: OptionValue<'_>,
+    ) -> CallResult<()> {
         let ipv4_at = |offset| value.field::<4>(offset).map(IpAddr::from);
-        // The value is an `ip_mreq` or `ip_mreqn`, an `ipv6_mreq`, or an `ip_mreq_source`.
+        let stored_at = |offset| {
+            let storage = value.field::<{ size_of::<sockaddr_storage>() }>(offset)?;
+            let (domain, error) = if level == SOL_IP { (AF_INET, EINVAL) } else { (AF_INET6, EADDRNOTAVAIL) };
+            decode_address(domain, &storage).map(|address| address.ip()).or(Err(Errno(error)))
+        };
+        // The value is an `ip_mreq` or `ip_mreqn`, an `ipv6_mreq`, a `group_req` or `group_source_req`, or an `ip_mreq_source`.
         let (group, address, index, source) = match name {
             IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP => {
                 (ipv4_at(0)?, value.field(4)?, value.int_at(8).unwrap_or(0), None)
             }
             IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP => {
                 (value.field::<16>(0)?.into(), [0; 4], value.int_at(16)?, None)
+            }
+            MCAST_JOIN_GROUP..=MCAST_LEAVE_SOURCE_GROUP => {
+                let has_source = matches!(name, MCAST_JOIN_SOURCE_GROUP | MCAST_LEAVE_SOURCE_GROUP);
+                let source =
+                    has_source.then(|| stored_at(offset_of!(group_source_req, gsr_source))).transpose()?;
+                (stored_at(offset_of!(group_req, gr_group))?, [0; 4], value.int_at(0)?, source)
             }
             _ => (ipv4_at(0)?, value.field(4)?, 0, Some(ipv4_at(8)?)),
         };
@@ -213,7 +249,14 @@ impl Kernel {
             GroupMembership { group, interface, source },
             &mut self.network.sockets[slot].datagrams.memberships,
         );
-        let joins = matches!(name, IP_ADD_MEMBERSHIP | IPV6_ADD_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP);
+        let joins = matches!(
+            name,
+            IP_ADD_MEMBERSHIP
+                | IPV6_ADD_MEMBERSHIP
+                | IP_ADD_SOURCE_MEMBERSHIP
+                | MCAST_JOIN_GROUP
+                | MCAST_JOIN_SOURCE_GROUP
+        );
         match (joins, all.contains(&membership)) {
             (true, _) if !group.is_multicast() => return Err(Errno(EINVAL)),
             (true, true) => return Err(Errno(EADDRINUSE)),
@@ -241,6 +284,8 @@ impl Kernel {
         let setting = socket.options.setting(level, name);
         let number = match (level, name) {
             _ if is_membership(level, name) => return Err(Errno(ENOPROTOOPT)),
+            (SOL_IP | SOL_IPV6, SO_ORIGINAL_DST) => return Err(Errno(ENOPROTOOPT)),
+            (SOL_TCP, TCP_ULP) | (SOL_IP, IP_OPTIONS) => return Ok(Vec::new()),
             (SOL_TCP, TCP_INFO) => return Ok(padded(&[socket.tcp_state() as u8], size_of::<tcp_info>())),
             (SOL_TCP, TCP_CONGESTION) => {
                 return Ok(padded(CONGESTION_CONTROLS[setting as usize].as_bytes(), CONGESTION_NAME));

@@ -119,8 +119,14 @@ impl Kernel {
         let (slot, socket) = self.internet(id)?;
         let address = decode_address(socket.options.domain, address)?;
         let (ip, is_invalid) = (address.ip(), address.is_ipv4() && socket.is_ipv6_only());
-        let is_free =
-            socket.options.is_on(SOL_IP, IP_FREEBIND) || socket.options.is_on(SOL_IPV6, IPV6_FREEBIND);
+        let is_free = [
+            (SOL_IP, IP_FREEBIND),
+            (SOL_IP, IP_TRANSPARENT),
+            (SOL_IPV6, IPV6_FREEBIND),
+            (SOL_IPV6, IPV6_TRANSPARENT),
+        ]
+        .into_iter()
+        .any(|(level, name)| socket.options.is_on(level, name));
         if !(is_free || ip.is_unspecified() || is_group(ip) || self.interface_of(ip).is_some()) {
             return Err(Errno(EADDRNOTAVAIL));
         }

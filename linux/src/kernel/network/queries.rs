@@ -19,9 +19,10 @@ choices! {
     pub(in crate::kernel) enum SocketRequest {
         modelled: [
             FIONREAD, TIOCOUTQ, SIOCOUTQNSD, SIOCATMARK, SIOCGIFINDEX, SIOCGIFNAME, SIOCGIFFLAGS, SIOCGIFMTU,
-            SIOCGIFADDR, SIOCGIFNETMASK,
+            SIOCGIFADDR, SIOCGIFNETMASK, SIOCGIFCONF, SIOCGIFHWADDR, SIOCGIFBRDADDR,
         ],
-        refused: [SIOCGSTAMP, SIOCGIFCONF, SIOCGIFHWADDR, SIOCGIFBRDADDR, SIOCETHTOOL],
+        ignored: [SIOCETHTOOL => "it fails with `EOPNOTSUPP`, as with a driver that lacks it"],
+        refused: [SIOCGSTAMP],
     }
 }
 
@@ -102,6 +103,9 @@ impl Kernel {
         let is_specific = request.to_le_bytes()[1] == REQUEST_TYPE;
         let request =
             R::decode(request as usize).map_err(|stop| if is_specific { stop } else { Errno(ENOTTY) })?;
+        if request == R::SIOCGIFCONF {
+            return self.list_interfaces(argument).map(|()| 0);
+        }
         if !matches!(request, R::FIONREAD | R::TIOCOUTQ | R::SIOCOUTQNSD | R::SIOCATMARK) {
             return self.interface_ioctl(request, argument).map(|()| 0);
         }
@@ -120,6 +124,28 @@ impl Kernel {
         self.put(argument, &(count as i32).to_ne_bytes()).map(|()| 0)
     }
 
+    /// Completes an `ifconf`. Without a buffer, it reports the length that one needs.
+    fn list_interfaces(&mut self, list: usize) -> CallResult<()> {
+        let (room, buffer) =
+            (self.get_u32(list)? as i32, self.get_word(list + std::mem::offset_of!(ifconf, ifc_ifcu))?);
+        let mut length = 0;
+        for interface in NetworkInterface::ALL {
+            if buffer != 0 {
+                if (length + size_of::<ifreq>()) as i32 > room {
+                    break;
+                }
+                let address = encode_address((interface.address(self.setup.node), 0).into());
+                self.put_fields(
+                    buffer + length,
+                    size_of::<ifreq>(),
+                    &[(0, interface.name().to_bytes()), (IFNAMSIZ, &address)],
+                )?;
+            }
+            length += size_of::<ifreq>();
+        }
+        self.put(list, &(length as i32).to_ne_bytes())
+    }
+
     /// Completes an `ifreq`.
     fn interface_ioctl(&mut self, request: SocketRequest, name: usize) -> CallResult<()> {
         let value = name + IFNAMSIZ;
@@ -135,6 +161,14 @@ impl Kernel {
             SocketRequest::SIOCGIFMTU => self.put(value, &interface.mtu().to_ne_bytes()),
             SocketRequest::SIOCGIFADDR => self.put(value, &encode(interface.address(self.setup.node))),
             SocketRequest::SIOCGIFNETMASK => self.put(value, &encode(interface.netmask())),
+            SocketRequest::SIOCGIFBRDADDR => {
+                self.put(value, &encode(interface.select(Ipv4Addr::UNSPECIFIED, interface.broadcast())))
+            }
+            SocketRequest::SIOCGIFHWADDR => {
+                let address = interface.hardware_address(self.setup.node);
+                self.put(value, &[&interface.hardware_type().to_ne_bytes()[..], &address].concat())
+            }
+            SocketRequest::SIOCETHTOOL => Err(Errno(EOPNOTSUPP)),
             _ => self.put(value, &(interface as i32).to_ne_bytes()),
         }
     }

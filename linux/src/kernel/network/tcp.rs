@@ -30,7 +30,7 @@ pub(super) const OPERATIONS: SocketOperations = SocketOperations {
 impl InternetSocket {
     #[inline]
     pub(super) fn stream_readiness(&self) -> u32 {
-        let failed = when(self.options.error.is_some(), FAILED);
+        let failed = when(self.has_error(), FAILED);
         let Some(connection) = &self.connection else {
             return match self.options.is_listening {
                 true => when(!self.accept_queue.is_empty(), READABLE),
@@ -179,9 +179,21 @@ impl Kernel {
         Ok(())
     }
 
+    /// Connects for `MSG_FASTOPEN`. As without a cookie of the server, the bytes are sent only after the handshake.
+    fn open_for_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult<()> {
+        let may_wait = !message.flags.has(MSG_DONTWAIT) && !self.object(id)?.is_nonblocking;
+        match self.tcp_connect(id, message.to.as_deref().unwrap_or_default()) {
+            Err(Errno(EINPROGRESS | EALREADY)) if may_wait => Err(Errno(EAGAIN)),
+            result => result,
+        }
+    }
+
     fn tcp_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
         if message.flags.has(MSG_OOB) {
             return Err(Refused("urgent data (`MSG_OOB`)"));
+        }
+        if message.flags.has(MSG_FASTOPEN) && self.call.progress == 0 {
+            self.open_for_send(id, message)?;
         }
         message
             .control
@@ -202,7 +214,7 @@ impl Kernel {
         connection.pipe.write(&mut self.scratch);
         self.flush(slot);
         self.deliver_loopback();
-        Ok(count as i64)
+        self.complete_send(slot, message.flags, count)
     }
 
     fn tcp_receive(
@@ -212,10 +224,38 @@ impl Kernel {
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
+        if flags.has(MSG_ERRQUEUE) {
+            return self.internet(id)?.1.take_error(to).map(drop);
+        }
+        self.read_stream(id, most, flags, to)?;
+        if to.control_room() == 0 {
+            return Ok(());
+        }
+        let (wall_offset, has_bytes) = (self.space.clock().wall_offset, !self.scratch.is_empty());
+        let (_, socket) = self.internet(id)?;
+        let Some(connection) = &socket.connection else { return Ok(()) };
+        if has_bytes {
+            to.push_timestamps(&socket.options, wall_offset.wrapping_add_unsigned(connection.last_arrival));
+        }
+        if socket.options.is_on(SOL_TCP, TCP_INQ) {
+            // The end counts as a byte, so that the program reads again.
+            let left = connection.pipe.unread.len() + usize::from(connection.pipe.ended);
+            to.push_control(SOL_TCP, TCP_CM_INQ, &(left as i32).to_ne_bytes());
+        }
+        Ok(())
+    }
+
+    fn read_stream(
+        &mut self,
+        id: ObjectId,
+        most: usize,
+        flags: MessageFlags,
+        to: &mut ReceivedMessage,
+    ) -> CallResult<()> {
         let (now, (slot, _)) = (Instant::from_nanos(self.now()), self.internet(id)?);
         let socket = &mut self.network.sockets[slot];
-        if flags.has(MSG_ERRQUEUE | MSG_OOB) {
-            return Err(Errno(if flags.has(MSG_ERRQUEUE) { EAGAIN } else { EINVAL }));
+        if flags.has(MSG_OOB) {
+            return Err(Errno(EINVAL));
         }
         let Some(connection) = &mut socket.connection else {
             return socket.options.report_error().and(Err(Errno(ENOTCONN)));

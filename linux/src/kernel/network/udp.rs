@@ -1,8 +1,8 @@
 //! The calls of a socket of UDP, and its control messages.
 
-use super::address::{IpRoute, family_of, is_group, mapped};
+use super::address::{IpRoute, encode_address, family_of, is_group, mapped};
 use super::datagrams::{Datagram, QueuedDatagram};
-use super::{InternetSocket, SECOND, SocketSlot};
+use super::{InternetSocket, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, choices};
 use crate::kernel::descriptors::ObjectId;
@@ -17,11 +17,13 @@ const MOST_SEGMENTS: usize = 128;
 /// The longest payload, and the length of the headers before it.
 const IPV4_LENGTHS: (usize, usize) = (65_507, 28);
 const IPV6_LENGTHS: (usize, usize) = (65_527, 48);
-/// The origin, type and code of "port unreachable" in a `sock_extended_err`.
-const IPV4_UNREACHABLE: [u8; 3] = [SO_EE_ORIGIN_ICMP, 3, 3];
-const IPV6_UNREACHABLE: [u8; 3] = [SO_EE_ORIGIN_ICMP6, 1, 4];
 
 choices! {
+    pub(in crate::kernel) enum SocketControl {
+        modelled: [SCM_RIGHTS, SCM_CREDENTIALS],
+        ignored: [SO_TXTIME | SO_MARK | SO_PRIORITY => "as the options are"],
+        refused: [SO_TIMESTAMPING],
+    }
     pub(in crate::kernel) enum Ipv4Control { modelled: [IP_TOS, IP_TTL, IP_PKTINFO], refused: [IP_RETOPTS], otherwise: EINVAL }
     pub(in crate::kernel) enum Ipv6Control { modelled: [IPV6_TCLASS, IPV6_HOPLIMIT, IPV6_PKTINFO], refused: [IPV6_DONTFRAG, IPV6_FLOWINFO] }
 }
@@ -38,10 +40,7 @@ pub(super) const OPERATIONS: SocketOperations = SocketOperations {
 
 /// Checks a control message that the protocol does not interpret. Linux skips other levels and those of Unix sockets.
 pub(super) fn check_socket_control(level: i32, kind: i32) -> CallResult<()> {
-    match level == SOL_SOCKET && !matches!(kind, SCM_RIGHTS | SCM_CREDENTIALS) {
-        true => Err(Refused("a control message of `SOL_SOCKET`")),
-        false => Ok(()),
-    }
+    if level == SOL_SOCKET { SocketControl::decode(kind as usize).map(drop) } else { Ok(()) }
 }
 
 impl InternetSocket {
@@ -50,7 +49,7 @@ impl InternetSocket {
             | when(!self.datagrams.received.is_empty(), READABLE)
             | when(self.is_read_shut, READABLE | READ_ENDED)
             | when(self.is_read_shut && self.is_write_shut, HUNG_UP)
-            | when(self.options.error.is_some() || !self.datagrams.refused.is_empty(), FAILED)
+            | when(self.has_error(), FAILED)
     }
 
     /// Adds the control messages that the options ask for.
@@ -60,16 +59,14 @@ impl InternetSocket {
         node: u8,
         to: &mut ReceivedMessage,
     ) {
+        to.push_timestamps(&self.options, *time);
         let mut push = |level, option, kind, parts: &[&[u8]]| {
             if self.options.is_on(level, option) {
                 to.push_control(level, kind, &parts.concat());
             }
         };
-        let (seconds, nanos) = ((time / SECOND as i64).to_ne_bytes(), time % SECOND as i64);
         let [index, hops, class] = [datagram.interface as u8, datagram.hop_limit, datagram.traffic_class]
             .map(|byte| i32::from(byte).to_ne_bytes());
-        push(SOL_SOCKET, SO_TIMESTAMP, SCM_TIMESTAMP, &[&seconds, &(nanos / 1_000).to_ne_bytes()]);
-        push(SOL_SOCKET, SO_TIMESTAMPNS, SCM_TIMESTAMPNS, &[&seconds, &nanos.to_ne_bytes()]);
         if *drops > 0 {
             push(SOL_SOCKET, SO_RXQ_OVFL, SO_RXQ_OVFL, &[&drops.to_ne_bytes()]);
         }
@@ -79,26 +76,12 @@ impl InternetSocket {
             push(SOL_IP, IP_PKTINFO, IP_PKTINFO, &[&index, &own.octets(), &ip.octets()]);
             push(SOL_IP, IP_RECVTTL, IP_TTL, &[&hops]);
             push(SOL_IP, IP_RECVTOS, IP_TOS, &[&[datagram.traffic_class]]);
+            push(SOL_IP, IP_RECVORIGDSTADDR, IP_ORIGDSTADDR, &[&encode_address(datagram.to)]);
         } else {
             push(SOL_IPV6, IPV6_RECVHOPLIMIT, IPV6_HOPLIMIT, &[&hops]);
             push(SOL_IPV6, IPV6_RECVTCLASS, IPV6_TCLASS, &[&class]);
+            push(SOL_IPV6, IPV6_RECVORIGDSTADDR, IPV6_ORIGDSTADDR, &[&encode_address(datagram.to)]);
         }
-    }
-
-    /// Takes an entry from the queue of errors, and returns the payload that it quotes.
-    fn take_refused(&mut self, to: &mut ReceivedMessage) -> CallResult<Vec<u8>> {
-        let datagram = self.datagrams.refused.pop_front().ok_or(Errno(EAGAIN))?;
-        self.datagrams.charged -= datagram.charge();
-        self.options.error = self.datagrams.refused.front().map(|_| ECONNREFUSED);
-        let cause = if datagram.to.is_ipv4() { IPV4_UNREACHABLE } else { IPV6_UNREACHABLE };
-        let mut error = [&ECONNREFUSED.to_ne_bytes()[..], &cause].concat();
-        error.resize(size_of::<sock_extended_err>(), 0);
-        error.extend(self.show((datagram.to.ip(), 0).into()));
-        let (level, kind) =
-            if self.options.domain == AF_INET { (SOL_IP, IP_RECVERR) } else { (SOL_IPV6, IPV6_RECVERR) };
-        to.push_control(level, kind, &error);
-        (to.from, to.flags) = (self.show(datagram.to), to.flags | MSG_ERRQUEUE);
-        Ok(datagram.payload)
     }
 }
 
@@ -216,7 +199,7 @@ impl Kernel {
                 self.route_datagram(slot, route, Datagram { payload: payload.to_vec(), ..datagram });
             }
         }
-        Ok(count as i64)
+        self.complete_send(slot, message.flags, count)
     }
 
     fn udp_receive(
@@ -230,7 +213,7 @@ impl Kernel {
         let (slot, _) = self.internet(id)?;
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_ERRQUEUE) {
-            return socket.take_refused(to).map(|payload| self.scratch.extend(payload));
+            return socket.take_error(to).map(|payload| self.scratch.extend(payload));
         }
         if flags.has(MSG_PEEK) && socket.options.peek_offset.is_some() {
             return Err(Refused("`SO_PEEK_OFF` on a socket of UDP"));

@@ -60,6 +60,7 @@ impl Kernel {
             ObjectKind::Socket(socket) => (with_normal(self.socket_readiness(socket)), 0),
             ObjectKind::Pipe(end) => (with_normal(end.readiness()), 0),
             ObjectKind::Unix(socket) => (with_normal(self.unix_readiness(id, socket)), 0),
+            ObjectKind::Netlink(socket) => (with_normal(socket.readiness()), 0),
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
             ObjectKind::Timer(countdown) => passive(countdown.has_expired(now)),
             ObjectKind::Signals(set) => passive(self.pending_signals() & set != 0),

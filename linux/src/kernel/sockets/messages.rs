@@ -1,6 +1,6 @@
 //! Sending and receiving: flags, headers of messages, control messages, and waiting.
 
-use super::EncodedAddress;
+use super::{EncodedAddress, SocketOptions};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::flags;
 use crate::kernel::descriptors::{IoBuffers, ObjectId};
@@ -16,14 +16,12 @@ flags! {
     pub(in crate::kernel) struct MessageFlags {
         modelled: [
             MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL, MSG_TRUNC, MSG_NOSIGNAL, MSG_MORE, MSG_OOB, MSG_ERRQUEUE,
-            MSG_WAITFORONE, MSG_CMSG_CLOEXEC,
+            MSG_WAITFORONE, MSG_CMSG_CLOEXEC, MSG_ZEROCOPY, MSG_FASTOPEN,
         ],
         ignored: [
             MSG_DONTROUTE | MSG_CONFIRM => "all hosts are neighbours",
             MSG_EOR | MSG_CTRUNC => "they do not change what is received",
-            MSG_ZEROCOPY => "Linux ignores it without `SO_ZEROCOPY`",
         ],
-        refused: [MSG_FASTOPEN],
     }
 }
 
@@ -70,6 +68,28 @@ impl ReceivedMessage {
     /// The number of bytes of data that one more control message can have.
     pub(in crate::kernel) fn control_room(&self) -> usize {
         (self.control_capacity - self.control.len()).saturating_sub(CONTROL_HEADER)
+    }
+
+    /// Appends the timestamps that a socket's options ask for. `time` is a reading of the wall clock.
+    pub(in crate::kernel) fn push_timestamps(&mut self, options: &SocketOptions, time: i64) {
+        const SECOND: i64 = 1_000_000_000;
+        const ON_RECEIPT: i32 = (SOF_TIMESTAMPING_RX_SOFTWARE | SOF_TIMESTAMPING_SOFTWARE) as i32;
+        let (seconds, nanos) = (time / SECOND, time % SECOND);
+        for (option, fraction) in [(SO_TIMESTAMP, nanos / 1_000), (SO_TIMESTAMPNS, nanos)] {
+            if options.is_on(SOL_SOCKET, option) {
+                self.push_control(
+                    SOL_SOCKET,
+                    option,
+                    [seconds, fraction].map(i64::to_ne_bytes).as_flattened(),
+                );
+            }
+        }
+        let flags = options.value(SOL_SOCKET, SO_TIMESTAMPING).unwrap_or(0);
+        if flags & ON_RECEIPT == ON_RECEIPT && options.domain != AF_UNIX {
+            // The other two times would come from hardware.
+            let times = [seconds, nanos, 0, 0, 0, 0].map(i64::to_ne_bytes);
+            self.push_control(SOL_SOCKET, SCM_TIMESTAMPING, times.as_flattened());
+        }
     }
 
     /// Appends as much of a control message as fits.
@@ -125,6 +145,7 @@ impl Kernel {
         let most = self.length_of(buffers)?.saturating_sub(self.call.progress);
         self.scratch.clear();
         (operations.receive)(self, id, most, flags, received)?;
+        self.socket_options(id)?.check_filters()?;
         let whole = self.scratch.len();
         if whole > most {
             received.flags |= MSG_TRUNC;
@@ -180,7 +201,9 @@ impl Kernel {
             let (total, length) = (self.call.progress + count, self.length_of(buffers)?);
             let options = self.socket_options(id)?;
             let least = if flags.has(MSG_WAITALL) { length } else { options.low_water.min(length) };
-            let is_cut = count == 0 || received.is_at_boundary || !received.control.is_empty();
+            let is_cut = count == 0
+                || received.is_at_boundary
+                || (options.domain == AF_UNIX && !received.control.is_empty());
             if total >= least || options.kind != SOCK_STREAM || is_cut {
                 return Ok(total as i64);
             }
@@ -191,6 +214,8 @@ impl Kernel {
                 }
                 return Ok(total as i64);
             }
+            // The control messages of TCP describe the last bytes.
+            received.control.clear();
             self.call.progress = total;
         }
     }

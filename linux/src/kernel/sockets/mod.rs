@@ -2,6 +2,7 @@
 //!
 //! This layer copies addresses and messages, and does all waiting. A protocol provides [`SocketOperations`].
 
+mod filter;
 mod messages;
 mod options;
 
@@ -12,15 +13,16 @@ use super::CallStop::Errno;
 use super::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, Unsigned, choices, flags};
 use super::calls::calls;
 use super::descriptors::{IoBuffers, ObjectId, ObjectKind};
+use super::netlink::{NetlinkOption, NetlinkProtocol, RouteRequest};
 use super::network::{
-    InternetProtocol, Ipv4Control, Ipv4Option, Ipv6Control, Ipv6Option, TcpOption, UdpOption,
+    InternetProtocol, Ipv4Control, Ipv4Option, Ipv6Control, Ipv6Option, SocketControl, TcpOption, UdpOption,
 };
 use super::{CallResult, Kernel, pseudo};
 use libc::*;
 use options::SocketOption;
 
 /// The bits of the second argument of `socket` that are not flags.
-const TYPE_MASK: usize = 0xf;
+pub(super) const TYPE_MASK: usize = 0xf;
 /// The default of `net.core.somaxconn`.
 const LONGEST_BACKLOG: u32 = 4_096;
 const SOCK_PACKET: i32 = 10;
@@ -31,7 +33,7 @@ choices! {
         refused: [SOCK_RAW, SOCK_DCCP, SOCK_PACKET],
         otherwise: EINVAL,
     }
-    enum SocketDomain { modelled: [AF_INET, AF_INET6, AF_UNIX], otherwise: EAFNOSUPPORT }
+    enum SocketDomain { modelled: [AF_INET, AF_INET6, AF_UNIX, AF_NETLINK], otherwise: EAFNOSUPPORT }
     enum ShutdownMode { modelled: [SHUT_RD, SHUT_WR, SHUT_RDWR], otherwise: EINVAL }
 }
 
@@ -43,9 +45,11 @@ calls! { |kernel, _|
     pseudo::RESOLVE(name: Address, to: Address) => kernel.resolve(name, to);
     pseudo::HOST_NAME(address: Unsigned, to: Address) => kernel.host_name(address.into(), to);
     pseudo::OWN_NODE() => Ok(kernel.setup.node.into());
-    /// Other domains, netlink among them, fail as in a service with `RestrictAddressFamilies`.
+    /// Netlink reports links, addresses and routes, which never change. Other domains fail as in a service with
+    /// `RestrictAddressFamilies`.
     SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
-        with [SocketDomain, SocketType, SocketFlags, InternetProtocol] => kernel.socket(domain, kind, protocol);
+        with [SocketDomain, SocketType, SocketFlags, InternetProtocol, NetlinkProtocol] =>
+        kernel.socket(domain, kind, protocol);
     SYS_bind(fd: Fd, address: Address, length: Unsigned) => kernel.bind(kernel.object_id(fd)?, address, length);
     SYS_listen(fd: Fd, backlog: Unsigned) => kernel.listen(kernel.object_id(fd)?, backlog);
     SYS_accept(fd: Fd, address: Address, length: Address) => kernel.accept(fd, address, length, 0);
@@ -55,8 +59,10 @@ calls! { |kernel, _|
     SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] => kernel.shutdown_object(kernel.object_id(fd)?, how);
     SYS_getsockname(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, false);
     SYS_getpeername(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, true);
+    /// With `SO_TIMESTAMPING`, a send that would get a timestamp is refused. With a filter whose result depends on the packet,
+    /// the receipt of one is. There are no security modules, no modules for `TCP_ULP`, and no address translation.
     SYS_setsockopt(fd: Fd, level: Dependent, name: Dependent, value: Address, length: Signed)
-        with [SocketOption, TcpOption, UdpOption, Ipv4Option, Ipv6Option] =>
+        with [SocketOption, TcpOption, UdpOption, Ipv4Option, Ipv6Option, NetlinkOption] =>
         kernel.set_option(fd, level as i32, name as i32, value, length);
     /// It has the options of `setsockopt`.
     SYS_getsockopt(fd: Fd, level: Dependent, name: Dependent, to: Address, length: Address) =>
@@ -65,7 +71,7 @@ calls! { |kernel, _|
         kernel.send_to(kernel.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
     SYS_recvfrom(fd: Fd, to: Address, count: Length, flags: MessageFlags, from: Address, length: Address) =>
         kernel.receive_from(kernel.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
-    SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) with [Ipv4Control, Ipv6Control] =>
+    SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) with [SocketControl, Ipv4Control, Ipv6Control, RouteRequest] =>
         kernel.send_message(kernel.object_id(fd)?, header, flags);
     SYS_recvmsg(fd: Fd, header: Address, flags: MessageFlags) =>
         kernel.receive_message(kernel.object_id(fd)?, header, flags);
@@ -108,6 +114,7 @@ impl Kernel {
         match &self.object(id)?.kind {
             ObjectKind::Socket(socket) => Ok(socket.operations()),
             ObjectKind::Unix(_) => Ok(&super::unix::OPERATIONS),
+            ObjectKind::Netlink(_) => Ok(&super::netlink::OPERATIONS),
             _ => Err(Errno(ENOTSOCK)),
         }
     }
@@ -118,7 +125,11 @@ impl Kernel {
     }
 
     pub(super) fn socket(&mut self, domain: usize, kind: usize, protocol: usize) -> CallResult {
-        let (domain, (kind, flags)) = (SocketDomain::decode(domain)?, decode_socket_type(kind)?);
+        let domain = SocketDomain::decode(domain)?;
+        if domain == SocketDomain::AF_NETLINK {
+            return self.netlink_socket(kind, protocol);
+        }
+        let (kind, flags) = decode_socket_type(kind)?;
         match domain {
             SocketDomain::AF_UNIX => self.unix_socket(kind, protocol, flags.bits()),
             _ => self.internet_socket(domain as i32, kind, InternetProtocol::decode(protocol)?, flags.bits()),
@@ -175,6 +186,7 @@ impl Kernel {
         flags: i32,
     ) -> CallResult {
         let (fd, peer) = (self.operations(id)?.accept)(self, id, flags)?;
+        self.socket_options(id)?.check_filters()?;
         if address != 0
             && let Err(error) = self.put_address(&peer, address, length)
         {

@@ -1,8 +1,9 @@
 //! `setsockopt` and `getsockopt`, and the options of the level `SOL_SOCKET`.
 
-use crate::kernel::CallStop::Errno;
+use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, choices};
 use crate::kernel::descriptors::ObjectId;
+use crate::kernel::netlink::NetlinkOption;
 use crate::kernel::network::NetworkInterface;
 use crate::kernel::poll::{READABLE, WRITABLE};
 use crate::kernel::{CallResult, Kernel, PROCESS_ID, USER_ID};
@@ -18,6 +19,8 @@ const SMALLEST_RECEIVE_BUFFER: usize = 2_304;
 const HIGHEST_OPTION: i32 = 110;
 /// No option that is modelled has a longer value.
 const LONGEST_VALUE: usize = 512;
+/// The flags of `SO_TIMESTAMPING` that Linux defines.
+const TIMESTAMPING_FLAGS: i32 = (1 << 19) - 1;
 
 choices! {
     pub(super) enum SocketOption {
@@ -25,17 +28,18 @@ choices! {
             SO_REUSEADDR, SO_REUSEPORT, SO_KEEPALIVE, SO_BROADCAST, SO_LINGER, SO_SNDBUF, SO_RCVBUF, SO_SNDBUFFORCE,
             SO_RCVBUFFORCE, SO_RCVLOWAT, SO_SNDLOWAT, SO_RCVTIMEO, SO_SNDTIMEO, SO_OOBINLINE, SO_PEEK_OFF, SO_ERROR,
             SO_TYPE, SO_DOMAIN, SO_PROTOCOL, SO_ACCEPTCONN, SO_COOKIE, SO_PASSCRED, SO_PEERCRED, SO_BINDTODEVICE,
-            SO_BINDTOIFINDEX, SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL,
+            SO_BINDTOIFINDEX, SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL, SO_TIMESTAMPING, SO_ZEROCOPY, SO_ATTACH_FILTER,
+            SO_DETACH_FILTER, SO_ATTACH_REUSEPORT_CBPF, SO_PASSSEC, SO_PEERSEC, SO_PEERGROUPS, SO_INCOMING_NAPI_ID,
         ],
         ignored: [
             SO_DONTROUTE | SO_MARK => "all hosts are neighbours",
-            SO_PRIORITY | SO_BUSY_POLL | SO_INCOMING_CPU | SO_MAX_PACING_RATE => "they only tune speed",
+            SO_PRIORITY | SO_BUSY_POLL | SO_INCOMING_CPU | SO_MAX_PACING_RATE | SO_PREFER_BUSY_POLL | SO_BUSY_POLL_BUDGET
+                => "they only tune speed",
             SO_DEBUG | SO_NO_CHECK => "they do not change what is received",
+            SO_TXTIME => "the default queueing discipline ignores it too",
+            SO_MEMINFO => "it reports the sizes of the buffers, and zeros for the statistics",
         ],
-        refused: [
-            SO_ZEROCOPY, SO_TIMESTAMPING, SO_TXTIME, SO_ATTACH_FILTER, SO_DETACH_FILTER, SO_ATTACH_BPF,
-            SO_ATTACH_REUSEPORT_CBPF, SO_ATTACH_REUSEPORT_EBPF, SO_PASSSEC, SO_PEERSEC, SO_PEERGROUPS, SO_MEMINFO,
-        ],
+        refused: [SO_ATTACH_BPF, SO_ATTACH_REUSEPORT_EBPF, SO_LOCK_FILTER],
     }
 }
 
@@ -145,7 +149,20 @@ impl SocketOptions {
         let size = 2 * (number as u32).min(LARGEST_BUFFER) as usize;
         match option {
             O::SO_REUSEPORT if self.domain == AF_UNIX && number != 0 => return Err(Errno(EOPNOTSUPP)),
+            O::SO_ZEROCOPY if !matches!(self.domain, AF_INET | AF_INET6) => return Err(Errno(EOPNOTSUPP)),
+            O::SO_ZEROCOPY => self.store(SOL_SOCKET, SO_ZEROCOPY, value.within(0..=1)?),
+            O::SO_TIMESTAMPING => {
+                self.store(SOL_SOCKET, SO_TIMESTAMPING, value.within(0..=TIMESTAMPING_FLAGS)?)
+            }
+            O::SO_TXTIME if value.0.len() != size_of::<sock_txtime>() => return Err(Errno(EINVAL)),
+            O::SO_DETACH_FILTER if !self.is_on(SOL_SOCKET, SO_ATTACH_FILTER) => return Err(Errno(ENOENT)),
+            O::SO_DETACH_FILTER => self.store(SOL_SOCKET, SO_ATTACH_FILTER, 0),
+            O::SO_ATTACH_FILTER | O::SO_ATTACH_REUSEPORT_CBPF => {
+                unreachable!("`attach_filter` reads their program")
+            }
             O::SO_REUSEADDR
+            | O::SO_PASSSEC
+            | O::SO_PREFER_BUSY_POLL
             | O::SO_REUSEPORT
             | O::SO_KEEPALIVE
             | O::SO_BROADCAST
@@ -160,9 +177,13 @@ impl SocketOptions {
                     self.store(SOL_SOCKET, name, (number != 0 && name == option as i32).into());
                 }
             }
-            O::SO_MARK | O::SO_PRIORITY | O::SO_BUSY_POLL | O::SO_INCOMING_CPU | O::SO_MAX_PACING_RATE => {
-                self.store(SOL_SOCKET, option as i32, number)
-            }
+            O::SO_MARK
+            | O::SO_TXTIME
+            | O::SO_BUSY_POLL_BUDGET
+            | O::SO_PRIORITY
+            | O::SO_BUSY_POLL
+            | O::SO_INCOMING_CPU
+            | O::SO_MAX_PACING_RATE => self.store(SOL_SOCKET, option as i32, number),
             O::SO_BINDTOIFINDEX if number < 0 => return Err(Errno(EINVAL)),
             O::SO_BINDTODEVICE | O::SO_BINDTOIFINDEX => self.store(SOL_SOCKET, SO_BINDTOIFINDEX, number),
             O::SO_SNDBUF | O::SO_SNDBUFFORCE => self.send_buffer = size.max(SMALLEST_SEND_BUFFER),
@@ -186,6 +207,10 @@ impl SocketOptions {
             | O::SO_PROTOCOL
             | O::SO_ACCEPTCONN
             | O::SO_COOKIE
+            | O::SO_PEERSEC
+            | O::SO_PEERGROUPS
+            | O::SO_MEMINFO
+            | O::SO_INCOMING_NAPI_ID
             | O::SO_PEERCRED => return Err(Errno(ENOPROTOOPT)),
         }
         Ok(())
@@ -212,14 +237,21 @@ impl Kernel {
         length: i32,
     ) -> CallResult {
         let id = self.object_id(fd)?;
-        let is_unix = self.socket_options(id)?.domain == AF_UNIX;
+        let domain = self.socket_options(id)?.domain;
         let length = usize::try_from(length).or(Err(Errno(EINVAL)))?;
         let bytes = self.space.bytes(value, length.min(LONGEST_VALUE))?.to_vec();
         match level {
+            SOL_SOCKET if matches!(name, SO_ATTACH_FILTER | SO_ATTACH_REUSEPORT_CBPF) => {
+                self.attach_filter(id, name, OptionValue(&bytes))?
+            }
             SOL_SOCKET => {
                 self.socket_options(id)?.set(decode_option::<SocketOption>(name)?, OptionValue(&bytes))?
             }
-            _ if is_unix => return Err(Errno(EOPNOTSUPP)),
+            _ if domain == AF_NETLINK => {
+                NetlinkOption::check(level, name)?;
+                self.socket_options(id)?.store(level, name, OptionValue(&bytes).switch()?);
+            }
+            _ if domain == AF_UNIX => return Err(Errno(EOPNOTSUPP)),
             _ => self.set_protocol_option(id, level, name, OptionValue(&bytes))?,
         }
         self.apply_options(id);
@@ -240,11 +272,15 @@ impl Kernel {
         length: usize,
     ) -> CallResult {
         let id = self.object_id(fd)?;
-        let is_unix = self.socket_options(id)?.domain == AF_UNIX;
+        let domain = self.socket_options(id)?.domain;
         let room = usize::try_from(self.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
         let mut value = match level {
             SOL_SOCKET => self.socket_option(id, decode_option::<SocketOption>(name)?)?,
-            _ if is_unix => return Err(Errno(EOPNOTSUPP)),
+            _ if domain == AF_NETLINK => {
+                NetlinkOption::check(level, name)?;
+                self.socket_options(id)?.value(level, name).unwrap_or(0).to_ne_bytes().into()
+            }
+            _ if domain == AF_UNIX => return Err(Errno(EOPNOTSUPP)),
             _ => self.protocol_option(id, level, name)?,
         };
         value.truncate(room);
@@ -268,7 +304,22 @@ impl Kernel {
             O::SO_SNDLOWAT => 1,
             O::SO_PEEK_OFF => options.peek_offset.map_or(-1, |offset| offset as i32),
             O::SO_INCOMING_CPU | O::SO_MAX_PACING_RATE => stored.unwrap_or(-1),
-            O::SO_SNDBUFFORCE | O::SO_RCVBUFFORCE => return Err(Errno(ENOPROTOOPT)),
+            O::SO_SNDBUFFORCE
+            | O::SO_RCVBUFFORCE
+            | O::SO_PEERSEC
+            | O::SO_DETACH_FILTER
+            | O::SO_ATTACH_REUSEPORT_CBPF
+            | O::SO_BUSY_POLL_BUDGET => return Err(Errno(ENOPROTOOPT)),
+            O::SO_ATTACH_FILTER if options.is_on(SOL_SOCKET, SO_ATTACH_FILTER) => {
+                return Err(Refused("`SO_GET_FILTER`"));
+            }
+            O::SO_PEERGROUPS if options.domain != AF_UNIX => return Err(Errno(ENODATA)),
+            O::SO_ATTACH_FILTER | O::SO_PEERGROUPS => return Ok(Vec::new()),
+            O::SO_MEMINFO => {
+                let counters =
+                    [0, options.receive_buffer as u32, 0, options.send_buffer as u32, 0, 0, 0, 0, 0];
+                return Ok(counters.map(u32::to_ne_bytes).concat());
+            }
             O::SO_COOKIE => return Ok((id + 1).to_ne_bytes().into()),
             O::SO_LINGER => {
                 return Ok([stored.unwrap_or(0), options.linger_time as i32].map(i32::to_ne_bytes).concat());

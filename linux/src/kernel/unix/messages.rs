@@ -306,15 +306,11 @@ impl Kernel {
 
 /// Reports the sender of a message, and the time and the credentials if the socket asks for them.
 fn describe_message(socket: &UnixSocket, message: &UnixMessage, to: &mut ReceivedMessage) {
-    const SECOND: i64 = 1_000_000_000;
     if !message.sender_path.is_empty() {
         to.from = encode_path(&message.sender_path);
     }
-    for (option, unit) in [(SO_TIMESTAMP, 1_000), (SO_TIMESTAMPNS, 1)] {
-        if socket.options.kind != SOCK_STREAM && socket.options.is_on(SOL_SOCKET, option) {
-            let time = [message.sent_at / SECOND, message.sent_at % SECOND / unit];
-            to.push_control(SOL_SOCKET, option, time.map(i64::to_ne_bytes).as_flattened());
-        }
+    if socket.options.kind != SOCK_STREAM {
+        to.push_timestamps(&socket.options, message.sent_at);
     }
     if socket.passes_credentials() {
         let credentials = if message.has_credentials { OWN_CREDENTIALS } else { NO_CREDENTIALS };

@@ -1,0 +1,244 @@
+//! Netlink sockets, through which programs ask the kernel for their interfaces. Source: `netlink(7)`.
+//!
+//! Interfaces never change, so a subscription to a group is accepted and receives nothing.
+
+mod route;
+
+pub(super) use route::RouteRequest;
+
+use super::CallStop::{Errno, Refused};
+use super::arguments::{CallArgument, choices};
+use super::descriptors::{ObjectId, ObjectKind};
+use super::poll::{READABLE, WRITABLE, when};
+use super::sockets::{
+    EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketFlags,
+    SocketOperations, SocketOptions, TYPE_MASK,
+};
+use super::{CallResult, Kernel, PROCESS_ID};
+use libc::*;
+use std::collections::VecDeque;
+use std::mem::offset_of;
+
+const HEADER: usize = size_of::<nlmsghdr>();
+const ALIGNMENT: usize = 4;
+/// The flag of an acknowledgement that quotes only the header of its request.
+const NLM_F_CAPPED: i32 = 0x100;
+/// Ports count down from this one once the id of the process is taken.
+const FIRST_SPARE_PORT: i32 = -4_097;
+
+choices! {
+    pub(super) enum NetlinkProtocol {
+        modelled: [NETLINK_ROUTE],
+        refused: [
+            NETLINK_USERSOCK, NETLINK_SOCK_DIAG, NETLINK_XFRM, NETLINK_AUDIT, NETLINK_CONNECTOR, NETLINK_NETFILTER,
+            NETLINK_KOBJECT_UEVENT, NETLINK_GENERIC,
+        ],
+        otherwise: EPROTONOSUPPORT,
+    }
+    pub(super) enum NetlinkOption {
+        modelled: [NETLINK_CAP_ACK, NETLINK_PKTINFO, NETLINK_GET_STRICT_CHK],
+        ignored: [
+            NETLINK_ADD_MEMBERSHIP | NETLINK_DROP_MEMBERSHIP | NETLINK_NO_ENOBUFS | NETLINK_BROADCAST_ERROR
+                => "there are no notifications",
+            NETLINK_EXT_ACK => "an error need not have a text",
+        ],
+        refused: [NETLINK_LIST_MEMBERSHIPS, NETLINK_LISTEN_ALL_NSID],
+        otherwise: ENOPROTOOPT,
+    }
+}
+
+impl NetlinkOption {
+    pub(super) fn check(level: i32, name: i32) -> CallResult<()> {
+        if level == SOL_NETLINK { Self::decode(name as usize).map(drop) } else { Err(Errno(ENOPROTOOPT)) }
+    }
+}
+
+pub(super) const OPERATIONS: SocketOperations = SocketOperations {
+    options: |kernel, id| Ok(&mut kernel.netlink(id)?.options),
+    bind: Kernel::bind_netlink,
+    listen: |_, _, _| Err(Errno(EOPNOTSUPP)),
+    accept: |_, _, _| Err(Errno(EOPNOTSUPP)),
+    connect: |kernel, id, address| check_is_kernel(address).and_then(|()| kernel.ensure_netlink_port(id)),
+    shutdown: |_, _, _, _| Err(Errno(EOPNOTSUPP)),
+    name: |kernel, id, of_peer| {
+        Ok(if of_peer { NetlinkAddress::KERNEL } else { kernel.netlink(id)?.local }.encode())
+    },
+    send: Kernel::send_netlink,
+    receive: Kernel::receive_netlink,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct NetlinkAddress {
+    port: i32,
+    groups: i32,
+}
+
+impl NetlinkAddress {
+    /// A socket has this address too until it is bound.
+    const KERNEL: Self = NetlinkAddress { port: 0, groups: 0 };
+
+    fn decode(bytes: &[u8]) -> CallResult<Self> {
+        let fields = OptionValue(bytes);
+        if u16::from_ne_bytes(fields.field(0)?) != AF_NETLINK as u16 {
+            return Err(Errno(EINVAL));
+        }
+        Ok(NetlinkAddress {
+            port: fields.int_at(offset_of!(sockaddr_nl, nl_pid))?,
+            groups: fields.int_at(offset_of!(sockaddr_nl, nl_groups))?,
+        })
+    }
+
+    fn encode(self) -> EncodedAddress {
+        [AF_NETLINK, self.port, self.groups].map(i32::to_ne_bytes).concat()
+    }
+}
+
+fn check_is_kernel(address: &[u8]) -> CallResult<()> {
+    match NetlinkAddress::decode(address)? {
+        NetlinkAddress::KERNEL => Ok(()),
+        _ => Err(Refused("a netlink peer other than the kernel")),
+    }
+}
+
+pub(super) struct NetlinkSocket {
+    options: SocketOptions,
+    local: NetlinkAddress,
+    received: VecDeque<Vec<u8>>,
+}
+
+impl NetlinkSocket {
+    pub(super) fn readiness(&self) -> u32 {
+        WRITABLE | when(!self.received.is_empty(), READABLE)
+    }
+
+    /// Queues the responses to one message.
+    fn respond(&mut self, request: &[u8], node: u8) -> CallResult<()> {
+        let (fields, port) = (OptionValue(request), self.local.port);
+        let half_at = |offset| fields.field(offset).map(u16::from_ne_bytes).map(i32::from);
+        let (kind, flags) =
+            (half_at(offset_of!(nlmsghdr, nlmsg_type))?, half_at(offset_of!(nlmsghdr, nlmsg_flags))?);
+        let sequence = fields.int_at(offset_of!(nlmsghdr, nlmsg_seq))?;
+        let message = |kind: i32, flags: i32, body: &[u8]| {
+            let header = [(HEADER + body.len()) as i32, flags << 16 | kind, sequence, port];
+            [header.map(i32::to_ne_bytes).as_flattened(), body].concat()
+        };
+        let (body, mut error) = (&request[HEADER..], 0);
+        // Linux only acknowledges any other message.
+        if flags & NLM_F_REQUEST != 0 && kind >= NLMSG_MIN_TYPE && !body.is_empty() {
+            let kind = RouteRequest::decode(kind as usize)?;
+            if flags & NLM_F_DUMP != 0 {
+                let entries =
+                    kind.dump(body, self.options.is_on(SOL_NETLINK, NETLINK_GET_STRICT_CHK), node)?;
+                let parts: Vec<u8> =
+                    entries.iter().flat_map(|entry| message(kind.response(), NLM_F_MULTI, entry)).collect();
+                self.received.extend((!parts.is_empty()).then_some(parts));
+                self.received.push_back(message(NLMSG_DONE, NLM_F_MULTI, &[0; 4]));
+                return Ok(());
+            }
+            match kind.look_up(body, node) {
+                Err(Errno(number)) => error = -number,
+                entry => self.received.push_back(message(kind.response(), 0, &entry?)),
+            }
+        }
+        if error != 0 || flags & NLM_F_ACK != 0 {
+            let is_capped = error == 0 || self.options.is_on(SOL_NETLINK, NETLINK_CAP_ACK);
+            let (flags, quoted) = if is_capped { (NLM_F_CAPPED, &request[..HEADER]) } else { (0, request) };
+            self.received.push_back(message(NLMSG_ERROR, flags, &[&error.to_ne_bytes(), quoted].concat()));
+        }
+        Ok(())
+    }
+}
+
+impl Kernel {
+    fn netlink(&mut self, id: ObjectId) -> CallResult<&mut NetlinkSocket> {
+        match &mut self.object(id)?.kind {
+            ObjectKind::Netlink(socket) => Ok(socket),
+            _ => Err(Errno(ENOTSOCK)),
+        }
+    }
+
+    pub(super) fn netlink_socket(&mut self, kind: usize, protocol: usize) -> CallResult {
+        let (flags, kind) = (SocketFlags::decode(kind & !TYPE_MASK)?, (kind & TYPE_MASK) as i32);
+        if !matches!(kind, SOCK_RAW | SOCK_DGRAM) {
+            return Err(Errno(ESOCKTNOSUPPORT));
+        }
+        let options = SocketOptions::new(AF_NETLINK, kind, NetlinkProtocol::decode(protocol)? as i32);
+        let socket = NetlinkSocket { options, local: NetlinkAddress::KERNEL, received: VecDeque::new() };
+        self.open_object(ObjectKind::Netlink(Box::new(socket)), flags.bits())
+    }
+
+    fn is_netlink_port_used(&self, port: i32) -> bool {
+        let mut objects = (0..self.next_object_id()).filter_map(|id| self.peek_object(id));
+        objects.any(|object| matches!(&object.kind, ObjectKind::Netlink(socket) if socket.local.port == port))
+    }
+
+    fn ensure_netlink_port(&mut self, id: ObjectId) -> CallResult<()> {
+        if self.netlink(id)?.local.port == 0 {
+            let mut ports = [PROCESS_ID as i32].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
+            self.netlink(id)?.local.port =
+                ports.find(|port| !self.is_netlink_port_used(*port)).ok_or(Errno(EADDRINUSE))?;
+        }
+        Ok(())
+    }
+
+    fn bind_netlink(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        let address = NetlinkAddress::decode(address)?;
+        let former = self.netlink(id)?.local.port;
+        match former {
+            0 if address.port != 0 && self.is_netlink_port_used(address.port) => {
+                return Err(Errno(EADDRINUSE));
+            }
+            port if port != 0 && port != address.port => return Err(Errno(EINVAL)),
+            _ => self.netlink(id)?.local = address,
+        }
+        self.ensure_netlink_port(id)
+    }
+
+    fn send_netlink(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
+        let (length, node) = (self.length_of(message.buffers)?, self.setup.node);
+        match length {
+            _ if message.flags.has(MSG_OOB) => return Err(Errno(EOPNOTSUPP)),
+            0 => return Err(Errno(ENODATA)),
+            _ if length > self.netlink(id)?.options.send_buffer => return Err(Errno(EMSGSIZE)),
+            _ => message.to.as_deref().map_or(Ok(()), check_is_kernel)?,
+        }
+        self.ensure_netlink_port(id)?;
+        self.gather(message.buffers, length)?;
+        let (bytes, mut at) = (self.scratch.clone(), 0);
+        // Linux ignores everything from the first message with a wrong length.
+        while let Ok(claimed) = OptionValue(&bytes).int_at(at)
+            && let Some(request) =
+                bytes[at..].get(..claimed as usize).filter(|request| request.len() >= HEADER)
+        {
+            self.netlink(id)?.respond(request, node)?;
+            at += request.len().next_multiple_of(ALIGNMENT);
+        }
+        self.wake(id, READABLE);
+        Ok(length as i64)
+    }
+
+    fn receive_netlink(
+        &mut self,
+        id: ObjectId,
+        _most: usize,
+        flags: MessageFlags,
+        to: &mut ReceivedMessage,
+    ) -> CallResult<()> {
+        if flags.has(MSG_OOB) {
+            return Err(Errno(EOPNOTSUPP));
+        }
+        let socket = self.netlink(id)?;
+        let next =
+            if flags.has(MSG_PEEK) { socket.received.front().cloned() } else { socket.received.pop_front() };
+        let datagram = next.ok_or(Errno(EAGAIN))?;
+        to.from = NetlinkAddress::KERNEL.encode();
+        if socket.options.is_on(SOL_NETLINK, NETLINK_PKTINFO) {
+            to.push_control(SOL_NETLINK, NETLINK_PKTINFO, &[0; size_of::<nl_pktinfo>()]);
+        }
+        if socket.options.is_on(SOL_SOCKET, SO_PASSCRED) {
+            to.push_control(SOL_SOCKET, SCM_CREDENTIALS, &[0; size_of::<ucred>()]);
+        }
+        self.scratch.extend(datagram);
+        Ok(())
+    }
+}
