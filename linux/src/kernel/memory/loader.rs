@@ -191,6 +191,14 @@ impl Kernel {
         if !(heap.start..LOW.end).contains(&end) || (new > former && !self.is_free(&(former..new))?) {
             return Ok(heap.end as i64);
         }
+        let growth = new.saturating_sub(former);
+        if growth > 0
+            && [RLIMIT_AS, RLIMIT_DATA]
+                .into_iter()
+                .any(|limit| self.check_memory_limit(limit, growth, &(0..0)).is_err())
+        {
+            return Ok(heap.end as i64);
+        }
         if new > former {
             self.map_region(MappedRegion::anonymous(former..new, WRITABLE))?;
         } else if new < former {
