@@ -38,6 +38,8 @@ pub(crate) struct ProgramSpec {
 pub(crate) struct ClusterTimes {
     pub(crate) date: Option<String>,
     pub(crate) warm_up: Duration,
+    /// Whether the warm-up is the same for all seeds.
+    pub(crate) boots_once: bool,
     pub(crate) faults: Duration,
     pub(crate) settle: Option<Duration>,
     pub(crate) spin_limit: Duration,
@@ -112,6 +114,7 @@ impl Cluster {
             executables: Default::default(),
             times: ClusterTimes {
                 date: None,
+                boots_once: false,
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
                 settle: None,

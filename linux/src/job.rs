@@ -1,13 +1,17 @@
 //! Runs plans in a job process, one for each worker thread and cluster.
 //!
 //! The statics of a process can belong to only one node at a time, so worlds with programs cannot share it. A job is a
-//! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another.
+//! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another. If the
+//! cluster [boots once](crate::boot), a job runs one boot and returns to its end after each plan.
 
 use crate::cluster::Cluster;
 use crate::file_system::{FileSystem, stricter_than_ext4};
-use crate::image::sys_process::{finish_run, go_home};
+use crate::image::sys_checkpoint::JobCheckpoint;
+use crate::image::sys_process::{finish_run, go_home, with_forked_home};
 use crate::imports;
 use crate::kernel::diagnosis::LockAddress;
+use crate::kernel::{ClusterState, Kernel};
+use crate::scene::ProgramScene;
 use crate::switches;
 use crate::sys_coverage::{self, CoverageCounts};
 use crate::sys_job::JobProcess;
@@ -19,7 +23,8 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
 use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
 use seedfast_sim::{
-    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
+    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, Schedule, Timed, Violation,
+    World,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -29,6 +34,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::ops::ControlFlow;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
@@ -82,8 +88,12 @@ struct JobResponse {
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
+    /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
+    needs_hindsight: bool,
     coverage: CoverageCounts,
 }
+
+type NodeKernels = Vec<Rc<RefCell<Kernel>>>;
 
 /// Keeps the trace, if it is wanted.
 struct JobSink<'a>(Option<&'a mut Memory>);
@@ -100,6 +110,8 @@ struct ClusterJob {
     cluster: Weak<Mutex<BTreeSet<&'static str>>>,
     process: JobProcess,
     runs: u32,
+    /// The boot that it continues with each plan.
+    boot: Option<Plan>,
 }
 
 thread_local! {
@@ -139,6 +151,24 @@ impl Cluster {
         }
     }
 
+    /// Boots, and then serves each request from a checkpoint. It returns only when the worker has closed the stream.
+    fn serve_booted(&self, stream: &UnixStream, boot: &Plan) -> Result<(), String> {
+        let failure = |why| format!("the booted world cannot be copied ({why}); ask for fewer jobs");
+        sys_coverage::take();
+        let (mut world, mut trace) = (World::new(), Memory::default());
+        let mut scene = refusing_on_panic(|| self.program_scene(boot))?;
+        self.run_boot(&mut world, boot, u64::MAX, &mut scene, &mut JobSink(Some(&mut trace)));
+        let checkpoint = JobCheckpoint::take().map_err(failure)?;
+        let Ok((request, _)) = receive::<JobRequest>(stream) else { return Ok(()) };
+        let run = || self.run_once(&mut world, Some(scene), &request, &mut Hindsight::default(), &mut trace);
+        let response =
+            if self.has_functions() { with_forked_home(run).map_err(failure).flatten() } else { run() };
+        finish_run();
+        // If the worker has gone, the next request shows that.
+        let _ = send(stream, &response, if request.wants_trace { &trace.0 } else { &[] });
+        checkpoint.roll_back()
+    }
+
     fn run_here(
         &self,
         world: &mut World,
@@ -149,25 +179,19 @@ impl Cluster {
             sys_wakers::install();
         }
         let mut hindsight = Hindsight::default();
-        let response = self.run_once(world, request, &mut hindsight, trace)?;
+        let response = self.run_once(world, None, request, &mut hindsight, trace)?;
         if hindsight == Hindsight::default() {
             return Ok(response);
         }
         trace.0.clear();
-        self.run_once(world, request, &mut hindsight, trace)
+        self.run_once(world, None, request, &mut hindsight, trace)
     }
 
-    fn run_once(
-        &self,
-        world: &mut World,
-        request: &JobRequest,
-        hindsight: &mut Hindsight,
-        trace: &mut Memory,
-    ) -> Result<JobResponse, String> {
-        let (mut scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
-        let kernels: Vec<_> = state.kernels.take().iter().filter_map(std::rc::Weak::upgrade).collect();
-        for (node, locks) in hindsight.suspect_locks.drain(..) {
-            kernels[node].borrow_mut().watch_locks(locks);
+    /// Applies what a request changes about a run beside its plan.
+    fn configure(&self, request: &JobRequest, hindsight: &Hindsight, state: &ClusterState) -> NodeKernels {
+        let kernels: NodeKernels = state.kernels.take().iter().filter_map(std::rc::Weak::upgrade).collect();
+        for (node, locks) in &hindsight.suspect_locks {
+            kernels[*node].borrow_mut().watch_locks(locks.clone());
         }
         if let Some(DiagnosisRequest { environment, .. }) = &request.diagnosis {
             state.findings.is_tainted.set(true);
@@ -177,15 +201,61 @@ impl Cluster {
             }
         }
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
-        let plan = switches::for_world(&request.plan);
         if request.is_on_ext4 {
             state.files.crash_rules.set(self.crash_rules(FileSystem::Ext4));
         }
+        kernels
+    }
+
+    /// Returns the scene of a request, after its boot if it has one.
+    fn prepare(
+        &self,
+        world: &mut World,
+        booted: Option<ProgramScene>,
+        request: &JobRequest,
+        hindsight: &Hindsight,
+        sink: &mut JobSink<'_>,
+    ) -> Result<(Box<dyn Scene>, Rc<ClusterState>, NodeKernels), String> {
+        let Some(boot) = self.boot_of(&request.plan) else {
+            let (scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
+            let kernels = self.configure(request, hindsight, &state);
+            return Ok((scene, state, kernels));
+        };
+        let of_seed = refusing_on_panic(|| self.program_scene(&request.plan))?;
+        self.configure(request, hindsight, &of_seed.state);
+        let mut scene = match booted {
+            Some(scene) => scene,
+            None => {
+                let mut scene = self.program_scene(&boot)?;
+                self.configure(request, hindsight, &scene.state);
+                // The boot is the same under every crash model.
+                scene.state.files.crash_rules.set(self.crash_rules(self.crashes.file_system));
+                self.run_boot(world, &boot, request.until.unwrap_or(u64::MAX), &mut scene, sink);
+                leave_nodes();
+                scene
+            }
+        };
+        scene.adopt(of_seed);
+        let (state, kernels) = (scene.state.clone(), scene.kernels.clone());
+        Ok((Box::new(scene), state, kernels))
+    }
+
+    fn run_once(
+        &self,
+        world: &mut World,
+        booted: Option<ProgramScene>,
+        request: &JobRequest,
+        hindsight: &mut Hindsight,
+        trace: &mut Memory,
+    ) -> Result<JobResponse, String> {
+        let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
+        let (mut scene, state, kernels) = self.prepare(world, booted, request, hindsight, &mut sink)?;
+        let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
-        let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
-        let output = world.run_branch(run, request.branch, &mut *scene, &mut sink);
+        let run_rest = if self.times.boots_once { World::run_booted } else { World::run_branch };
+        let output = run_rest(world, run, request.branch, &mut *scene, &mut sink);
         go_home();
         hindsight.suspect_locks = state.findings.suspect_locks.take();
         if request.diagnosis.is_some() && explain::is_pile_up(&output) {
@@ -227,18 +297,21 @@ impl Cluster {
             is_cut,
             is_judged_at_end,
             is_tainted: state.findings.is_tainted.get(),
+            needs_hindsight: !hindsight.suspect_locks.is_empty(),
             coverage: sys_coverage::take(),
         })
     }
 
     /// Removes this thread's job for the cluster from the list, or starts one.
-    fn take_job(&self, plan: &Plan, seed: u64) -> Result<ClusterJob, String> {
+    fn take_job(&self, plan: &Plan, seed: u64, boot: Option<Plan>) -> Result<ClusterJob, String> {
         let cluster = Arc::downgrade(&self.declared);
         let running = JOBS.with_borrow_mut(|jobs| {
             jobs.retain(|job| job.cluster.strong_count() > 0);
-            jobs.iter().position(|job| job.cluster.ptr_eq(&cluster)).map(|index| jobs.swap_remove(index))
+            let is_alike =
+                |job: &ClusterJob| job.cluster.ptr_eq(&cluster) && job.boot.is_some() == boot.is_some();
+            jobs.iter().position(is_alike).map(|index| jobs.swap_remove(index))
         });
-        if let Some(job) = running {
+        if let Some(job) = running.filter(|job| job.boot == boot) {
             return Ok(job);
         }
         imports::warn_once();
@@ -247,17 +320,32 @@ impl Cluster {
         let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
         World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
         drop(scene);
-        let process =
-            JobProcess::start(self.times.spin_limit, |stream, is_ready| self.serve(&stream, &is_ready))
-                .map_err(|why| {
-                    format!("no process can be started for its programs ({why}); ask for fewer jobs")
-                })?;
-        Ok(ClusterJob { cluster, process, runs: 0 })
+        let serve = |stream, is_ready: Result<(), String>| {
+            let is_ready =
+                is_ready.and_then(|()| boot.as_ref().map_or(Ok(()), |boot| self.serve_booted(&stream, boot)));
+            self.serve(&stream, &is_ready);
+        };
+        let process = JobProcess::start(self.times.spin_limit, serve).map_err(|why| {
+            format!("no process can be started for its programs ({why}); ask for fewer jobs")
+        })?;
+        Ok(ClusterJob { cluster, process, runs: 0, boot })
     }
 
     /// Returns the results of a run and the bytes of its trace.
     fn run_in_job(&self, request: &JobRequest) -> Result<(JobResponse, Vec<u8>), String> {
-        let mut job = self.take_job(&request.plan, request.seed)?;
+        let may_skip_boot =
+            request.diagnosis.is_none() && request.until.is_none_or(|until| until >= self.boot_end());
+        if let Some(boot) = self.boot_of(&request.plan).filter(|_| may_skip_boot) {
+            let results = self.exchange(request, Some(boot))?;
+            if !results.0.needs_hindsight {
+                return Ok(results);
+            }
+        }
+        self.exchange(request, None)
+    }
+
+    fn exchange(&self, request: &JobRequest, boot: Option<Plan>) -> Result<(JobResponse, Vec<u8>), String> {
+        let mut job = self.take_job(&request.plan, request.seed, boot)?;
         let exchanged = send(&job.process.stream, request, &[]).and_then(|()| receive(&job.process.stream));
         let (response, bytes): (Result<JobResponse, String>, _) = exchanged.map_err(|_| {
             let how = job.process.stop();
@@ -265,7 +353,9 @@ impl Cluster {
         })?;
         job.runs += 1;
         response.iter().for_each(|response| sys_coverage::add(&response.coverage));
-        if job.runs < RUNS_PER_JOB && !response.as_ref().is_ok_and(|response| response.is_tainted) {
+        let is_worn = job.runs >= RUNS_PER_JOB || response.as_ref().is_ok_and(|response| response.is_tainted);
+        // A return to the checkpoint undoes both.
+        if !is_worn || job.boot.is_some() {
             JOBS.with_borrow_mut(|jobs| jobs.push(job));
         }
         Ok((response?, bytes))

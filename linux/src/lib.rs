@@ -9,7 +9,7 @@ compile_error!(
      another, such as Apple silicon, in a virtual machine that emulates x86-64 with its own kernel (qemu-system-x86_64)"
 );
 
-// - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; `record`, `history`, `antithesis`: judges
+// - `cluster`, `plan`, `scene`, `nodes_of`, `boot`: the scenario; `record`, `history`, `antithesis`: judges
 // - `kernel`: the model of Linux, in safe code
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
@@ -19,6 +19,7 @@ compile_error!(
 // - `job`, `sys_job`: the process in which one worker's runs take place
 
 mod antithesis;
+mod boot;
 mod calendar;
 mod certificates;
 mod cluster;

@@ -26,7 +26,7 @@ const SPLIT: &str = "split-percent";
 const WRITE_BACK: &str = "write-back-micros";
 const MOST_NODES: usize = 64;
 
-fn nanos(time: Duration) -> Nanos {
+pub(crate) fn nanos(time: Duration) -> Nanos {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
 }
 
@@ -158,6 +158,9 @@ impl Cluster {
             let state = programs.state.clone();
             return Ok((Box::new(programs), state));
         };
+        if self.times.boots_once {
+            return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
+        }
         let ranges = self.ranges();
         let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
         let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
@@ -166,7 +169,7 @@ impl Cluster {
         Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
     }
 
-    fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let nodes = self
             .nodes()
@@ -231,6 +234,9 @@ impl Scenario for Cluster {
         let mut draw = draws.of("programs");
         self.add_kills(&mut schedule, &mix, &mut draw);
         self.add_crashes_in_starts(&mut schedule, &draws);
+        if self.times.boots_once {
+            self.spare_boot(&mut schedule);
+        }
         let splits = self.families.contains(&FaultFamily::Messages);
         workload.extend([
             (PREEMPT.to_owned(), self.draw_preemption(&draws)),

@@ -25,7 +25,7 @@ impl Process for NodeProcess {
 }
 
 pub(crate) struct ProgramScene {
-    kernels: Vec<Rc<RefCell<Kernel>>>,
+    pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
     pub(crate) state: Rc<ClusterState>,
     /// `None` if the cluster has no judges, so that no line has to be kept.
     judge: Option<LogJudge>,
@@ -63,6 +63,15 @@ impl ProgramScene {
             settle: cluster.settle_time(),
             end: Instant::from_nanos(end),
         }
+    }
+
+    /// Continues a boot with the settings and the clients of a scene that has not begun.
+    pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
+        of_seed.state.take_progress(&self.state);
+        for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
+            kernel.borrow_mut().adopt(&unbooted.borrow());
+        }
+        (self.state, self.end) = (of_seed.state, of_seed.end);
     }
 
     pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {

@@ -2,6 +2,7 @@
 #![expect(unsafe_code, reason = "memory is mapped by address")]
 
 use crate::image::sys_process::{RealProcess, go_home};
+use crate::image::sys_shared::MEMORY_FILE_NAME;
 use crate::kernel::{CallResult, CallStop};
 use crate::sys_thread::raw_call;
 use libc::*;
@@ -182,7 +183,7 @@ impl SharedPages {
     pub(crate) fn new() -> Option<Self> {
         // SAFETY: the name is terminated, and the descriptor has no other owner.
         unsafe {
-            let create = || memfd_create(c"seedfast".as_ptr(), MFD_CLOEXEC);
+            let create = || memfd_create(MEMORY_FILE_NAME.as_ptr(), MFD_CLOEXEC);
             let mut fd = create();
             if fd < 0 {
                 raise_descriptor_limit();

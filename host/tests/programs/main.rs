@@ -1,5 +1,6 @@
 //! Programs that use only the standard library, as the nodes of clusters. `examples/services` has those with tokio.
 
+mod boots;
 mod crashes;
 mod executables;
 mod files;

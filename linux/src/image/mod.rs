@@ -4,6 +4,7 @@
 
 mod cycles;
 pub(crate) mod format;
+pub(crate) mod sys_checkpoint;
 pub(crate) mod sys_context;
 pub(crate) mod sys_process;
 pub(crate) mod sys_scan;

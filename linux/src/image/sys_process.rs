@@ -251,10 +251,7 @@ fn zygote() -> io::Result<ProcessTicket> {
 /// Ends a run: returns home, waits until its processes are gone, and lets the job move to another processor.
 pub(crate) fn finish_run() {
     go_home();
-    if HERE.get() != FIRST {
-        // Only their parent can wait for them, which `leave_branch` returns to.
-        return;
-    }
+
     // SAFETY: the calls only read the set. It does not matter whether the reaper was faster.
     unsafe {
         DISMISSED.take().into_iter().for_each(|id| _ = waitpid(id, ptr::null_mut(), 0));
@@ -262,6 +259,23 @@ pub(crate) fn finish_run() {
             sched_setaffinity(0, size_of::<cpu_set_t>(), &allowed);
         }
     }
+}
+
+/// Keeps all present processes as they are. From now on, each is replaced with a fork when it is first entered.
+pub(super) fn freeze() -> io::Result<()> {
+    zygote()?;
+    finish_run();
+    FROZEN.set(NEWEST.get());
+    Ok(())
+}
+
+/// Calls `run` with a fork of the home process as home, so that the memory of the functions stays as it is.
+pub(crate) fn with_forked_home<T>(run: impl FnOnce() -> T) -> io::Result<T> {
+    let home = RealProcess::fork(ProcessUse::Functions)?;
+    HOME.set(home.own.get().ticket);
+    let result = run();
+    HOME.set(FIRST);
+    Ok(result)
 }
 
 /// A process with the memory of a program. It is killed when this is dropped.

@@ -23,8 +23,10 @@ use std::os::unix::fs::FileExt;
 pub(crate) const ARENA: Range<usize> = 0x2400_0000_0000..0x2800_0000_0000;
 const HEADER: *mut ArenaHeader = (ARENA.start + PAGE) as _;
 const HEAP: Range<usize> = ARENA.start + 2 * PAGE..ARENA.start + (256 << 30);
+/// The name of every file in memory, by which a checkpoint finds them.
+pub(crate) const MEMORY_FILE_NAME: &std::ffi::CStr = c"seedfast";
 /// The length of the file, which is that of the address space.
-pub(super) const ADDRESSES: usize = 1 << 47;
+const ADDRESSES: usize = 1 << 47;
 /// The main thread's stack cannot grow once it is shared, so it gets this length.
 const MAIN_STACK: usize = 8 << 20;
 /// Inaccessible memory of up to this length guards a stack. More is the reserve of an allocator.
@@ -161,7 +163,7 @@ pub(super) unsafe fn share() -> io::Result<()> {
     let pages = PageMap::open()?;
     // SAFETY: the descriptor has no other owner, the arena replaces nothing, and the header precedes its first use.
     unsafe {
-        let file = match libc::memfd_create(c"simulator".as_ptr(), libc::MFD_CLOEXEC) {
+        let file = match libc::memfd_create(MEMORY_FILE_NAME.as_ptr(), libc::MFD_CLOEXEC) {
             -1 => return Err(io::Error::last_os_error()),
             fd => File::from_raw_fd(fd),
         };

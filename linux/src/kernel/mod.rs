@@ -148,6 +148,8 @@ struct KernelTurn {
     has_changed: bool,
     /// Whether it ends although a thread is ready, so that the next one has to follow at once.
     is_cut_short: bool,
+    /// Whether the points of preemption are still those of a boot. They are renewed with the first draws of the seed.
+    has_stale_points: bool,
     /// When the node's only timer is due.
     timer: Option<u64>,
 }
@@ -194,9 +196,23 @@ impl Kernel {
         }
     }
 
+    /// Continues a boot with the settings of the kernel that a seed's own plan gives this node.
+    pub(crate) fn adopt(&mut self, of_seed: &Kernel) {
+        self.cluster = of_seed.cluster.clone();
+        if self.setup.role != ProgramRole::Server {
+            self.setup.launch.clone_from(&of_seed.setup.launch);
+        }
+        self.turn.has_stale_points = true;
+    }
+
     /// Takes all later random decisions from other entropy.
     pub(crate) fn redraw(&mut self, entropy: &[u8; 32]) {
         self.random = Random::new(entropy);
+        if std::mem::take(&mut self.turn.has_stale_points) {
+            self.live_processes()
+                .iter()
+                .for_each(|process| _ = self.in_process(process.own, Self::renew_points));
+        }
     }
 
     /// Processes one input of the world.

@@ -80,6 +80,17 @@ pub(crate) struct ClusterState {
     pub(crate) kernels: RefCell<Vec<std::rc::Weak<RefCell<Kernel>>>>,
 }
 
+impl ClusterState {
+    /// Takes over what a boot has changed.
+    pub(crate) fn take_progress(&self, boot: &ClusterState) {
+        self.ports.swap(&boot.ports);
+        self.unfinished.swap(&boot.unfinished);
+        self.findings.executed.swap(&boot.findings.executed);
+        self.findings.declared.swap(&boot.findings.declared);
+        self.findings.place.swap(&boot.findings.place);
+    }
+}
+
 /// When programs start, and which of their failures end the run.
 #[derive(Default)]
 pub(crate) struct SupervisionRules {

@@ -160,6 +160,14 @@ impl Kernel {
         threads.into_iter().for_each(|thread| self.space.count_down(thread, &countdowns));
     }
 
+    /// Draws the points anew, if the process has any. The threads of a function keep the address of their countdowns.
+    pub(in crate::kernel) fn renew_points(&mut self) {
+        let Some(PointTable { countdowns, .. }) = self.program.threads.points.take() else { return };
+        self.create_points();
+        countdowns.iter().zip(&*self.points().countdowns).for_each(|(kept, new)| kept.set(new.get()));
+        self.points().countdowns = countdowns;
+    }
+
     pub(super) fn create_points(&mut self) {
         let (cluster, node, sites) = (self.cluster.clone(), self.setup.node, self.space.sites());
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
