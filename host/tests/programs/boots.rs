@@ -45,7 +45,7 @@ fn a_run_from_the_checkpoint_has_the_trace_of_a_diagnostic_replay_from_the_begin
     let [mut continued, mut whole] = [Memory::default(), Memory::default()];
     run(&cluster, 2);
     executor.execute(RunRequest::whole(3, &plan), &mut continued).unwrap();
-    executor.explain(ExplanationRequest::new(RunRequest::whole(3, &plan)), &mut whole).unwrap();
+    executor.explain(ExplanationRequest::of(RunRequest::whole(3, &plan)), &mut whole).unwrap();
     assert!(continued.0 == whole.0);
 }
 
