@@ -5,6 +5,7 @@ use crate::judges::{Judged, Judges, LogJudge, LogLine};
 use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draws, MILLI, SECOND};
 use seedfast_boundary::{Geometry, Instant, NodeId, ObservationKind, PeerSet, Process};
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Formatted, Plan, Scenario, Scene, Schedule, Seen, Violation};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -123,6 +124,12 @@ impl Scenario for ProcessCluster {
             ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
         Plan { workload: workload.collect(), schedule }
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        let mut scope = ExplorationScope::without_faults(self.plan(seed));
+        scope.kinds = self.families.iter().flat_map(FaultFamily::deviations).copied().collect();
+        scope
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

@@ -1,6 +1,7 @@
 //! Validation of schedules. An invalid schedule is refused before anything runs: with a fault that can have no
 //! effect, or a probability above one, every run could pass without testing anything.
 
+use crate::deviation::Deviation;
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Schedule, Target, Timed, Turns};
 use seedfast_boundary::Duration;
 
@@ -101,6 +102,7 @@ impl Schedule {
             Fault::Crash { restart_after, .. } | Fault::LoseDevices { restart_after, .. } => {
                 bounded("restart_after", restart_after.unwrap_or_default())
             }
+            Fault::Control { command, .. } if Deviation::is_meant_by(command) => self.check_deviation(fault),
             Fault::Restart { .. }
             | Fault::Pause { .. }
             | Fault::Isolate { .. }
@@ -114,6 +116,20 @@ impl Schedule {
             | Fault::DiskFull { .. }
             | Fault::Impair { .. }
             | Fault::Heal => Ok(()),
+        }
+    }
+
+    fn check_deviation(&self, fault: &Fault) -> Checked {
+        match Deviation::of(fault) {
+            Some(Deviation::Message { from, to, delay, .. }) => {
+                self.check_link(from, to)?;
+                bounded("nanos", delay.unwrap_or_default())
+            }
+            Some(Deviation::Crash { downtime, .. }) => bounded("nanos", downtime),
+            Some(Deviation::Timer { .. }) => Ok(()),
+            None => Err("a deviation needs a numbered node as its target, and one of the forms `lose from A to B skip N`, \
+                         `delay from A to B skip N nanos T`, `fire timer ID` and `crash|power|tear skip N outputs N nanos T`"
+                .into()),
         }
     }
 

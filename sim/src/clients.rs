@@ -12,7 +12,7 @@
 
 use crate::context::{QueuedEvent, StreamPayload, WorldContext};
 use crate::effects::Effect;
-use crate::network::NetworkModel;
+use crate::network::{ArrivalKind, NetworkModel};
 use crate::nodes::{Node, NodeTable};
 use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene, Violation};
 use crate::schedule::Schedule;
@@ -333,13 +333,15 @@ impl ClientModel {
         let known = &self.connections[connection as usize - 1];
         let (c, n) = (usize::from(known.client), usize::from(known.node));
         let client = self.node_count + c;
-        let (from, to) = match payload {
-            StreamPayload::Request { .. } | StreamPayload::Close => (client, n),
-            StreamPayload::Response { .. } | StreamPayload::Broken => (n, client),
+        let (from, to, kind) = match payload {
+            StreamPayload::Request { .. } => (client, n, ArrivalKind::StreamData),
+            StreamPayload::Close => (client, n, ArrivalKind::StreamEnd),
+            StreamPayload::Response { .. } => (n, client, ArrivalKind::StreamData),
+            StreamPayload::Broken => (n, client, ArrivalKind::StreamEnd),
         };
-        if let Err(why) = network.pass(from, to, id, cx) {
+        if let Err(why) = network.pass(from, to, id, kind, cx) {
             if why == stop::CLOGGED {
-                network.hold(from, to, QueuedEvent::Stream { id, connection, payload });
+                network.hold(from, to, QueuedEvent::Stream { id, connection, payload }, cx);
             }
             return None;
         }

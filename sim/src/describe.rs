@@ -1,5 +1,6 @@
 //! Textual descriptions of faults.
 
+use crate::deviation::Deviation;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Place, Target};
 use core::fmt;
 use seedfast_boundary::Duration;
@@ -124,7 +125,10 @@ impl fmt::Display for Fault {
             }
             Fault::Drift { target, drift } => write!(f, "drift {target}: {drift:+} ppb"),
             Fault::Step { target, by } => write!(f, "step {target}: wall clock {by:+} ns"),
-            Fault::Control { target, command } => write!(f, "send the command `{command}` to {target}"),
+            Fault::Control { target, command } => match Deviation::of(self) {
+                Some(deviation) => deviation.fmt(f),
+                None => write!(f, "send the command `{command}` to {target}"),
+            },
             Fault::Freeze { target, .. } => write!(f, "freeze the clocks of {target}{}", For(self.lasts())),
             Fault::DiskDegrade { target, disk, .. } => {
                 write!(

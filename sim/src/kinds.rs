@@ -1,5 +1,6 @@
 //! Common properties of faults: the node they strike, the endpoints they name, how long they last.
 
+use crate::deviation::Deviation;
 use crate::schedule::{Fault, Impairment, Target};
 
 /// The one node that a fault strikes, shared or mutable as the fault is.
@@ -109,6 +110,12 @@ impl Fault {
 
     /// Calls `visit` for each node and client that the fault names.
     pub fn each_endpoint(&mut self, mut visit: impl FnMut(&mut u8)) {
+        if let Some(Deviation::Message { mut from, mut to, skip, delay }) = Deviation::of(self) {
+            visit(&mut from);
+            visit(&mut to);
+            *self = Deviation::Message { from, to, skip, delay }.fault();
+            return;
+        }
         if let Fault::Impair {
             how: Impairment::CannotReceiveFrom(peer) | Impairment::CutOffFrom(peer), ..
         } = self

@@ -10,6 +10,7 @@ mod clients;
 mod compat;
 mod context;
 mod describe;
+pub mod deviation;
 mod disk;
 pub mod draw;
 pub mod effects;
@@ -26,6 +27,7 @@ mod panics;
 mod rdma;
 pub mod scene;
 pub mod schedule;
+pub mod scope;
 mod storage;
 #[doc(hidden)]
 pub mod stream;

@@ -4,7 +4,10 @@
 //! transit when a cut began is therefore lost if the link is still cut when the message would arrive, and arrives
 //! otherwise.
 
+mod intercept;
 mod link;
+
+pub(crate) use intercept::ArrivalKind;
 
 use crate::FRAME_LIMIT;
 use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
@@ -15,6 +18,7 @@ use crate::scene::Violation;
 use crate::schedule::{Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
+use intercept::{Interception, Interceptor};
 use link::{Delivery, Link, LinkDecision, damage};
 use seedfast_boundary::{Buffer, GroupId, Kind, NodeId, PeerSet};
 
@@ -32,6 +36,7 @@ pub(crate) struct NetworkModel {
     /// Messages held by clogged links, in order, each with its link.
     held: Vec<(usize, QueuedEvent)>,
     flapping: Vec<FlappingLink>,
+    interceptor: Interceptor,
     /// The kinds of messages that are lost, each with the only node to which that applies, if there is one.
     starved: Vec<(u8, Option<u8>)>,
     /// Number of messages sent, which is also the identifier of the last one.
@@ -49,6 +54,7 @@ impl NetworkModel {
     pub(crate) fn clear(&mut self) {
         (self.node_count, self.endpoints, self.messages, self.delivered) = (0, 0, 0, 0);
         self.held.clear();
+        self.interceptor = Interceptor::default();
         self.flapping.clear();
         self.starved.clear();
     }
@@ -210,17 +216,49 @@ impl NetworkModel {
 
     /// Checks whether the link lets message `id` arrive now. If not, the reason to [`stop`] it is traced and returned.
     #[inline(always)]
-    pub(crate) fn pass(&self, from: usize, to: usize, id: u64, cx: &mut WorldContext) -> Result<(), u8> {
-        let link = &self.links[self.link(from, to)];
-        if link.is_faulty() {
-            if self.is_cut(from, to, cx.now()) {
-                return Err(record_stop(id, Effect::PartitionStopped, stop::CUT, cx));
-            }
-            if link.is_clogged() {
-                return Err(record_stop(id, Effect::Clogged, stop::CLOGGED, cx));
-            }
+    pub(crate) fn pass(
+        &mut self,
+        from: usize,
+        to: usize,
+        id: u64,
+        kind: ArrivalKind,
+        cx: &mut WorldContext,
+    ) -> Result<(), u8> {
+        if self.links[self.link(from, to)].is_faulty() {
+            self.pass_faulty(from, to, id, kind, cx)
+        } else {
+            Ok(())
         }
-        Ok(())
+    }
+
+    #[cold]
+    fn pass_faulty(
+        &mut self,
+        from: usize,
+        to: usize,
+        id: u64,
+        kind: ArrivalKind,
+        cx: &mut WorldContext,
+    ) -> Result<(), u8> {
+        let link = self.link(from, to);
+        let (effect, why) = match self.interceptor.intercept(link, id, kind, cx.now()) {
+            Some(Interception::Lost) => (Effect::Lost, stop::CUT),
+            Some(Interception::Delayed) => (Effect::Late, stop::CLOGGED),
+            None if self.is_cut(from, to, cx.now()) => (Effect::PartitionStopped, stop::CUT),
+            None if self.links[link].is_clogged() => (Effect::Clogged, stop::CLOGGED),
+            None => return Ok(()),
+        };
+        Err(record_stop(id, effect, why, cx))
+    }
+
+    /// Delays the message that arrives on a link after `skip` others, or loses it if there is no delay.
+    pub(crate) fn intercept(&mut self, from: usize, to: usize, skip: u32, delay: Option<u64>) {
+        // A fault that is injected into a running world has not been checked.
+        if from.max(to) < self.endpoints {
+            let link = self.link(from, to);
+            self.links[link].intercept();
+            self.interceptor.await_message(link, skip, delay);
+        }
     }
 
     /// Counts a message as delivered, unless it does not [pass](Self::pass) or its receiver is not up.
@@ -233,7 +271,7 @@ impl NetworkModel {
     ) -> Result<(), u8> {
         let (from, to) = (usize::from(message.from), usize::from(message.to));
         let index = self.link(from, to);
-        self.pass(from, to, message.id, cx)?;
+        self.pass(from, to, message.id, ArrivalKind::Frame, cx)?;
         if !is_up {
             return Err(record_stop(message.id, Effect::ArrivedAtDead, stop::NODE_DOWN, cx));
         }
@@ -256,15 +294,18 @@ impl NetworkModel {
     #[inline(always)]
     pub(crate) fn hold_or_drop(&mut self, message: MessageInTransit, why: u8, cx: &mut WorldContext) {
         if why == stop::CLOGGED {
-            self.hold(message.from.into(), message.to.into(), QueuedEvent::Deliver(message));
+            self.hold(message.from.into(), message.to.into(), QueuedEvent::Deliver(message), cx);
         } else {
             cx.out.pool().recycle(message.frame);
         }
     }
 
-    /// Holds an arrival back until its link is no longer clogged.
-    pub(crate) fn hold(&mut self, from: usize, to: usize, arrival: QueuedEvent) {
-        self.held.push((self.link(from, to), arrival));
+    /// Holds an arrival back until its delay is over, or until its link is no longer clogged.
+    pub(crate) fn hold(&mut self, from: usize, to: usize, arrival: QueuedEvent, cx: &mut WorldContext) {
+        match self.interceptor.take_release() {
+            Some(at) => cx.timeline.push(at, arrival),
+            None => self.held.push((self.link(from, to), arrival)),
+        }
     }
 
     fn is_cut(&self, from: usize, to: usize, now: u64) -> bool {
@@ -295,6 +336,7 @@ impl NetworkModel {
 
     /// Ends loss, duplication and corruption from the next [`apply_faults`](Self::apply_faults) on.
     pub(crate) fn heal(&mut self) {
+        self.interceptor.heal();
         self.settings = Network { loss: 0, duplication: 0, corruption: 0, ..self.settings };
     }
 }

@@ -5,7 +5,7 @@ mod clock;
 mod node;
 
 pub use clock::WALL_EPOCH;
-pub(crate) use node::{NextTurn, Node, PendingCrash};
+pub(crate) use node::{CrashPosition, NextTurn, Node, PendingCrash};
 
 use crate::draw::{Purpose, SeedKeys};
 use crate::schedule::Schedule;

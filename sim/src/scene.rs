@@ -2,6 +2,7 @@
 
 use crate::disk::DeviceModel;
 use crate::schedule::Schedule;
+use crate::scope::ExplorationScope;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind,
     Process, Range, SessionId,
@@ -377,6 +378,11 @@ pub trait Scenario: Sync {
 
     /// Draws the plan for a seed.
     fn plan(&self, seed: u64) -> Plan;
+
+    /// Returns what `seedfast explore` enumerates: by default all deviations from the seed's plan without its faults.
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        ExplorationScope::without_faults(self.plan(seed))
+    }
 
     /// Values of the workload's parameters in the simplest run, towards which shrinking moves them. A parameter that
     /// is not listed moves towards 0.

@@ -436,7 +436,8 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lasts: Option<Nanos>,
     },
-    /// An operator sends a command to the node's process, if one runs. The response is discarded.
+    /// An operator sends a command to the node's process, if one runs. The response is discarded. A command that
+    /// begins with `world: ` is a [deviation](crate::deviation) instead.
     Control {
         /// The node that receives the command.
         target: Target,

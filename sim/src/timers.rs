@@ -91,6 +91,16 @@ impl Timers {
         }
     }
 
+    /// Returns the timers that are due no later than timer `id`, in that order: time, identifier and generation.
+    pub(crate) fn take_until(&mut self, id: u16) -> Vec<(u64, u16, u32)> {
+        let last = self.0.iter().find(|slot| slot.id == id && slot.due != NEVER).map(|slot| slot.due);
+        let due = self.0.iter_mut().filter(|slot| Some(slot.due) <= last);
+        let mut due: Vec<_> =
+            due.map(|slot| (core::mem::replace(&mut slot.due, NEVER), slot.id, slot.generation)).collect();
+        due.sort_unstable();
+        due
+    }
+
     /// Whether a timer that became due in this generation was neither set nor cancelled since.
     pub(crate) fn is_current(&self, id: u16, generation: u32) -> bool {
         self.0.iter().any(|slot| slot.id == id && slot.generation == generation)

@@ -31,6 +31,7 @@ pub use run::{PlanExecutor, RunOutput, RunRequest};
 
 use crate::clients::ClientModel;
 use crate::context::{QueuedEvent, WorldContext};
+use crate::deviation::Deviation;
 use crate::faults::FaultTable;
 use crate::network::NetworkModel;
 use crate::nodes::{Node, NodeTable};
@@ -123,7 +124,12 @@ impl World {
         // Faults are queued first, so that a fault strikes before any other event of the same instant.
         for timed in &schedule.faults {
             let number = self.faults.add(timed.fault.clone());
-            self.cx.timeline.push(timed.at, QueuedEvent::Fault(number));
+            if timed.at == 0 && matches!(Deviation::of(&timed.fault), Some(Deviation::Crash { .. })) {
+                // The first turns, below, precede every queued event.
+                self.inject_fault(number, scene);
+            } else {
+                self.cx.timeline.push(timed.at, QueuedEvent::Fault(number));
+            }
         }
         for node in 0..self.nodes.count() {
             self.start(node, scene);

@@ -4,6 +4,7 @@
 //! one family does not hide the others.
 
 use super::{Draw, Draws, MICRO, MILLI, SECOND, environment};
+use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target, Timed};
 use std::ops::Range;
 
@@ -31,6 +32,17 @@ pub enum FaultFamily {
 }
 
 impl FaultFamily {
+    /// Returns the deviations that an exploration tries for a scenario with this family.
+    pub fn deviations(&self) -> &'static [DeviationKind] {
+        match self {
+            FaultFamily::Messages => &[DeviationKind::Loss, DeviationKind::Delay],
+            FaultFamily::Clocks => &[DeviationKind::Timer],
+            FaultFamily::Crashes => &[DeviationKind::Crash],
+            FaultFamily::PowerLosses => &[DeviationKind::Power, DeviationKind::Tear],
+            _ => &[],
+        }
+    }
+
     /// All families except [`DiskDamage`](Self::DiskDamage), which only software with checksums can survive.
     pub const DEFAULT: [FaultFamily; 8] = {
         use FaultFamily::*;

@@ -51,10 +51,12 @@ pub(super) struct Link {
     ordinal: u64,
     /// The highest message id delivered so far.
     newest: u64,
-    /// Whether the link is cut, clogged or flapping, which selects the slow path.
+    /// Whether the link is cut, clogged, flapping or intercepted, which selects the slow path.
     is_faulty: bool,
     is_cut: bool,
     is_clogged: bool,
+    /// Whether a deviation was aimed at one of its messages.
+    is_intercepted: bool,
 }
 
 /// How much longer than the ordinary maximum a held-back message takes, in multiples of that maximum.
@@ -88,7 +90,12 @@ impl Link {
     pub(super) fn set_condition(&mut self, condition: &LinkCondition) {
         self.configure(&condition.network);
         (self.is_cut, self.is_clogged) = (condition.cut, condition.clogged);
-        self.is_faulty = condition.cut | condition.clogged | condition.flapping;
+        self.is_faulty = condition.cut | condition.clogged | condition.flapping | self.is_intercepted;
+    }
+
+    /// Selects the slow path for the rest of the run.
+    pub(super) fn intercept(&mut self) {
+        (self.is_intercepted, self.is_faulty) = (true, true);
     }
 
     #[inline(always)]

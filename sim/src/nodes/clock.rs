@@ -107,6 +107,14 @@ impl LocalClock {
         self.frozen = frozen;
     }
 
+    /// Makes the monotonic clock alone jump forward to a reading, unless it is past that.
+    pub(crate) fn advance_to(&mut self, now: u64, reading: u64) {
+        self.new_piece(now);
+        let by = reading.saturating_sub(self.reading);
+        self.reading += by;
+        self.wall = self.wall.wrapping_sub_unsigned(by);
+    }
+
     /// Makes the wall clock jump.
     pub(crate) fn step(&mut self, by: i64) {
         self.wall = self.wall.wrapping_add(by);

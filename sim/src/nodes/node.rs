@@ -3,6 +3,7 @@
 use super::burst::InputBurst;
 use super::clock::LocalClock;
 use crate::context::{QueuedEvent, WorldContext};
+use crate::deviation::CrashSeverity;
 use crate::effects::{Effect, EffectCounters};
 use crate::faults::NodeCondition;
 use crate::schedule::{Clock, Cut, Loss, Turns};
@@ -14,9 +15,21 @@ use std::collections::VecDeque;
 /// A crash that is to happen within the node's next suitable turn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingCrash {
-    pub(crate) cut: Cut,
+    pub(crate) position: CrashPosition,
     pub(crate) loss: Loss,
     pub(crate) restart_after: Option<u64>,
+}
+
+/// Where a pending crash falls.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CrashPosition {
+    Cut(Cut),
+    /// As in [`Deviation::Crash`](crate::deviation::Deviation::Crash).
+    Exact {
+        skip: u32,
+        outputs: u32,
+        severity: CrashSeverity,
+    },
 }
 
 /// A turn that a node is ready to take.
@@ -403,6 +416,19 @@ impl Node {
     pub(crate) fn drift_clocks(&mut self, drift: i64, cx: &mut WorldContext) {
         self.clock.drift(cx.now(), drift);
         self.unseen |= unseen::DRIFT;
+        self.rearm(cx);
+    }
+
+    /// Advances the monotonic clock to the time of a timer, and queues the timers that are due then as inputs.
+    pub(crate) fn fire_early(&mut self, id: u16, cx: &mut WorldContext) {
+        for (due, id, generation) in self.timers.take_until(id) {
+            self.clock.advance_to(cx.now(), due);
+            self.enqueue(
+                Input::Timer { id: TimerId(id) },
+                Carried { id: generation.into(), changed: false },
+                cx,
+            );
+        }
         self.rearm(cx);
     }
 

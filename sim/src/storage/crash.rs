@@ -2,6 +2,7 @@
 
 use super::{REPORT, StorageModel, SubmissionPhase, operation_draws};
 use crate::context::WorldContext;
+use crate::deviation::CrashSeverity;
 use crate::disk::SurvivingWrite;
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::{Effect, EffectCounters};
@@ -50,6 +51,15 @@ impl StorageModel {
     pub(crate) fn prepare_tear(&mut self, n: usize, output: &Output) -> bool {
         self.nodes[n].tear = self.tearable(n, output);
         self.nodes[n].tear.is_some()
+    }
+
+    /// Decides how much the imminent crash of `n` leaves of the writes that are not durable.
+    pub(crate) fn prepare_crash(&mut self, n: usize, severity: CrashSeverity) {
+        self.nodes[n].survival = match severity {
+            CrashSeverity::Process => None,
+            CrashSeverity::Power => Some(0),
+            CrashSeverity::Tear => Some(500_000),
+        };
     }
 
     /// Finds what a crash can tear in an output: the first write in a durable chain that is longer than an atomic
@@ -139,12 +149,13 @@ impl StorageModel {
             self.release(s, cx);
         }
         self.nodes[n].in_flight.clear();
-        let tear = self.nodes[n].tear.take();
+        let (tear, survival) = (self.nodes[n].tear.take(), self.nodes[n].survival.take());
         for d in 0..self.nodes[n].device_count {
             let key = cx.keys.key(Purpose::Image, (n << 8 | d) as u64);
             // The probability that a unit survives this power loss: 0, 10, 50, 90 or 100 percent.
-            let share = [0, 100_000, 500_000, 900_000, 1_000_000]
+            let drawn = [0, 100_000, 500_000, 900_000, 1_000_000]
                 [KeyedDraws::of(key, u64::from(incarnation)).below(0, 5) as usize];
+            let share = survival.unwrap_or(drawn);
             let keeps = |op, step: u16, unit| {
                 let torn = tear.and_then(|tear| tear.keeps(op, step, unit));
                 torn.unwrap_or_else(|| {

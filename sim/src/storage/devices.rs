@@ -20,6 +20,8 @@ pub(super) struct NodeStorage {
     pub(super) in_flight: Vec<OperationId>,
     /// The write that the crash happening now tears.
     pub(super) tear: Option<Tear>,
+    /// The probability that a unit survives the power loss happening now, if that is not drawn.
+    pub(super) survival: Option<crate::schedule::Ppm>,
 }
 
 impl NodeStorage {
@@ -54,7 +56,7 @@ impl StorageModel {
         for (n, node) in self.nodes[..self.node_count].iter_mut().enumerate() {
             node.condition = DeviceCondition { disk: self.disk, ..DeviceCondition::default() };
             node.in_flight.clear();
-            node.tear = None;
+            (node.tear, node.survival) = (None, None);
             node.install_devices(&scene.devices(NodeId(n as u8)));
         }
     }

@@ -3,7 +3,7 @@
 use super::World;
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
-use crate::nodes::PendingCrash;
+use crate::nodes::{CrashPosition, PendingCrash};
 use crate::rdma::RdmaEnds;
 use crate::scene::{Scene, Seen, Violation};
 use crate::schedule::{Cut, Loss};
@@ -111,6 +111,9 @@ impl World {
             if kept < total {
                 self.cx.effects.count(Effect::OutputsCut);
             }
+            if let CrashPosition::Exact { severity, .. } = crash.position {
+                self.storage.prepare_crash(n, severity);
+            }
             self.crash(n, crash.loss, crash.restart_after, (total - kept) as u32, scene);
         }
     }
@@ -121,11 +124,23 @@ impl World {
         // An observation is not an effect: it is kept or dropped together with the next effect after it.
         let effects = || outputs.iter().enumerate().filter(|(_, output)| is_effect(output));
         let count = effects().count();
-        let after = match crash.cut {
-            Cut::AfterOutput(after) => Some(usize::from(after)).filter(|after| *after < count)?,
-            Cut::AfterWrite => effects().position(|(_, output)| submits_a_write(output))? + 1,
-            Cut::Tear => effects().position(|(_, output)| self.storage.prepare_tear(n, output))? + 1,
-            Cut::Drawn | Cut::Now => (count > 0).then(|| self.draw_cut(n, count))?,
+        let after = match crash.position {
+            CrashPosition::Exact { skip: 0, outputs, .. } => count.min(outputs as usize),
+            CrashPosition::Exact { skip, outputs, severity } => {
+                let position = CrashPosition::Exact { skip: skip - 1, outputs, severity };
+                self.nodes[n].crash_in_next_turn(PendingCrash { position, ..crash });
+                return None;
+            }
+            CrashPosition::Cut(Cut::AfterOutput(after)) => {
+                Some(usize::from(after)).filter(|after| *after < count)?
+            }
+            CrashPosition::Cut(Cut::AfterWrite) => {
+                effects().position(|(_, output)| submits_a_write(output))? + 1
+            }
+            CrashPosition::Cut(Cut::Tear) => {
+                effects().position(|(_, output)| self.storage.prepare_tear(n, output))? + 1
+            }
+            CrashPosition::Cut(Cut::Drawn | Cut::Now) => (count > 0).then(|| self.draw_cut(n, count))?,
         };
         if after == count {
             return Some(outputs.len());

@@ -2,7 +2,8 @@
 
 use super::World;
 use crate::context::QueuedEvent;
-use crate::nodes::PendingCrash;
+use crate::deviation::Deviation;
+use crate::nodes::{CrashPosition, PendingCrash};
 use crate::scene::Scene;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Target};
 use seedfast_boundary::{Buffer, Incarnation, NodeId};
@@ -26,7 +27,8 @@ impl World {
         match &fault {
             &Fault::Crash { loss, cut, restart_after, .. } => {
                 if cut != Cut::Now && self.nodes[n].is_up() {
-                    self.nodes[n].crash_in_next_turn(PendingCrash { cut, loss, restart_after });
+                    let position = CrashPosition::Cut(cut);
+                    self.nodes[n].crash_in_next_turn(PendingCrash { position, loss, restart_after });
                 } else {
                     self.crash(n, loss, restart_after, 0, scene);
                 }
@@ -34,7 +36,10 @@ impl World {
             Fault::Restart { node } => self.start(usize::from(*node), scene),
             Fault::Drift { drift, .. } => self.nodes[n].drift_clocks(*drift, &mut self.cx),
             Fault::Step { by, .. } => self.nodes[n].step_wall_clock(*by),
-            Fault::Control { command, .. } => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
+            Fault::Control { command, .. } => match Deviation::of(&fault) {
+                Some(deviation) => self.deviate(n, deviation, scene),
+                None => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
+            },
             Fault::Heal => self.heal(scene),
             Fault::Impair { how, .. } => self.impair(number, n, *how, fault, scene),
             Fault::Pause { .. }
@@ -60,6 +65,26 @@ impl World {
                     self.crash(n, Loss::Power, *restart_after, 0, scene);
                     self.storage.replace_devices(n, scene, &mut self.cx);
                 }
+            }
+        }
+    }
+
+    fn deviate(&mut self, n: usize, deviation: Deviation, scene: &mut dyn Scene) {
+        match deviation {
+            Deviation::Message { from, to, skip, delay } => {
+                self.network.intercept(from.into(), to.into(), skip, delay)
+            }
+            Deviation::Timer { id, .. } => {
+                self.nodes[n].fire_early(id, &mut self.cx);
+                self.serve(n, scene);
+            }
+            // The node may be down now, and start at this instant.
+            Deviation::Crash { skip, outputs, severity, downtime, .. } => {
+                self.nodes[n].crash_in_next_turn(PendingCrash {
+                    position: CrashPosition::Exact { skip, outputs, severity },
+                    loss: severity.loss(),
+                    restart_after: Some(downtime),
+                })
             }
         }
     }

@@ -1,0 +1,91 @@
+//! Loses or delays single messages, for [`Deviation::Message`](crate::deviation::Deviation::Message).
+
+use crate::schedule::Nanos;
+
+/// What arrives on a link.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ArrivalKind {
+    /// A message between nodes.
+    Frame,
+    /// A request or a response.
+    StreamData,
+    /// The end of a connection, which is not counted as a message, but cannot overtake one.
+    StreamEnd,
+}
+
+/// What happens to an arrival instead of its delivery.
+pub(super) enum Interception {
+    Lost,
+    /// It arrives again at the time that [`Interceptor::take_release`] returns.
+    Delayed,
+}
+
+/// A deviation that waits for its message.
+struct AwaitedMessage {
+    link: usize,
+    skip: u32,
+    delay: Option<Nanos>,
+}
+
+/// An arrival on a stream that was delayed, or that waits behind one.
+struct StalledArrival {
+    link: usize,
+    id: u64,
+    until: Nanos,
+}
+
+#[derive(Default)]
+pub(super) struct Interceptor {
+    awaited: Vec<AwaitedMessage>,
+    /// Those of one link are in the order in which they were sent.
+    stalled: Vec<StalledArrival>,
+    release: Option<Nanos>,
+}
+
+impl Interceptor {
+    pub(super) fn await_message(&mut self, link: usize, skip: u32, delay: Option<Nanos>) {
+        self.awaited.push(AwaitedMessage { link, skip, delay });
+    }
+
+    /// Cancels the deviations that have not struck yet.
+    pub(super) fn heal(&mut self) {
+        self.awaited.clear();
+    }
+
+    /// Counts an arrival. Returns `None` if it passes.
+    pub(super) fn intercept(
+        &mut self,
+        link: usize,
+        id: u64,
+        kind: ArrivalKind,
+        now: Nanos,
+    ) -> Option<Interception> {
+        let struck = if kind == ArrivalKind::StreamEnd { None } else { self.count(link) };
+        let own = self.stalled.iter().position(|stalled| (stalled.link, stalled.id) == (link, id));
+        let place = own.inspect(|place| _ = self.stalled.remove(*place)).unwrap_or(self.stalled.len());
+        let delayed_until = match struck {
+            Some(AwaitedMessage { delay: None, .. }) => return Some(Interception::Lost),
+            Some(AwaitedMessage { delay: Some(delay), .. }) => Some(now + delay),
+            None => None,
+        };
+        let ahead = self.stalled[..place].iter().filter(|stalled| stalled.link == link);
+        let until = ahead.map(|stalled| stalled.until).chain(delayed_until).max()?.max(now);
+        if kind != ArrivalKind::Frame {
+            self.stalled.insert(place, StalledArrival { link, id, until });
+        }
+        self.release = Some(until);
+        Some(Interception::Delayed)
+    }
+
+    /// Counts a message for every deviation of its link, and returns the one that strikes it.
+    fn count(&mut self, link: usize) -> Option<AwaitedMessage> {
+        let struck = self.awaited.extract_if(.., |awaited| awaited.link == link && awaited.skip == 0).last();
+        self.awaited.iter_mut().filter(|awaited| awaited.link == link).for_each(|awaited| awaited.skip -= 1);
+        struck
+    }
+
+    /// Returns when the last arrival is due again, if it was delayed.
+    pub(super) fn take_release(&mut self) -> Option<Nanos> {
+        self.release.take()
+    }
+}
