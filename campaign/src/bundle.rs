@@ -10,6 +10,7 @@ use crate::identity::BuildIdentity;
 use crate::layout;
 use crate::recorded::RecordedEvents;
 use crate::user_error::UserError;
+use seedfast_sim::deviation::Deviation;
 use seedfast_sim::{Outcome, Plan};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -21,17 +22,22 @@ pub use crate::rate::FailureRate;
 pub const FORMAT: i64 = 2;
 /// The format of a bundle that has a [`Bundle::rate`].
 pub const FORMAT_WITH_RATE: i64 = 3;
+/// The format of a bundle that has a [`Bundle::explored`] or a deviation, which earlier builds would send to a process.
+pub const FORMAT_WITH_DEVIATIONS: i64 = 4;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
-    /// [`FORMAT`] or [`FORMAT_WITH_RATE`].
+    /// [`FORMAT`], [`FORMAT_WITH_RATE`] or [`FORMAT_WITH_DEVIATIONS`].
     pub format: i64,
     /// The scenario's name.
     pub scenario: String,
     /// The seed of all random draws that the plan does not determine.
     pub seed: u64,
+    /// The number of the schedule, if an exploration found the failure. All of its schedules have the same seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explored: Option<u64>,
     /// The verdict on the run; absent in a bundle that was written without running it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SavedVerdict>,
@@ -89,6 +95,8 @@ struct HeadText<'a> {
     format: i64,
     scenario: &'a str,
     seed: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explored: Option<u64>,
     plan_hash: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<&'a SavedVerdict>,
@@ -127,8 +135,10 @@ impl Bundle {
     /// # Errors
     /// If the plan holds something that the format cannot express.
     pub fn new(scenario: &str, seed: u64, plan: Plan, outcome: Option<&Outcome>) -> Result<Self, UserError> {
+        let deviates = plan.schedule.faults.iter().any(|timed| Deviation::of(&timed.fault).is_some());
         Ok(Bundle {
-            format: FORMAT,
+            format: if deviates { FORMAT_WITH_DEVIATIONS } else { FORMAT },
+            explored: None,
             scenario: scenario.to_owned(),
             seed,
             verdict: outcome.map(SavedVerdict::of),
@@ -147,7 +157,17 @@ impl Bundle {
 
     /// Sets the rate, and the format that can express it.
     pub(crate) fn set_rate(&mut self, rate: Option<FailureRate>) {
-        (self.rate, self.format) = (rate, if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT });
+        self.rate = rate;
+        if self.format < FORMAT_WITH_DEVIATIONS {
+            self.format = if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT };
+        }
+    }
+
+    /// Sets the number of the schedule, and the format that can express it.
+    pub(crate) fn set_explored(&mut self, schedule: Option<u64>) {
+        if schedule.is_some() {
+            (self.explored, self.format) = (schedule, FORMAT_WITH_DEVIATIONS);
+        }
     }
 
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same run in the former file.
@@ -158,9 +178,15 @@ impl Bundle {
         files::write(path, bundle.to_text()?.as_bytes())
     }
 
-    /// Returns the file's name, which consists of the scenario and the seed.
+    /// Returns the file's name, which consists of the scenario and the seed or the number of the schedule.
     pub fn file_name(&self) -> String {
-        format!("{}.repro", file_stem(&self.scenario, self.seed))
+        format!("{}.repro", self.stem(self.seed))
+    }
+
+    /// Returns how the names of its files begin, if it stems from `seed`.
+    pub(crate) fn stem(&self, seed: u64) -> String {
+        self.explored
+            .map_or_else(|| file_stem(&self.scenario, seed), |number| schedule_stem(&self.scenario, number))
     }
 
     /// Returns the file's text.
@@ -172,6 +198,7 @@ impl Bundle {
             format: self.format,
             scenario: &self.scenario,
             seed: self.seed,
+            explored: self.explored,
             plan_hash: &self.plan_hash,
             verdict: self.verdict.as_ref(),
             rate: self.rate,
@@ -204,12 +231,12 @@ impl Bundle {
             UserError::new(format!("{name} is not a valid bundle: {}", located(&error, text)))
         })?;
         match head.format {
-            Some(1..=FORMAT_WITH_RATE) => {}
+            Some(1..=FORMAT_WITH_DEVIATIONS) => {}
             Some(other) => {
                 let commit = head.build.and_then(|build| build.commit);
                 let commit = commit.map_or_else(String::new, |commit| format!(" (commit {commit})"));
                 return Err(UserError::new(format!(
-                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT_WITH_RATE}; replay it with the \
+                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT_WITH_DEVIATIONS}; replay it with the \
                      build that wrote it{commit}"
                 )));
             }
@@ -240,6 +267,11 @@ impl Bundle {
 /// Returns how the names of the files of one run begin.
 pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
     format!("{}-{seed}", scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"))
+}
+
+/// Returns how the names of the files of an explored schedule begin.
+pub(crate) fn schedule_stem(scenario: &str, number: u64) -> String {
+    file_stem(&format!("{scenario}-schedule"), number)
 }
 
 /// Returns a hash of everything that determines what a replay runs.
@@ -345,7 +377,7 @@ mod tests {
             ("<html>".to_owned(), "line 1"),
             (String::new(), "is not a valid bundle"),
             ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 3"),
+            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 4"),
             (text.replace("seed = 1", "sede = 1"), "sede"),
             (text.replace("\"heal\"", "\"hail\""), "hail"),
             (text[..text.len() / 2].to_owned(), "it"),

@@ -7,6 +7,7 @@ use crate::board::{Board, SeedItem};
 use crate::bundle::FailureRate;
 use crate::collect::Collector;
 use crate::conclusion::Conclusion;
+use crate::explore::space::ScheduleSpace;
 use crate::refusal::Refusals;
 use crate::rerun::Mismatch;
 use crate::seeds::SeedRange;
@@ -229,12 +230,14 @@ pub(crate) struct CampaignState {
     pub(crate) stuck: Option<Stuck>,
     /// Whether the campaign has ended: after all its seeds, at its time limit, or after a failure.
     pub(crate) is_complete: bool,
+    /// The schedules whose numbers take the place of seeds, in an exploration.
+    pub(crate) space: Option<Arc<ScheduleSpace>>,
 }
 
 impl CampaignState {
     /// Returns the state of a campaign that is about to continue.
     pub(crate) fn new(sums: Sums, refusals: Refusals, wall: Duration) -> Self {
-        CampaignState { sums, refusals, wall, stuck: None, is_complete: false }
+        CampaignState { sums, refusals, wall, stuck: None, is_complete: false, space: None }
     }
 
     fn checkpoint(&self, is_end: bool) -> CampaignCheckpoint<'_> {
@@ -319,11 +322,11 @@ impl Campaign {
         let names: Vec<_> = self.scenarios.iter().map(|scenario| scenario.name()).collect();
         let mut findings =
             Findings::of(&names, state.sums, state.stuck, state.wall).with_unreached(&self.scenarios);
-        // A single seed was chosen because it fails, and is no sample.
-        if self.span.len() > 1 {
+        // A single seed was chosen because it fails, and is no sample. Nor are the schedules of an exploration.
+        if self.span.len() > 1 && state.space.is_none() {
             findings.record_rates();
         }
-        Conclusion { findings, refusals: state.refusals, interruption: None }
+        Conclusion { findings, refusals: state.refusals, interruption: None, coverage: None }
     }
 
     /// Continues from `state`, whatever seeds are refused. `keep` receives the state several times a second, and can
@@ -341,8 +344,11 @@ impl Campaign {
         let (sender, reports) = mpsc::channel();
         for worker in 0..jobs {
             let (shared, sender, percent) = (board.clone(), sender.clone(), self.rerun_percent);
+            let space = state.space.clone();
             let thread = std::thread::Builder::new().name(format!("worker {worker}"));
-            if let Err(error) = thread.spawn(move || worker::work(worker, &shared, percent, &sender)) {
+            if let Err(error) =
+                thread.spawn(move || worker::work(worker, &shared, space.as_deref(), percent, &sender))
+            {
                 board.close();
                 let sentence =
                     format!("worker {worker} of {jobs} cannot be started: {error}; ask for fewer --jobs");

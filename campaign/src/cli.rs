@@ -22,6 +22,7 @@ pub use crate::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION, banner, progress}
 pub use crate::text::Console;
 
 use crate::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs, merge, run, shrink};
+use crate::explore::{self, options::ExploreArgs};
 use crate::options::{ReplayArgs, Show};
 use crate::user_error::UserError;
 use crate::{fixed, panics, replay, scenarios, show, why};
@@ -47,6 +48,9 @@ struct CommandLine<E: Extension> {
 enum CliCommand<E: Extension> {
     /// Run many seeds: by default all scenarios without a planted bug, for 20 seconds
     Run(RunArgs),
+    /// Run every schedule with up to K deviations from a run without faults
+    #[command(after_help = E::EXPLORE_HELP)]
+    Explore(ExploreArgs),
     /// Merge the results of the parts of a campaign (`run --shard I/N --out DIR`)
     Merge(Merge),
     /// Replay one seed, or the bundle of a failed one, in detail
@@ -72,6 +76,12 @@ enum CliCommand<E: Extension> {
 /// Further subcommands, and files that are no bundles. The crate `seedfast` adds those of the replicated core.
 #[doc(hidden)]
 pub trait Extension: Subcommand {
+    /// The end of the help of `explore`.
+    const EXPLORE_HELP: &str = "";
+
+    /// Rewrites a command line that begins like a common command, but means one of this extension.
+    fn redirect(_arguments: &mut [OsString]) {}
+
     /// Runs this subcommand and returns the exit code.
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError>;
 
@@ -144,9 +154,10 @@ pub fn run_with(
 #[doc(hidden)]
 pub fn run_extended<E: Extension>(
     scenarios: &[&'static dyn Scenario],
-    arguments: Vec<OsString>,
+    mut arguments: Vec<OsString>,
     console: &mut Console<'_>,
 ) -> u8 {
+    E::redirect(&mut arguments);
     let parsed = match CommandLine::<E>::try_parse_from(arguments) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -166,6 +177,9 @@ pub fn run_extended<E: Extension>(
     let result = panics::escaping(|| match parsed.command {
         CliCommand::Merge(options) => merge::merge(scenarios, &options, E::former_probe_name, console),
         CliCommand::Run(options) => run::run(scenarios, &options, E::former_probe_name, console),
+        CliCommand::Explore(options) => {
+            explore::explore(scenarios, &options, E::former_probe_name, console).map(|(code, _)| code)
+        }
         CliCommand::Replay(options) => match E::replay(&options, console)? {
             Some(code) => Ok(code),
             None => replay::replay(scenarios, &options, console),

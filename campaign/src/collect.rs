@@ -122,7 +122,8 @@ impl<'a> Collector<'a> {
         if let Some(mismatch) = mismatch {
             tally.rerun_mismatches += 1;
             if tally.rerun_mismatches <= MISMATCHES {
-                sums.mismatches.push(mismatch);
+                // In an exploration, the number of the run is not the seed of its draws.
+                sums.mismatches.push(Mismatch { seed: ran.item.seed, ..mismatch });
             }
         }
         if let Some(mut failure) = ran.failure {

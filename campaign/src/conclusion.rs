@@ -1,6 +1,7 @@
 //! How a campaign ended: its findings, the seeds without a run, and from these the exit code and the last line.
 
 use crate::campaign::Findings;
+use crate::explore::coverage::Coverage;
 use crate::interrupt::StopSignal;
 use crate::refusal::Refusals;
 use crate::report::{self, ReplayHint};
@@ -12,6 +13,8 @@ pub(crate) struct Conclusion {
     pub(crate) findings: Findings,
     pub(crate) refusals: Refusals,
     pub(crate) interruption: Option<Interruption>,
+    /// What was covered, if the campaign is an exploration.
+    pub(crate) coverage: Option<Coverage>,
 }
 
 /// The end of a campaign by a signal.
@@ -22,6 +25,38 @@ pub(crate) struct Interruption {
 }
 
 impl Conclusion {
+    /// Returns how the runs that reports name are replayed.
+    pub(crate) fn hint(&self) -> ReplayHint<'_> {
+        self.coverage.as_ref().map_or(ReplayHint::Seed, |coverage| ReplayHint::Schedules(&coverage.bundles))
+    }
+
+    /// Returns what reports call one run.
+    pub(crate) fn noun(&self) -> &'static str {
+        self.hint().noun()
+    }
+
+    /// Returns the numbers of the runs that reports name.
+    pub(crate) fn named_runs(&self) -> Vec<u64> {
+        let Findings { signatures, mismatches, stuck, .. } = &self.findings;
+        let failed =
+            signatures.values().flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
+        let mut numbers: Vec<u64> = failed.map(|failure| failure.seed).collect();
+        numbers.extend(mismatches.iter().map(|mismatch| mismatch.seed));
+        numbers.extend(stuck.map(|stuck| stuck.seed));
+        numbers.extend(self.refusals.first().map(|(_, refused)| refused.seed));
+        numbers
+    }
+
+    /// Formats what is missing from the campaign, and the last line. `is_lacking`: that alone makes it fail.
+    pub(crate) fn ending(&self, missing: &[String], is_lacking: bool, paint: Paint) -> String {
+        let text: String = missing.iter().map(|what| format!("{}  {what}\n", paint.bad("MISSING"))).collect();
+        if !is_lacking {
+            return text + &self.verdict(paint);
+        }
+        let runs = count(self.findings.total.seeds, self.noun());
+        format!("{text}{}  {runs}, no invariant broken in these\n", paint.bad("INCOMPLETE"))
+    }
+
     /// Returns the code of the signal, or else that of the findings, or 2 if nothing broke but a seed was refused.
     pub(crate) fn exit_code(&self) -> u8 {
         match (&self.interruption, self.findings.exit_code()) {
@@ -39,7 +74,7 @@ impl Conclusion {
     /// Returns the line for the error stream that accompanies exit code 2.
     pub(crate) fn error(&self) -> Option<String> {
         let (scenario, first) = self.refusals.first().filter(|_| self.exit_code() == 2)?;
-        let replay = ReplayHint::Seed.command(scenario, first.seed);
+        let replay = self.hint().command(scenario, first.seed);
         Some(format!("error: {}; `{replay}` reproduces it\n", first.why))
     }
 
@@ -47,7 +82,7 @@ impl Conclusion {
     pub(crate) fn interrupted(&self) -> Option<String> {
         let Interruption { signal, resume } = self.interruption.as_ref()?;
         let total = &self.findings.total;
-        let mut text = format!("by {} after {}", signal.name, count(self.seeds(), "seed"));
+        let mut text = format!("by {} after {}", signal.name, count(self.seeds(), self.noun()));
         for (seeds, what) in [
             (total.failures, "broke an invariant"),
             (total.rerun_mismatches, "differed when run again"),
@@ -68,7 +103,7 @@ impl Conclusion {
         if let Some(interrupted) = self.interrupted() {
             return format!("{}  {interrupted}\n", paint.bad("INTERRUPTED"));
         }
-        let verdict = report::verdict(&self.findings, paint);
+        let verdict = report::verdict(&self.findings, self.noun(), paint);
         if self.refusals.is_empty() {
             return verdict;
         }
@@ -78,11 +113,11 @@ impl Conclusion {
             return format!(
                 "{}; {} refused in {scenarios}\n",
                 verdict.trim_end(),
-                count(refused, "other seed")
+                count(refused, &format!("other {}", self.noun()))
             );
         }
         let others = if refused == self.seeds() { "" } else { "; no invariant broken in the others" };
-        let (refused, seeds) = (grouped(refused), count(self.seeds(), "seed"));
+        let (refused, seeds) = (grouped(refused), count(self.seeds(), self.noun()));
         format!("{}  {refused} of {seeds} could not be run, in {scenarios}{others}\n", paint.bad("REFUSED"))
     }
 }

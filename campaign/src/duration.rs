@@ -52,6 +52,14 @@ pub fn human(nanos: u128) -> String {
     }
 }
 
+/// Formats a duration so that [`parse`] returns it exactly.
+pub(crate) fn exact(time: std::time::Duration) -> String {
+    match time.subsec_nanos() {
+        0 => format!("{}s", time.as_secs()),
+        nanos => format!("{}.{}s", time.as_secs(), format!("{nanos:09}").trim_end_matches('0')),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -58,7 +58,7 @@
 //!
 //! | feature, all on by default | adds |
 //! |---|---|
-//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show`, `why`, `fixed` and `merge` for your scenarios |
+//! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `why`, `fixed` and `merge` for your scenarios |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
@@ -80,6 +80,7 @@ pub mod duration;
 mod events;
 pub mod execute;
 mod explain;
+mod explore;
 mod failure_kind;
 #[doc(hidden)]
 pub mod files;

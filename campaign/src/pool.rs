@@ -15,36 +15,46 @@ pub(crate) type PooledRun = (Trial, Option<Branch>);
 /// The outcome of a run, or the scenario's reason to refuse its plan.
 pub(crate) type PooledResult = Result<Outcome, UserError>;
 
+/// What a worker does with a task.
+type PoolWork<Task, Output> = dyn Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync;
+
 /// Workers that keep their worlds between runs. They end when the pool is dropped.
-pub(crate) struct RunPool {
-    scenario: &'static dyn Scenario,
-    tasks: Sender<(usize, PooledRun)>,
-    queue: Arc<Mutex<Receiver<(usize, PooledRun)>>>,
-    done: Sender<(usize, PooledResult)>,
-    results: Receiver<(usize, PooledResult)>,
+pub(crate) struct RunPool<Task = PooledRun, Output = Outcome> {
+    work: Arc<PoolWork<Task, Output>>,
+    tasks: Sender<(usize, Task)>,
+    queue: Arc<Mutex<Receiver<(usize, Task)>>>,
+    done: Sender<(usize, Result<Output, UserError>)>,
+    results: Receiver<(usize, Result<Output, UserError>)>,
     /// A run that takes longer counts as looping forever.
     pub(crate) watchdog: Duration,
 }
 
-impl RunPool {
-    pub(crate) fn start(
-        scenario: &'static dyn Scenario,
+impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
+    pub(crate) fn of(
+        work: impl Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync + 'static,
         jobs: usize,
         watchdog: Duration,
     ) -> Result<Self, UserError> {
         let ((tasks, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
-        let pool = RunPool { scenario, tasks, queue: Arc::new(Mutex::new(queue)), done, results, watchdog };
+        let pool = RunPool {
+            work: Arc::new(work),
+            tasks,
+            queue: Arc::new(Mutex::new(queue)),
+            done,
+            results,
+            watchdog,
+        };
         (0..jobs).try_for_each(|_| pool.add_worker())?;
         Ok(pool)
     }
 
     pub(crate) fn add_worker(&self) -> Result<(), UserError> {
-        let (scenario, queue, done) = (self.scenario, self.queue.clone(), self.done.clone());
+        let (perform, queue, done) = (self.work.clone(), self.queue.clone(), self.done.clone());
         let work = move || {
             let mut world = World::new();
             let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
             while let Ok((number, run)) = next() {
-                let result = panics::caught(|| run_one(&mut world, scenario, &run));
+                let result = panics::caught(|| perform(&mut world, &run));
                 if result.is_err() {
                     // The harness itself panicked, so the world may be inconsistent.
                     world = World::new();
@@ -60,13 +70,24 @@ impl RunPool {
     }
 
     /// Queues a run, whose result will carry `number`.
-    pub(crate) fn submit(&self, number: usize, run: PooledRun) {
+    pub(crate) fn submit(&self, number: usize, run: Task) {
         self.tasks.send((number, run)).expect("the pool holds the other end");
     }
 
     /// Returns the result of the run that ends next, if one does within `timeout`.
-    pub(crate) fn next_result(&self, timeout: Duration) -> Option<(usize, PooledResult)> {
+    pub(crate) fn next_result(&self, timeout: Duration) -> Option<(usize, Result<Output, UserError>)> {
         self.results.recv_timeout(timeout).ok()
+    }
+}
+
+impl RunPool {
+    /// Starts workers that run plans of a scenario.
+    pub(crate) fn start(
+        scenario: &'static dyn Scenario,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Self, UserError> {
+        RunPool::of(move |world, run| run_one(world, scenario, run), jobs, watchdog)
     }
 
     /// Runs a batch. After an error, which means that a run does not end, the pool must not be used again.

@@ -7,6 +7,7 @@ pub use seedfast_boundary::{
 pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
 pub use seedfast_harness::process_cluster::{ProcessCluster, ProcessSetup};
 pub use seedfast_harness::sampler::generic::FaultFamily;
+pub use seedfast_sim::scope::DeviationKind;
 pub use seedfast_sim::{Scenario, Schedule};
 #[cfg(feature = "typed")]
 pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess};

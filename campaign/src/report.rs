@@ -24,9 +24,16 @@ pub(crate) enum ReplayHint<'a> {
     File(&'a str),
     /// With a test, which replays the seed when it is run with this command.
     Test(&'a str),
+    /// With the bundle of a schedule, by its number in an exploration.
+    Schedules(&'a BTreeMap<u64, PathBuf>),
 }
 
 impl ReplayHint<'_> {
+    /// Returns what the number of a run stands for.
+    pub(crate) fn noun(self) -> &'static str {
+        if matches!(self, ReplayHint::Schedules(_)) { "schedule" } else { "seed" }
+    }
+
     /// Returns the command.
     pub(crate) fn command(self, scenario: &str, seed: u64) -> String {
         self.with_flags(scenario, seed, "")
@@ -41,6 +48,10 @@ impl ReplayHint<'_> {
         let run = match self {
             ReplayHint::Test(command) => return format!("SEEDFAST_SEED={seed} {command}"),
             ReplayHint::Seed => format!("{} {seed}", shell_word(scenario)),
+            ReplayHint::Schedules(bundles) => match bundles.get(&seed) {
+                Some(path) => shell_path(path),
+                None => return "the same exploration".to_owned(),
+            },
             ReplayHint::File(file) => shell_path(Path::new(file)),
         };
         identity::subcommand(&format!("replay {run}{flags}"))
@@ -49,8 +60,8 @@ impl ReplayHint<'_> {
 
 /// Formats one report for each kind of failure.
 pub(crate) fn failures(conclusion: &Conclusion, saved: &Saved, paint: Paint) -> String {
-    failures_as(conclusion, paint, ReplayHint::Seed, |signature| {
-        failure(signature, saved, paint, ReplayHint::Seed)
+    failures_as(conclusion, paint, conclusion.hint(), |signature| {
+        failure(signature, saved, paint, conclusion.hint())
     })
 }
 
@@ -72,7 +83,7 @@ pub(crate) fn failures_as(
         text.push_str(&mismatch(first, paint, again));
         let others: Vec<u64> = of_scenario.take(OTHERS).map(|one| one.seed).collect();
         if !others.is_empty() {
-            let others = with_more(&others, tally.rerun_mismatches - 1);
+            let others = with_more(&others, tally.rerun_mismatches - 1, again.noun());
             let _ = writeln!(text, "  two runs of {others} differed too");
         }
         text.push('\n');
@@ -90,9 +101,9 @@ pub(crate) fn failures_as(
 const OTHERS: usize = 2;
 
 /// Lists some seeds, and how many more there are of `all`: `seeds 7, 8 and 998 more`.
-fn with_more(seeds: &[u64], all: u64) -> String {
+fn with_more(seeds: &[u64], all: u64, noun: &str) -> String {
     let named: Vec<String> = seeds.iter().map(u64::to_string).collect();
-    let noun = if all == 1 { "seed" } else { "seeds" };
+    let noun = if all == 1 { noun.to_owned() } else { format!("{noun}s") };
     match all.saturating_sub(seeds.len() as u64) {
         0 => format!("{noun} {}", named.join(", ")),
         more => format!("{noun} {} and {} more", named.join(", "), grouped(more)),
@@ -109,8 +120,12 @@ pub(crate) fn failure(
     let Some((shown, others)) = signature.examples.split_first() else { return String::new() };
     let FailedSeed { scenario, seed, invariant, what, at, event, bundle, last_events, halts, repeats } =
         shown;
-    let mut text =
-        format!("{}  {scenario}, seed {seed}\n\n  {}  {what}\n", paint.bad("BROKEN"), paint.bold(invariant));
+    let noun = again_by.noun();
+    let mut text = format!(
+        "{}  {scenario}, {noun} {seed}\n\n  {}  {what}\n",
+        paint.bad("BROKEN"),
+        paint.bold(invariant)
+    );
     let again = if *repeats {
         let events = bundle.verdict.as_ref().map_or(0, |verdict| verdict.events);
         format!("run again and replayed from its bundle: the same {}", count(events, "event"))
@@ -120,6 +135,13 @@ pub(crate) fn failure(
     let at = seedfast_boundary::Duration::from_nanos(*at);
     let _ = writeln!(text, "  {}", paint.dim(&format!("at {at}, event {}; {again}", grouped(*event))));
     text.push_str(&self::halts(halts));
+    if bundle.explored.is_some() {
+        text.push_str("\n  its schedule:\n");
+        for timed in &bundle.plan.schedule.faults {
+            let _ =
+                writeln!(text, "    t={} {}", seedfast_boundary::Duration::from_nanos(timed.at), timed.fault);
+        }
+    }
     if !last_events.is_empty() {
         let of = if *repeats { "before it broke" } else { "of one of its runs" };
         let _ = writeln!(text, "\n  the last events {of}:");
@@ -135,12 +157,12 @@ pub(crate) fn failure(
     }
     if !others.is_empty() {
         let seeds: Vec<u64> = others.iter().map(|other| other.seed).collect();
-        let _ = writeln!(text, "  the same broke in {}", with_more(&seeds, signature.seeds - 1));
+        let _ = writeln!(text, "  the same broke in {}", with_more(&seeds, signature.seeds - 1, noun));
     }
     let quickest = &signature.quickest;
     if quickest.bundle.plan_hash != bundle.plan_hash {
         let after = count(quickest.event, "event");
-        let _ = writeln!(text, "  soonest      seed {} broke after {after}", quickest.seed);
+        let _ = writeln!(text, "  soonest      {noun} {} broke after {after}", quickest.seed);
         if let Some(path) = saved.get(&quickest.bundle.plan_hash) {
             let _ = writeln!(text, "  its bundle   {}", path.display());
         }
@@ -222,8 +244,9 @@ pub(crate) fn difference(difference: &Difference, paint: Paint) -> String {
 /// Formats two runs that differed, with both versions of the first event that differs.
 pub(crate) fn mismatch(mismatch: &Mismatch, paint: Paint, again: ReplayHint<'_>) -> String {
     let Mismatch { scenario, seed, between, difference } = mismatch;
+    let noun = again.noun();
     let mut text = format!(
-        "{}  {scenario}, seed {seed}: two runs of one seed differed\n\n  {between}\n",
+        "{}  {scenario}, {noun} {seed}: two runs of one {noun} differed\n\n  {between}\n",
         paint.bad("NOT THE SAME")
     );
     match difference {
@@ -241,7 +264,11 @@ pub(crate) fn mismatch(mismatch: &Mismatch, paint: Paint, again: ReplayHint<'_>)
 /// Formats the seeds of a scenario that could not be run.
 pub(crate) fn refused(scenario: &str, seeds: &RefusedSeeds, paint: Paint, again: ReplayHint<'_>) -> String {
     let examples: Vec<u64> = seeds.examples.iter().map(|example| example.seed).collect();
-    let mut text = format!("{}  {scenario}, {}\n\n", paint.bad("REFUSED"), with_more(&examples, seeds.seeds));
+    let mut text = format!(
+        "{}  {scenario}, {}\n\n",
+        paint.bad("REFUSED"),
+        with_more(&examples, seeds.seeds, again.noun())
+    );
     for example in &seeds.examples {
         let _ = writeln!(text, "  {}", example.why);
     }
@@ -250,10 +277,10 @@ pub(crate) fn refused(scenario: &str, seeds: &RefusedSeeds, paint: Paint, again:
 
 /// Formats a seed that did not end.
 pub(crate) fn stuck(stuck: &Stuck, paint: Paint, again: ReplayHint<'_>) -> String {
-    let (scenario, seed) = (stuck.scenario.name(), stuck.seed);
+    let (scenario, noun, seed) = (stuck.scenario.name(), again.noun(), stuck.seed);
     let option = if matches!(again, ReplayHint::Test(_)) { "`Check::watchdog`" } else { "--watchdog TIME" };
     format!(
-        "{}  {scenario}, seed {seed}\n\n  it has been running for {}, so the watchdog assumes that a turn loops \
+        "{}  {scenario}, {noun} {seed}\n\n  it has been running for {}, so the watchdog assumes that a turn loops \
          forever\n  ({option} sets a longer limit)\n\n{}\n",
         paint.bad("STUCK"),
         human(stuck.after.as_nanos()),
@@ -265,8 +292,8 @@ pub(crate) fn stuck(stuck: &Stuck, paint: Paint, again: ReplayHint<'_>) -> Strin
 pub(crate) fn harness_panic(at: Option<(&'static str, u64)>, message: &str, again: ReplayHint<'_>) -> String {
     let line = match at {
         Some((scenario, seed)) => {
-            let line = again.command(scenario, seed);
-            format!(" while it ran scenario `{scenario}`, seed {seed}:\n  {line}\n")
+            let (line, noun) = (again.command(scenario, seed), again.noun());
+            format!(" while it ran scenario `{scenario}`, {noun} {seed}:\n  {line}\n")
         }
         None => "\n".to_owned(),
     };
@@ -274,14 +301,15 @@ pub(crate) fn harness_panic(at: Option<(&'static str, u64)>, message: &str, agai
 }
 
 /// Formats the last line, which is the verdict.
-pub(crate) fn verdict(findings: &Findings, paint: Paint) -> String {
+pub(crate) fn verdict(findings: &Findings, noun: &str, paint: Paint) -> String {
     let Findings { total, signatures, stuck, .. } = findings;
-    let seeds = count(total.seeds, "seed");
+    let seeds = count(total.seeds, noun);
     let kinds: Vec<String> =
         signatures.keys().map(|(scenario, kind)| format!("{kind} in {scenario}")).collect();
     // A seed that does not end is not among those that were counted.
-    let stuck =
-        stuck.as_ref().map(|stuck| format!("seed {} of {} does not end", stuck.seed, stuck.scenario.name()));
+    let stuck = stuck
+        .as_ref()
+        .map(|stuck| format!("{noun} {} of {} does not end", stuck.seed, stuck.scenario.name()));
     match (total.rerun_mismatches, total.failures, stuck) {
         (0, 0, None) => format!("{}  {seeds}, no invariant broken\n", paint.good("HELD")),
         (0, 0, Some(stuck)) => {

@@ -18,13 +18,16 @@
 //! | `SEEDFAST_SEED=26` | run this seed alone, twice, and write its events and its picture beside the bundle |
 //! | `SEEDFAST_SEED=a.repro` | replay this bundle, edited or not |
 //! | `SEEDFAST_SEEDS=20000` | run this number of seeds, or a range of them (`20000..40000`) |
-//! | `SEEDFAST='why 26'` | run this command instead: `run`, `merge`, `replay`, `shrink`, `show`, `why` or `fixed`, with its flags |
+//! | `SEEDFAST='why 26'` | run this command instead: `run`, `explore`, `merge`, `replay`, `shrink`, `show`, `why` or `fixed`, with its flags |
 //!
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
 
 mod arguments;
 mod cargo;
 mod commands;
+mod exploration;
+
+pub use exploration::ExplorationCheck;
 
 use crate::bundle::Bundle;
 use crate::campaign::{Campaign, CampaignError, Findings, processors};
@@ -158,9 +161,7 @@ impl Check {
     /// or if the environment is invalid, with one sentence.
     #[track_caller]
     pub fn run(self) {
-        // Scripts also use this name for the path of the program, which is no command.
-        let is_command = |line: &String| !line.is_empty() && !Path::new(line).is_file();
-        if let Some(line) = std::env::var("SEEDFAST").ok().filter(is_command) {
+        if let Some(line) = requested_command() {
             return self.run_command(&line);
         }
         let result =
@@ -285,10 +286,16 @@ impl Check {
     }
 }
 
+/// Returns the command in the variable `SEEDFAST`.
+fn requested_command() -> Option<String> {
+    // Scripts also use this name for the path of the program, which is no command.
+    std::env::var("SEEDFAST").ok().filter(|line| !line.is_empty() && !Path::new(line).is_file())
+}
+
 /// Runs a command, and returns its exit code and its output.
-fn captured(
-    command: impl FnOnce(&mut Console<'_>) -> Result<u8, UserError>,
-) -> Result<(u8, String), UserError> {
+fn captured<T>(
+    command: impl FnOnce(&mut Console<'_>) -> Result<T, UserError>,
+) -> Result<(T, String), UserError> {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
     panics::prepare();

@@ -5,13 +5,15 @@ use crate::bundle::Bundle;
 use crate::campaign::EXAMPLES;
 use crate::events::{self, Descriptions};
 use crate::execute;
+use crate::explore::space::ScheduleSpace;
 use crate::names::{self, Name};
 use crate::panics;
 use crate::rerun::{self, Capped, Mismatch, Reference, Subject};
 use crate::seeds::is_sampled;
+use crate::shrink::case::Trial;
 use crate::user_error::UserError;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Outcome, Plan, World};
+use seedfast_sim::{Outcome, World};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;
@@ -23,7 +25,7 @@ pub struct FailedSeed {
     /// The scenario.
     #[serde(deserialize_with = "names::one")]
     pub scenario: Name,
-    /// The seed.
+    /// The seed or, in an exploration, the number of the schedule.
     pub seed: u64,
     /// The invariant that broke.
     pub invariant: String,
@@ -72,8 +74,22 @@ pub(crate) struct FirstRun {
     pub(crate) is_rechecked: bool,
 }
 
+/// Returns the run that an item stands for: a seed with its drawn plan, or a schedule of `space`.
+fn trial(world: &mut World, space: Option<&ScheduleSpace>, item: SeedItem) -> Result<Trial, UserError> {
+    match space {
+        Some(space) => space.trial(world, item.seed),
+        None => Ok(Trial { seed: item.seed, plan: execute::plan(item.scenario, item.seed)? }),
+    }
+}
+
 /// Runs tasks until the board has none left.
-pub(crate) fn work(worker: usize, board: &Board, percent: u8, reports: &Sender<Vec<WorkerReport>>) {
+pub(crate) fn work(
+    worker: usize,
+    board: &Board,
+    space: Option<&ScheduleSpace>,
+    percent: u8,
+    reports: &Sender<Vec<WorkerReport>>,
+) {
     let mut world = World::new();
     let mut wanted = Wanted::default();
     let mut post = ReportBatcher { reports, waiting: Vec::new(), sent: Instant::now() };
@@ -83,7 +99,7 @@ pub(crate) fn work(worker: usize, board: &Board, percent: u8, reports: &Sender<V
                 WorkerTask::End => return,
                 WorkerTask::Run(item) => {
                     board.watch(worker, Some(item));
-                    let result = first(&mut world, &mut wanted, board, item, percent);
+                    let result = first(&mut world, &mut wanted, board, space, item, percent);
                     board.watch(worker, None);
                     let (report, again) = match result {
                         Ok((ran, again)) => (WorkerReport::Ran(Box::new(ran)), again),
@@ -94,7 +110,7 @@ pub(crate) fn work(worker: usize, board: &Board, percent: u8, reports: &Sender<V
                 }
                 WorkerTask::Again(recheck) => {
                     board.watch(worker, Some(recheck.item));
-                    let result = second(&mut world, &recheck);
+                    let result = second(&mut world, space, &recheck);
                     board.watch(worker, None);
                     board.release(&recheck);
                     post.add(match result {
@@ -172,11 +188,12 @@ fn first(
     world: &mut World,
     wanted: &mut Wanted,
     board: &Board,
+    space: Option<&ScheduleSpace>,
     item: SeedItem,
     percent: u8,
 ) -> Result<(FirstRun, Rerun), UserError> {
-    let plan = execute::plan(item.scenario, item.seed)?;
-    let subject = Subject { scenario: item.scenario, seed: item.seed, plan: &plan };
+    let trial = trial(world, space, item)?;
+    let subject = Subject { scenario: item.scenario, seed: trial.seed, plan: &trial.plan };
     let is_sampled = is_sampled(item.seed, percent) || (item.is_first && percent > 0);
     let (outcome, mut bytes) = if is_sampled {
         let mut sink = Capped::new(board.room());
@@ -188,7 +205,8 @@ fn first(
     let hash = outcome.trace_hash;
     let mut ran = FirstRun { item, outcome, failure: None, mismatch: None, is_rechecked: is_sampled };
     if ran.outcome.broken.is_some() {
-        let (mut failure, mismatch, replayed) = confirm(world, item, plan, &ran.outcome, bytes.as_deref())?;
+        let (mut failure, mismatch, replayed) = confirm(world, item, trial, &ran.outcome, bytes.as_deref())?;
+        failure.bundle.set_explored(space.map(|_| item.seed));
         if failure.repeats && wanted.is(&failure) {
             failure.bundle = failure.bundle.with_events(&replayed);
         }
@@ -203,11 +221,11 @@ fn first(
 fn confirm(
     world: &mut World,
     item: SeedItem,
-    plan: Plan,
+    trial: Trial,
     outcome: &Outcome,
     bytes: Option<&[u8]>,
 ) -> Result<(FailedSeed, Option<Mismatch>, Vec<u8>), UserError> {
-    let bundle = Bundle::new(item.scenario.name(), item.seed, plan, Some(outcome))?;
+    let bundle = Bundle::new(item.scenario.name(), trial.seed, trial.plan, Some(outcome))?;
     let read = Bundle::from_text(&bundle.to_text()?, &bundle.file_name())?;
     let subject = Subject { scenario: item.scenario, seed: read.seed, plan: &read.plan };
     let (replayed, trace) = subject.record(world)?;
@@ -224,7 +242,7 @@ fn confirm(
         }))
     };
     let broken = outcome.broken.as_ref().expect("only failing runs are confirmed");
-    let words = Descriptions::of(item.scenario, item.seed, &read.plan);
+    let words = Descriptions::of(item.scenario, read.seed, &read.plan);
     // If two runs differ, the first one is the one that broke.
     let shown = bytes.filter(|_| mismatch.is_some()).unwrap_or(&trace);
     let failure = FailedSeed {
@@ -243,9 +261,12 @@ fn confirm(
 }
 
 /// Runs a seed again in this worker's world.
-fn second(world: &mut World, recheck: &Recheck) -> Result<Option<Mismatch>, UserError> {
-    let SeedItem { scenario, seed, .. } = recheck.item;
-    let plan = execute::plan(scenario, seed)?;
+fn second(
+    world: &mut World,
+    space: Option<&ScheduleSpace>,
+    recheck: &Recheck,
+) -> Result<Option<Mismatch>, UserError> {
+    let (scenario, Trial { seed, plan }) = (recheck.item.scenario, trial(world, space, recheck.item)?);
     let reference = Reference { bytes: recheck.bytes.as_deref(), hash: recheck.hash };
     let between = "between two runs of the seed, the second one after other seeds";
     rerun::compare(world, Subject { scenario, seed, plan: &plan }, reference, between)

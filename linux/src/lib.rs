@@ -21,6 +21,7 @@ mod antithesis;
 mod calendar;
 mod certificates;
 mod cluster;
+mod crash_points;
 mod crashes;
 mod explain;
 mod file_system;

@@ -10,6 +10,7 @@ use crate::switches::{PREEMPT, SwitchPlan};
 use crate::sys_start::{Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -177,6 +178,7 @@ impl Cluster {
             network: self.network_settings(),
             split_percent: plan.workload[SPLIT],
             switches: SwitchPlan::of(plan)?,
+            crash_points: crate::crash_points::CrashPointPlan::of(plan)?,
             ..ClusterState::default()
         };
         Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))
@@ -230,6 +232,13 @@ impl Scenario for Cluster {
             workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));
         }
         Plan { workload, schedule }
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        let mut plan = self.plan(seed);
+        let calm = [(PREEMPT, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
+        plan.workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
+        self.scope_of(plan)
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

@@ -91,11 +91,14 @@ impl ThreadSwitch {
     }
 }
 
-/// Returns a plan without its listed switches, which the kernels read themselves. As inputs they would cause turns that
+/// Returns a plan without its listed switches and crash points, which the kernels read themselves. As inputs they would cause turns that
 /// a run with the same switches, drawn, does not have.
 pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
-    if plan.schedule.faults.iter().any(is_switch) {
-        Cow::Owned(with_listed(plan, Vec::new()))
+    let is_listed = |timed: &Timed| is_switch(timed) || crate::crash_points::is_read_by_kernels(timed);
+    if plan.schedule.faults.iter().any(is_listed) {
+        let mut plan = plan.clone();
+        plan.schedule.faults.retain(|timed| !is_listed(timed));
+        Cow::Owned(plan)
     } else {
         Cow::Borrowed(plan)
     }

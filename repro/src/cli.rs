@@ -1,4 +1,4 @@
-//! The command line of [`seedfast_campaign::cli`], with what only the replicated core has: `explore`, and the replay of
+//! The command line of [`seedfast_campaign::cli`], with what only the replicated core has: `explore journal`, and the replay of
 //! its cases and of recordings. A binary with its own scenarios needs to call only [`main`]:
 //!
 //! ```no_run
@@ -21,16 +21,32 @@ use std::process::ExitCode;
 #[doc(inline)]
 pub use seedfast_campaign::cli::Console;
 
+/// The subcommand that `explore journal` stands for. Its flags are not those of `explore SCENARIO`.
+const EXPLORE_JOURNAL: &str = "explore-journal";
+
 #[derive(Subcommand)]
 enum CoreCommand {
     /// Recover every image that a crash may leave of a journal, and check the result
+    #[command(name = EXPLORE_JOURNAL, hide = true, override_usage = "seedfast explore journal [OPTIONS]")]
     Explore(explore::Explore),
 }
 
 impl Extension for CoreCommand {
+    const EXPLORE_HELP: &str = "`explore journal` recovers every image that a crash may leave of a journal; see `explore journal --help`.";
+
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError> {
         let CoreCommand::Explore(options) = self;
         explore::explore(&options, console)
+    }
+
+    fn redirect(arguments: &mut [OsString]) {
+        let names_journal =
+            |pair: &[OsString]| pair[1] == "journal" && pair[0] != "--out" && pair[0] != "--junit";
+        if arguments.get(1).is_some_and(|command| command == "explore")
+            && arguments.windows(2).any(names_journal)
+        {
+            arguments[1] = EXPLORE_JOURNAL.into();
+        }
     }
 
     fn replay(options: &ReplayArgs, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {

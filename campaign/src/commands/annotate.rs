@@ -4,7 +4,7 @@
 //! as GitHub's documentation requires. It cannot end a line early.
 
 use crate::conclusion::Conclusion;
-use crate::report::{ReplayHint, Saved};
+use crate::report::Saved;
 use crate::text::count;
 use seedfast_harness::inert;
 
@@ -18,39 +18,39 @@ pub(crate) fn is_github_step() -> bool {
 
 /// Returns the lines; the text is empty if nothing broke and nothing is missing.
 pub(crate) fn lines(conclusion: &Conclusion, saved: &Saved, missing: &[String]) -> String {
-    let findings = &conclusion.findings;
+    let (findings, hint, noun) = (&conclusion.findings, conclusion.hint(), conclusion.noun());
     let mut found: Vec<(String, String)> = Vec::new();
     for (scenario, tally) in &findings.scenarios {
         let Some(first) = findings.mismatches.iter().find(|one| one.scenario == *scenario) else { continue };
         found.push((
-            format!("{scenario}: two runs of one seed differed"),
+            format!("{scenario}: two runs of one {noun} differed"),
             format!(
                 "{}; {}\nreproduce it: {}",
-                count(tally.rerun_mismatches, "seed"),
+                count(tally.rerun_mismatches, noun),
                 first.between,
-                ReplayHint::Seed.check(scenario, first.seed)
+                hint.check(scenario, first.seed)
             ),
         ));
     }
     if let Some(stuck) = &findings.stuck {
         let scenario = stuck.scenario.name();
-        let line = ReplayHint::Seed.command(scenario, stuck.seed);
-        found.push((format!("{scenario}: seed {} does not end", stuck.seed), format!("replay it: {line}")));
+        let line = hint.command(scenario, stuck.seed);
+        found.push((format!("{scenario}: {noun} {} does not end", stuck.seed), format!("replay it: {line}")));
     }
     for ((scenario, kind), signature) in &findings.signatures {
         let shown = &signature.examples[0];
         let path = saved.get(&shown.bundle.plan_hash);
         let bundle = path.map_or_else(String::new, |path| format!("\nits bundle: {}", path.display()));
         found.push((
-            format!("{scenario}: {kind} broke in {}", count(signature.seeds, "seed")),
-            format!("{}\nreplay it: {}{bundle}", shown.what, ReplayHint::Seed.command(scenario, shown.seed)),
+            format!("{scenario}: {kind} broke in {}", count(signature.seeds, noun)),
+            format!("{}\nreplay it: {}{bundle}", shown.what, hint.command(scenario, shown.seed)),
         ));
     }
     for (scenario, refused) in &conclusion.refusals.0 {
         let first = &refused.examples[0];
         found.push((
-            format!("{scenario}: {} could not be run", count(refused.seeds, "seed")),
-            format!("{}\nreplay it: {}", first.why, ReplayHint::Seed.command(scenario, first.seed)),
+            format!("{scenario}: {} could not be run", count(refused.seeds, noun)),
+            format!("{}\nreplay it: {}", first.why, hint.command(scenario, first.seed)),
         ));
     }
     for what in missing {

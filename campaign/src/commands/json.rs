@@ -22,12 +22,13 @@ pub(crate) fn findings(
     conclusion: &Conclusion,
     saved: &Saved,
     small: &[ShrunkFailure],
+    exit_code: u8,
     former: FormerName,
 ) -> String {
     let campaign = &setting.campaign;
     let span = campaign.span;
     let fields = json!({
-        "exit_code": conclusion.exit_code(),
+        "exit_code": exit_code,
         "interrupted": conclusion.interruption.as_ref().map(|interruption| json!({
             "signal": interruption.signal.name, "resume": interruption.resume.as_ref().ok(),
         })),
@@ -82,22 +83,23 @@ fn joined(mut object: Value, fields: Value) -> Value {
 /// Returns the fields with the findings.
 fn object(conclusion: &Conclusion, saved: &Saved, former: FormerName) -> Value {
     let Conclusion { findings, refusals, .. } = conclusion;
-    let fields = json!({
+    let hint = conclusion.hint();
+    let mut fields = json!({
         "refused": refusals.seeds(),
         "refusals": refusals.0.iter().map(|(scenario, refused)| json!({
             "scenario": scenario, "seeds": refused.seeds, "examples": refused.examples,
-            "replay": ReplayHint::Seed.command(scenario, refused.examples[0].seed),
+            "replay": hint.command(scenario, refused.examples[0].seed),
         })).collect::<Vec<_>>(),
         "failures": findings.total.failures + u64::from(findings.stuck.is_some()),
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
         "probes_not_reached": findings.unreached.iter().flat_map(|probe| names(probe.name, former)).collect::<Vec<_>>(),
         "failed": findings.signatures.values().flat_map(|signature| &signature.examples)
-            .map(|one| failure(one, saved)).collect::<Vec<_>>(),
+            .map(|one| failure(one, saved, hint)).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
             .map(|((scenario, kind), signature)| json!({
                 "scenario": scenario, "invariant": signature.quickest.invariant, "kind": kind,
-                "seeds": signature.seeds, "soonest": failure(&signature.quickest, saved),
+                "seeds": signature.seeds, "soonest": failure(&signature.quickest, saved, hint),
             })).collect::<Vec<_>>(),
         "mismatches": findings.mismatches.iter().map(|one| json!({
             "scenario": one.scenario, "seed": one.seed, "between": one.between,
@@ -107,12 +109,15 @@ fn object(conclusion: &Conclusion, saved: &Saved, former: FormerName) -> Value {
         })).collect::<Vec<_>>(),
         "stuck": findings.stuck.map(|Stuck { scenario, seed, after }| json!({
             "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(), "bundle": null,
-            "replay": ReplayHint::Seed.command(scenario.name(), seed),
+            "replay": hint.command(scenario.name(), seed),
         })),
         "scenarios": findings.scenarios.iter()
             .map(|(name, sums)| joined(tally(sums, findings.wall, former), json!({ "scenario": name })))
             .collect::<Vec<_>>(),
     });
+    if let Some(coverage) = &conclusion.coverage {
+        fields["exploration"] = coverage.json();
+    }
     joined(tally(&findings.total, findings.wall, former), fields)
 }
 
@@ -155,7 +160,7 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
     })
 }
 
-fn failure(failure: &FailedSeed, saved: &Saved) -> Value {
+fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
     let FailedSeed { scenario, seed, invariant, what, at, event, bundle, repeats, .. } = failure;
     json!({
         "scenario": scenario,
@@ -167,7 +172,7 @@ fn failure(failure: &FailedSeed, saved: &Saved) -> Value {
         "repeats": repeats,
         "trace_hash": bundle.verdict.as_ref().map(|verdict| &verdict.trace_hash),
         "bundle": saved.get(&bundle.plan_hash),
-        "replay": ReplayHint::Seed.command(scenario, *seed),
-        "format": bundle::FORMAT,
+        "replay": hint.command(scenario, *seed),
+        "format": if bundle.explored.is_some() { bundle.format } else { bundle::FORMAT },
     })
 }

@@ -6,10 +6,9 @@
 //! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
 //! in a suite of their own.
 
-use crate::campaign::Findings;
 use crate::conclusion::Conclusion;
 use crate::markup::{attribute, content};
-use crate::report::{self, ReplayHint, Saved};
+use crate::report::{self, Saved};
 use crate::tally::Tally;
 use crate::text::{Paint, count};
 use seedfast_harness::inert;
@@ -72,7 +71,7 @@ pub(crate) fn unfinished() -> String {
 }
 
 fn suite(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> Suite {
-    let properties = vec![
+    let mut properties = vec![
         ("seeds", tally.seeds.to_string()),
         ("failures", tally.failures.to_string()),
         ("refused", conclusion.refusals.0.get(name).map_or(0, |refused| refused.seeds).to_string()),
@@ -80,15 +79,16 @@ fn suite(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> S
         ("rerun_checked", tally.rerun_checked.to_string()),
         ("trace_hash_sum", format!("{:032x}", tally.trace_hash)),
     ];
+    properties.extend(conclusion.coverage.as_ref().map(|coverage| ("covered", coverage.claim())));
     let cases = vec![
         JunitCase { name: "holds", outcome: holds(conclusion, saved, name, tally) },
-        JunitCase { name: "repeats", outcome: repeats(&conclusion.findings, name, tally) },
+        JunitCase { name: "repeats", outcome: repeats(conclusion, name, tally) },
     ];
     Suite { name: name.to_owned(), properties, cases }
 }
 
 fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> JunitOutcome {
-    let findings = &conclusion.findings;
+    let (findings, noun) = (&conclusion.findings, conclusion.noun());
     let (mut short, mut kinds, mut screens) = (Vec::new(), Vec::new(), String::new());
     for ((scenario, kind), signature) in &findings.signatures {
         if scenario != &name {
@@ -96,25 +96,29 @@ fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> J
         }
         let first = &signature.examples[0];
         short.push(format!(
-            "{kind} in {}, first in seed {}: {}",
-            count(signature.seeds, "seed"),
+            "{kind} in {}, first in {noun} {}: {}",
+            count(signature.seeds, conclusion.noun()),
             first.seed,
             first.what
         ));
         kinds.push(first.invariant.as_str());
-        screens.push_str(&report::failure(signature, saved, Paint(false), ReplayHint::Seed));
+        screens.push_str(&report::failure(signature, saved, Paint(false), conclusion.hint()));
     }
     let stuck = findings.stuck.as_ref().filter(|stuck| stuck.scenario.name() == name);
     if let Some(stuck) = stuck {
-        short.push(format!("seed {} does not end", stuck.seed));
+        short.push(format!("{noun} {} does not end", stuck.seed));
         kinds.push("stuck");
-        screens.push_str(&report::stuck(stuck, Paint(false), ReplayHint::Seed));
+        screens.push_str(&report::stuck(stuck, Paint(false), conclusion.hint()));
     }
     let has_failed = !short.is_empty();
     if let Some(refused) = conclusion.refusals.0.get(name) {
-        short.push(format!("{} could not be run: {}", count(refused.seeds, "seed"), refused.examples[0].why));
+        short.push(format!(
+            "{} could not be run: {}",
+            count(refused.seeds, conclusion.noun()),
+            refused.examples[0].why
+        ));
         kinds.push("refused");
-        screens.push_str(&report::refused(name, refused, Paint(false), ReplayHint::Seed));
+        screens.push_str(&report::refused(name, refused, Paint(false), conclusion.hint()));
     }
     match short.is_empty() {
         true if tally.seeds == 0 => JunitOutcome::Skipped("no seed of it was run".to_owned()),
@@ -124,21 +128,22 @@ fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> J
     }
 }
 
-fn repeats(findings: &Findings, name: &str, tally: &Tally) -> JunitOutcome {
+fn repeats(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
     if tally.rerun_mismatches == 0 {
         return match tally.rerun_checked {
             0 => JunitOutcome::Skipped("no seed of it was run twice".to_owned()),
             _ => JunitOutcome::Passed,
         };
     }
-    let screens: String = findings
+    let screens: String = conclusion
+        .findings
         .mismatches
         .iter()
         .filter(|mismatch| mismatch.scenario == name)
         .take(1)
-        .map(|mismatch| report::mismatch(mismatch, Paint(false), ReplayHint::Seed))
+        .map(|mismatch| report::mismatch(mismatch, Paint(false), conclusion.hint()))
         .collect();
-    let short = format!("two runs of {} differed", count(tally.rerun_mismatches, "seed"));
+    let short = format!("two runs of {} differed", count(tally.rerun_mismatches, conclusion.noun()));
     JunitOutcome::Failed(short, "mismatch".to_owned(), screens)
 }
 

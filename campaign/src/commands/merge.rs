@@ -9,6 +9,7 @@ use crate::commands::json;
 use crate::commands::state::{FILE, SavedCampaign};
 use crate::commands::{self, FormerName, Merge, summary};
 use crate::conclusion::Conclusion;
+use crate::explore::coverage::Coverage;
 use crate::refusal::Refusals;
 use crate::report::{self, Saved};
 use crate::seeds::{SeedRange, Shard};
@@ -61,15 +62,7 @@ pub(crate) fn merge(
         let mut text = format!("{}\n{}\n\n", commands::banner(), opening(&merged));
         text.push_str(&summary::merged(&merged, paint));
         text.push_str(&report::failures(conclusion, &saved, paint));
-        for what in missing {
-            text.push_str(&format!("{}  {what}\n", paint.bad("MISSING")));
-        }
-        if is_lacking {
-            let seeds = count(conclusion.findings.total.seeds, "seed");
-            text.push_str(&format!("{}  {seeds}, no invariant broken in these\n", paint.bad("INCOMPLETE")));
-        } else {
-            text.push_str(&conclusion.verdict(paint));
-        }
+        text.push_str(&conclusion.ending(missing, is_lacking, paint));
         console.print(&text)?;
     }
     let absent = if code == 2 && !options.partial { missing.as_slice() } else { &[] };
@@ -134,6 +127,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
                 differences.join("; ")
             )));
         }
+        same_exploration(first, part)?;
         parts[..index].iter().try_for_each(|earlier| disjoint(earlier, part))?;
     }
     let mut names: Vec<&'static str> = Vec::new();
@@ -174,8 +168,35 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     });
     let run: Vec<_> = scenarios.iter().copied().filter(|one| names.contains(&one.name())).collect();
     let findings = Findings::of(&names, sums, stuck, longest).with_unreached(&run);
-    let conclusion = Conclusion { findings, refusals, interruption: None };
-    Ok(Merged { conclusion, missing: missing(&parts), work, parts })
+    let mut conclusion = Conclusion { findings, refusals, interruption: None, coverage: None };
+    let mut missing = missing(&parts);
+    if let Some(census) = &first.kept.explored {
+        let mut coverage = Coverage::none(census);
+        for CampaignPart { directory, kept } in &parts {
+            coverage.add(kept.span().shard, kept.sums.seeds);
+            let mut named = conclusion.named_runs();
+            named.retain(|number| number % kept.shard.1 == kept.shard.0);
+            coverage.find_bundles(directory, names[0], &named);
+        }
+        missing.extend(coverage.uncounted().filter(|_| conclusion.exit_code() == 0));
+        conclusion.coverage = Some(coverage);
+    }
+    Ok(Merged { conclusion, missing, work, parts })
+}
+
+/// Fails if one part is of an exploration and the other is not of the same one, whose numbers mean other runs.
+fn same_exploration(one: &CampaignPart, other: &CampaignPart) -> Result<(), UserError> {
+    let [here, there] =
+        [one, other].map(|part| part.kept.explored.as_ref().map(|census| (census, &part.kept.scenarios)));
+    if here == there {
+        return Ok(());
+    }
+    let [here, there] = [one, other].map(|CampaignPart { directory, kept }| {
+        format!("{} ({} of {})", directory.display(), kept.command(), kept.scenarios.join(" "))
+    });
+    Err(UserError::new(format!(
+        "{here} and {there} are not parts of one exploration; merge parts with the same flags"
+    )))
 }
 
 /// Fails if two parts ran the same seed of the same scenario.
@@ -251,7 +272,7 @@ fn missing(parts: &[CampaignPart]) -> Vec<String> {
                 "shard {} in {} {why} after {} of {}",
                 part.kept.span().shard,
                 part.directory.display(),
-                count(part.kept.sums.seeds, "seed"),
+                count(part.kept.sums.seeds, part.kept.noun()),
                 seeds_of(&part.kept)
             ));
         }
@@ -287,7 +308,7 @@ fn seeds_of(kept: &SavedCampaign) -> String {
     if kept.end == u64::MAX {
         "an unlimited number of seeds".to_owned()
     } else {
-        count(kept.span().len(), "seed")
+        count(kept.span().len(), kept.noun())
     }
 }
 

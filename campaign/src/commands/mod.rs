@@ -51,13 +51,22 @@ pub(crate) struct RunArgs {
     /// Number of seeds, from a base that is derived from the build (20000), or a range without its end (100..200)
     #[cfg_attr(feature = "cli", arg(long, value_name = "N | A..B"))]
     pub(crate) seeds: Option<Seeds>,
-    /// Number of seeds that run in parallel [default: one for each processor]
+    #[cfg_attr(feature = "cli", command(flatten))]
+    pub(crate) campaign: CampaignOptions,
+    #[cfg_attr(feature = "cli", command(flatten))]
+    pub(crate) removed: removed::RemovedFlags,
+}
+
+/// The options that `run` and `explore` share.
+#[cfg_attr(feature = "cli", derive(clap::Args))]
+pub(crate) struct CampaignOptions {
+    /// Number of runs in parallel [default: one for each processor]
     #[cfg_attr(feature = "cli", arg(long, short, value_parser = clap::value_parser!(u16).range(1..=MOST_JOBS as i64)))]
     pub(crate) jobs: Option<u16>,
-    /// Start no seed after this time (10m); can be combined with --seeds
+    /// Start no run after this time (10m)
     #[cfg_attr(feature = "cli", arg(long = "for", value_name = "TIME", value_parser = nanoseconds))]
     pub(crate) limit: Option<Duration>,
-    /// Run only the I-th of N parts of the seeds, counted from 1; `auto` reads both from Slurm, Kubernetes or CI,
+    /// Run only the I-th of N parts of the runs, counted from 1; `auto` reads both from Slurm, Kubernetes or CI,
     /// `auto/N` only I
     #[cfg_attr(feature = "cli", arg(long, value_name = "I/N | auto"))]
     pub(crate) shard: Option<Shard>,
@@ -66,25 +75,23 @@ pub(crate) struct RunArgs {
     pub(crate) json: bool,
     #[cfg_attr(feature = "cli", command(flatten))]
     pub(crate) ci: CiOptions,
-    /// Directory for the bundles of failing seeds [default: seedfast-failures]; if given, the results of the campaign
+    /// Directory for the bundles of failing runs [default: seedfast-failures]; if given, the results of the campaign
     /// are saved there too, for --resume and `merge`
     #[cfg_attr(feature = "cli", arg(long, value_name = "DIR"))]
     pub(crate) out: Option<PathBuf>,
     /// Continue the interrupted campaign in --out, or start it; reject the directory of another campaign
     #[cfg_attr(feature = "cli", arg(long, requires = "out"))]
     pub(crate) resume: bool,
-    /// Continue after a failure instead of stopping at the lowest seed that failed
+    /// Continue after a failure instead of stopping at the lowest seed or schedule that failed
     #[cfg_attr(feature = "cli", arg(long))]
     pub(crate) keep_going: bool,
     /// Do not shrink the first failure of each kind afterwards (30 s each at most, 90 s in all)
     #[cfg_attr(feature = "cli", arg(long))]
     pub(crate) no_shrink: bool,
-    #[cfg_attr(feature = "cli", command(flatten))]
-    pub(crate) removed: removed::RemovedFlags,
-    /// Percentage of seeds that are run twice and compared byte for byte; unless 0, the first of each scenario is too
+    /// Percentage of runs that are repeated and compared byte for byte; unless 0, the first of each scenario is too
     #[cfg_attr(feature = "cli", arg(long, value_name = "PERCENT", default_value_t = RERUN_PERCENT, value_parser = clap::value_parser!(u8).range(0..=100)))]
     pub(crate) rerun: u8,
-    /// Maximum wall-clock time of one seed before it counts as looping forever
+    /// Maximum wall-clock time of one run before it counts as looping forever
     #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds))]
     pub(crate) watchdog: Duration,
 }

@@ -46,12 +46,12 @@ impl Meter {
     }
 
     /// Shows the progress of a campaign. Returns a line to print if it is time for one.
-    pub(crate) fn show(&mut self, progress: &CampaignProgress) -> Option<String> {
+    pub(crate) fn show(&mut self, progress: &CampaignProgress, noun: &str) -> Option<String> {
         #[cfg(feature = "cli")]
         if let Some(bar) = &self.bar {
             bar.set_position((share(progress) * STEPS as f64) as u64);
         }
-        self.show_text(progress.elapsed, describe(progress))
+        self.show_text(progress.elapsed, describe(progress, noun))
     }
 
     /// Shows any description of progress. Returns a line to print if it is time for one.
@@ -87,7 +87,7 @@ fn share(progress: &CampaignProgress) -> f64 {
     by_seeds.max(by_time).min(1.0)
 }
 
-fn describe(progress: &CampaignProgress) -> String {
+fn describe(progress: &CampaignProgress, noun: &str) -> String {
     let elapsed = progress.elapsed.as_secs_f64();
     let rate = progress.seeds as f64 / elapsed.max(0.001);
     let failures = match progress.failures {
@@ -99,7 +99,7 @@ fn describe(progress: &CampaignProgress) -> String {
         true => format!(", {} s left", grouped((elapsed / share - elapsed).ceil().max(0.0) as u64)),
         false => String::new(),
     };
-    format!("{}, {}/s, {failures}{left}", count(progress.seeds, "seed"), grouped(rate as u64))
+    format!("{}, {}/s, {failures}{left}", count(progress.seeds, noun), grouped(rate as u64))
 }
 
 #[cfg(test)]
@@ -116,9 +116,9 @@ mod tests {
             elapsed: Duration::from_secs(seconds),
             limit: Some(Duration::from_secs(80)),
         };
-        assert_eq!(meter.show(&at(1)), None);
-        let line = meter.show(&at(10)).expect("ten seconds are over");
+        assert_eq!(meter.show(&at(1), "seed"), None);
+        let line = meter.show(&at(10), "seed").expect("ten seconds are over");
         assert_eq!(line, "     10.0 s  10,000 seeds, 1,000/s, 1 failure, 30 s left\n");
-        assert_eq!(meter.show(&at(11)), None);
+        assert_eq!(meter.show(&at(11), "seed"), None);
     }
 }

@@ -6,9 +6,12 @@ use crate::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, 
 use crate::commands::json;
 use crate::commands::progress::Meter;
 use crate::commands::state::{Opened, StateFile};
-use crate::commands::{self, FormerName, RunArgs, summary};
-use crate::conclusion::Interruption;
-use crate::duration::human;
+use crate::commands::{self, CampaignOptions, FormerName, RunArgs, summary};
+use crate::conclusion::{Conclusion, Interruption};
+use crate::duration::{exact, human};
+use crate::explore::census::Census;
+use crate::explore::coverage::Coverage;
+use crate::explore::space::ScheduleSpace;
 use crate::files;
 use crate::identity::{self, BuildIdentity};
 use crate::interrupt;
@@ -19,9 +22,11 @@ use crate::shrink;
 use crate::text::{Console, Paint, count, shell_path, shell_word};
 use crate::user_error::UserError;
 use seedfast_harness::inert;
-use seedfast_sim::Scenario;
-use std::ops::ControlFlow;
+use seedfast_sim::{Scenario, World};
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Default duration of a campaign or an exploration if neither a number of seeds nor a duration was given.
@@ -34,6 +39,33 @@ pub(crate) struct RunSettings {
     pub(crate) campaign: Campaign,
     /// Whether the seeds begin at the base that is derived from the commit or the executable.
     pub(crate) from_base: bool,
+    /// The subcommand, with the words that select the same runs again.
+    pub(crate) command: String,
+    /// The schedules, if the campaign is an exploration.
+    pub(crate) explored: Option<(Arc<ScheduleSpace>, Census)>,
+}
+
+impl CampaignOptions {
+    pub(crate) fn jobs(&self) -> usize {
+        self.jobs.map_or_else(processors, usize::from)
+    }
+
+    /// Returns the campaign over some seeds, or numbers of schedules.
+    pub(crate) fn over(&self, scenarios: Vec<&'static dyn Scenario>, numbers: Range<u64>) -> Campaign {
+        Campaign {
+            scenarios,
+            span: SeedRange {
+                first: numbers.start,
+                end: numbers.end,
+                shard: self.shard.unwrap_or(Shard::WHOLE),
+            },
+            jobs: self.jobs(),
+            limit: self.limit,
+            rerun_percent: self.rerun,
+            keep_going: self.keep_going,
+            watchdog: self.watchdog,
+        }
+    }
 }
 
 /// Runs a campaign and returns the exit code.
@@ -44,8 +76,17 @@ pub(crate) fn run(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     options.removed.warn(console);
+    conduct(&setting(scenarios, options)?, &options.campaign, former, console)
+}
+
+/// Runs the campaign of `run` or `explore`, reports it, and returns the exit code.
+pub(crate) fn conduct(
+    setting: &RunSettings,
+    options: &CampaignOptions,
+    former: FormerName,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
     interrupt::defer();
-    let setting = setting(scenarios, options)?;
     let campaign = &setting.campaign;
     let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
     let mut bundles = BundleDirectory::new(directory);
@@ -53,19 +94,22 @@ pub(crate) fn run(
     if options.out.is_some() {
         // An error in the directory is reported now, rather than after the campaign.
         files::prepare_directory(directory)?;
-        opened = StateFile::open(directory, campaign, options.resume)?;
+        opened = StateFile::open(directory, setting, options.resume)?;
     }
     options.ci.begin()?;
     if !options.json {
-        console.print(&opening(&setting))?;
+        console.print(&opening(setting))?;
     }
     if let Some(note) = opened.note {
         console.note(&note);
     }
+    opened.state.space = setting.explored.as_ref().map(|(space, _)| space.clone());
+    let no_bundles = BTreeMap::new();
+    let hint = if setting.explored.is_some() { ReplayHint::Schedules(&no_bundles) } else { ReplayHint::Seed };
     let mut state_file = opened.state_file;
     let mut meter = Meter::bar(console.live);
     let mut tick = |progress: &CampaignProgress| {
-        if let Some(line) = meter.show(progress) {
+        if let Some(line) = meter.show(progress, hint.noun()) {
             console.note(&line);
         }
     };
@@ -82,12 +126,12 @@ pub(crate) fn run(
     };
     let result = campaign.proceed(opened.state, &mut tick, &mut keep);
     meter.clear();
-    let state = match result {
+    let mut state = match result {
         Ok(state) => state,
         Err(CampaignError::UserError(problem)) => return Err(problem),
         Err(CampaignError::Panicked { at, message }) => {
             // This is a bug in the harness and not a verdict, so the program ends with the same panic.
-            console.note(&report::harness_panic(at, &message, ReplayHint::Seed));
+            console.note(&report::harness_panic(at, &message, hint));
             panic!("{}", inert::text(&message));
         }
     };
@@ -98,6 +142,7 @@ pub(crate) fn run(
     if state.is_complete || state.stuck.is_some() {
         bundles.put_quickest(&conclusion.findings.signatures);
     }
+    let missing = cover(setting, &mut state, &mut conclusion, &mut bundles);
     if let Some(state_file) = &mut state_file {
         state_file.keep(&state);
     }
@@ -110,27 +155,31 @@ pub(crate) fn run(
     conclusion.interruption = interrupt::received().map(|signal| {
         let kept = match state_file {
             Some(_) => unsaved.clone().map_or(Ok(()), Err),
-            None => keep_once(directory, campaign, &state, console),
+            None => keep_once(directory, setting, &state, console),
         };
-        Interruption { signal, resume: kept.map(|()| resume_command(&setting, options, directory)) }
+        Interruption { signal, resume: kept.map(|()| resume_command(setting, options, directory)) }
     });
 
+    let code = if missing.is_empty() { conclusion.exit_code() } else { 2 };
     let paint = console.paint();
     if options.json {
         console.note(&report::failures(&conclusion, &saved, Paint(false)));
-        console.print_json(&json::findings(&setting, &conclusion, &saved, &small, former))?;
+        console.print_json(&json::findings(setting, &conclusion, &saved, &small, code, former))?;
     } else {
-        let mut text = summary::summary(&setting, &conclusion.findings, paint);
+        let mut text = summary::summary(setting, &conclusion, paint);
         text.push_str(&report::failures(&conclusion, &saved, paint));
         text.push_str(&shrink::report(&small, paint));
-        text.push_str(&conclusion.verdict(paint));
+        text.push_str(&conclusion.ending(&missing, !missing.is_empty(), paint));
         console.print(&text)?;
     }
-    let written = options.ci.write(&conclusion, &saved, &[], options.json, console);
+    let written = options.ci.write(&conclusion, &saved, &missing, options.json, console);
     let problem = written.err().or(problem).or(unsaved);
     if conclusion.interruption.is_none() {
         console.note(&conclusion.error().unwrap_or_default());
-        return problem.map_or(Ok(conclusion.exit_code()), Err);
+        missing.iter().for_each(|what| {
+            console.note(&format!("error: nothing broke, but the exploration lacks {what}\n"))
+        });
+        return problem.map_or(Ok(code), Err);
     }
     if let Some(problem) = &problem {
         console.note(&format!("error: {problem}\n"));
@@ -141,15 +190,51 @@ pub(crate) fn run(
     Ok(conclusion.exit_code())
 }
 
+/// Adds its coverage to the conclusion of an exploration. Returns what that lacks, unless it has ended for a reason that
+/// is reported anyway: unlike seeds, a part of the schedules is no pass.
+fn cover(
+    setting: &RunSettings,
+    state: &mut CampaignState,
+    conclusion: &mut Conclusion,
+    bundles: &mut BundleDirectory<'_>,
+) -> Vec<String> {
+    let Some((space, census)) = &setting.explored else { return Vec::new() };
+    let (span, scenario) = (setting.campaign.span, setting.campaign.scenarios[0].name());
+    let named = conclusion.named_runs();
+    // A number cannot be replayed as a seed can, so a schedule that is stuck, refused or unrepeatable needs a bundle too.
+    bundles.put_quickest(&conclusion.findings.signatures);
+    for &number in &named {
+        let space = space.clone();
+        let trial =
+            crate::replay::guarded(setting.campaign.watchdog, move || space.trial(&mut World::new(), number));
+        if let Ok(Some(Ok(trial))) = trial
+            && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)
+        {
+            bundle.set_explored(Some(number));
+            bundles.put(&bundle);
+        }
+    }
+    let mut coverage = Coverage::none(census);
+    coverage.add(span.shard, state.sums.seeds);
+    coverage.find_bundles(bundles.directory, scenario, &named);
+
+    let left = span.len().saturating_sub(state.sums.seeds);
+    state.is_complete &= left == 0 || state.sums.is_over;
+    let late = (left > 0).then(|| format!("{} for which --for left no time", count(left, "schedule")));
+    let missing = late.into_iter().chain(coverage.uncounted()).collect();
+    conclusion.coverage = Some(coverage);
+    if conclusion.exit_code() == 0 && interrupt::received().is_none() { missing } else { Vec::new() }
+}
+
 /// Saves the state of an interrupted campaign that has not saved it while it ran.
 fn keep_once(
     directory: &Path,
-    campaign: &Campaign,
+    setting: &RunSettings,
     state: &CampaignState,
     console: &mut Console<'_>,
 ) -> Result<(), UserError> {
     files::prepare_directory(directory)?;
-    let Opened { state_file, note, .. } = StateFile::open(directory, campaign, false)?;
+    let Opened { state_file, note, .. } = StateFile::open(directory, setting, false)?;
     let mut state_file = state_file
         .ok_or_else(|| UserError::new(format!("another campaign is running in {}", directory.display())))?;
     console.note(&note.unwrap_or_default());
@@ -159,28 +244,21 @@ fn keep_once(
 
 /// Returns the command that continues a campaign. It spells out the seeds and the shard, so that it also works outside
 /// the job in which `--shard auto` was resolved.
-fn resume_command(setting: &RunSettings, options: &RunArgs, directory: &Path) -> String {
-    let SeedRange { first, end, shard } = setting.campaign.span;
-    let time = |time: Duration| match time.subsec_nanos() {
-        0 => format!("{}s", time.as_secs()),
-        nanos => format!("{}.{}s", time.as_secs(), format!("{nanos:09}").trim_end_matches('0')),
-    };
+fn resume_command(setting: &RunSettings, options: &CampaignOptions, directory: &Path) -> String {
     let flag = |name: &str, is_set: bool| is_set.then(|| name.to_owned());
     let options_given = [
-        options.seeds.map(|_| format!("--seeds {first}..{end}")),
-        options.shard.map(|_| format!("--shard {shard}")),
-        options.limit.map(|limit| format!("--for {}", time(limit))),
+        options.shard.map(|shard| format!("--shard {shard}")),
+        options.limit.map(|limit| format!("--for {}", exact(limit))),
         options.jobs.map(|jobs| format!("--jobs {jobs}")),
         (options.rerun != commands::RERUN_PERCENT).then(|| format!("--rerun {}", options.rerun)),
-        (options.watchdog != commands::WATCHDOG).then(|| format!("--watchdog {}", time(options.watchdog))),
+        (options.watchdog != commands::WATCHDOG).then(|| format!("--watchdog {}", exact(options.watchdog))),
         flag("--keep-going", options.keep_going),
         flag("--no-shrink", options.no_shrink),
         flag("--json", options.json),
         flag("--annotate", options.ci.annotate),
         options.ci.junit.as_ref().map(|path| format!("--junit {}", shell_path(path))),
     ];
-    let mut words = vec![identity::as_typed(), "run".to_owned()];
-    words.extend(options.scenarios.iter().map(|name| shell_word(name)));
+    let mut words = vec![identity::as_typed(), setting.command.clone()];
     words.extend(options_given.into_iter().flatten());
     format!("{} --out {} --resume", words.join(" "), shell_path(directory))
 }
@@ -203,25 +281,19 @@ fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<Run
         ));
     }
     let (first, end, from_base) = seeds::bounds(options.seeds);
-    let shard = options.shard.unwrap_or(Shard::WHOLE);
-    let span = SeedRange { first, end, shard };
-    if span.is_empty() {
+    let mut campaign = options.campaign.over(chosen, first..end);
+    if campaign.span.is_empty() {
+        let shard = campaign.span.shard;
         return Err(UserError::new(format!(
             "shard {shard} has none of the {}; ask for more seeds or fewer shards",
             count(end - first, "seed")
         )));
     }
-    let limit = options.limit.or(options.seeds.is_none().then_some(DEFAULT_DURATION));
-    let campaign = Campaign {
-        scenarios: chosen,
-        span,
-        jobs: options.jobs.map_or_else(processors, usize::from),
-        limit,
-        rerun_percent: options.rerun,
-        keep_going: options.keep_going,
-        watchdog: options.watchdog,
-    };
-    Ok(RunSettings { campaign, from_base })
+    campaign.limit = campaign.limit.or(options.seeds.is_none().then_some(DEFAULT_DURATION));
+    let mut words = vec!["run".to_owned()];
+    words.extend(options.scenarios.iter().map(|name| shell_word(name)));
+    words.extend(options.seeds.map(|_| format!("--seeds {first}..{end}")));
+    Ok(RunSettings { campaign, from_base, command: words.join(" "), explored: None })
 }
 
 /// Describes what is about to be run, and how to run the same again.
@@ -236,12 +308,11 @@ fn opening(setting: &RunSettings) -> String {
     let until = if span.end == u64::MAX { String::new() } else { format!(" to {}", span.end - 1) };
     let shard = if span.shard == Shard::WHOLE { String::new() } else { format!(", shard {}", span.shard) };
     let limit = limit.map_or_else(String::new, |limit| format!(", for {}", human(limit.as_nanos())));
-    format!(
-        "{}\nrunning {what}, seeds from {}{base}{until}{shard}{limit}, {}\n\n",
-        commands::banner(),
-        span.first,
-        count(*jobs as u64, "job"),
-    )
+    let runs = match &setting.explored {
+        Some(_) => format!("exploring {what}, {}", count(span.end, "schedule")),
+        None => format!("running {what}, seeds from {}{base}{until}", span.first),
+    };
+    format!("{}\n{runs}{shard}{limit}, {}\n\n", commands::banner(), count(*jobs as u64, "job"))
 }
 
 /// The directory for bundles.

@@ -6,6 +6,8 @@
 //! except for the duration.
 
 use crate::campaign::{Campaign, CampaignState, Stuck, Sums};
+use crate::commands::run::RunSettings;
+use crate::explore::census::Census;
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::names::{self, Name};
@@ -30,6 +32,8 @@ const LOCK: &str = ".campaign.lock";
 const FORMAT: &str = "seedfast campaign, format 1";
 /// The format that adds `refusals`. Builds that cannot report them must not read such a file.
 const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
+/// The format that adds `explored`, with which all seeds in the file are numbers of schedules.
+const FORMAT_OF_EXPLORATION: &str = "seedfast campaign, format 3";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -39,7 +43,7 @@ const SHARE: u32 = 20;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCampaign {
-    /// [`FORMAT`] or [`FORMAT_WITH_REFUSALS`].
+    /// [`FORMAT`], [`FORMAT_WITH_REFUSALS`] or [`FORMAT_OF_EXPLORATION`].
     pub(crate) format: String,
     /// The build that ran the campaign.
     pub(crate) build: BuildIdentity,
@@ -66,6 +70,9 @@ pub(crate) struct SavedCampaign {
     /// The seeds that could not be run.
     #[serde(default, skip_serializing_if = "Refusals::is_empty")]
     pub(crate) refusals: Refusals,
+    /// The schedules, if the campaign is an exploration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) explored: Option<Census>,
     /// The state of the search, in the file of a build that had `run --guide`.
     #[serde(default, skip_serializing, rename = "guided")]
     _guided: IgnoredAny,
@@ -82,10 +89,13 @@ pub(crate) struct SavedStuck {
 }
 
 impl SavedCampaign {
-    fn of(campaign: &Campaign) -> Self {
+    fn of(settings: &RunSettings) -> Self {
+        let (campaign, explored) =
+            (&settings.campaign, settings.explored.as_ref().map(|(_, census)| census.clone()));
         let SeedRange { first, end, shard } = campaign.span;
         SavedCampaign {
-            format: FORMAT.to_owned(),
+            format: if explored.is_some() { FORMAT_OF_EXPLORATION } else { FORMAT }.to_owned(),
+            explored,
             build: BuildIdentity::current().clone(),
             scenarios: campaign.scenarios.iter().map(|scenario| scenario.name().to_owned()).collect(),
             first,
@@ -120,10 +130,10 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if head.format != FORMAT && head.format != FORMAT_WITH_REFUSALS {
+        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_OF_EXPLORATION].contains(&head.format.as_str()) {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and format 2; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 and 3; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
@@ -132,6 +142,9 @@ impl SavedCampaign {
             || kept.sums.signatures.values().any(|signature| signature.examples.is_empty());
         if !shard
             || lacks_examples
+            || kept.explored.as_ref().is_some_and(|census| {
+                (kept.first, kept.end, kept.scenarios.len()) != (0, census.schedules(), 1)
+            })
             || kept.first >= kept.end
             || kept.sums.tallies.len() != kept.scenarios.len()
         {
@@ -144,6 +157,18 @@ impl SavedCampaign {
     pub(crate) fn span(&self) -> SeedRange {
         let (index, count) = self.shard;
         SeedRange { first: self.first, end: self.end, shard: Shard { index, count } }
+    }
+
+    /// Returns what one run is called.
+    pub(crate) fn noun(&self) -> &'static str {
+        if self.explored.is_some() { "schedule" } else { "seed" }
+    }
+
+    /// Returns the command, with the flags that select the schedules of an exploration.
+    pub(crate) fn command(&self) -> String {
+        self.explored
+            .as_ref()
+            .map_or_else(|| "`run`".to_owned(), |census| format!("`explore {}`", census.bounds.flags()))
     }
 
     /// Returns the duration so far.
@@ -167,7 +192,8 @@ impl SavedCampaign {
             }
         };
         compare("scenarios", self.scenarios.join(" "), other.scenarios.join(" "));
-        compare("seeds", seeds(self), seeds(other));
+        compare("command", self.command(), other.command());
+        compare(&format!("{}s", self.noun()), seeds(self), seeds(other));
         compare("shard", self.span().shard.to_string(), other.span().shard.to_string());
         compare("--rerun", self.rerun_percent.to_string(), other.rerun_percent.to_string());
         compare("--keep-going", yes(self.keep_going), yes(other.keep_going));
@@ -213,13 +239,13 @@ impl Opened {
 }
 
 impl StateFile {
-    /// Opens `directory`, which must exist, for `campaign`. Continues from the saved state only if `resumes` is set.
+    /// Opens `directory`, which must exist, for a campaign. Continues from the saved state only if `resumes` is set.
     ///
     /// # Errors
     /// If the campaign is to continue but cannot, because the directory belongs to another campaign or is in use.
-    pub(crate) fn open(directory: &Path, campaign: &Campaign, resumes: bool) -> Result<Opened, UserError> {
+    pub(crate) fn open(directory: &Path, settings: &RunSettings, resumes: bool) -> Result<Opened, UserError> {
         let name = directory.display();
-        let fresh = SavedCampaign::of(campaign);
+        let (fresh, campaign) = (SavedCampaign::of(settings), &settings.campaign);
         let begin =
             |state_file: Option<StateFile>, note| Opened { state_file, note, ..Opened::nothing(campaign) };
         let lock = match lock(directory) {
@@ -249,7 +275,7 @@ impl StateFile {
                 )));
             }
             let note = (found.sums.seeds > 0).then(|| {
-                let seeds = count(found.sums.seeds, "seed");
+                let seeds = count(found.sums.seeds, found.noun());
                 format!("continuing after {seeds} that were run before in {name}\n")
             });
             let before = found.wall();
@@ -258,7 +284,7 @@ impl StateFile {
         }
         let note = (!found.is_complete).then(|| {
             let kept = directory.join(INTERRUPTED);
-            let seeds = count(found.sums.seeds, "seed");
+            let seeds = count(found.sums.seeds, found.noun());
             match fs::rename(directory.join(FILE), &kept) {
                 Ok(()) => format!(
                     "note: {name} held a campaign that was interrupted after {seeds}; without --resume it \
@@ -288,7 +314,9 @@ impl StateFile {
     /// Saves the state.
     pub(crate) fn keep(&mut self, state: &CampaignState) {
         let began = Instant::now();
-        self.kept.format = if state.refusals.is_empty() { FORMAT } else { FORMAT_WITH_REFUSALS }.to_owned();
+        if self.kept.format == FORMAT && !state.refusals.is_empty() {
+            FORMAT_WITH_REFUSALS.clone_into(&mut self.kept.format);
+        }
         self.kept.sums.clone_from(&state.sums);
         self.kept.refusals.clone_from(&state.refusals);
         self.kept.wall_nanos = nanos(state.wall);

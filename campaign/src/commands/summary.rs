@@ -12,12 +12,16 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 /// Formats the tables of a campaign.
-fn tables(findings: &Findings, paint: Paint) -> String {
-    let Findings { total, scenarios, unreached, .. } = findings;
+fn tables(conclusion: &Conclusion, paint: Paint) -> String {
+    let Findings { total, scenarios, unreached, .. } = &conclusion.findings;
     let mut text = String::new();
-    histogram(&mut text, "what happened, by effect", &total.effects, total.seeds, paint);
-    histogram(&mut text, "probes reached", &total.probes, total.seeds, paint);
-    not_reached(&mut text, unreached, paint);
+    histogram(&mut text, "what happened, by effect", &total.effects, conclusion, paint);
+    histogram(&mut text, "probes reached", &total.probes, conclusion, paint);
+    match &conclusion.coverage {
+        // A small scope is not meant to reach every probe.
+        Some(coverage) => text.push_str(&coverage.statement(paint)),
+        None => not_reached(&mut text, unreached, paint),
+    }
     if scenarios.len() > 1 {
         per_scenario(&mut text, scenarios, paint);
     }
@@ -26,18 +30,18 @@ fn tables(findings: &Findings, paint: Paint) -> String {
 
 /// Formats the sums of merged parts.
 pub(crate) fn merged(merged: &Merged, paint: Paint) -> String {
-    let Merged { conclusion: Conclusion { findings, .. }, parts, work, .. } = merged;
-    let Findings { total, wall, .. } = findings;
-    let mut text = tables(findings, paint);
+    let Merged { conclusion, parts, work, .. } = merged;
+    let Findings { total, wall, .. } = &conclusion.findings;
+    let mut text = tables(conclusion, paint);
     let _ = writeln!(
         text,
         "  {} in {}, the longest {}, {} together",
-        count(total.seeds, "seed"),
+        count(total.seeds, conclusion.noun()),
         count(parts.len() as u64, "part"),
         human(wall.as_nanos()),
         human(work.as_nanos())
     );
-    let _ = writeln!(text, "  {}\n  {}\n", simulated(total), again(total, false));
+    let _ = writeln!(text, "  {}\n  {}\n", simulated(total), again(conclusion, false));
     text
 }
 
@@ -48,34 +52,35 @@ fn simulated(total: &Tally) -> String {
 }
 
 /// Describes how many seeds were run twice.
-fn again(total: &Tally, is_off: bool) -> String {
+fn again(conclusion: &Conclusion, is_off: bool) -> String {
+    let (total, noun) = (&conclusion.findings.total, conclusion.noun());
     match (total.rerun_checked, total.rerun_mismatches) {
-        (0, _) if is_off => "no seed was run twice (--rerun 0)".to_owned(),
-        (0, _) => "no seed was run twice".to_owned(),
-        (checked, 0) => format!("{} run twice, byte for byte the same", count(checked, "seed")),
+        (0, _) if is_off => format!("no {noun} was run twice (--rerun 0)"),
+        (0, _) => format!("no {noun} was run twice"),
+        (checked, 0) => format!("{} run twice, byte for byte the same", count(checked, noun)),
         (checked, different) => {
-            format!("{} run twice, {} differed", count(checked, "seed"), grouped(different))
+            format!("{} run twice, {} differed", count(checked, noun), grouped(different))
         }
     }
 }
 
 /// Formats the sums of a campaign.
-pub(crate) fn summary(setting: &RunSettings, findings: &Findings, paint: Paint) -> String {
-    let Findings { total, wall, .. } = findings;
-    let mut text = tables(findings, paint);
+pub(crate) fn summary(setting: &RunSettings, conclusion: &Conclusion, paint: Paint) -> String {
+    let Findings { total, wall, .. } = &conclusion.findings;
+    let mut text = tables(conclusion, paint);
     let seconds = wall.as_secs_f64().max(0.001);
     let Campaign { jobs, rerun_percent, .. } = setting.campaign;
     let _ = writeln!(
         text,
         "  {} in {} with {}, {} a second",
-        count(total.seeds, "seed"),
+        count(total.seeds, conclusion.noun()),
         human(wall.as_nanos()),
         count(jobs as u64, "job"),
         rate(total.seeds as f64 / seconds)
     );
     let speed = grouped(total.sim_nanos / wall.as_nanos().max(1));
     let _ = writeln!(text, "  {} ({speed} times real time)", simulated(total));
-    let _ = writeln!(text, "  {}\n", again(total, rerun_percent == 0));
+    let _ = writeln!(text, "  {}\n", again(conclusion, rerun_percent == 0));
     text
 }
 
@@ -84,7 +89,13 @@ fn rate(per_second: f64) -> String {
 }
 
 /// Appends a table of what happened, with the number of seeds and of occurrences, the most frequent first.
-fn histogram(text: &mut String, title: &str, rows: &BTreeMap<String, Frequency>, seeds: u64, paint: Paint) {
+fn histogram(
+    text: &mut String,
+    title: &str,
+    rows: &BTreeMap<String, Frequency>,
+    conclusion: &Conclusion,
+    paint: Paint,
+) {
     if rows.is_empty() {
         return;
     }
@@ -92,14 +103,14 @@ fn histogram(text: &mut String, title: &str, rows: &BTreeMap<String, Frequency>,
     rows.sort_by_key(|(name, frequency)| (std::cmp::Reverse(frequency.seeds), *name));
     let names = rows.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0).max(title.len());
     let title = format!("{title:names$}");
-    let head = format!("{:>12} {:>8}  {:>13}", "seeds", "", "times");
+    let head = format!("{:>12} {:>8}  {:>13}", format!("{}s", conclusion.noun()), "", "times");
     let _ = writeln!(text, "  {}{}", paint.bold(&title), paint.dim(&head));
     for (name, Frequency { times, seeds: in_seeds }) in rows {
         let _ = writeln!(
             text,
             "  {name:names$}{:>12} {:>8}  {:>13}",
             grouped(*in_seeds),
-            percent(*in_seeds, seeds),
+            percent(*in_seeds, conclusion.findings.total.seeds),
             grouped(*times)
         );
     }

@@ -50,7 +50,7 @@ pub(crate) fn campaign(
         let of = |scenario: &&&'static dyn Scenario| scenario.name() == failure.scenario;
         let Some(scenario) = campaign.scenarios.iter().find(of) else { continue };
         let means = ShrinkResources { jobs: campaign.jobs, limit, watchdog: campaign.watchdog.min(limit) };
-        let case = Trial { seed: failure.seed, plan: failure.bundle.plan.clone() };
+        let case = Trial { seed: failure.bundle.seed, plan: failure.bundle.plan.clone() };
         let scenario = *scenario;
         // On a thread of its own, so that a signal does not have to wait for a long run.
         let shrunk = replay::guarded(Duration::MAX, move || shrink_case(scenario, case, means, &mut |_| ()));

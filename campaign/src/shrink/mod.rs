@@ -154,14 +154,22 @@ fn record(scenario: &'static dyn Scenario, case: &Trial) -> Result<(Outcome, Vec
 }
 
 impl Shrunk {
-    /// Takes over the failure rate of the bundle that was shrunk.
+    /// Takes over the failure rate of the bundle that was shrunk, and the number of its schedule.
     pub(crate) fn inherit_rate(&mut self, original: &Bundle) {
         self.bundle.set_rate(original.rate);
+        self.bundle.set_explored(original.explored);
+    }
+
+    /// Names the run that was shrunk.
+    fn origin(&self) -> String {
+        self.bundle
+            .explored
+            .map_or_else(|| format!("seed {}", self.seed), |number| format!("schedule {number}"))
     }
 
     /// Returns the default file name of the small bundle, which contains the original seed.
     pub(crate) fn file_name(&self) -> String {
-        format!("{}-shrunk.repro", crate::bundle::file_stem(self.scenario, self.seed))
+        format!("{}-shrunk.repro", self.bundle.stem(self.seed))
     }
 
     /// Returns the small bundle as text. It begins with a description of the faults, so that readers need not convert
@@ -171,7 +179,7 @@ impl Shrunk {
             path.file_name().map_or_else(|| self.file_name(), |name| name.to_string_lossy().into_owned());
         let body = self.bundle.to_text()?.replacen(&self.bundle.file_name(), &name, 1);
         let mut text =
-            format!("# Shrunk from seed {} of `{}`. {}\n", self.seed, self.scenario, self.headline());
+            format!("# Shrunk from {} of `{}`. {}\n", self.origin(), self.scenario, self.headline());
         for line in self.faults.iter().chain(&self.settings) {
             let _ = writeln!(text, "#     {line}");
         }
@@ -202,7 +210,7 @@ impl Shrunk {
     /// Formats the result as text, with the bundle's path if it was written.
     pub(crate) fn summary(&self, path: Option<&Path>, paint: Paint) -> String {
         let Shrunk { scenario, seed, before, signature, seen, .. } = self;
-        let mut text = format!("{}  {scenario}, seed {seed}\n\n", paint.good("SHRUNK"));
+        let mut text = format!("{}  {scenario}, {}\n\n", paint.good("SHRUNK"), self.origin());
         let _ = writeln!(text, "  {}  {}", paint.bold(&signature.invariant), seen.what);
         let _ = writeln!(text, "  {}\n", paint.dim(&self.headline()));
         for line in &self.faults {

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-const SHORT_FLAGS: [(&str, &str); 2] = [("-v", "--verbose"), ("-j", "--jobs")];
+const SHORT_FLAGS: [(&str, &str); 3] = [("-k", "--bound"), ("-v", "--verbose"), ("-j", "--jobs")];
 
 /// The words that have not been taken yet. Flags are taken first, and then the operands.
 pub(super) struct CommandWords {

@@ -4,12 +4,13 @@
 
 use super::arguments::CommandWords;
 use super::{Check, cargo, directory, subdirectory};
-use crate::commands::{self, CiOptions, FixedArgs, Merge, RunArgs, Shrink, WhyArgs};
+use crate::commands::{self, CampaignOptions, CiOptions, FixedArgs, Merge, RunArgs, Shrink, WhyArgs};
+use crate::explore::options::{BOUND, ExploreArgs, MAX_BOUND, SEED, start_time};
 use crate::options::{ReplayArgs, Show};
 use crate::seeds::{self, Seeds, Shard};
 use crate::text::{Console, shell_word};
 use crate::user_error::UserError;
-use crate::{bundle, files, fixed, identity, panics, replay, show, why};
+use crate::{bundle, explore, files, fixed, identity, panics, replay, show, why};
 use seedfast_harness::inert;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -57,6 +58,8 @@ impl Check {
         let (mut words, scenarios) = (CommandWords::split(line)?, &[self.scenario]);
         match words.operand().unwrap_or_default().as_str() {
             "run" => commands::run::run(scenarios, &self.run_options(words)?, |_| None, console),
+            "explore" => explore::explore(scenarios, &self.explore_options(words)?, |_| None, console)
+                .map(|(code, _)| code),
             "merge" => commands::merge::merge(scenarios, &self.merge_options(words)?, |_| None, console),
             "replay" => replay::replay(scenarios, &self.replay_options(words)?, console),
             "shrink" => commands::shrink::shrink(scenarios, &self.shrink_options(words)?, console),
@@ -64,7 +67,7 @@ impl Check {
             "why" => why::why(scenarios, &self.why_options(words)?, console),
             "fixed" => fixed::fixed(scenarios, &self.fixed_options(words)?, console),
             _ => Err(UserError::new(
-                "begin with one of the commands run, merge, replay, shrink, show, why and fixed",
+                "begin with one of the commands run, explore, merge, replay, shrink, show, why and fixed",
             )),
         }
     }
@@ -109,34 +112,56 @@ impl Check {
         }
     }
 
-    fn run_options(&self, mut words: CommandWords) -> Result<RunArgs, UserError> {
-        let (shard, limit) = (words.value::<Shard>("--shard")?, words.time("--for")?);
-        let seeds = match words.value("--seeds")?.or(limit.is_none().then_some(Seeds::Count(self.seeds))) {
-            Some(Seeds::Count(count)) => Some(Seeds::Range(self.first, self.first.saturating_add(count))),
-            other => other,
-        };
+    fn campaign_options(&self, words: &mut CommandWords) -> Result<CampaignOptions, UserError> {
+        let shard = words.value::<Shard>("--shard")?;
         let mut out = self.own_directory(words.path("--out")?);
         out.extend(shard.map(|shard| format!("{SHARDS}/{}-of-{}", shard.index + 1, shard.count)));
-        Ok(RunArgs {
-            seeds,
-            limit,
+        Ok(CampaignOptions {
+            limit: words.time("--for")?,
             shard,
             out: Some(out),
-            jobs: self.jobs_option(&mut words)?,
+            jobs: self.jobs_option(words)?,
             json: words.flag("--json"),
-            ci: ci_options(&mut words)?,
+            ci: ci_options(words)?,
             resume: words.flag("--resume"),
             keep_going: words.flag("--keep-going"),
             no_shrink: words.flag("--no-shrink"),
-            removed: Default::default(),
             rerun: words.number("--rerun", 0..=100)?.map_or(self.rerun_percent, |percent| percent as u8),
-            watchdog: self.watchdog_option(&mut words)?,
-            scenarios: match words.finish()?.iter().find(|name| *name != self.scenario.name()) {
-                Some(word) => {
-                    return Err(UserError::new(format!("`{word}` is not a flag; --seeds selects the seeds")));
-                }
-                None => vec![self.scenario.name().to_owned()],
-            },
+            watchdog: self.watchdog_option(words)?,
+        })
+    }
+
+    /// Returns the scenario's name, which is the only operand that may remain.
+    fn own_scenario(&self, words: CommandWords, advice: &str) -> Result<String, UserError> {
+        match words.finish()?.iter().find(|name| *name != self.scenario.name()) {
+            Some(word) => Err(UserError::new(format!("`{word}` is not a flag; {advice}"))),
+            None => Ok(self.scenario.name().to_owned()),
+        }
+    }
+
+    fn run_options(&self, mut words: CommandWords) -> Result<RunArgs, UserError> {
+        let campaign = self.campaign_options(&mut words)?;
+        let seeds =
+            match words.value("--seeds")?.or(campaign.limit.is_none().then_some(Seeds::Count(self.seeds))) {
+                Some(Seeds::Count(count)) => Some(Seeds::Range(self.first, self.first.saturating_add(count))),
+                other => other,
+            };
+        let scenarios = vec![self.own_scenario(words, "--seeds selects the seeds")?];
+        Ok(RunArgs { scenarios, seeds, campaign, removed: Default::default() })
+    }
+
+    pub(super) fn explore_options(&self, mut words: CommandWords) -> Result<ExploreArgs, UserError> {
+        Ok(ExploreArgs {
+            bound: words.number("--bound", 0..=MAX_BOUND.into())?.map_or(BOUND, |bound| bound as u8),
+            deviations: words.list("--deviations")?,
+            seed: words.parsed("--seed", seeds::seed)?.unwrap_or(SEED),
+            from: words.parsed("--from", start_time)?,
+            until: words.time("--until")?,
+            delay: words.time("--delay")?,
+            downtime: words.time("--downtime")?,
+            no_skip: words.flag("--no-skip"),
+            campaign: self.campaign_options(&mut words)?,
+            scenario: self.own_scenario(words, "--bound sets the number of deviations")?,
         })
     }
 

@@ -12,6 +12,7 @@
 mod arguments;
 mod calls;
 mod console;
+mod crash_points;
 mod descriptors;
 pub(crate) mod diagnosis;
 mod files;
@@ -153,6 +154,7 @@ pub(crate) struct Kernel {
     space: AddressSpace,
     program: RunningProgram,
     supervisor: supervisor::Supervisor,
+    crash_points: crash_points::CrashPoints,
     network: network::NetworkStack,
     files: files::NodeFiles,
     turn: KernelTurn,
@@ -177,6 +179,7 @@ impl Kernel {
             cluster,
             program: RunningProgram::default(),
             supervisor: supervisor::Supervisor::default(),
+            crash_points: crash_points::CrashPoints::default(),
             network: network::NetworkStack::default(),
             turn: KernelTurn::default(),
             call: CallState::default(),

@@ -71,6 +71,7 @@ pub(crate) struct ClusterState {
     /// The probability that TCP cuts the data of a write in two.
     pub(crate) split_percent: u64,
     pub(crate) switches: crate::switches::SwitchPlan,
+    pub(crate) crash_points: crate::crash_points::CrashPointPlan,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
@@ -228,6 +229,7 @@ impl Kernel {
         let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
         match (signal, AimedCrash::parse(&command)) {
 (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            _ if command == crate::crash_points::LAST_POINT => _ = self.pass_crash_point(),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {
@@ -248,6 +250,7 @@ impl Kernel {
 
     /// Counts a change to the files that is about to happen, and crashes if the schedule asked for that.
     pub(super) fn count_change(&mut self) -> CallResult<()> {
+        self.pass_crash_point()?;
         let Some(crash) = self.supervisor.crash.as_mut().filter(|_| !self.cluster.is_healed.get()) else {
             return Ok(());
         };
@@ -255,12 +258,17 @@ impl Kernel {
             crash.changes -= 1;
             return Ok(());
         }
-        let stop = if crash.loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
+        let loss = crash.loss;
+        Err(self.crash_in_call(loss))
+    }
+
+    pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
+        let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
         // Clients expect the servers to be up after the warm-up.
         if self.now() < self.supervisor.warm_up_ends {
             self.supervisor.start_at = Some(self.now());
         }
-        Err(stop)
+        stop
     }
 
     /// Counts a sync that has begun. Only for a power loss does that differ from the time after it.
@@ -268,7 +276,7 @@ impl Kernel {
         if self.supervisor.crash.is_some_and(|crash| crash.loss == Loss::Power) {
             self.count_change()
         } else {
-            Ok(())
+            self.pass_crash_point()
         }
     }
 

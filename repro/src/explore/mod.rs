@@ -1,4 +1,4 @@
-//! The `explore` command: checks every image that a crash may leave of a journal, for many seeds on many workers.
+//! The command `explore journal`: checks every image that a crash may leave of a journal, for many seeds on many workers.
 //!
 //! Sequences are numbered: first the named ones of each model, then those of the seeds. Workers take them in that
 //! order, and after a violation no later one is started, so that the lowest violation is found whatever the number of

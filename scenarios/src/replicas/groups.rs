@@ -14,6 +14,7 @@ use seedfast_core::{
     BufferMut, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox,
     Process, Range,
 };
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, ClientOutput, Fault, Formatted, Plan, Probe, Progress, Scenario,
     Scene, Seen, Violation,
@@ -73,6 +74,10 @@ impl Scenario for GroupsScenario {
         let mut plan = sketch.plan();
         plan.schedule.clients *= groups as u8;
         plan
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        crate::library::small_scope::of_plan(self.plan(seed))
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

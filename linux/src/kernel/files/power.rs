@@ -45,12 +45,16 @@ impl Kernel {
         let mut stamps: Vec<_> = names.unsynced_stamps().chain(store.journalled_stamps()).collect();
         stamps.retain(|stamp| *stamp >= names.journal);
         stamps.sort_unstable();
-        let cut = PowerCut {
+        let mut cut = PowerCut {
             rules: self.cluster.files.crash_rules.get(),
             key: self.random.next(),
             journal: PowerCut::first_lost(&stamps, &mut self.random),
             has_write_back: self.cluster.files.has_write_back,
+            loses_everything: std::mem::take(&mut self.crash_points.loses_everything),
         };
+        if cut.loses_everything {
+            cut.journal = stamps.first().copied().unwrap_or(cut.journal);
+        }
         let mut lines = Vec::new();
         for NameLoss { what, directory, exceeds_ext4 } in names.lose_power(&cut) {
             lines.push((format!("undid {what}; the directory {directory} was not synced"), exceeds_ext4));

@@ -10,6 +10,7 @@ pub mod partial;
 pub mod partitions;
 pub mod rdma;
 pub mod reconfiguration;
+pub(crate) mod small_scope;
 pub mod standard;
 pub mod steady;
 pub mod steering;
@@ -19,6 +20,7 @@ pub mod upgrade;
 use crate::paxos_scene::PaxosScene;
 use crate::probes;
 use crate::workload;
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Plan, Probe, Scenario, Scene};
 use std::collections::BTreeMap;
 
@@ -45,6 +47,8 @@ pub struct Mix {
     about: &'static str,
     plan: fn(u64) -> Plan,
     scene: SceneOfPlan,
+    /// What is explored instead of a drawn plan.
+    scope: Option<fn() -> ExplorationScope>,
 }
 
 type SceneOfPlan = fn(&Plan, u64) -> Result<Box<dyn Scene>, String>;
@@ -52,7 +56,7 @@ type SceneOfPlan = fn(&Plan, u64) -> Result<Box<dyn Scene>, String>;
 impl Mix {
     /// Creates a scenario in which the world passes inputs to the replicas directly.
     pub(crate) const fn new(name: &'static str, about: &'static str, plan: fn(u64) -> Plan) -> Self {
-        Mix { name, about, plan, scene: |plan, seed| Ok(Box::new(PaxosScene::new(plan, seed)?)) }
+        Mix { name, about, plan, scope: None, scene: |plan, seed| Ok(Box::new(PaxosScene::new(plan, seed)?)) }
     }
 
     /// Runs the plans in another scene.
@@ -72,6 +76,10 @@ impl Scenario for Mix {
 
     fn plan(&self, seed: u64) -> Plan {
         (self.plan)(seed)
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        self.scope.map_or_else(|| small_scope::of_plan(self.plan(seed)), |scope| scope())
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

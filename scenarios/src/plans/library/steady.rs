@@ -9,7 +9,10 @@ use crate::sampler::{Draw, Draws, MICRO, SECOND, Sketch, environment};
 use seedfast_sim::{Disk, Network, Plan};
 
 /// The scenario of this module.
-pub const STEADY: Mix = Mix::new("steady", "clients and replicas without faults", plan);
+pub const STEADY: Mix = Mix {
+    scope: Some(super::small_scope::three_operations),
+    ..Mix::new("steady", "clients and replicas without faults", plan)
+};
 
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("steady", seed);

@@ -11,6 +11,7 @@ use crate::story::{Story, StorySettings};
 use crate::workload;
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
 use seedfast_core::random::Random;
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Plan, Scenario, Scene};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -147,6 +148,10 @@ impl<M> Scenario for Replicated<M> {
             sketch.workload.first_slot = 0;
         }
         sketch.plan()
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        crate::library::small_scope::of_plan(self.plan(seed))
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

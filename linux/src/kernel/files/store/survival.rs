@@ -27,6 +27,8 @@ pub(in crate::kernel) struct PowerCut {
     pub(in crate::kernel) journal: ChangeStamp,
     /// Whether pages reach the disk without a call that asks for it.
     pub(in crate::kernel) has_write_back: bool,
+    /// Whether as little survives as the rules allow, whatever is drawn.
+    pub(in crate::kernel) loses_everything: bool,
 }
 
 impl PowerCut {
@@ -214,7 +216,11 @@ impl RegularFile {
             return None;
         }
         let (mut random, renamed) = (cut.draws(inode as u64), names.replaced_at(inode));
-        let drawn = self.draw_survivors(cut.has_write_back, &mut random);
+        let mut drawn = self.draw_survivors(cut.has_write_back, &mut random);
+        if cut.loses_everything {
+            drawn.metadata = 0;
+            drawn.sectors.values_mut().for_each(|sectors| sectors.fill(0));
+        }
         let kept = self.restrict(drawn, cut.rules, cut.journal, renamed);
         let on_ext4 =
             self.restrict(kept.clone(), CrashRules::EXT4, cut.journal.max(names.ext4_journal), renamed);

@@ -1,0 +1,159 @@
+//! The flags of `explore`, and the bounds that follow from them and from the scenario's scope.
+
+use crate::commands::CampaignOptions;
+use crate::duration::exact;
+use crate::options::nanoseconds;
+use crate::panics;
+use crate::user_error::UserError;
+use seedfast_sim::scope::{DeviationKind, ExplorationScope};
+use seedfast_sim::{Fault, Nanos, Scenario};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The default and the maximum of `--bound`.
+pub(crate) const BOUND: u8 = 1;
+pub(crate) const MAX_BOUND: u8 = 16;
+/// The default of `--seed`. It does not depend on the build, so that counts can be pinned.
+pub(crate) const SEED: u64 = 1;
+
+/// The options of `explore`.
+#[cfg_attr(feature = "cli", derive(clap::Args))]
+pub(crate) struct ExploreArgs {
+    /// The scenario
+    pub(crate) scenario: String,
+    /// Maximum number of deviations in one schedule
+    #[cfg_attr(feature = "cli", arg(long, short = 'k', value_name = "K", default_value_t = BOUND, value_parser = clap::value_parser!(u8).range(0..=MAX_BOUND as i64)))]
+    pub(crate) bound: u8,
+    /// The kinds of deviations, among loss,delay,timer,crash,power,tear [default: the scenario's]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "KINDS", value_delimiter = ','))]
+    pub(crate) deviations: Vec<DeviationKind>,
+    /// The seed of the workload, the latencies and all other draws
+    #[cfg_attr(feature = "cli", arg(long, default_value_t = SEED))]
+    pub(crate) seed: u64,
+    /// Simulated time from which deviations strike [default: the start]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", value_parser = start_time))]
+    pub(crate) from: Option<Duration>,
+    /// Simulated time before which deviations strike [default: the heal]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", value_parser = nanoseconds))]
+    pub(crate) until: Option<Duration>,
+    /// How much later a delayed message arrives [default: the scenario's]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", value_parser = nanoseconds))]
+    pub(crate) delay: Option<Duration>,
+    /// Time from a crash to the restart [default: the scenario's]
+    #[cfg_attr(feature = "cli", arg(long, value_name = "TIME", value_parser = nanoseconds))]
+    pub(crate) downtime: Option<Duration>,
+    /// Also run the schedules that are equivalent to another one
+    #[cfg_attr(feature = "cli", arg(long))]
+    pub(crate) no_skip: bool,
+    #[cfg_attr(feature = "cli", command(flatten))]
+    pub(crate) campaign: CampaignOptions,
+}
+
+/// Everything beside the scenario and the build that determines which schedules there are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExplorationBounds {
+    pub(crate) bound: u8,
+    pub(crate) seed: u64,
+    pub(crate) deviations: BTreeSet<DeviationKind>,
+    pub(crate) from: Nanos,
+    pub(crate) until: Nanos,
+    pub(crate) ends_when_idle: bool,
+    pub(crate) delay: Nanos,
+    /// `None` for programs, which crash at their calls and are restarted by their supervisor.
+    pub(crate) downtime: Option<Nanos>,
+    pub(crate) skips_equivalent: bool,
+}
+
+/// Parses the value of `--from`, which unlike a duration may be zero.
+pub(crate) fn start_time(text: &str) -> Result<Duration, UserError> {
+    if ["0", "0ns", "0us", "0ms", "0s"].contains(&text) { Ok(Duration::ZERO) } else { nanoseconds(text) }
+}
+
+pub(super) fn time(nanos: Nanos) -> String {
+    exact(Duration::from_nanos(nanos))
+}
+
+impl ExploreArgs {
+    /// Applies the flags to the scenario's scope.
+    pub(super) fn resolve(
+        &self,
+        scenario: &dyn Scenario,
+    ) -> Result<(ExplorationScope, ExplorationBounds), UserError> {
+        let refused =
+            |why: &str| UserError::new(format!("scenario `{}` cannot be explored: {why}", scenario.name()));
+        let scope = panics::quietly(|| scenario.exploration_scope(self.seed)).map_err(|panic| {
+            refused(&format!("it panicked when it drew its plan for seed {}: {panic}", self.seed))
+        })?;
+        let is_of_programs = scope.request_for_offers.is_some();
+        if is_of_programs && self.downtime.is_some() {
+            return Err(refused("its plan decides when a program restarts; omit --downtime"));
+        }
+        let nanos = |flag: Option<Duration>, default| {
+            flag.map_or(default, |time| time.as_nanos().try_into().unwrap_or(Nanos::MAX))
+        };
+        let kinds = if self.deviations.is_empty() { &scope.kinds } else { &self.deviations };
+        let bounds = ExplorationBounds {
+            bound: self.bound,
+            seed: self.seed,
+            deviations: kinds.iter().copied().collect(),
+            from: nanos(self.from, scope.window.start),
+            until: nanos(self.until, scope.window.end),
+            ends_when_idle: scope.ends_when_idle,
+            delay: nanos(self.delay, scope.delay.min(scope.plan.schedule.end)),
+            downtime: (!is_of_programs)
+                .then(|| nanos(self.downtime, scope.downtime.min(scope.plan.schedule.end))),
+            skips_equivalent: !self.no_skip,
+        };
+        bounds.check(&scope).map_err(|why| refused(&why))?;
+        Ok((scope, bounds))
+    }
+}
+
+impl ExplorationBounds {
+    fn check(&self, scope: &ExplorationScope) -> Result<(), String> {
+        let schedule = &scope.plan.schedule;
+        schedule.check()?;
+        let mut faults = schedule.faults.iter().map(|timed| &timed.fault);
+        if let Some(fault) = faults.find(|fault| !matches!(fault, Fault::Heal | Fault::Control { .. })) {
+            return Err(format!(
+                "the plan of its scope has the fault `{fault}`; leave only commands and the heal"
+            ));
+        }
+        if self.deviations.is_empty() {
+            return Err("none of its faults has a deviation; name some with --deviations".to_owned());
+        }
+        if self.until > scope.end_of_faults() {
+            return Err(format!(
+                "its faults end at {}; choose an --until up to that",
+                time(scope.end_of_faults())
+            ));
+        }
+        if self.from >= self.until {
+            let (from, until) = (time(self.from), time(self.until));
+            return Err(format!("no time lies from {from} until {until}; choose a --from before --until"));
+        }
+        for (flag, value) in [("--delay", Some(self.delay)), ("--downtime", self.downtime)] {
+            if value.is_some_and(|value| !(1..=schedule.end).contains(&value)) {
+                return Err(format!(
+                    "a run lasts {}; choose a {flag} above 0 and up to that",
+                    time(schedule.end)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the flags that select these bounds.
+    pub(crate) fn flags(&self) -> String {
+        let kinds: Vec<_> = self.deviations.iter().map(|kind| kind.name()).collect();
+        let flags = [
+            Some(format!("--bound {} --seed {} --deviations {}", self.bound, self.seed, kinds.join(","))),
+            Some(format!("--from {} --until {} --delay {}", time(self.from), time(self.until), time(self.delay))),
+            self.downtime.map(|downtime| format!("--downtime {}", time(downtime))),
+            (!self.skips_equivalent).then(|| "--no-skip".to_owned()),
+        ];
+        flags.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    }
+}

@@ -1,0 +1,66 @@
+//! Decides from a trace whether a power loss would take more from a node than a crash of its process.
+//!
+//! It errs in one direction only: whatever is not known to be durable counts as volatile.
+
+use seedfast_boundary::OperationId;
+use seedfast_sim::trace::{EventKind, TurnCause};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the devices of one node may hold in their caches.
+#[derive(Default)]
+pub(super) struct VolatileState {
+    in_flight: BTreeMap<OperationId, OperationInFlight>,
+    /// The devices that were written to since their last sync.
+    unsynced: BTreeSet<u8>,
+    /// Whether an operation has failed or outlived its process, or a peer has had access to the memory. What becomes
+    /// of those is not followed.
+    is_uncertain: bool,
+}
+
+enum OperationInFlight {
+    Read,
+    Write,
+    /// Its completion leaves nothing unsynced on this device.
+    Sync(u8),
+}
+
+impl VolatileState {
+    pub(super) fn is_empty(&self) -> bool {
+        self.in_flight.is_empty() && self.unsynced.is_empty() && !self.is_uncertain
+    }
+
+    /// Whether this operation is in flight and changes a device.
+    pub(super) fn is_writing(&self, op: &OperationId) -> bool {
+        matches!(self.in_flight.get(op), Some(OperationInFlight::Write | OperationInFlight::Sync(_)))
+    }
+
+    /// Follows an event of the node.
+    pub(super) fn see(&mut self, event: &EventKind<'_>) {
+        match *event {
+            EventKind::Read { op, .. } => _ = self.in_flight.insert(op, OperationInFlight::Read),
+            EventKind::Submit { op, device, durable, .. } => self.submit(op, device, durable),
+            EventKind::Turn { reason: TurnCause::Completed { op, result, .. }, .. } => {
+                self.is_uncertain |= !matches!(result, "done" | "data");
+                if let Some(OperationInFlight::Sync(device)) = self.in_flight.remove(&op) {
+                    self.unsynced.remove(&device);
+                }
+            }
+            EventKind::Remote { .. } | EventKind::Placed { .. } => self.is_uncertain = true,
+            EventKind::Down { power: true, .. } => *self = Self::default(),
+            EventKind::Down { power: false, .. } => self.is_uncertain |= !self.in_flight.is_empty(),
+            _ => {}
+        }
+    }
+
+    fn submit(&mut self, op: OperationId, device: u8, is_durable: bool) {
+        // A sync covers only the writes that had completed before it, so of two that overlap neither covers all.
+        let mut overlaps = false;
+        for other in self.in_flight.values_mut().filter(|other| !matches!(other, OperationInFlight::Read)) {
+            (*other, overlaps) = (OperationInFlight::Write, true);
+        }
+        let operation =
+            if is_durable && !overlaps { OperationInFlight::Sync(device) } else { OperationInFlight::Write };
+        self.in_flight.insert(op, operation);
+        self.unsynced.insert(device);
+    }
+}
