@@ -150,7 +150,12 @@ impl ExplorationBounds {
         let kinds: Vec<_> = self.deviations.iter().map(|kind| kind.name()).collect();
         let flags = [
             Some(format!("--bound {} --seed {} --deviations {}", self.bound, self.seed, kinds.join(","))),
-            Some(format!("--from {} --until {} --delay {}", time(self.from), time(self.until), time(self.delay))),
+            Some(format!(
+                "--from {} --until {} --delay {}",
+                time(self.from),
+                time(self.until),
+                time(self.delay)
+            )),
             self.downtime.map(|downtime| format!("--downtime {}", time(downtime))),
             (!self.skips_equivalent).then(|| "--no-skip".to_owned()),
         ];

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RunPosition {
     /// The number of an event. Faults and offers are not counted, because they differ between such runs.
-    event: u64,
+    pub(super) event: u64,
     phase: EventPhase,
 }
 

@@ -86,7 +86,11 @@ impl ScheduleSpace {
         Ok(Expansion { deviations, children, skipped: skipped as u64, is_broken: false })
     }
 
-    fn deviations(&self, world: &mut World, number: u64) -> Result<Vec<DeviationPoint>, UserError> {
+    pub(super) fn deviations(
+        &self,
+        world: &mut World,
+        number: u64,
+    ) -> Result<Vec<DeviationPoint>, UserError> {
         if number == 0 {
             return Ok(Vec::new());
         }

@@ -1,6 +1,7 @@
 //! Programs that use only the standard library, as the nodes of clusters. `examples/services` has those with tokio.
 
 mod crashes;
+mod explore;
 mod files;
 mod judges;
 mod network;

@@ -2,6 +2,7 @@
 
 mod binary;
 mod ci;
+mod explore;
 mod fakes;
 mod former;
 mod kinds;

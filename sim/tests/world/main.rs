@@ -4,6 +4,7 @@ mod client_streams;
 mod clock_faults;
 mod common;
 mod determinism;
+mod deviations;
 mod disk_faults;
 mod golden;
 mod impairments;

@@ -1,0 +1,68 @@
+//! Deviations: each strikes one message, timer or output.
+
+use crate::common::*;
+use seedfast_boundary::{Buffer, Input, NodeId, SessionId};
+use seedfast_sim::deviation::{CrashSeverity, Deviation};
+use seedfast_sim::*;
+
+#[test]
+fn one_message_is_lost_or_overtaken() {
+    let received = |delay| {
+        let fault = Deviation::Message { from: 0, to: 1, skip: 1, delay }.fault();
+        let (stage, _) = simulate(&with(calm(2), MS, fault), beacon);
+        Vec::from_iter(stage.reports_of(1).iter().take(3).map(|(at, bytes)| (at / MS, bytes[0])))
+    };
+    assert_eq!(received(None), [(1, 0), (21, 2), (31, 3)]);
+    assert_eq!(received(Some(15 * MS)), [(1, 0), (21, 2), (26, 1)]);
+}
+
+#[test]
+fn nothing_overtakes_a_delayed_request() {
+    let mut stage = Stage::new(|toy: &mut Toy, _, input, out: &mut _| match input {
+        Input::Request { sequence, .. } => toy.report(out, &[sequence as u8]),
+        Input::Closed { .. } => toy.report(out, &[9]),
+        _ => {}
+    });
+    stage.client = |_, _, out| {
+        (0..3).for_each(|sequence| out.request(NodeId(0), SessionId(1), sequence, Buffer::default()));
+        out.close(NodeId(0));
+    };
+    let delay = |skip| Deviation::Message { from: 1, to: 0, skip, delay: Some(5 * MS) }.fault();
+    run(1, &with(with(Schedule { clients: 1, ..calm(1) }, MS, delay(1)), 6 * MS, delay(0)), &mut stage);
+    assert_eq!(
+        stage.reports_of(0),
+        [(1, 0), (11, 1), (11, 2), (11, 9)].map(|(at, byte)| (at * MS, vec![byte]))
+    );
+}
+
+#[test]
+fn an_early_timer_finds_its_time_on_the_monotonic_clock_alone() {
+    let schedule = with(calm(1), 3 * MS, Deviation::Timer { node: 0, id: 0 }.fault());
+    let (stage, _) = simulate(&schedule, |toy: &mut Toy, now: seedfast_boundary::Now, input, out: &mut _| {
+        if input != Input::EndOfBurst {
+            toy.report(
+                out,
+                &[now.monotonic.as_nanos(), (now.wall.0 - WALL_EPOCH) as u64].map(|time| (time / MS) as u8),
+            );
+            toy.wake(out, now, 10 * MS);
+        }
+    });
+    assert_eq!(stage.reports_of(0)[1..3], [(3 * MS, vec![10, 3]), (13 * MS, vec![20, 13])]);
+}
+
+#[test]
+fn a_deviation_is_read_back_and_a_wrong_one_is_refused() {
+    for &severity in CrashSeverity::ALL {
+        let crash = Deviation::Crash { node: 1, skip: 2, outputs: 3, severity, downtime: 4 };
+        assert_eq!(Deviation::of(&crash.fault()), Some(crash));
+    }
+    for (command, why) in [
+        ("world: lose everything", "one of the forms"),
+        ("world: lose from 0 to 7 skip 0", "there is no endpoint 7"),
+        ("world: delay from 0 to 1 skip 0 nanos 18446744073709551615", "`nanos`"),
+    ] {
+        let fault = Fault::Control { target: Target::Node(0), command: command.into() };
+        let refusal = with(calm(2), 0, fault).check().expect_err(command);
+        assert!(refusal.contains(why), "{refusal}");
+    }
+}
