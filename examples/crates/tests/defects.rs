@@ -95,3 +95,20 @@ defects! {
     defect_19: plain::<Okaywal>().faults([FaultFamily::Crashes]), errors_after_kills::<Okaywal>(), "magic code";
     defect_20: careful::<Okaywal>().faults([FaultFamily::PowerLosses]), error_after_a_torn_commit::<Okaywal>(), "crc";
 }
+
+/// One crash is enough, with the default settings and without a judge that knows the defect.
+mod explored {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "magic number")]
+    fn defect_16() {
+        seedfast::check(plain::<Redb>()).explore(1).run();
+    }
+
+    #[test]
+    #[should_panic(expected = "AlreadyExists")]
+    fn defect_17() {
+        seedfast::check(plain::<Fjall>()).explore(1).run();
+    }
+}

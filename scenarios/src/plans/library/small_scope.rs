@@ -15,9 +15,10 @@ pub(crate) fn of_plan(plan: Plan) -> ExplorationScope {
 }
 
 /// Returns the small scope: three replicas from their first start on, and one client with three operations on one list.
-/// With the default seed these are two appends and a read.
+/// With the default seed these are an append, a read and an append.
 pub(super) fn three_operations() -> ExplorationScope {
-    let mut sketch = Sketch::calm(3, 1, 3, 600 * MILLI);
+    // The time until the heal has room for two more elections.
+    let mut sketch = Sketch::calm(3, 1, 3, 450 * MILLI);
     sketch.workload = Workload {
         commands: 3,
         read_percent: 33,
