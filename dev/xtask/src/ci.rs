@@ -37,6 +37,7 @@ const STEPS: &[CiStep] = &[
     ("golden hashes", || task("golden")),
     ("determinism", || task("determinism")),
     ("campaign", campaign),
+    ("every schedule with two deviations", || task("explore")),
     ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),

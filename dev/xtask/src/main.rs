@@ -8,6 +8,7 @@ mod copies;
 mod crates;
 mod determinism;
 mod edges;
+mod explore;
 mod fixtures;
 mod golden;
 mod guest;
@@ -60,6 +61,8 @@ enum DevelopmentTask {
     Determinism(determinism::DeterminismArgs),
     /// Compares the trace hashes of 100 seeds with dev/xtask/golden/
     Golden(golden::GoldenArgs),
+    /// Runs every schedule of the replica's small scope (docs/simulating/explore.md)
+    Explore(explore::ExplorationArgs),
     /// Adds what this build stores to fixtures/ (docs/operating/formats.md)
     Fixtures(fixtures::FixturesArgs),
     /// Checks the TLA+ specifications and that their broken variants are rejected
@@ -127,6 +130,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Install(args) => newcomer::install::run(&args),
         DevelopmentTask::Determinism(args) => determinism::run(&args),
         DevelopmentTask::Golden(args) => golden::run(&args),
+        DevelopmentTask::Explore(args) => explore::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),
         DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),

@@ -70,7 +70,7 @@ fn a_power_loss_follows_the_last_change() {
     };
     let cluster = server(main).audit_disk(|| assert_eq!(fs::read("log").unwrap(), b"entry"));
     let report = failure(cluster, "1");
-    assert!(report.contains("the file was not synced"), "{report}");
+    assert!(report.contains("the file was not synced") && report.contains("power at point 6"), "{report}");
 }
 
 #[test]
