@@ -293,7 +293,7 @@ fn every_invariant_has_a_test_of_its_own() {
 const LARGE_TYPES: [(&str, &str); 6] = [
     ("Header JobResponse Mutant SavedCampaign SubmissionEntry", "mirrors a stored format, field by field"),
     (
-        "Cluster Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
+        "Cluster Config Disk Options ReplayArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
