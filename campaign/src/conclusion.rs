@@ -1,7 +1,7 @@
 //! How a campaign ended: its findings, the seeds without a run, and from these the exit code and the last line.
 
 use crate::campaign::Findings;
-use crate::explore::coverage::Coverage;
+use crate::explore::coverage::ScheduleCoverage;
 use crate::interrupt::StopSignal;
 use crate::refusal::Refusals;
 use crate::report::{self, ReplayHint};
@@ -14,7 +14,7 @@ pub(crate) struct Conclusion {
     pub(crate) refusals: Refusals,
     pub(crate) interruption: Option<Interruption>,
     /// What was covered, if the campaign is an exploration.
-    pub(crate) coverage: Option<Coverage>,
+    pub(crate) coverage: Option<ScheduleCoverage>,
 }
 
 /// The end of a campaign by a signal.

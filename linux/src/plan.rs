@@ -166,6 +166,7 @@ impl Cluster {
                 has_write_back: plan.workload[WRITE_BACK] > 0,
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(self.crashes.file_system).into(),
+                crash_points: crate::crash_points::CrashPointPlan::of(plan)?,
             },
             supervision: SupervisionRules {
                 warm_up: nanos(self.times.warm_up),
@@ -178,7 +179,6 @@ impl Cluster {
             network: self.network_settings(),
             split_percent: plan.workload[SPLIT],
             switches: SwitchPlan::of(plan)?,
-            crash_points: crate::crash_points::CrashPointPlan::of(plan)?,
             ..ClusterState::default()
         };
         Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))

@@ -9,7 +9,7 @@ use crate::commands::json;
 use crate::commands::state::{FILE, SavedCampaign};
 use crate::commands::{self, FormerName, Merge, summary};
 use crate::conclusion::Conclusion;
-use crate::explore::coverage::Coverage;
+use crate::explore::coverage::ScheduleCoverage;
 use crate::refusal::Refusals;
 use crate::report::{self, Saved};
 use crate::seeds::{SeedRange, Shard};
@@ -171,7 +171,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     let mut conclusion = Conclusion { findings, refusals, interruption: None, coverage: None };
     let mut missing = missing(&parts);
     if let Some(census) = &first.kept.explored {
-        let mut coverage = Coverage::none(census);
+        let mut coverage = ScheduleCoverage::none(census);
         for CampaignPart { directory, kept } in &parts {
             coverage.add(kept.span().shard, kept.sums.seeds);
             let mut named = conclusion.named_runs();

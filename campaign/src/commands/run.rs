@@ -10,7 +10,7 @@ use crate::commands::{self, CampaignOptions, FormerName, RunArgs, summary};
 use crate::conclusion::{Conclusion, Interruption};
 use crate::duration::{exact, human};
 use crate::explore::census::Census;
-use crate::explore::coverage::Coverage;
+use crate::explore::coverage::ScheduleCoverage;
 use crate::explore::space::ScheduleSpace;
 use crate::files;
 use crate::identity::{self, BuildIdentity};
@@ -214,7 +214,7 @@ fn cover(
             bundles.put(&bundle);
         }
     }
-    let mut coverage = Coverage::none(census);
+    let mut coverage = ScheduleCoverage::none(census);
     coverage.add(span.shard, state.sums.seeds);
     coverage.find_bundles(bundles.directory, scenario, &named);
 

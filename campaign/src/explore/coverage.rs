@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 /// The schedules that an exploration, or the merged parts of one, have run.
-pub(crate) struct Coverage {
+pub(crate) struct ScheduleCoverage {
     census: Census,
     /// How many of each level were run.
     run: Vec<u64>,
@@ -19,9 +19,13 @@ pub(crate) struct Coverage {
     pub(crate) bundles: BTreeMap<u64, PathBuf>,
 }
 
-impl Coverage {
+impl ScheduleCoverage {
     pub(crate) fn none(census: &Census) -> Self {
-        Coverage { census: census.clone(), run: vec![0; census.levels.len()], bundles: BTreeMap::new() }
+        ScheduleCoverage {
+            census: census.clone(),
+            run: vec![0; census.levels.len()],
+            bundles: BTreeMap::new(),
+        }
     }
 
     /// Adds the lowest schedules of a shard.

@@ -21,11 +21,11 @@ impl Kernel {
         }
         self.crash_points.passed += 1;
         let (node, point) = (self.setup.node, self.crash_points.passed);
-        if let Some(&severity) = self.cluster.crash_points.crashes.get(&(node, point)) {
+        if let Some(&severity) = self.cluster.files.crash_points.crashes.get(&(node, point)) {
             self.crash_points.loses_everything = severity == CrashSeverity::Power;
             return Err(self.crash_in_call(severity.loss()));
         }
-        if self.cluster.crash_points.offers {
+        if self.cluster.files.crash_points.offers {
             for &severity in CrashSeverity::ALL {
                 let command = crash_command(severity, point, &self.cluster.names[usize::from(node)]);
                 // No judge receives a probe, so the run is the same without it.

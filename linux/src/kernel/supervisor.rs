@@ -71,7 +71,6 @@ pub(crate) struct ClusterState {
     /// The probability that TCP cuts the data of a write in two.
     pub(crate) split_percent: u64,
     pub(crate) switches: crate::switches::SwitchPlan,
-    pub(crate) crash_points: crate::crash_points::CrashPointPlan,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
@@ -102,6 +101,7 @@ pub(crate) struct FileSettings {
     pub(crate) has_write_back: bool,
     pub(crate) file_system: FileSystem,
     pub(crate) crash_rules: Cell<CrashRules>,
+    pub(crate) crash_points: crate::crash_points::CrashPointPlan,
 }
 
 /// What a run reports beside its trace.

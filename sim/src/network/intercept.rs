@@ -21,7 +21,7 @@ pub(super) enum Interception {
 }
 
 /// A deviation that waits for its message.
-struct AwaitedMessage {
+struct PendingInterception {
     link: usize,
     skip: u32,
     delay: Option<Nanos>,
@@ -36,7 +36,7 @@ struct StalledArrival {
 
 #[derive(Default)]
 pub(super) struct Interceptor {
-    awaited: Vec<AwaitedMessage>,
+    awaited: Vec<PendingInterception>,
     /// Those of one link are in the order in which they were sent.
     stalled: Vec<StalledArrival>,
     release: Option<Nanos>,
@@ -44,7 +44,7 @@ pub(super) struct Interceptor {
 
 impl Interceptor {
     pub(super) fn await_message(&mut self, link: usize, skip: u32, delay: Option<Nanos>) {
-        self.awaited.push(AwaitedMessage { link, skip, delay });
+        self.awaited.push(PendingInterception { link, skip, delay });
     }
 
     /// Cancels the deviations that have not struck yet.
@@ -64,8 +64,8 @@ impl Interceptor {
         let own = self.stalled.iter().position(|stalled| (stalled.link, stalled.id) == (link, id));
         let place = own.inspect(|place| _ = self.stalled.remove(*place)).unwrap_or(self.stalled.len());
         let delayed_until = match struck {
-            Some(AwaitedMessage { delay: None, .. }) => return Some(Interception::Lost),
-            Some(AwaitedMessage { delay: Some(delay), .. }) => Some(now + delay),
+            Some(PendingInterception { delay: None, .. }) => return Some(Interception::Lost),
+            Some(PendingInterception { delay: Some(delay), .. }) => Some(now + delay),
             None => None,
         };
         let ahead = self.stalled[..place].iter().filter(|stalled| stalled.link == link);
@@ -78,7 +78,7 @@ impl Interceptor {
     }
 
     /// Counts a message for every deviation of its link, and returns the one that strikes it.
-    fn count(&mut self, link: usize) -> Option<AwaitedMessage> {
+    fn count(&mut self, link: usize) -> Option<PendingInterception> {
         let struck = self.awaited.extract_if(.., |awaited| awaited.link == link && awaited.skip == 0).last();
         self.awaited.iter_mut().filter(|awaited| awaited.link == link).for_each(|awaited| awaited.skip -= 1);
         struck
