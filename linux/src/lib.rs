@@ -23,6 +23,7 @@ mod boot;
 mod calendar;
 mod certificates;
 mod cluster;
+mod crash_points;
 mod crashes;
 mod executables;
 mod explain;
