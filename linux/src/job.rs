@@ -18,8 +18,7 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{
-    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, Schedule, Timed, Violation,
-    World,
+    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
