@@ -33,8 +33,10 @@ impl AddressSpace {
     /// Executes one instruction, and returns the digest of the registers.
     fn step(&mut self, thread: usize) -> Result<u64, SearchEnd> {
         let next = self.context(thread)[REG_RIP];
-        // `pushf` and `syscall` would show the trap flag to the program.
-        if matches!(self.bytes(next, 2), Ok([0x9c, _] | [0x0f, 0x05]) | Err(_)) {
+        // `pushf` and `syscall` would show the trap flag to the program, and a shortcut leaves its code.
+        if self.mappings.is_unmapped(next)
+            || matches!(self.bytes(next, 2), Ok([0x9c, _] | [0x0f, 0x05]) | Err(_))
+        {
             return Err(SearchEnd::Inconclusive);
         }
         loop {

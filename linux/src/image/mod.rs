@@ -21,7 +21,7 @@ use cycles::SearchEnd;
 use libc::*;
 use seedfast_boundary::random::Random;
 use std::rc::Rc;
-use sys_context::{MachineTrap, ThreadContext};
+use sys_context::{DIRECT, MachineTrap, ThreadContext};
 use sys_scan::{ESCAPE, PATCH};
 
 /// What a process has beside its memory, once it runs an executable.
@@ -87,6 +87,7 @@ impl AddressSpace {
                 }
             }
             if trap.signal == SIGSYS {
+                self.mappings.shortcuts.traps += u32::from(trap.code != DIRECT);
                 let own = self.context(thread);
                 own.is_in_call = true;
                 let arguments =

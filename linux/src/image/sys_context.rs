@@ -22,9 +22,16 @@ pub(crate) const VECTOR_STATE: usize = 832;
 const CONTROL_STATUS: usize = 24;
 const RESERVED: Range<usize> = 416..512;
 const HEADER: Range<usize> = 512..576;
-/// The bits of those three components, and of AVX-512, which is kept in its initial state.
+/// Where Linux notes the length of the whole state in a signal frame.
+const SAVED_LENGTH: usize = 480;
+/// The bits of those three components, and those of AVX-512. `cpuid` hides that, but some code uses it without asking.
 const COMPONENTS: u8 = 0x07;
-const WITH_AVX_512: u32 = 0xe7;
+const AVX_512: u8 = 0xe0;
+/// The length of the state up to the end of AVX-512.
+pub(crate) const WIDE_STATE: usize = 2_688;
+const DEFAULT_CONTROL_STATUS: u16 = 0x1f80;
+/// The code of the `SIGSYS` that stands for a call through [`direct_entry`].
+pub(super) const DIRECT: c_int = 0;
 /// The flags that a program can change, and those that are always set.
 const OWN_FLAGS: usize = 0x20_0cd5;
 const FIXED_FLAGS: usize = 0x202;
@@ -39,7 +46,7 @@ const OWN: *mut LocalPage = LOCAL.start as _;
 #[repr(C, align(64))]
 #[derive(Clone)]
 pub(crate) struct ThreadContext {
-    vectors: [u8; VECTOR_STATE],
+    vectors: [u8; WIDE_STATE],
     pub(crate) registers: [usize; GENERAL_REGISTERS],
     pub(crate) tls: usize,
     /// Whether it stands behind a `syscall` whose result it has not received.
@@ -103,10 +110,44 @@ unsafe extern "C" fn on_trap(signal: c_int, info: *mut siginfo_t, context: *mut 
         let thread = &mut *(*OWN).running;
         asm!("rdfsbase {}", "wrfsbase {}", out(reg) thread.tls, in(reg) (*OWN).simulator_tls);
         thread.registers = *machine.gregs.as_ptr().cast();
-        thread.vectors = *machine.fpregs.cast();
+        let saved = machine.fpregs.cast::<u8>();
+        let length = match *saved.add(HEADER.start) & AVX_512 {
+            0 => VECTOR_STATE,
+            _ => WIDE_STATE.min(*saved.add(SAVED_LENGTH).cast::<u32>() as usize),
+        };
+        ptr::copy_nonoverlapping(saved, thread.vectors.as_mut_ptr(), length);
         (*OWN).trap = MachineTrap { signal, code: (*info).si_code, address: (*info).si_addr() as usize };
         continue_kernel()
     }
+}
+
+/// Does what the trap of a `syscall` does, for a thread that jumps here with the address behind that in `rcx`.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn direct_entry() -> ! {
+    naked_asm!(
+        "mov r11, {own}; mov r11, [r11 + {running}]; lea r11, [r11 + {registers}]",
+        "mov [r11], r8; mov [r11 + 8], r9; mov [r11 + 16], r10",
+        "mov [r11 + 32], r12; mov [r11 + 40], r13; mov [r11 + 48], r14; mov [r11 + 56], r15",
+        "mov [r11 + 64], rdi; mov [r11 + 72], rsi; mov [r11 + 80], rbp; mov [r11 + 88], rbx",
+        "mov [r11 + 96], rdx; mov [r11 + 104], rax; mov [r11 + 112], rcx; mov [r11 + 120], rsp; mov [r11 + 128], rcx",
+        "mov rsp, {stack}; pushfq; pop rax; mov [r11 + 136], rax; mov [r11 + 24], rax",
+        "sub r11, {registers}",
+        "mov eax, {components}; xor edx, edx; xsave64 [r11]",
+        "push {control}; ldmxcsr [rsp]; cld",
+        "mov rcx, {own}; mov byte ptr [rcx + {selector}], 0",
+        "rdfsbase rax; mov [r11 + {tls}], rax; mov rax, [rcx + {simulator_tls}]; wrfsbase rax",
+        "jmp {continue_kernel}",
+        own = const LOCAL.start,
+        running = const offset_of!(LocalPage, running),
+        selector = const offset_of!(LocalPage, selector),
+        simulator_tls = const offset_of!(LocalPage, simulator_tls),
+        registers = const offset_of!(ThreadContext, registers),
+        tls = const offset_of!(ThreadContext, tls),
+        stack = const LOCAL_STACK.end,
+        components = const COMPONENTS | AVX_512,
+        control = const DEFAULT_CONTROL_STATUS,
+        continue_kernel = sym continue_kernel,
+    )
 }
 
 /// Loads all registers. `iretq` takes the last three at once, and does not touch the thread's stack.
@@ -123,7 +164,7 @@ unsafe extern "C" fn load_context(context: usize) -> ! {
         "mov rdx, [rax + 96]; mov rcx, [rax + 112]; mov rax, [rax + 104]",
         "iretq",
         tls = const offset_of!(ThreadContext, tls),
-        components = const WITH_AVX_512,
+        components = const COMPONENTS | AVX_512,
         registers = const offset_of!(ThreadContext, registers),
     )
 }
@@ -139,14 +180,15 @@ impl ThreadContext {
 
     /// Clears the vector registers, and masks all floating-point exceptions.
     pub(crate) fn reset_vectors(&mut self) {
-        self.vectors.fill(0);
+        self.set_vectors([0; _]);
+        self.vectors[HEADER.start] &= AVX_512;
         self.vectors[..2].copy_from_slice(&0x037f_u16.to_le_bytes());
-        self.vectors[CONTROL_STATUS..][..2].copy_from_slice(&0x1f80_u16.to_le_bytes());
+        self.vectors[CONTROL_STATUS..][..2].copy_from_slice(&DEFAULT_CONTROL_STATUS.to_le_bytes());
     }
 
     /// Returns the vector registers without the fields that depend on the processor or on real interrupts.
     pub(crate) fn vectors(&self) -> [u8; VECTOR_STATE] {
-        let mut vectors = self.vectors;
+        let mut vectors = *self.vectors.first_chunk().expect("it is longer");
         // These locate the last instruction of x87, and list the bits that the control register has.
         vectors[5..CONTROL_STATUS].fill(0);
         vectors[CONTROL_STATUS + 2..CONTROL_STATUS + 8].fill(0);
@@ -155,21 +197,25 @@ impl ThreadContext {
         vectors
     }
 
-    /// Sets the vector registers from bytes that the program may have changed.
+    /// Sets the vector registers from bytes that the program may have changed. Those of AVX-512 stay.
     pub(crate) fn set_vectors(&mut self, vectors: [u8; VECTOR_STATE]) {
-        self.vectors = vectors;
-        self.vectors = self.vectors();
+        let components = self.vectors[HEADER.start] | COMPONENTS;
+        self.vectors[..VECTOR_STATE].copy_from_slice(&vectors);
+        // A reserved bit would make `xrstor` fail.
+        self.vectors[CONTROL_STATUS + 2..][..2].fill(0);
+        self.vectors[HEADER.start] = components;
     }
 
     /// Runs the thread until its next trap, or for one instruction.
     pub(super) fn run(&mut self, process: &RealProcess, clock: &mut ClockPage, is_step: bool) -> MachineTrap {
         process.enter();
         self[REG_EFL] = self[REG_EFL] & OWN_FLAGS | FIXED_FLAGS | if is_step { TRAP_FLAG } else { 0 };
-        self.vectors[HEADER.start] &= COMPONENTS;
+        self.vectors[HEADER.start] &= COMPONENTS | AVX_512;
         self.vectors[HEADER.start + 1..HEADER.end].copy_from_slice(&[0; 63]);
         // SAFETY: this is the thread's process, whose handler stores the registers again before the call returns.
         unsafe {
             ((*OWN).clock, (*OWN).running) = (*clock, ptr::from_mut(self));
+            (*OWN).trap = MachineTrap { signal: SIGSYS, code: DIRECT, address: 0 };
             selector().write_volatile(1);
             suspend_kernel((*OWN).running as usize, load_context);
             self[REG_EFL] &= OWN_FLAGS | FIXED_FLAGS;

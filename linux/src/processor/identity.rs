@@ -35,10 +35,12 @@ impl ProcessorModel {
     /// length is then the same on all machines.
     pub(crate) fn cpuid_of_executables(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
         const COMPACT: u32 = 2;
-        let length = crate::image::sys_context::VECTOR_STATE as u32;
+        let length = crate::image::sys_context::WIDE_STATE as u32;
         match (leaf, subleaf, self.save_area[1][0] & COMPACT) {
             (0xd, 0, COMPACT) => [0b111, length, length, 0],
             (0xd, 1, COMPACT) => [COMPACT, length, 0, 0],
+            // It saves the three components of AVX-512 too, if they are in use.
+            (0xd, 5..=7, _) => [[64, 512, 1_024][subleaf as usize - 5], 0, 0, 0],
             _ => self.cpuid(leaf, subleaf),
         }
     }

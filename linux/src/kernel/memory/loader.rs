@@ -77,7 +77,7 @@ impl Kernel {
     }
 
     /// Changes the bytes of a private mapping that the program may not write to.
-    fn change_code(
+    pub(super) fn change_code(
         &mut self,
         pages: &Range<usize>,
         protection: i32,
@@ -119,11 +119,17 @@ impl Kernel {
         let length = self.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
         let stack = self.map_anywhere(length as usize, WRITABLE)?;
         self.map_anywhere(STACK_GUARD, PROT_NONE)?;
-        let vdso = self.map_anywhere(PAGE, PROT_READ | PROT_EXEC)?;
-        self.change_code(&vdso, PROT_READ | PROT_EXEC, |code| code.copy_from_slice(&sys_vdso::file()))?;
+        let vdso = self.map_anywhere(2 * PAGE, PROT_READ | PROT_EXEC)?;
+        self.write_code(vdso.start, &sys_vdso::file())?;
+        self.space.mappings.shortcuts.room.push(vdso.start + PAGE..vdso.end);
 
         let base = if program.header.e_type == ET_DYN { RELOCATED_BASE } else { 0 };
         self.map_segments((inode, program), base)?;
+        let lowest = base + program.segments[0].p_vaddr as usize / PAGE * PAGE;
+        if self.is_free(&(lowest.saturating_sub(PAGE)..lowest))? {
+            self.map_region(MappedRegion::anonymous(lowest - PAGE..lowest, PROT_READ | PROT_EXEC))?;
+            self.space.mappings.shortcuts.room.push(lowest - PAGE..lowest);
+        }
         self.space.mappings.heap = base + program.end()..base + program.end();
         let entry = base + program.header.e_entry as usize;
         let (mut loader_base, mut first_instruction) = (0, entry);

@@ -8,6 +8,7 @@ pub(super) mod loader;
 pub(super) mod paging;
 mod regions;
 pub(super) mod segments;
+mod shortcuts;
 
 pub(super) use regions::MappingSource;
 pub(crate) use regions::MappingTable;

@@ -105,6 +105,7 @@ pub(crate) struct MappingTable {
     pub(crate) of_kernel: Range<usize>,
     /// The memory of an executable up to its break.
     pub(super) heap: Range<usize>,
+    pub(crate) shortcuts: super::shortcuts::CallShortcuts,
 }
 
 impl MappingTable {
@@ -131,6 +132,7 @@ impl MappingTable {
             is_complete: self.is_complete,
             of_kernel: self.of_kernel.clone(),
             heap: self.heap.clone(),
+            shortcuts: self.shortcuts.clone(),
         })
     }
 
@@ -153,6 +155,10 @@ impl MappingTable {
             .next()
             .map(|(_, region)| region)
             .filter(|region| region.range.start <= address)
+    }
+
+    pub(crate) fn is_unmapped(&self, address: usize) -> bool {
+        self.region_at(address).is_none()
     }
 
     /// Returns what identifies a byte of shared memory in all processes.

@@ -54,7 +54,9 @@ impl Kernel {
             // Signals are delivered at the end of a call, and the thread must not run before this one is.
             return SystemCall::new(pseudo::HELD, &[if result == INTERRUPTED { 0 } else { result as usize }]);
         }
-        self.space.resume_image(thread, result, &mut self.random)
+        let call = self.space.resume_image(thread, result, &mut self.random);
+        self.sample_call_site(thread);
+        call
     }
 
     /// Returns the stack that a thread has set for handlers.
@@ -128,7 +130,7 @@ impl Kernel {
         }
         // To the real kernel, the addresses that the program has not mapped are mapped without access.
         let is_unmapped =
-            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.region_at(address).is_none();
+            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.is_unmapped(address);
         let (code, origin) =
             (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
         self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });
