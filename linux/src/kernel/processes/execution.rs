@@ -19,6 +19,8 @@ use std::rc::Rc;
 const MOST_SCRIPTS: usize = 4;
 /// Maximum length of the arguments, and of the variables, with their pointers.
 const LONGEST_STRINGS: usize = 2 << 20;
+/// The time that loading a program takes, in nanoseconds.
+const EXECUTION_TIME: u64 = 2_000_000;
 /// The status with which a shell reports a program that it cannot start.
 const CANNOT_EXECUTE: i32 = 127;
 const ARCH_SET_GS: i32 = 0x1001;
@@ -153,7 +155,8 @@ impl Kernel {
             Some(_) => return Err(Errno(ELIBBAD)),
             None => None,
         };
-        // From here on, the call cannot return to the former program.
+        self.take_time(EXECUTION_TIME)?;
+// From here on, the call cannot return to the former program.
         self.release_memory();
         let former = std::mem::take(&mut self.space.mappings).process.filter(|_| self.runs_image());
         let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();

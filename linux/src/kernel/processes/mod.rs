@@ -19,7 +19,7 @@ use super::process::ProcessAttributes;
 use super::signals::SignalTable;
 use super::threads::ThreadTable;
 use super::time::timers::SignalTimers;
-use super::{Kernel, MappingTable, PROCESS_ID, RunningProgram};
+use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram};
 use crate::image::ProcessImage;
 use std::mem::swap;
 
@@ -69,6 +69,9 @@ impl ProcessTable {
 }
 
 impl Kernel {
+/// Makes a call take simulated time. A loop that starts processes would otherwise cost minutes for a simulated second.
+fn take_time(&mut self, nanos: u64) -> CallResult<()> { if std::mem::replace(&mut self.call.stage, 1) == 0 { Err(self.pause(nanos)) } else { Ok(()) } }
+
     #[inline]
     pub(super) fn process_id(&self) -> i32 {
         self.program.process.ids.own

@@ -13,6 +13,8 @@ use libc::*;
 
 /// Maximum number of processes of a node. Each is a real one.
 const MOST_PROCESSES: usize = 512;
+/// The time that creating a process takes, in nanoseconds.
+const FORK_TIME: u64 = 200_000;
 /// The bits of `clone` that hold the signal which the parent receives.
 const EXIT_SIGNAL: usize = 0xff;
 /// What a thread shares with its creator beside memory, and a process cannot.
@@ -124,7 +126,8 @@ impl Kernel {
     }
 
     fn create_process(&mut self, thread: usize, request: CloneRequest) -> CallResult {
-        let count = self.program.processes.parked.len() + 1;
+        self.take_time(FORK_TIME)?;
+let count = self.program.processes.parked.len() + 1;
         if count >= MOST_PROCESSES || count as u64 >= self.soft_limit(RLIMIT_NPROC) {
             return Err(Errno(EAGAIN));
         }
