@@ -19,10 +19,13 @@
 
 #[doc(hidden)]
 pub use crate::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION, banner, progress};
+#[doc(hidden)]
+pub use crate::play::level::{Level, LevelGoal};
 pub use crate::text::Console;
 
 use crate::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs, merge, run, shrink};
 use crate::options::{ReplayArgs, Show};
+use crate::play::{PlayArgs, play};
 use crate::user_error::UserError;
 use crate::{fixed, panics, replay, scenarios, show, why};
 use clap::{Parser, Subcommand};
@@ -55,6 +58,8 @@ enum CliCommand<E: Extension> {
     Shrink(Shrink),
     /// Draw one run, or the bundle of a failed one, as a picture in one HTML file
     Show(Show),
+    /// Inject faults by hand, in a browser: as a game, into a scenario, or into the run of a bundle
+    Play(PlayArgs),
     /// Find the moment at which a failure was decided
     Why(WhyArgs),
     /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
@@ -83,6 +88,11 @@ pub trait Extension: Subcommand {
     /// Refuses to shrink a file of this extension.
     fn check_shrinkable(_path: &Path) -> Result<(), UserError> {
         Ok(())
+    }
+
+    /// Returns the levels that `play` offers without arguments.
+    fn levels() -> Vec<Level> {
+        Vec::new()
     }
 
     /// Returns the name that a probe had in an earlier release. JSON output has both.
@@ -176,6 +186,7 @@ pub fn run_extended<E: Extension>(
             shrink::shrink(scenarios, &options, console)
         }
         CliCommand::Show(options) => show::show(scenarios, &options, console),
+        CliCommand::Play(options) => play(scenarios, E::levels(), &options, console),
         CliCommand::Why(options) => why::why(scenarios, &options, console),
         CliCommand::Fixed(options) => fixed::fixed(scenarios, &options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),

@@ -58,7 +58,7 @@
 //!
 //! | feature, all on by default | adds |
 //! |---|---|
-//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show`, `why`, `fixed` and `merge` for your scenarios |
+//! | `cli` | the module `cli`: the commands `run`, `replay`, `shrink`, `show`, `play`, `why`, `fixed` and `merge` for your scenarios |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
@@ -95,6 +95,8 @@ pub mod names;
 pub mod options;
 #[doc(hidden)]
 pub mod panics;
+#[cfg(feature = "cli")]
+mod play;
 mod pool;
 pub mod prelude;
 mod rate;

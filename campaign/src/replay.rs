@@ -233,7 +233,7 @@ pub(crate) fn guarded<T: Send + 'static>(
 }
 
 /// Runs the plan in a new world.
-fn run(
+pub(crate) fn run(
     scenario: &'static dyn Scenario,
     seed: u64,
     plan: &Plan,

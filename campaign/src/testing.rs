@@ -18,7 +18,7 @@
 //! | `SEEDFAST_SEED=26` | run this seed alone, twice, and write its events and its picture beside the bundle |
 //! | `SEEDFAST_SEED=a.repro` | replay this bundle, edited or not |
 //! | `SEEDFAST_SEEDS=20000` | run this number of seeds, or a range of them (`20000..40000`) |
-//! | `SEEDFAST='why 26'` | run this command instead: `run`, `merge`, `replay`, `shrink`, `show`, `why` or `fixed`, with its flags |
+//! | `SEEDFAST='why 26'` | run this command instead: `run`, `merge`, `replay`, `shrink`, `show`, `play`, `why` or `fixed`, with its flags |
 //!
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
 

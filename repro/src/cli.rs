@@ -53,6 +53,10 @@ impl Extension for CoreCommand {
         }
     }
 
+    fn levels() -> Vec<cli::Level> {
+        crate::levels::all()
+    }
+
     fn former_probe_name(probe: &str) -> Option<String> {
         seedfast_scenarios::probes::former_name(probe)
     }

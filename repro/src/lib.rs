@@ -150,6 +150,7 @@
 
 pub mod cli;
 mod explore;
+mod levels;
 mod recording;
 
 #[doc(inline)]

@@ -6,11 +6,11 @@
 
 mod actions;
 mod causes;
-mod columns;
+pub(crate) mod columns;
 mod excerpt;
-mod messages;
-mod page;
-mod picture;
+pub(crate) mod messages;
+pub(crate) mod page;
+pub(crate) mod picture;
 mod record;
 mod spans;
 mod steps;
@@ -161,7 +161,13 @@ fn draw(scenario: &'static dyn Scenario, seed: u64, plan: &Plan, most: usize) ->
 
 /// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program
 /// was started.
-fn head(scenario: &dyn Scenario, seed: u64, plan: &Plan, outcome: &Outcome, at_end: bool) -> Value {
+pub(crate) fn head(
+    scenario: &dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+    outcome: &Outcome,
+    at_end: bool,
+) -> Value {
     let identity = BuildIdentity::current();
     let broken = outcome.broken.as_ref().map(|broken| {
         json!({

@@ -5,10 +5,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 
 const TEMPLATE: &str = include_str!("../../assets/show.html");
+pub(crate) const THEME: &str = include_str!("../../assets/theme.css");
 const STYLE: &str = include_str!("../../assets/show.css");
 
-/// The scripts in the order in which they are concatenated: each may use the definitions of those before it.
-const SCRIPTS: [&str; 15] = [
+/// The scripts that draw the diagram, here and in `play`. They are concatenated in this order: each may use the
+/// definitions of those before it.
+pub(crate) const DIAGRAM_SCRIPTS: [&str; 11] = [
     include_str!("../../assets/data.js"),
     include_str!("../../assets/words.js"),
     include_str!("../../assets/programs.js"),
@@ -20,6 +22,10 @@ const SCRIPTS: [&str; 15] = [
     include_str!("../../assets/lanes.js"),
     include_str!("../../assets/ground.js"),
     include_str!("../../assets/draw.js"),
+];
+
+/// The scripts of the rest of the page.
+const SCRIPTS: [&str; 4] = [
     include_str!("../../assets/pick.js"),
     include_str!("../../assets/minimap.js"),
     include_str!("../../assets/panel.js"),
@@ -33,7 +39,7 @@ const LEVEL: u8 = 9;
 pub(crate) fn page(title: &str, data: &Value) -> String {
     let data =
         BASE64_STANDARD.encode(miniz_oxide::deflate::compress_to_vec(data.to_string().as_bytes(), LEVEL));
-    let script = SCRIPTS.concat();
+    let script = DIAGRAM_SCRIPTS.concat() + &SCRIPTS.concat();
     // Placeholders are searched only in the template, never in text that was inserted for another one.
     let mut page = String::with_capacity(TEMPLATE.len() + STYLE.len() + script.len() + data.len());
     let mut rest = TEMPLATE;
@@ -42,7 +48,7 @@ pub(crate) fn page(title: &str, data: &Value) -> String {
         page.push_str(before);
         match mark {
             "title" => page.push_str(&content(title)),
-            "style" => page.push_str(STYLE),
+            "style" => page.extend([THEME, STYLE]),
             "script" => page.push_str(&script),
             "data" => page.push_str(&data),
             other => unreachable!("the template has an unknown mark {other}"),

@@ -61,10 +61,11 @@ impl Check {
             "replay" => replay::replay(scenarios, &self.replay_options(words)?, console),
             "shrink" => commands::shrink::shrink(scenarios, &self.shrink_options(words)?, console),
             "show" => show::show(scenarios, &self.show_options(words)?, console),
+            "play" => self.play(words, console),
             "why" => why::why(scenarios, &self.why_options(words)?, console),
             "fixed" => fixed::fixed(scenarios, &self.fixed_options(words)?, console),
             _ => Err(UserError::new(
-                "begin with one of the commands run, merge, replay, shrink, show, why and fixed",
+                "begin with one of the commands run, merge, replay, shrink, show, play, why and fixed",
             )),
         }
     }
@@ -85,8 +86,12 @@ impl Check {
 
     /// Reads the operands `SEED` or `BUNDLE`. The scenario's name may precede them, as on the command line.
     fn named_run(&self, words: CommandWords) -> Result<NamedRun, UserError> {
-        let (name, directory, operands) = (self.scenario.name(), self.own_directory(None), words.finish()?);
-        let operand = match &operands[..] {
+        self.run_of(&words.finish()?)
+    }
+
+    fn run_of(&self, operands: &[String]) -> Result<NamedRun, UserError> {
+        let (name, directory) = (self.scenario.name(), self.own_directory(None));
+        let operand = match operands {
             [operand] => operand,
             [scenario, operand] if scenario == name => operand,
             _ => return Err(UserError::new("name one seed or one bundle after the command")),
@@ -188,6 +193,27 @@ impl Check {
         let (out, watchdog) = (words.path("--out")?, self.watchdog_option(&mut words)?);
         let run = self.named_run(words)?;
         Ok(Show { out: out.or(Some(run.file(".html"))), what: run.what, seed: run.seed, watchdog })
+    }
+
+    #[cfg(feature = "cli")]
+    fn play(&self, mut words: CommandWords, console: &mut Console<'_>) -> Result<u8, UserError> {
+        let (at, port) = (words.time("--at")?, words.value("--port")?);
+        let (out, watchdog) = (self.own_directory(words.path("--out")?), self.watchdog_option(&mut words)?);
+        let operands = words.finish()?;
+        let (what, seed) = if operands.is_empty() || operands == [self.scenario.name()] {
+            (None, None)
+        } else {
+            self.run_of(&operands).map(|run| (Some(run.what), run.seed))?
+        };
+        let options = crate::play::PlayArgs { what, seed, at, port, out, watchdog };
+        crate::play::play(&[self.scenario], Vec::new(), &options, console)
+    }
+
+    #[cfg(not(feature = "cli"))]
+    fn play(&self, _: CommandWords, _: &mut Console<'_>) -> Result<u8, UserError> {
+        Err(UserError::new(
+            "`play` needs the feature `cli`; add it to the dependency on Seedfast in Cargo.toml",
+        ))
     }
 
     fn why_options(&self, mut words: CommandWords) -> Result<WhyArgs, UserError> {

@@ -1,11 +1,13 @@
 //! The command `seedfast` and the library behind it, as their users call them.
 
 mod binary;
+mod browser;
 mod ci;
 mod fakes;
 mod former;
 mod kinds;
 mod merge;
+mod play;
 mod recording;
 mod redact;
 mod replay;

@@ -1,15 +1,9 @@
 //! Tests the picture of a run in a real browser: drawing, keys, filters and speed.
-//!
-//! A script in the page presses keys, reads the result, and sends it to a port of this test. Without a browser these
-//! tests print a message and check nothing. `SEEDFAST_BROWSER` names one.
 
-use crate::fakes::{Scratch, read, read_text, seedfast_over};
+use crate::browser::Browser;
+use crate::fakes::{Scratch, read, seedfast_over};
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::Path;
 
 /// Writes the page of a seed with `show` and returns its path.
 fn picture(scratch: &Scratch, scenario: &str, seed: u64) -> String {
@@ -19,108 +13,18 @@ fn picture(scratch: &Scratch, scenario: &str, seed: u64) -> String {
     path
 }
 
-fn browser() -> Option<PathBuf> {
-    let named = std::env::var_os("SEEDFAST_BROWSER").map(PathBuf::from);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let names = ["chromium", "chromium-browser", "google-chrome", "chrome"];
-    let found = std::env::split_paths(&path)
-        .flat_map(|folder| names.map(|name| folder.join(name)))
-        .find(|file| file.is_file());
-    named.or(found)
-}
-
-/// Collects errors and warnings from the beginning of the page.
-const LISTEN: &str = "<script>window.problems = [];
-addEventListener('error', (event) => problems.push(String(event.message)));
-addEventListener('unhandledrejection', (event) => problems.push(String(event.reason)));
-for (const name of ['error', 'warn']) console[name] = (...words) => problems.push(words.join(' '));
-</script>";
-
-/// Waits for the page, runs `look`, and sends its result.
-const REPORT: &str = "<script>
+/// What the scripts of the tests can use.
+const HELPERS: &str = "
 const press = (key, more = {}) => document.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true, cancelable: true, ...more }));
-const rest = () => new Promise((done) => setTimeout(done, 60));
-(async () => {
-  const ready = () => document.documentElement.dataset.ready || document.getElementById('trouble').textContent;
-  while (!ready()) await rest();
-  let seen = {};
-  try { seen = await (async () => { LOOK })(); } catch (error) { problems.push(String(error.stack)); }
-  seen.problems = problems;
-  await fetch('http://127.0.0.1:PORT/', { method: 'POST', mode: 'no-cors', body: JSON.stringify(seen) });
-})();
-</script>";
+const rest = () => new Promise((done) => setTimeout(done, 60));";
 
 /// Opens a page from disk and returns the result of `look`, the body of a function; `None` without a browser.
 fn opened(scratch: &Scratch, page: &str, look: &str) -> Option<Value> {
-    let Some(browser) = browser() else {
-        seedfast_testkit::skip::leave_out(
-            "no browser in PATH (install Debian's `chromium`, or name one with SEEDFAST_BROWSER)",
-        );
-        return None;
-    };
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.set_nonblocking(true).expect("a plain socket");
-    let port = listener.local_addr().expect("it is bound").port();
-    let text = read_text(page);
-    let text = text.replacen("<head>", &format!("<head>{LISTEN}"), 1);
-    let report = REPORT.replace("LOOK", look).replace("PORT", &port.to_string());
-    let text = text.replacen("</body>", &format!("{report}</body>"), 1);
-    let watched = format!("{page}.watched.html");
-    std::fs::write(&watched, text).expect("a writable directory");
-
-    let profile = scratch.file("profile");
-    let mut child = Command::new(&browser)
-        .args(["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--window-size=1500,900"])
-        .args(["--disable-dev-shm-usage", "--remote-debugging-port=0"])
-        .arg(format!("--user-data-dir={profile}"))
-        .arg(format!("file://{}", Path::new(&watched).canonicalize().expect("it was written").display()))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the browser starts");
-    let seen = received(&listener);
-    let _ = child.kill();
-    let _ = child.wait();
-    Some(seen.expect("the page reports within two minutes"))
-}
-
-/// Returns the body of the first POST request.
-fn received(listener: &TcpListener) -> Option<Value> {
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(120) {
-        let Ok((mut stream, _)) = listener.accept() else {
-            std::thread::sleep(Duration::from_millis(20));
-            continue;
-        };
-        stream.set_nonblocking(false).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-        let (mut bytes, mut piece) = (Vec::new(), [0; 4096]);
-        loop {
-            let text = String::from_utf8_lossy(&bytes).into_owned();
-            if let Some((head, body)) = text.split_once("\r\n\r\n") {
-                let length = head.lines().find_map(|line| {
-                    let (name, value) = line.split_once(':')?;
-                    name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse::<usize>().ok())?
-                });
-                if body.len() >= length.unwrap_or(0) {
-                    let _ = stream.write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n");
-                    if let Ok(seen) = serde_json::from_str(body) {
-                        return Some(seen);
-                    }
-                    break;
-                }
-            }
-            match stream.read(&mut piece) {
-                Ok(0) | Err(_) => break,
-                Ok(count) => bytes.extend_from_slice(&piece[..count]),
-            }
-        }
-    }
-    None
-}
-
-fn no_problems(seen: &Value) {
-    assert_eq!(seen["problems"], serde_json::json!([]), "{seen:#}");
+    let mut browser = Browser::start(scratch)?;
+    browser.open(&format!("file://{}", Path::new(page).canonicalize().expect("it was written").display()));
+    browser
+        .wait_for("document.documentElement.dataset.ready || document.getElementById('trouble').textContent");
+    Some(browser.evaluate(&format!("(async () => {{ {HELPERS} {look} }})()")))
 }
 
 #[test]
@@ -155,7 +59,6 @@ fn a_failed_run_opens_at_the_violation_and_is_navigated_with_keys() {
       seen.options = document.querySelectorAll('[role=option]').length;
       return seen;";
     let Some(seen) = opened(&scratch, &page, look) else { return };
-    no_problems(&seen);
     assert_eq!(seen["lanes"], 3, "{seen:#}");
     assert!(
         seen["drawn"]["arrows"].as_u64() > Some(5) && seen["drawn"]["moments"].as_u64() > Some(5),
@@ -203,7 +106,6 @@ fn filters_and_search_select_matching_events() {
       seen.states = document.querySelectorAll('.state tbody tr').length; seen.nodes = run.nodes;
       return seen;";
     let Some(seen) = opened(&scratch, &page, look) else { return };
-    no_problems(&seen);
     let number = |name: &str| seen[name].as_u64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
     assert_eq!(seen["lane"], false, "{seen:#}");
     assert!(0 < number("withoutLane") && number("withoutLane") < number("all"), "{seen:#}");
@@ -234,7 +136,6 @@ fn a_page_with_fifty_thousand_events_opens_and_responds() {
       seen.step = timed(() => press('ArrowRight')); seen.past = timed(() => press('c')); seen.only = timed(() => press('o'));
       return seen;";
     let Some(seen) = opened(&scratch, &page, look) else { return };
-    no_problems(&seen);
     println!(
         "{} events in {bytes} bytes: open after {:.0} ms; drawn from afar in {:.0} ms, close by in {:.0} ms; a step {:.0} ms, \
          a causal past {:.0} ms, it alone {:.0} ms",

@@ -1,0 +1,184 @@
+//! One game: a level, the moves so far, and the rules.
+//!
+//! There is no live world. Every move runs the whole plan again, and the page plays back the result. Rewinding
+//! therefore needs no snapshots, and a saved game cannot differ from what the player saw.
+
+use super::level::{Level, LevelGoal};
+use super::moves::{GamePosition, PlayerMove, is_disturbance, next_heal};
+use super::outages::spares_a_majority;
+use super::run::{PlayedRun, watched};
+use crate::bundle::{self, Bundle};
+use crate::user_error::UserError;
+use crate::{files, replay};
+use seedfast_sim::deviation::Deviation;
+use seedfast_sim::{Fault, Nanos, Plan, Timed};
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Maximum number of moves in a game, each of which keeps a schedule.
+const MOST_MOVES: usize = 500;
+
+#[derive(Serialize)]
+struct MadeMove {
+    /// The time at which the move takes effect.
+    at: Nanos,
+    #[serde(flatten)]
+    action: PlayerMove,
+    costs: bool,
+    #[serde(skip)]
+    position: GamePosition,
+}
+
+/// A level in progress.
+pub(super) struct Game {
+    pub(super) level: Level,
+    /// The run with all moves.
+    pub(super) run: PlayedRun,
+    /// The moves in the order of time.
+    moves: Vec<MadeMove>,
+    /// The time of the decision without any move, from which the score counts.
+    undisturbed: Option<Nanos>,
+    watchdog: Duration,
+}
+
+impl Game {
+    pub(super) fn new(level: Level, watchdog: Duration) -> Result<Self, UserError> {
+        let run = PlayedRun::of(&level, level.plan.clone(), watchdog)?;
+        Ok(Game { undisturbed: run.decided_at, level, run, moves: Vec::new(), watchdog })
+    }
+
+    /// Makes a move directly after `now`, in place of all later moves. A refused move changes nothing.
+    pub(super) fn play(&mut self, now: Nanos, action: PlayerMove) -> Result<(), UserError> {
+        if now >= self.run.end() {
+            return Err(UserError::new("the run is over; rewind to make another move"));
+        }
+        let kept = self.moves.partition_point(|made| made.at <= now);
+        if kept == MOST_MOVES {
+            return Err(UserError::new(format!(
+                "a game has at most {MOST_MOVES} moves; save it and play its bundle"
+            )));
+        }
+        let before = self.position(kept);
+        let rewound = (kept < self.moves.len()).then(|| self.run_of(&before)).transpose()?;
+        let position = before.after(action, now, rewound.as_ref().unwrap_or(&self.run), &self.level)?;
+        let run = self.run_of(&position)?;
+        let made = MadeMove { at: now + 1, action, costs: action.is_fault(), position };
+        if made.costs {
+            self.check_rules(&self.moves[..kept], made.at, &run).map_err(UserError::new)?;
+        }
+        self.moves.truncate(kept);
+        self.moves.push(made);
+        self.run = run;
+        Ok(())
+    }
+
+    /// Checks a fault that strikes at `at` in `run`, after the `earlier` moves.
+    fn check_rules(&self, earlier: &[MadeMove], at: Nanos, run: &PlayedRun) -> Result<(), String> {
+        let LevelGoal::Delay { faults, .. } = self.level.goal else { return Ok(()) };
+        let schedule = &run.plan.schedule;
+        if next_heal(schedule, at).is_none() {
+            return Err("time is up, and all faults have ended".to_owned());
+        }
+        if earlier.iter().filter(|made| made.costs).count() >= faults {
+            return Err(format!("all {faults} faults are spent; rewind to spend them differently"));
+        }
+        // A leader that no client can reach stays the leader, so this would win with one move.
+        let blocks_a_client = |timed: &Timed| match (&timed.fault, Deviation::of(&timed.fault)) {
+            (&Fault::Sever { from, to, .. }, _)
+            | (_, Some(Deviation::Message { from, to, delay: Some(_), .. })) => {
+                from.max(to) >= schedule.nodes
+            }
+            _ => false,
+        };
+        if schedule.faults.iter().any(blocks_a_client) {
+            return Err(
+                "the client's links stay open in this level; you may only drop its messages".to_owned()
+            );
+        }
+        let active: Vec<_> = run.outages_at(at).map(|outage| outage.kind).collect();
+        if !spares_a_majority(&active, schedule.nodes) {
+            let (majority, nodes) = (schedule.nodes / 2 + 1, schedule.nodes);
+            return Err(format!(
+                "only a minority may be down: {majority} of {nodes} nodes must stay healthy and connected; repair \
+                 something first"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Takes back all moves but the first `kept`.
+    pub(super) fn take_back(&mut self, kept: usize) -> Result<(), UserError> {
+        if kept < self.moves.len() {
+            self.run = self.run_of(&self.position(kept))?;
+            self.moves.truncate(kept);
+        }
+        Ok(())
+    }
+
+    /// Returns the position after the first `count` moves.
+    fn position(&self, count: usize) -> GamePosition {
+        match self.moves[..count].last() {
+            Some(made) => made.position.clone(),
+            None => GamePosition::new(self.level.plan.schedule.clone()),
+        }
+    }
+
+    fn run_of(&self, position: &GamePosition) -> Result<PlayedRun, UserError> {
+        let plan = Plan { workload: self.level.plan.workload.clone(), schedule: position.schedule.clone() };
+        PlayedRun::of(&self.level, plan, self.watchdog)
+    }
+
+    /// Returns what each process reports about its state at `now`.
+    pub(super) fn states(&self, now: Nanos) -> Result<Vec<Option<String>>, UserError> {
+        let (Level { scenario, seed, .. }, plan) = (self.level.clone(), self.run.plan.clone());
+        let until = Some(Duration::from_nanos(now));
+        Ok(watched(self.watchdog, move || replay::run(scenario, seed, &plan, false, until))?.states)
+    }
+
+    /// Writes the bundle into `directory`. Its name contains a hash of the plan, so that it replaces no other game.
+    pub(super) fn save(&self, directory: &Path) -> Result<PathBuf, UserError> {
+        let (scenario, seed, run) = (self.level.scenario.name(), self.level.seed, &self.run);
+        let bundle =
+            Bundle::new(scenario, seed, run.plan.clone(), Some(&run.output.outcome))?.with_events(&run.trace);
+        let name = format!("{}-play-{}.repro", bundle::file_stem(scenario, seed), &bundle.plan_hash[..8]);
+        let text =
+            bundle.to_text()?.replacen("A failing seed", "A game", 1).replacen(&bundle.file_name(), &name, 1);
+        let path = directory.join(name);
+        files::prepare_directory(directory)?;
+        files::write(&path, text.as_bytes())?;
+        Ok(path)
+    }
+
+    /// Returns what the page needs around `now`; by default, around the last move. See `GameView` in `play-model.js`.
+    pub(super) fn view(&self, now: Option<Nanos>) -> Value {
+        let Game { level, run, .. } = self;
+        let now = now.or(self.moves.last().map(|made| made.at)).unwrap_or(level.start).min(run.end());
+        let scoring = match level.goal {
+            LevelGoal::Delay { faults, stars, .. } => {
+                json!({ "faults": faults, "stars": stars, "from": self.undisturbed })
+            }
+            LevelGoal::Violation => Value::Null,
+        };
+        let scheduled: Vec<_> = (level.plan.schedule.faults.iter())
+            .filter(|timed| is_disturbance(&timed.fault) && run.plan.schedule.faults.contains(timed))
+            .map(|timed| json!({ "at": timed.at, "text": timed.fault.to_string() }))
+            .collect();
+        json!({
+            "title": level.title,
+            "briefing": level.briefing,
+            "hints": level.hints,
+            "lesson": level.lesson,
+            "scoring": scoring,
+            "start": level.start,
+            "now": now,
+            "heal": next_heal(&run.plan.schedule, 0),
+            "end": run.end(),
+            "moves": self.moves,
+            "scheduled": scheduled,
+            "outages": run.outages,
+            "picture": run.encode(level, now),
+        })
+    }
+}

@@ -1,0 +1,64 @@
+//! Levels: a plan without faults, with a goal and hints.
+
+use seedfast_sim::{Nanos, Plan, Scenario};
+
+/// One level of the game.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Level {
+    /// The name on the level's button.
+    pub title: &'static str,
+    /// What the player has to do, in a few sentences.
+    pub briefing: &'static str,
+    /// Hints, from a nudge to the solution.
+    pub hints: &'static [&'static str],
+    /// What the level showed; displayed when it is over.
+    pub lesson: &'static str,
+    /// The scenario that runs and judges the plan.
+    pub scenario: &'static dyn Scenario,
+    /// The seed of the draws that the plan leaves open.
+    pub seed: u64,
+    /// The plan before the first move.
+    pub plan: Plan,
+    /// The true time at which the player takes over.
+    pub start: Nanos,
+    /// What the player plays for.
+    pub goal: LevelGoal,
+    /// Describes an observation by its kind and bytes, for a protocol that does not log.
+    pub describe: fn(u8, &[u8]) -> Option<String>,
+}
+
+/// What the player plays for.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub enum LevelGoal {
+    /// Make a judge report a violation, with any moves.
+    Violation,
+    /// Delay a decision, while a majority of the nodes stays healthy and connected.
+    Delay {
+        /// Finds the time of the decision in the scene's protocol trace.
+        decided_at: fn(&str) -> Option<Nanos>,
+        /// Maximum number of faults. Repairs do not count.
+        faults: usize,
+        /// The delays that earn one, two and three stars.
+        stars: [Nanos; 3],
+    },
+}
+
+impl Level {
+    /// Creates a level without rules or hints, from any run.
+    pub fn new(scenario: &'static dyn Scenario, seed: u64, plan: Plan) -> Self {
+        Level {
+            title: scenario.name(),
+            briefing: scenario.about(),
+            hints: &[],
+            lesson: "",
+            scenario,
+            seed,
+            plan,
+            start: 0,
+            goal: LevelGoal::Violation,
+            describe: |_, _| None,
+        }
+    }
+}

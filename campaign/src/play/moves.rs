@@ -1,0 +1,250 @@
+//! The moves of a player, as changes of a schedule. No move changes what happened before it.
+//!
+//! A lasting fault is scheduled until the heal, and a repair shortens it. So a saved game has the same few kinds of
+//! faults as a drawn schedule.
+
+use super::level::Level;
+use super::outages::OutageKind;
+use super::run::PlayedRun;
+use crate::show::messages::Class;
+use crate::user_error::UserError;
+use seedfast_sim::deviation::Deviation;
+use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
+use serde::{Deserialize, Serialize};
+
+/// The size of a step of a wall clock, in nanoseconds.
+const CLOCK_STEP: i64 = 1_000_000_000;
+/// The minimum duration of a slow node's turn. On a slower network, a turn takes as long as a message.
+const SLOW_TURN: Nanos = 5_000_000;
+
+/// What a player can do. Endpoints are numbered as in a schedule, messages as in the trace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum PlayerMove {
+    Kill { node: u8 },
+    Power { node: u8 },
+    Restart { node: u8 },
+    Pause { node: u8 },
+    Resume { node: u8 },
+    Slow { node: u8 },
+    FullSpeed { node: u8 },
+    ClockForward { node: u8 },
+    ClockBack { node: u8 },
+    Cut { node: u8, peer: u8 },
+    Mend { node: u8, peer: u8 },
+    Hold { message: u64 },
+    Release { message: u64 },
+    Drop { message: u64 },
+    CancelScheduled,
+}
+
+impl PlayerMove {
+    /// Whether the move adds a fault, as opposed to repairing one.
+    pub(super) fn is_fault(self) -> bool {
+        use PlayerMove::{CancelScheduled, FullSpeed, Mend, Release, Restart, Resume};
+        !matches!(
+            self,
+            Restart { .. }
+                | Resume { .. }
+                | FullSpeed { .. }
+                | Mend { .. }
+                | Release { .. }
+                | CancelScheduled
+        )
+    }
+}
+
+/// Whether a fault disturbs a run. The heal and the commands of operators belong to the scenario.
+pub(super) fn is_disturbance(fault: &Fault) -> bool {
+    !matches!(fault, Fault::Heal | Fault::Control { .. }) || Deviation::of(fault).is_some()
+}
+
+/// Returns the time of the first heal after `now`.
+pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
+    schedule
+        .faults
+        .iter()
+        .filter(|timed| timed.fault == Fault::Heal && timed.at > now)
+        .map(|timed| timed.at)
+        .min()
+}
+
+/// A schedule with the moves up to some time.
+#[derive(Clone)]
+pub(super) struct GamePosition {
+    pub(super) schedule: Schedule,
+    /// The faults that the player has aimed at single messages, by the identifiers of these.
+    intercepted: Vec<(u64, Timed)>,
+}
+
+impl GamePosition {
+    pub(super) fn new(schedule: Schedule) -> Self {
+        GamePosition { schedule, intercepted: Vec::new() }
+    }
+
+    /// Returns the position after a move. `run` is the run of this position, which the player has seen up to and
+    /// including `now`; the move takes effect one nanosecond later.
+    pub(super) fn after(
+        &self,
+        action: PlayerMove,
+        now: Nanos,
+        run: &PlayedRun,
+        level: &Level,
+    ) -> Result<Self, UserError> {
+        let mut edit = PositionEdit { position: self.clone(), now, at: now + 1, run, level };
+        edit.apply(action).map_err(UserError::new)?;
+        Ok(edit.position)
+    }
+}
+
+struct PositionEdit<'a> {
+    position: GamePosition,
+    now: Nanos,
+    at: Nanos,
+    run: &'a PlayedRun,
+    level: &'a Level,
+}
+
+type EditResult = Result<(), &'static str>;
+
+impl PositionEdit<'_> {
+    fn apply(&mut self, action: PlayerMove) -> EditResult {
+        let lasts = self.horizon() - self.at;
+        let crash = |node, loss| Fault::Crash {
+            target: Target::Node(node),
+            loss,
+            cut: Cut::Now,
+            restart_after: None,
+        };
+        match action {
+            PlayerMove::Kill { node } => self.begin(OutageKind::Down { node }, crash(node, Loss::Process))?,
+            // A machine whose process was killed still has caches to lose.
+            PlayerMove::Power { node } => self.add(crash(node, Loss::Power)),
+            PlayerMove::Restart { node } => {
+                self.end(OutageKind::Down { node })?;
+                self.add(Fault::Restart { node });
+            }
+            PlayerMove::Pause { node } => {
+                let fault = Fault::Pause { target: Target::Node(node), lasts, sampled: false };
+                self.begin(OutageKind::Paused { node }, fault)?;
+            }
+            PlayerMove::Resume { node } => self.end(OutageKind::Paused { node })?,
+            PlayerMove::Slow { node } => {
+                let turn = self.position.schedule.network.latency_max.max(SLOW_TURN);
+                self.begin(
+                    OutageKind::Slow { node },
+                    Fault::Slow { target: Target::Node(node), turn, lasts },
+                )?;
+            }
+            PlayerMove::FullSpeed { node } => self.end(OutageKind::Slow { node })?,
+            PlayerMove::ClockForward { node } => {
+                self.add(Fault::Step { target: Target::Node(node), by: CLOCK_STEP })
+            }
+            PlayerMove::ClockBack { node } => {
+                self.add(Fault::Step { target: Target::Node(node), by: -CLOCK_STEP })
+            }
+            PlayerMove::Cut { node, peer } => {
+                self.begin(OutageKind::cut(node, peer), Fault::Sever { from: node, to: peer, lasts })?;
+                self.add(Fault::Sever { from: peer, to: node, lasts });
+            }
+            PlayerMove::Mend { node, peer } => self.end(OutageKind::cut(node, peer))?,
+            PlayerMove::Hold { message } => self.intercept(message, Some(self.horizon()))?,
+            PlayerMove::Drop { message } => self.intercept(message, None)?,
+            PlayerMove::Release { message } => self.release(message)?,
+            PlayerMove::CancelScheduled => {
+                let scheduled = &self.level.plan.schedule.faults;
+                let stays = |timed: &Timed| {
+                    timed.at <= self.now || !is_disturbance(&timed.fault) || !scheduled.contains(timed)
+                };
+                self.position.schedule.faults.retain(stays);
+            }
+        }
+        Ok(())
+    }
+
+    /// The time at which a fault ends unless the player repairs it.
+    fn horizon(&self) -> Nanos {
+        let schedule = &self.position.schedule;
+        next_heal(schedule, self.at).unwrap_or(schedule.end).max(self.at)
+    }
+
+    fn add(&mut self, fault: Fault) {
+        self.insert(Timed { at: self.at, fault });
+    }
+
+    /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
+    fn insert(&mut self, timed: Timed) {
+        let faults = &mut self.position.schedule.faults;
+        let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
+        faults.insert(index, timed);
+    }
+
+    fn begin(&mut self, kind: OutageKind, fault: Fault) -> EditResult {
+        if self.run.outages_at(self.now).any(|outage| outage.kind == kind) {
+            return Err("that fault is already in effect");
+        }
+        self.add(fault);
+        Ok(())
+    }
+
+    /// Ends every lasting fault that causes an outage, whether the player or the seed scheduled it.
+    fn end(&mut self, kind: OutageKind) -> EditResult {
+        let mut outages = self.run.outages_at(self.now).filter(|outage| outage.kind == kind).peekable();
+        outages.peek().ok_or("there is no such fault to repair")?;
+        for index in outages.filter_map(|outage| outage.fault) {
+            let Timed { at: began, fault } = &mut self.position.schedule.faults[index];
+            if let Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } = fault {
+                *lasts = Some(self.at - *began);
+            } else if let Some(lasts) = fault.lasts_mut() {
+                *lasts = self.at - *began;
+            }
+        }
+        Ok(())
+    }
+
+    /// Delays a message in flight `until` some time, or drops it.
+    fn intercept(&mut self, id: u64, until: Option<Nanos>) -> EditResult {
+        const NOT_IN_FLIGHT: &str = "that message is no longer in flight; step back to catch it";
+        if self.position.intercepted.iter().any(|(message, _)| *message == id) {
+            return Err("that message was already held or dropped; undo that move first");
+        }
+        let mut picture = self.run.picture(self.level, self.now);
+        // A deviation neither strikes nor counts the end of a connection.
+        picture.messages.retain(|message| message.kind != Class::Close);
+        let mut sent =
+            picture.messages.iter().filter(|message| picture.records[message.sent as usize].at <= self.now);
+        let message = sent.find(|message| message.id == id).ok_or(NOT_IN_FLIGHT)?;
+        let due = message.due[0].filter(|due| *due > self.now).ok_or(NOT_IN_FLIGHT)?;
+        let (from, to) = (message.from, message.to);
+        // Messages that are due at the same instant arrive in the order in which they were sent.
+        let earlier =
+            picture.messages.iter().filter(|other| other.id < id && (other.from, other.to) == (from, to));
+        let skip = earlier.flat_map(|other| other.due).filter(|other| *other == Some(due)).count() as u32;
+        let delay = until.map(|until| until.saturating_sub(due).max(1));
+        let timed = Timed { at: due, fault: Deviation::Message { from, to, skip, delay }.fault() };
+        self.position.intercepted.push((id, timed.clone()));
+        self.insert(timed);
+        Ok(())
+    }
+
+    /// Lets a held message arrive now, or when it was due if that is later.
+    fn release(&mut self, id: u64) -> EditResult {
+        const NOT_HELD: &str = "that message is not being held";
+        let GamePosition { schedule, intercepted } = &mut self.position;
+        let (_, held) = intercepted.extract_if(.., |(message, _)| *message == id).next().ok_or(NOT_HELD)?;
+        let index = schedule.faults.iter().position(|timed| *timed == held).ok_or(NOT_HELD)?;
+        let Some(Deviation::Message { from, to, skip, delay: Some(delay) }) = Deviation::of(&held.fault)
+        else {
+            return Err(NOT_HELD);
+        };
+        match self.at.saturating_sub(held.at) {
+            0 => _ = schedule.faults.remove(index),
+            waited if waited > delay => return Err(NOT_HELD),
+            waited => {
+                schedule.faults[index].fault =
+                    Deviation::Message { from, to, skip, delay: Some(waited) }.fault()
+            }
+        }
+        Ok(())
+    }
+}
