@@ -53,6 +53,16 @@ class HistoryPainter extends Painter {
     if (now >= this.model.view.end) super.violation(true);
   }
 
+  /** The lanes are too close for labels on arrows. */
+  hasLabel() { return false; }
+
+  /**
+   * Leaves out the texts on lanes that are too narrow for them.
+   * @param {string} words
+   * @param {number} room
+   */
+  fitted(words, room) { return this.layout.lanes[0].height < 30 ? '' : super.fitted(words, room); }
+
   /** The panel lists the faults, so they need no rows here. */
   faults() {}
 

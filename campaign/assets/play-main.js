@@ -1,6 +1,6 @@
 // The game's page: playback, keys and buttons, and the calls to the server, which has the moves and the rules.
 
-const SPEEDS = [1, 2, 4, 16, 0.5];
+const SPEEDS = [1, 2, 4, 16, 64, 0.5];
 /** Milliseconds in which the slowest ordinary message crosses the stage at speed 1. */
 const FLIGHT_MILLIS = 1200;
 /** Maximum milliseconds between two steps at speed 1 while no message flies. */
@@ -120,7 +120,9 @@ class GamePage {
 
   /** @param {MouseEvent} event */
   click(event) {
-    const { key, move, time, level } = /** @type {Element} */ (event.target).closest('button')?.dataset ?? {};
+    const button = /** @type {Element} */ (event.target).closest('button'), { key, move, time, level } = button?.dataset ?? {};
+    // On a small screen, the moves for what was picked are below the fold.
+    if (event.composedPath().includes(this.stage.root)) this.enqueue(() => part('controls').scrollIntoView({ block: 'nearest' }));
     if (key) this.enqueue(() => this.inputOf(key)?.());
     if (move) this.enqueue(() => this.move(JSON.parse(move)));
     if (time) this.enqueue(() => this.stopAt(Number(time)));
@@ -271,6 +273,7 @@ class GamePage {
     update(part('briefing'), view.briefing);
     update(part('hints'), ...hintsPanel(view.hints, this.hintsAsked));
     update(part('score'), ...scorePanel(model, now));
+    update(part('caption'), now < view.end && model.caption(now));
     update(part('result'), ...now >= view.end ? resultPanel(model, this.level) : []);
     update(part('controls'), ...controlsPanel(model, now, this.selected));
     update(part('schedule'), ...schedulePanel(model, now));

@@ -14,6 +14,7 @@
  * @property {string} title
  * @property {string} briefing
  * @property {string[]} hints
+ * @property {string[][]} captions
  * @property {string} lesson
  * @property {Scoring | null} scoring
  * @property {number} start
@@ -172,6 +173,15 @@ class GameModel {
     if (segment !== null) return segment.slice(0, 18) || 'ack';
     if (!words || words.startsWith('"')) return kinds[messages.kind[index]];
     return words.length <= 14 ? words : words.split(/[\s:({]/)[0].slice(0, 18);
+  }
+
+  /**
+   * Returns the level's explanation of the messages in flight.
+   * @param {number} now
+   */
+  caption(now) {
+    const labels = this.packets(now).filter(({ state }) => state === 'flies').map(({ index }) => this.label(index));
+    return this.view.captions.find(([label]) => labels.includes(label))?.[1] ?? '';
   }
 
   /**

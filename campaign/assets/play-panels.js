@@ -110,6 +110,9 @@ function schedulePanel(model, now) {
     element('button', { 'data-time': at, title: 'Go to this moment' }, element('span', { class: 'soft' }, `${clock(at, 1e6)} `), text));
   const parts = [element('h3', {}, 'Your moves'), buttonRow(keyButton('Undo', 'u', { disabled }), keyButton('Start over', 'a')),
     element('ol', {}, ...moves.toReversed().map((move) => entry(move.at, `${MOVES[move.kind].label}${model.subject(move) && ':'} ${model.subject(move)}`)))];
+  // In a level, this would give the ending away.
+  const { broken } = model.run.head;
+  if (broken && !model.view.lesson) parts.push(element('ol', { class: 'broken' }, entry(end, `A judge fires: ${broken.invariant}`)));
   const later = scheduled.filter(({ at }) => now < at && at <= end);
   if (later.length) {
     parts.push(buttonRow(keyButton(`Cancel scheduled faults (${later.length})`, 'x')),

@@ -65,6 +65,7 @@ class Stage {
     const clients = model.endpoints.slice(nodes), isWide = width > 1.3 * height;
     const size = this.size = Math.max(30, Math.min(84, Math.min(width, height) * Math.min(0.18, 1.5 / nodes)));
     this.root.style.setProperty('--size', `${size}px`);
+    this.root.classList.toggle('crowded', clients.length > 4);
     const left = clients.length && isWide ? width * 0.16 : 0, below = clients.length && !isWide ? size * 0.6 : 0;
     const top = size / 2 + 26, bottom = height - below - size / 2 - 40;
     const angles = Array.from({ length: nodes }, (_, node) => 2 * Math.PI * (nodes === 2 ? node - 0.5 : node) / nodes);

@@ -23,11 +23,13 @@ fn stall_paxos() -> Level {
         once_percent: 100,
         attempt_millis: 500,
         patience_millis: 600_000,
-        heartbeat_millis: 120,
+        heartbeat_millis: 75,
         retransmit_millis: 200,
+        election_max_millis: 900,
         ..workload::calm()
     };
-    let mut level = Level::new(&EVERYTHING, 1, sketch.plan());
+    // With this seed the first election has a single candidate, which is easier to follow.
+    let mut level = Level::new(&EVERYTHING, 83, sketch.plan());
     level.title = "Stall Paxos";
     level.briefing = "Five replicas elect a leader, who gets the client's request decided. Delay that decision for as long \
                       as you can. You have 8 faults, and only a minority may be down at once. Repairs are free.";
@@ -35,6 +37,17 @@ fn stall_paxos() -> Level {
         "Nothing is decided without a leader. Wait until a node wears the crown, then kill it.",
         "Only two nodes may be down. Restart the old leader for free, and you can kill the next one.",
         "Strike late: the more work a leader has done, the more is lost. If you were too late, rewind.",
+    ];
+    level.captions = &[
+        ("accepted", "Phase 2: replicas vote. Three votes decide."),
+        ("accept", "Phase 2: the leader proposes a value. Its first may be a no-op."),
+        ("promise", "Phase 1: three promises make a leader."),
+        ("prepare", "Phase 1: a candidate asks the others to ignore older ballots."),
+        ("pre-vote-reply", "If a majority has no leader, an election begins."),
+        ("pre-vote", "A replica has timed out, and checks whether it could be elected."),
+        ("request", "The client tries a replica. Only a leader takes its request."),
+        ("response", "That replica is not the leader. The client will try again."),
+        ("heartbeat", "The leader's heartbeats keep the others from electing a new one."),
     ];
     level.lesson = "You can delay Paxos, but no move makes two replicas decide differently: any two majorities share a \
                     replica, and its votes are on disk before it sends them.";
@@ -58,17 +71,15 @@ fn decided_at(protocol_trace: &str) -> Option<Nanos> {
 fn double_vote() -> Level {
     let schedule = Schedule {
         nodes: toy::NODES as u8,
-        end: 400 * MILLI,
+        end: 300 * MILLI,
         network: Network::between(4 * MILLI, 6 * MILLI),
         disk: disk(24 * MILLI, MILLI),
         ..Schedule::default()
     };
     // With this seed the hints work on every node: it loses its write, and then draws the other value.
-    let mut level = Level::new(
-        &TOY_DOUBLE_VOTE,
-        std::env::var("S").map_or(1, |s| s.parse().unwrap()),
-        Plan { schedule, ..Plan::default() },
-    );
+    let mut level = Level::new(&TOY_DOUBLE_VOTE, 299, Plan { schedule, ..Plan::default() });
+    // The nodes are still reading their disks.
+    level.start = 20 * MILLI;
     level.title = "Find the bug";
     level.briefing = "Three nodes each vote for 0 or 1 at random, save the vote on disk and send it to the others. Two \
                       equal votes decide. This code has a bug: make a node change its vote, and a judge will fire.";

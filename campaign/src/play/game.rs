@@ -169,6 +169,7 @@ impl Game {
             "title": level.title,
             "briefing": level.briefing,
             "hints": level.hints,
+            "captions": level.captions,
             "lesson": level.lesson,
             "scoring": scoring,
             "start": level.start,

@@ -12,6 +12,8 @@ pub struct Level {
     pub briefing: &'static str,
     /// Hints, from a nudge to the solution.
     pub hints: &'static [&'static str],
+    /// Names of messages, each with a sentence that is shown while one is in flight. The first that applies is shown.
+    pub captions: &'static [(&'static str, &'static str)],
     /// What the level showed; displayed when it is over.
     pub lesson: &'static str,
     /// The scenario that runs and judges the plan.
@@ -52,6 +54,7 @@ impl Level {
             title: scenario.name(),
             briefing: scenario.about(),
             hints: &[],
+            captions: &[],
             lesson: "",
             scenario,
             seed,

@@ -148,10 +148,17 @@ fn the_server_enforces_the_rules_of_the_first_level() {
 fn the_hints_of_the_second_level_work_on_every_node_and_only_during_the_write() {
     let scratch = Scratch::new("play-hints");
     let game = ServedGame::start(scenarios(), &scratch, &[]);
-    let start = game.call(&json!({ "level": 1, "command": "view" }))["start"].as_u64().expect("a time");
+    let picture = &game.call(&json!({ "level": 1, "command": "view" }))["picture"];
+    let column = |name: &str, record: usize| picture["records"][name][record].as_u64().expect("a number");
     for node in 0..3 {
+        let is_vote = |record| {
+            picture["codes"][column("code", record) as usize] == "log"
+                && column("lane", record) == u64::from(node)
+        };
+        let vote = (0..1_000).position(is_vote).expect("it votes");
+        let start: u64 = (0..=vote).map(|record| column("at", record)).sum();
         // Each attempt is earlier than the last, and so replaces it.
-        for (millis, wins) in [(40, false), (22, true), (14, true), (6, true)] {
+        for (millis, wins) in [(40, false), (22, true), (14, true), (0, true)] {
             let make = |millis: u64, kind| {
                 game.call(&json!({ "level": 1, "command": "move", "now": start + millis * MILLI, "action": on_node(kind, node) }))
             };
