@@ -56,7 +56,8 @@ impl Browser {
             .stdout(Stdio::piped())
             .spawn()
             .expect("the browser starts");
-        let (output, (sender, messages)) = (BufReader::new(child.stdout.take()?), mpsc::channel());
+        let (output, (sender, messages)) =
+            (BufReader::new(child.stdout.take().expect("it is piped")), mpsc::channel());
         std::thread::spawn(move || {
             output.split(0).map_while(Result::ok).try_for_each(|bytes| sender.send(bytes))
         });
