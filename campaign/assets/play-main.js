@@ -58,7 +58,8 @@ class GamePage {
       this.enqueue(() => this.stopAt(time));
     };
     this.canvas.onclick = ({ offsetX }) => this.enqueue(() => this.stopAt(Math.min(this.now, this.history.scale.timeAtX(offsetX))));
-    this.inspector.ontoggle = this.darkScheme.onchange = window.onresize = () => this.enqueue(() => {});
+    this.inspector.ontoggle = () => this.enqueue(() => {});
+    this.darkScheme.onchange = window.onresize = () => this.render();
     this.enqueue(() => {});
   }
 
@@ -236,6 +237,7 @@ class GamePage {
       this.dialog.close();
       await callServer(this.level, { command: 'quit' });
       part('game').hidden = true;
+      this.selected = {};
       clearTimeout(this.noticeTimer);
       part('notice').textContent = 'The game has ended. You can close this page.';
     };

@@ -67,7 +67,7 @@ class Stage {
     this.root.style.setProperty('--size', `${size}px`);
     this.root.classList.toggle('crowded', clients.length > 4);
     const left = clients.length && isWide ? width * 0.16 : 0, below = clients.length && !isWide ? size * 0.6 : 0;
-    const top = size / 2 + 26, bottom = height - below - size / 2 - 40;
+    const top = size / 2 + 26, bottom = height - below - size / 2 - (model.run.head.names.length ? 60 : 40);
     const angles = Array.from({ length: nodes }, (_, node) => 2 * Math.PI * (nodes === 2 ? node - 0.5 : node) / nodes);
     const radiusY = (bottom - top) / (nodes < 3 ? 2 : 1 - Math.min(...angles.map(Math.cos)));
     const radiusX = Math.min((width - left - size) / 2 - 14, radiusY * 1.7);
