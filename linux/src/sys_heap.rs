@@ -5,6 +5,7 @@
 //! point into the heap of a program that has crashed.
 #![expect(unsafe_code, reason = "this is an allocator")]
 
+use crate::image::sys_shared::{self, ARENA, is_shared};
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::real;
 use crate::sys_space::{PAGE, SIMULATED};
@@ -55,13 +56,27 @@ pub(crate) struct NodeHeap {
     free: [usize; CLASSES],
     /// The length of all blocks that are in use.
     pub(crate) allocated: usize,
+    /// What the limits of the program's memory leave for the heap, in bytes.
+    pub(crate) limit: usize,
     /// The value of `allocated` that was last reported to the kernel, and the one above which the next is.
     reported: Range<usize>,
 }
 
 impl NodeHeap {
     pub(crate) fn new(memory: Range<usize>) -> Self {
-        NodeHeap { unused: memory, free: [0; CLASSES], allocated: 0, reported: 0..usize::MAX }
+        NodeHeap {
+            unused: memory,
+            free: [0; CLASSES],
+            allocated: 0,
+            limit: usize::MAX,
+            reported: 0..usize::MAX,
+        }
+    }
+
+    /// Returns a lower bound of the bytes in use. A block is up to a quarter longer than its request.
+    #[inline]
+    pub(crate) fn least_requested(&self) -> usize {
+        self.allocated / 5 * 4
     }
 
     /// Lets each allocation that raises the peak by another `step` bytes call the kernel, which samples its stack.
@@ -79,8 +94,17 @@ impl NodeHeap {
 
     #[inline]
     unsafe fn allocate(&mut self, size: usize, alignment: usize) -> *mut c_void {
+        // SAFETY: the contract is the same.
+        unsafe { self.allocate_instead(size, alignment, 0) }
+    }
+
+    /// Allocates for a caller that then frees `replaced` bytes. glibc would not need both at once.
+    #[inline]
+    unsafe fn allocate_instead(&mut self, size: usize, alignment: usize, replaced: usize) -> *mut c_void {
         let needed = size.saturating_add(alignment.max(HEADER));
-        if needed > 1 << 35 {
+        if needed > 1 << 35 || self.least_requested() + size - replaced > self.limit {
+            // SAFETY: every thread has its `errno`.
+            unsafe { *libc::__errno_location() = libc::ENOMEM };
             return ptr::null_mut();
         }
         let (class, length) = class(needed);
@@ -126,6 +150,7 @@ unsafe fn heap_for<'a>(caller: usize) -> Option<&'a mut NodeHeap> {
     unsafe {
         (!fiber.is_null() && (*(*fiber).control).layout.contains(caller))
             .then(|| &mut (*(*fiber).shared).heap)
+            .or_else(|| is_shared().then(|| sys_shared::heap()))
     }
 }
 
@@ -194,7 +219,8 @@ unsafe extern "C" fn allocate_zeroed(count: usize, size: usize, caller: usize) -
         if start != 0 && length >= 1 << 20 {
             // Programs allocate large zeroed tables and touch little of them.
             let (first, last) = (start.next_multiple_of(PAGE), (start + length) / PAGE * PAGE);
-            untrapped(|| real!(madvise)(first, last - first, libc::MADV_DONTNEED as usize, 0, 0, 0));
+            let advice = if ARENA.contains(&start) { libc::MADV_REMOVE } else { libc::MADV_DONTNEED };
+            untrapped(|| real!(madvise)(first, last - first, advice as usize, 0, 0, 0));
             ptr::write_bytes(start as *mut u8, 0, first - start);
             ptr::write_bytes(last as *mut u8, 0, start + length - last);
         } else if start != 0 {
@@ -210,14 +236,17 @@ unsafe extern "C" fn reallocate(pointer: *mut c_void, size: usize, caller: usize
         if pointer.is_null() {
             return allocate(size, caller);
         }
-        if !SIMULATED.contains(&pointer.addr()) {
+        if !SIMULATED.contains(&pointer.addr()) && !is_shared() {
             return untrapped(|| __libc_realloc(pointer, size));
         }
         let usable = malloc_usable_size(pointer);
         if size <= usable {
             return pointer;
         }
-        let moved = allocate(size, caller);
+        let moved = match heap_for(caller) {
+            Some(heap) => heap.allocate_instead(size, HEADER, usable),
+            None => allocate(size, caller),
+        };
         if !moved.is_null() {
             ptr::copy_nonoverlapping(pointer.cast::<u8>(), moved.cast(), usable);
             free(pointer);
@@ -231,10 +260,15 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
     let fiber = current();
     // SAFETY: the contract is that of `free`. Only a node's own threads have pointers into its heap.
     unsafe {
-        if !SIMULATED.contains(&pointer.addr()) {
+        if SIMULATED.contains(&pointer.addr()) {
+            if !fiber.is_null() {
+                (*(*fiber).shared).heap.release(pointer);
+            }
+        } else if !is_shared() {
             untrapped(|| __libc_free(pointer));
-        } else if !fiber.is_null() {
-            (*(*fiber).shared).heap.release(pointer);
+        } else if ARENA.contains(&pointer.addr()) {
+            // Older blocks are kept, because glibc would unmap their memory in one process only.
+            sys_shared::heap().release(pointer);
         }
     }
 }
@@ -243,7 +277,7 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
 unsafe extern "C" fn malloc_usable_size(pointer: *mut c_void) -> usize {
     // SAFETY: the pointer is an allocation of one of the two heaps.
     unsafe {
-        if !SIMULATED.contains(&pointer.addr()) {
+        if !SIMULATED.contains(&pointer.addr()) && !ARENA.contains(&pointer.addr()) {
             return real!(malloc_usable_size)(pointer as usize, 0, 0, 0, 0, 0) as usize;
         }
         let AllocationHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<AllocationHeader>();

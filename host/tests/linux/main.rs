@@ -1,4 +1,5 @@
-//! The differential suite: runs each case on the real kernel and in the model, and compares what it prints.
+//! The differential suite: runs each case on the real kernel and in the model, as a function and as an executable, and
+//! compares what it prints.
 //!
 //! `cargo test -p seedfast-host --test linux -- tcp::` selects cases by a part of their name. A native run has a process
 //! and a directory of its own, and uses only loopback addresses. The cases `faults::` run in the model alone.
@@ -11,6 +12,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_children;
 mod sys_contents;
 mod sys_descriptors;
 mod sys_epoll;
@@ -19,12 +21,14 @@ mod sys_files;
 mod sys_futexes;
 mod sys_memory;
 mod sys_metadata;
+mod sys_netlink;
 mod sys_paths;
 mod sys_pipes;
 mod sys_process;
 mod sys_rings;
 mod sys_runner;
 mod sys_signals;
+mod sys_socket_extras;
 mod sys_support;
 mod sys_tcp;
 mod sys_tcp_options;
@@ -45,6 +49,8 @@ fn main() -> std::process::ExitCode {
         sys_tcp::CASES,
         sys_tcp_options::CASES,
         sys_udp::CASES,
+        sys_socket_extras::CASES,
+        sys_netlink::CASES,
         // Files and memory.
         sys_contents::CASES,
         sys_files::CASES,
@@ -52,6 +58,7 @@ fn main() -> std::process::ExitCode {
         sys_metadata::CASES,
         sys_paths::CASES,
         // The process.
+        sys_children::CASES,
         sys_process::CASES,
         sys_signals::CASES,
         sys_time::CASES,

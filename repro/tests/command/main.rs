@@ -3,6 +3,7 @@
 mod binary;
 mod browser;
 mod ci;
+mod explore;
 mod fakes;
 mod former;
 mod kinds;
