@@ -40,6 +40,7 @@ const STEPS: &[CiStep] = &[
     ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),
+    ("runs against the specification", || task("traces")),
     ("tests", tests),
 ];
 

@@ -16,9 +16,11 @@ mod javascript;
 mod lines;
 mod mutants;
 mod newcomer;
+mod parallel;
 mod shell;
 mod spec;
 mod torture;
+mod traces;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -64,6 +66,8 @@ enum DevelopmentTask {
     Fixtures(fixtures::FixturesArgs),
     /// Checks the TLA+ specifications and that their broken variants are rejected
     Spec(spec::SpecArgs),
+    /// Checks exported runs against spec/Trace.tla, and that altered runs are rejected (spec/README.md)
+    Traces(traces::TracesArgs),
     /// Counts the seeds that find each planted bug in its own scenario (docs/internals/mutants.md)
     Bugs(mutants::bugs::BugsArgs),
     /// Counts the seeds of the default mix that find each mutant (docs/internals/mutants.md)
@@ -129,6 +133,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Golden(args) => golden::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),
+        DevelopmentTask::Traces(args) => traces::run(&args),
         DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),
         DevelopmentTask::Mutants(args) => mutants::run(&args),
         DevelopmentTask::Torture(args) => torture::run(&args),

@@ -9,13 +9,9 @@
 //! ```
 //! `--quick` omits lines that begin with `slow`.
 
-use crate::{TaskResult, failed, lines, shell};
+use crate::{TaskResult, failed, lines, parallel, shell};
 use serde_json::Value;
-use std::num::NonZero;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc;
-use std::thread;
 use std::time::Instant;
 
 /// The version is fixed, because another one may count states differently.
@@ -45,30 +41,14 @@ pub(crate) fn run(args: &SpecArgs) -> TaskResult {
     let checker = checker()?;
     let list = shell::read(&shell::root().join("spec/check.list"))?;
     let checks = chosen(&list, args.quick)?;
-    let (next, (done, results)) = (AtomicUsize::new(0), mpsc::channel());
-    let mut wrong = 0;
-    thread::scope(|scope| {
-        let workers = thread::available_parallelism().map_or(1, NonZero::get);
-        for _ in 0..workers {
-            let (done, next, checks, checker) = (done.clone(), &next, &checks, &checker);
-            scope.spawn(move || {
-                while let Some(check) = checks.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let start = Instant::now();
-                    let found = check_one(checker, &check.1);
-                    // The receiver is gone only if another check could not be run at all.
-                    let _ = done.send((check, found, start.elapsed().as_secs_f64()));
-                }
-            });
-        }
-        drop(done);
-        results.iter().try_for_each(|((line, _, expected), found, seconds)| {
-            let found = found?;
-            let verdict = if found.is(expected) { "as expected" } else { "WRONG" };
-            wrong += usize::from(!found.is(expected));
-            println!("{line}\n    {verdict}: {} ({seconds:.1} s)", found.text());
-            TaskResult::Ok(())
-        })
+    let results = parallel::map(checks.iter(), |(line, arguments, expected)| {
+        let start = Instant::now();
+        let found = check_one(&checker, arguments)?;
+        let verdict = if found.is(expected) { "as expected" } else { "WRONG" };
+        println!("{line}\n    {verdict}: {} ({:.1} s)", found.text(), start.elapsed().as_secs_f64());
+        Ok(found.is(expected))
     })?;
+    let wrong = results.iter().filter(|is_expected| !**is_expected).count();
     if wrong > 0 {
         failed(format!("{wrong} results differ from those that spec/check.list expects"))
     } else {
@@ -151,7 +131,7 @@ fn parse_result(object: &Value, text: &str, errors: &str) -> CheckerResult {
 }
 
 /// Returns the checker's path. It is installed beside the builds the first time.
-fn checker() -> TaskResult<PathBuf> {
+pub(crate) fn checker() -> TaskResult<PathBuf> {
     let tools = shell::target().join("tools").join(format!("tla-checker-{VERSION}"));
     let program = tools.join("bin").join(format!("tla{}", std::env::consts::EXE_SUFFIX));
     if !program.exists() {
