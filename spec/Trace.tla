@@ -9,7 +9,8 @@
 (* more: promises and votes whose replies a crash has prevented.           *)
 (*                                                                         *)
 (* A checker hashes every state, so the state is kept small: a message is  *)
-(* the number of its line, and a vote is the line of its proposal.         *)
+(* the number of its line, and a vote is the line of its proposal.  What   *)
+(* grows with the run is a sequence, which is hashed faster than a set.    *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets, Sequences, TLC
 
@@ -19,26 +20,27 @@ CONSTANTS
 
 VARIABLES
     line,       \* the line that the next step takes
+    event,      \* its record
     process,    \* process[n]: what a crash of n ends; see Started
     device,     \* device[n]: what n keeps in a crash, apart from votes; see Blank
     accepted,   \* accepted[n]: the votes that n has acknowledged
     remote,     \* remote[n]: the votes that leaders have written into the region of n
     reported,   \* reported[n]: further votes that a promise or a restart of n has shown
+    tally,      \* the accepted and remote votes in undecided slots, as <<vote, voter>>
     ballots,    \* ballots[b]: the campaign and the term of b; see Campaign
-    proposals,  \* proposals[s]: the proposals at slot s
+    proposals,  \* proposals[s + 1]: the proposals at slot s
     stopSigns,  \* stopSigns[v]: the configuration that the value v names
     configs,    \* configs[e + 1]: the decided configuration of epoch e
-    decided,    \* decided[s]: the proposal by which slot s was first decided
+    decided,    \* decided[s + 1]: the proposal by which slot s was first decided, or 0
     history,    \* history[s + 1]: the line in which slot s was first applied
     snapshots   \* the slots of which some node has had a durable snapshot
 
-votes   == <<accepted, remote, reported>>
+votes   == <<accepted, remote, reported, tally>>
 leaders == <<ballots, proposals, stopSigns>>
 results == <<configs, decided, history, snapshots>>
 state   == <<process, device, votes, leaders, results>>
 
 \* tla-checker copies a record for r.f and not for r["f"], so the frequent fields have the second form.
-event  == Events[line]
 kind   == event["e"]
 node   == event["n"]
 ballot == event["b"]
@@ -71,11 +73,13 @@ Blank == [
 
 Init ==
     /\ line      = 2
+    /\ event     = Events[2]
     /\ process   = [n \in Node |-> [Started(0) EXCEPT !.phase = "down"]]
     /\ device    = [n \in Node |-> Blank]
-    /\ accepted  = [n \in Node |-> {}]
-    /\ remote    = [n \in Node |-> {}]
+    /\ accepted  = [n \in Node |-> <<>>]
+    /\ remote    = [n \in Node |-> <<>>]
     /\ reported  = [n \in Node |-> {}]
+    /\ tally     = {}
     /\ ballots   = <<>>
     /\ proposals = <<>>
     /\ stopSigns = <<>>
@@ -93,16 +97,18 @@ HasEnded(e, s) == e + 1 < Len(configs) /\ configs[e + 2]["first"] <= s
 EpochOf(b)     == ballots[b]["epoch"]
 Owner(b)       == b % 256
 
-ProposalsAt(s) == IF s \in DOMAIN proposals THEN proposals[s] ELSE {}
+ProposalsAt(s) == IF 0 <= s /\ s < Len(proposals) THEN proposals[s + 1] ELSE {}
+IsDecided(s)   == s < Len(decided) /\ decided[s + 1] > 0
+AreDecided(from, to) == to <= Len(decided) /\ \A s \in from..(to - 1) : decided[s + 1] > 0
+
+\* The votes that this node's journal is known to have held.
+held == Elements(accepted[node]) \cup reported[node]
 
 \* The proposal that this line votes for, as a set that is empty if there is none.
 voted == { p \in ProposalsAt(slot) : BallotOf(p) = ballot /\ ValueOf(p) = value }
 
 \* The proposals that the votes <<slot, ballot, value>> of this promise or restart are for.
-listed ==
-    LET slots == DOMAIN proposals
-    IN  UNION { IF a[1] \in slots THEN { p \in proposals[a[1]] : BallotOf(p) = a[2] /\ ValueOf(p) = a[3] } ELSE {}
-                : a \in event.acc }
+listed == UNION { { p \in ProposalsAt(a[1]) : BallotOf(p) = a[2] /\ ValueOf(p) = a[3] } : a \in event.acc }
 
 \* Whether the promise or restart m has the vote p or a later one, or begins above its slot.
 Covers(m, p) == SlotOf(p) < SlotOf(m) \/ \E a \in Events[m].acc : a[1] = SlotOf(p) /\ a[2] >= BallotOf(p)
@@ -119,7 +125,7 @@ PrecedesPromises(n, p) ==
     \A b \in DOMAIN ballots : b > BallotOf(p) => \A m \in ballots[b].promises : Events[m].n = n => Respects(m, p)
 
 \* A node discards a record of its region if it has learned another value.
-HasLost(p) == SlotOf(p) \in DOMAIN decided /\ ValueOf(decided[SlotOf(p)]) # ValueOf(p)
+HasLost(p) == IsDecided(SlotOf(p)) /\ ValueOf(decided[SlotOf(p) + 1]) # ValueOf(p)
 
 \* The rules that a promise and a restart share, for the votes P that they list.
 ListsRealVotes(P) ==
@@ -127,7 +133,7 @@ ListsRealVotes(P) ==
     /\ Rule("I8: a slot has one listed vote", Cardinality({ a[1] : a \in event.acc }) = Cardinality(P))
     /\ Rule("I4: no vote is above the promise", \A a \in event.acc : a[2] <= ballot)
     /\ Rule("I4: no vote is cast below an earlier promise",
-            \A p \in P \ (accepted[node] \cup reported[node]) : PrecedesPromises(node, p))
+            \A p \in P \ held : PrecedesPromises(node, p))
 
 \* The rules for every promise and vote of this node in epoch e.
 TakesPart(e) ==
@@ -165,7 +171,7 @@ Prepare ==
             /\ ballots' = [ballots EXCEPT ![ballot].asked = @ \cup {slot}]
        ELSE /\ Rule("I9: a new ballot is the node's own, and above its promise",
                     Owner(ballot) = node /\ ballot > device[node].promised)
-            /\ Rule("I6: phase 1 covers every open slot", 0..(slot - 1) \subseteq DOMAIN decided)
+            /\ Rule("I6: phase 1 covers every open slot", AreDecided(0, slot))
             /\ Rule("C1: phase 1 begins within its configuration", slot >= configs[me.epoch + 1].first)
             /\ ballots' = (ballot :> Campaign) @@ ballots
     /\ RaisePromise
@@ -180,16 +186,16 @@ Promise == \E P \in {listed} :
     /\ ListsRealVotes(P)
     /\ Rule("C1: a promise has only votes of its slots and its configuration",
             \A p \in P : SlotOf(p) >= slot /\ EpochOf(BallotOf(p)) = me.epoch)
-    /\ Rule("I8: a promise reports every vote", \A p \in (accepted[node] \cup reported[node]) \ P : Respects(line, p))
-    /\ Rule("I39: a promise reports every remote vote", \A p \in remote[node] \ P : Respects(line, p) \/ HasLost(p))
+    /\ Rule("I8: a promise reports every vote", \A p \in held \ P : Respects(line, p))
+    /\ Rule("I39: a promise reports every remote vote", \A p \in Elements(remote[node]) \ P : Respects(line, p) \/ HasLost(p))
     /\ RaisePromise
     \* A vote under the promised ballot itself may still be volatile.
-    /\ reported' = [reported EXCEPT ![node] = @ \cup { p \in P \ accepted[node] : BallotOf(p) < ballot }]
+    /\ reported' = [reported EXCEPT ![node] = @ \cup { p \in P \ held : BallotOf(p) < ballot }]
     \* A retransmission adds nothing.
     /\ ballots' = IF \E m \in ballots[ballot].promises : Events[m].n = node /\ SlotOf(m) = slot /\ Events[m].acc = event.acc
                   THEN ballots
                   ELSE [ballots EXCEPT ![ballot].promises = @ \cup {line}]
-    /\ UNCHANGED <<process, accepted, remote, proposals, stopSigns, results>>
+    /\ UNCHANGED <<process, accepted, remote, tally, proposals, stopSigns, results>>
 
 Senders(M) == { Events[m]["n"] : m \in M }
 
@@ -232,14 +238,18 @@ Propose ==
     /\ Leads
     /\ Rule("I5: a ballot has one proposal at a slot", slot >= ballots[ballot].next)
     /\ Rule("C1: nothing is proposed above a stop-sign", ~ballots[ballot].stopped)
-    /\ Rule("I6: a leader skips only decided slots", \A s \in ballots[ballot].next..(slot - 1) : s \in DOMAIN decided)
+    /\ Rule("I6: a leader skips only decided slots", AreDecided(ballots[ballot].next, slot))
     /\ \E M \in {counted} :
         /\ Rule("I6: the promises of a quorum cover the slot", IsQuorum(event.q, me.epoch) /\ Senders(M) = event.q)
         /\ Rule("I6: the value is that of the highest reported vote", IsSafe(M))
     /\ Rule("I2: a value keeps its commands", \A p \in ProposalsAt(slot) : ValueOf(p) = value => Events[p].c = event.c)
-    /\ proposals' = (slot :> (ProposalsAt(slot) \cup {line})) @@ proposals
+    /\ IF slot < Len(proposals)
+       THEN proposals' = [proposals EXCEPT ![slot + 1] = @ \cup {line}] /\ UNCHANGED decided
+       ELSE proposals' = Append(proposals, {line}) /\ decided' = Append(decided, 0)
     /\ ballots' = [ballots EXCEPT ![ballot].next = slot + 1, ![ballot].stopped = (value \in DOMAIN stopSigns)]
-    /\ UNCHANGED <<process, device, votes, stopSigns, results>>
+    /\ UNCHANGED <<process, device, votes, stopSigns, configs, history, snapshots>>
+
+Count(p, n) == tally' = IF IsDecided(slot) THEN tally ELSE tally \cup {<<p, n>>}
 
 Accept == \E P \in {voted} :
     /\ Rule("I5: a vote is for a proposal", P # {})
@@ -247,7 +257,7 @@ Accept == \E P \in {voted} :
     \* The node may have entered the next configuration while its vote was being written.
     /\ Rule("C1: a voter has entered the configuration", EpochOf(ballot) <= me["epoch"])
     /\ RaisePromise
-    /\ accepted' = [accepted EXCEPT ![node] = @ \cup P]
+    /\ \E p \in P : accepted' = [accepted EXCEPT ![node] = Append(@, p)] /\ Count(p, node)
     /\ UNCHANGED <<process, remote, reported, leaders, results>>
 
 \* The completion of a one-sided write may reach the leader after the voter has promised a higher ballot.
@@ -256,7 +266,7 @@ RemoteVote == \E P \in {voted} :
     /\ Rule("I5: a vote is for a proposal", P # {})
     /\ Rule("C1: a remote vote is that of another voter", event.of \in Voters(me.epoch) \ {node})
     /\ Rule("I39: a promise reports every remote vote", \A p \in P : PrecedesPromises(event.of, p) \/ HasLost(p))
-    /\ remote' = [remote EXCEPT ![event.of] = @ \cup P]
+    /\ \E p \in P : remote' = [remote EXCEPT ![event.of] = Append(@, p)] /\ Count(p, event.of)
     /\ UNCHANGED <<process, device, accepted, reported, leaders, results>>
 
 -----------------------------------------------------------------------------
@@ -280,26 +290,27 @@ StopSign ==
 FirstDecision == \E P \in {{ p \in ProposalsAt(slot) : BallotOf(p) = me.leads /\ ValueOf(p) = value }} :
     /\ Rule("I2: a value is first decided by the leader that proposed it", P # {})
     /\ Rule("I10: a quorum has voted under one ballot",
-            IsQuorum({ n \in Node : \E p \in P : p \in accepted[n] \/ p \in remote[n] }, me.epoch))
+            IsQuorum({ n \in Node : \E p \in P : <<p, n>> \in tally }, me.epoch))
     /\ Rule("C1: votes above a stop-sign are void", ~HasEnded(me.epoch, slot))
-    /\ decided' = (slot :> (CHOOSE p \in P : TRUE)) @@ decided
+    /\ \E p \in P : decided' = [decided EXCEPT ![slot + 1] = p]
+    /\ tally' = { vote \in tally : SlotOf(vote[1]) # slot }
     /\ IF value \in DOMAIN stopSigns
        THEN /\ Rule("C1: the next configuration begins after the stop-sign, and nothing is decided there",
-                    stopSigns[value].first = slot + 1 /\ \A s \in DOMAIN decided : s < slot)
+                    stopSigns[value].first = slot + 1 /\ \A s \in slot..Len(decided) : ~IsDecided(s))
             /\ configs' = Append(configs, stopSigns[value])
        ELSE UNCHANGED configs
 
 Decide ==
     /\ device' = IF slot < device[node]["prefix"] THEN device ELSE [device EXCEPT ![node].learned = @ \cup {slot}]
-    /\ IF slot \in DOMAIN decided
-       THEN /\ Rule("I1: all nodes decide the same value", ValueOf(decided[slot]) = value)
-            /\ UNCHANGED <<configs, decided>>
+    /\ IF IsDecided(slot)
+       THEN /\ Rule("I1: all nodes decide the same value", ValueOf(decided[slot + 1]) = value)
+            /\ UNCHANGED <<tally, configs, decided>>
        ELSE FirstDecision
-    /\ UNCHANGED <<process, votes, leaders, history, snapshots>>
+    /\ UNCHANGED <<process, accepted, remote, reported, leaders, history, snapshots>>
 
 Configure ==
     /\ Rule("C1: a node enters a decided configuration", named \in Elements(configs))
-    /\ Rule("C1: every slot below a configuration is decided", 0..(slot - 1) \subseteq DOMAIN decided)
+    /\ Rule("C1: every slot below a configuration is decided", AreDecided(0, slot))
     /\ Rule("C1: an incarnation enters configurations in order", event.epoch > me.epoch)
     /\ Rule("C1: a term ends with its configuration", me.leads = 0)
     /\ process' = [process EXCEPT ![node].epoch = event.epoch]
@@ -309,7 +320,7 @@ Configure ==
 (* The state machine and its snapshots *)
 
 FirstApplication == \E C \in {Elements(event.c)} :
-    /\ Rule("I2: an executed command is in the decided batch", C \subseteq Elements(Events[decided[slot]].c))
+    /\ Rule("I2: an executed command is in the decided batch", C \subseteq Elements(Events[decided[slot + 1]].c))
     /\ Rule("I13: a command takes effect once",
             /\ Cardinality(C) = Len(event.c)
             /\ C = {} \/ \A m \in Elements(history) : C \cap Elements(Events[m]["c"]) = {})
@@ -323,7 +334,7 @@ Apply ==
        THEN UNCHANGED device
        ELSE /\ Rule("I10: a node applies what it has learned to be decided", slot \in device[node]["learned"])
             /\ device' = [device EXCEPT ![node] = [@ EXCEPT !.prefix = slot + 1, !.learned = @ \ {slot}]]
-    /\ Rule("I3: the applied value is the decided one", ValueOf(decided[slot]) = value)
+    /\ Rule("I3: the applied value is the decided one", ValueOf(decided[slot + 1]) = value)
     /\ process' = [process EXCEPT ![node].applied = slot + 1]
     /\ IF slot < Len(history)
        THEN /\ Rule("I15: all nodes get the same result", HasResultOf(Events[history[slot + 1]]))
@@ -417,12 +428,12 @@ Restart == \E P \in {listed} :
     /\ Rule("I7: a promise survives a crash", ballot >= device[node].promised)
     /\ ListsRealVotes(P)
     /\ Rule("I7: a vote survives a crash",
-            device[node].lost \/ \A p \in (accepted[node] \cup reported[node]) \ P : Covers(line, p))
+            device[node].lost \/ \A p \in held \ P : Covers(line, p))
     /\ HasSnapshot
     /\ process' = [process EXCEPT ![node].phase = "up", ![node].applied = IF slot = 0 THEN 0 ELSE -1]
     /\ device' = [device EXCEPT ![node].promised = ballot, ![node].snapshot = slot]
-    /\ reported' = [reported EXCEPT ![node] = @ \cup (P \ accepted[node])]
-    /\ UNCHANGED <<accepted, remote, leaders, configs, decided, history>>
+    /\ reported' = [reported EXCEPT ![node] = @ \cup (P \ held)]
+    /\ UNCHANGED <<accepted, remote, tally, leaders, configs, decided, history>>
 
 FitsIncarnation ==
     IF kind = "start" THEN me.phase = "down" /\ event.i > me.incarnation
@@ -463,10 +474,10 @@ Step == \E e \in {kind} :
 Next ==
     \/ /\ kind # "end"
        /\ Rule("a node acts between its recovery and its crash", FitsIncarnation)
-       /\ line' = line + 1
+       /\ line' = line + 1 /\ event' = Events[line + 1]
        /\ Step
     \/ /\ kind = "end"
-       /\ UNCHANGED <<line, state>>
+       /\ UNCHANGED <<line, event, state>>
 
 \* The walk has no choices, so the line identifies the state.
 Position == line

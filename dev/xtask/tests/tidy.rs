@@ -291,7 +291,10 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
-    ("Header JobResponse Mutant SavedCampaign SubmissionEntry", "mirrors a stored format, field by field"),
+    (
+        "ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry",
+        "mirrors a stored format, field by field",
+    ),
     (
         "Cluster Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",

@@ -142,12 +142,19 @@ fn lost_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
     at.without_vote(|vote| at.own("accept").any(|accept| casts(accept, vote)))
 }
 
-/// The vote was never acknowledged by a message, and no other value is decided in its slot.
+/// The node has never acknowledged or listed the vote, and no other value is decided in its slot.
 fn lost_remote_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
     at.without_vote(|vote @ (slot, _, value)| {
         at.earlier("remote-vote").any(|remote| remote.voter == at.event.node && casts(remote, vote))
             && !at.own("accept").any(|accept| casts(accept, vote))
-            && at.earlier("decide").all(|other| other.slot != Some(*slot) || other.value.as_ref() == Some(value))
+            && !at
+                .own("promise")
+                .chain(at.own("restart"))
+                .flat_map(|other| &other.votes)
+                .any(|all| all.contains(vote))
+            && at
+                .earlier("decide")
+                .all(|other| other.slot != Some(*slot) || other.value.as_ref() == Some(value))
     })
 }
 
@@ -173,8 +180,10 @@ fn early_election(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
 
 /// A member of the quorum has a vote here in each of its promises, and the leader proposes a value of another slot.
 fn ignored_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
-    let has_vote = |promise: &ExportedEvent| promise.votes.iter().flatten().any(|vote| Some(vote.0) == at.event.slot);
-    let binds = |node: &&u32| at.in_ballot("promise").filter(|promise| promise.node == Some(**node)).all(has_vote);
+    let has_vote =
+        |promise: &ExportedEvent| promise.votes.iter().flatten().any(|vote| Some(vote.0) == at.event.slot);
+    let binds =
+        |node: &&u32| at.in_ballot("promise").filter(|promise| promise.node == Some(**node)).all(has_vote);
     at.event.quorum.as_ref()?.iter().find(binds)?;
     other_value(at).filter(|_| !at.is_closing())
 }
@@ -199,7 +208,8 @@ fn second_value(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
 
 /// The value is one that was proposed, but never in this slot.
 fn other_value(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
-    let other = at.earlier("propose").find(|other| at.in_slot("propose").all(|here| here.value != other.value))?;
+    let other =
+        at.earlier("propose").find(|other| at.in_slot("propose").all(|here| here.value != other.value))?;
     Some(ExportedEvent { value: other.value.clone(), ..at.copy() })
 }
 
@@ -264,7 +274,8 @@ fn diverged_state(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
 fn command_twice(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
     let batch = at.in_slot("propose").find(|proposal| proposal.value == at.event.value)?.commands.as_ref()?;
     let mut commands = at.event.commands.clone()?;
-    let was_executed = |command| at.earlier("apply").flat_map(|other| &other.commands).any(|all| all.contains(command));
+    let was_executed =
+        |command| at.earlier("apply").flat_map(|other| &other.commands).any(|all| all.contains(command));
     commands.push(*batch.iter().find(|command| !commands.contains(command) && was_executed(command))?);
     at.in_slot("apply").next().is_none().then(|| ExportedEvent { commands: Some(commands), ..at.copy() })
 }
@@ -295,10 +306,15 @@ fn stale_index(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
 fn lease_after_successor(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
     let last = at.in_ballot("propose").next()?;
     let turn = at.before.iter().rfind(|other| other.node == at.event.node && other.time < at.event.time)?;
-    at.earlier("leader").find(|successor| successor.ballot > at.event.ballot && successor.time < turn.time)?;
+    at.earlier("leader")
+        .find(|successor| successor.ballot > at.event.ballot && successor.time < turn.time)?;
     // Ballots of different configurations have no order.
     let has_one_epoch = at.earlier("stop-sign").next().is_none();
-    has_one_epoch.then_some(ExportedEvent { slot: Some(last.slot? + 1), round: Some(0), ..at.acts("ask", at.event) })
+    has_one_epoch.then_some(ExportedEvent {
+        slot: Some(last.slot? + 1),
+        round: Some(0),
+        ..at.acts("ask", at.event)
+    })
 }
 
 fn lost_snapshot(at: AlteredPlace<'_>) -> Option<ExportedEvent> {

@@ -161,9 +161,10 @@ pub(super) fn parse(text: &str, limit: usize) -> Result<Vec<GroupEvents>, String
 pub(super) fn module(name: &str, remark: &str, events: &[ExportedEvent]) -> String {
     let voters = events.iter().flat_map(|event| event.voters.iter().flatten().copied());
     let nodes: BTreeSet<u32> = events.iter().filter_map(|event| event.node).chain(voters).collect();
+    // TLC evaluates the definition that replaces a constant at each use, but `Lines` only once.
     format!(
         "---- MODULE {name} ----\n\\* {remark}\nEXTENDS Trace\nExportedNodes == {}\n\
-         ExportedEvents == <<\n  {},\n  [e |-> \"end\"] >>\n====\n",
+         Lines == <<\n  {},\n  [e |-> \"end\"] >>\nExportedEvents == Lines\n====\n",
         set(nodes),
         joined(events, ",\n  ")
     )
@@ -180,7 +181,8 @@ mod tests {
     fn each_group_is_read_up_to_the_limit_and_a_cut_is_noted() {
         let text = [CONFIG, START, START, CONFIG, START, CONFIG, "{\"e\":\"truncated\"}"].concat();
         let groups = parse(&text, 2).unwrap();
-        let shapes: Vec<_> = groups.iter().map(|group| (group.offset, group.events.len(), group.is_cut)).collect();
+        let shapes: Vec<_> =
+            groups.iter().map(|group| (group.offset, group.events.len(), group.is_cut)).collect();
         assert_eq!(shapes, [(0, 2, true), (3, 2, false), (5, 1, true)]);
     }
 

@@ -48,7 +48,9 @@ fn existing_file(path: &str) -> Result<PathBuf, &'static str> {
 
 fn seed_range(text: &str) -> Result<Range<u64>, &'static str> {
     let range = text.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
-    range.filter(|range| !range.is_empty()).ok_or("write the first seed and the one after the last, as in 0..200")
+    range
+        .filter(|range| !range.is_empty())
+        .ok_or("write the first seed and the one after the last, as in 0..200")
 }
 
 /// The events of one group that the checker has walked.
@@ -112,7 +114,11 @@ fn walk_file(walker: &TraceWalker, name: &str, file: &Path, limit: usize) -> Tas
         let module = if number == 0 { name.to_owned() } else { format!("{name}_group_{number}") };
         let rejected = walker.walk(&module, "A run as it was exported.", &group.events)?;
         if let Some(RejectedStep { line, rule }) = &rejected {
-            println!("{shown}:{}: REJECTED by \"{rule}\"\n    {}", group.offset + line, group.events[line - 1]);
+            println!(
+                "{shown}:{}: REJECTED by \"{rule}\"\n    {}",
+                group.offset + line,
+                group.events[line - 1]
+            );
         } else if group.is_cut {
             println!("{shown}: only the first {} events were walked", group.events.len());
         }
@@ -142,7 +148,11 @@ struct AlteredRun<'a> {
 
 /// Takes the kinds of alteration in turn, each at a random place that it applies to. All are drawn before the checker
 /// sees the first, and none is discarded.
-fn draw_alterations<'a>(groups: &[&'a WalkedGroup], count: usize, seed: u64) -> TaskResult<Vec<AlteredRun<'a>>> {
+fn draw_alterations<'a>(
+    groups: &[&'a WalkedGroup],
+    count: usize,
+    seed: u64,
+) -> TaskResult<Vec<AlteredRun<'a>>> {
     let mut kinds: VecDeque<&Alteration> = ALTERATIONS.iter().collect();
     let mut drawn = Vec::new();
     while drawn.len() < count {

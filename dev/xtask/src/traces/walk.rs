@@ -39,10 +39,16 @@ impl TraceWalker {
     }
 
     /// Writes the module `name` and checks it. Returns `None` if every event is accepted.
-    pub(super) fn walk(&self, name: &str, remark: &str, events: &[ExportedEvent]) -> TaskResult<Option<RejectedStep>> {
+    pub(super) fn walk(
+        &self,
+        name: &str,
+        remark: &str,
+        events: &[ExportedEvent],
+    ) -> TaskResult<Option<RejectedStep>> {
         let file = format!("{name}.tla");
         shell::write(&self.directory.join(&file), export::module(name, remark, events))?;
-        let scratch = tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
+        let scratch =
+            tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
         let mut command = self.command(events.len(), scratch.path());
         let output = shell::output(command.arg(&file).current_dir(&self.directory))?;
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -104,7 +110,9 @@ mod tests {
 
     #[test]
     fn a_rejection_is_read_from_either_checker() {
-        for output in ["[Print] <<\"rejected\", 17, \"I4: a, b\">>", "<< \"rejected\",\n   17,\n   \"I4: a, b\" >>"] {
+        for output in
+            ["[Print] <<\"rejected\", 17, \"I4: a, b\">>", "<< \"rejected\",\n   17,\n   \"I4: a, b\" >>"]
+        {
             assert_eq!(rejection(output), Some(RejectedStep { line: 17, rule: "I4: a, b".into() }));
         }
         assert_eq!(rejection("Error: no such field"), None);
