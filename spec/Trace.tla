@@ -238,6 +238,7 @@ Propose ==
     /\ Leads
     /\ Rule("I5: a ballot has one proposal at a slot", slot >= ballots[ballot].next)
     /\ Rule("C1: nothing is proposed above a stop-sign", ~ballots[ballot].stopped)
+    /\ Rule("C1: a configuration begins after its stop-sign", value \in DOMAIN stopSigns => stopSigns[value].first = slot + 1)
     /\ Rule("I6: a leader skips only decided slots", AreDecided(ballots[ballot].next, slot))
     /\ \E M \in {counted} :
         /\ Rule("I6: the promises of a quorum cover the slot", IsQuorum(event.q, me.epoch) /\ Senders(M) = event.q)
@@ -295,8 +296,7 @@ FirstDecision == \E P \in {{ p \in ProposalsAt(slot) : BallotOf(p) = me.leads /\
     /\ \E p \in P : decided' = [decided EXCEPT ![slot + 1] = p]
     /\ tally' = { vote \in tally : SlotOf(vote[1]) # slot }
     /\ IF value \in DOMAIN stopSigns
-       THEN /\ Rule("C1: the next configuration begins after the stop-sign, and nothing is decided there",
-                    stopSigns[value].first = slot + 1 /\ \A s \in slot..Len(decided) : ~IsDecided(s))
+       THEN /\ Rule("C1: nothing is decided above a stop-sign", \A s \in slot..Len(decided) : ~IsDecided(s))
             /\ configs' = Append(configs, stopSigns[value])
        ELSE UNCHANGED configs
 

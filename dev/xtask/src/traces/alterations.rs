@@ -42,7 +42,7 @@ pub(super) const ALTERATIONS: &[Alteration] = alterations! {
     "trim": above_snapshot;
     "ask": stale_index;
     "read": minority;
-    "step-down": lease_after_successor;
+    "step-down": lease_after_successor, write_after_promise;
     "restart": lost_vote, lower_promise, lost_snapshot;
     "start": vote_after_crash;
 };
@@ -315,6 +315,18 @@ fn lease_after_successor(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
         round: Some(0),
         ..at.acts("ask", at.event)
     })
+}
+
+/// A one-sided write succeeds although its voter has promised a higher ballot, and reported no vote in the slot.
+fn write_after_promise(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
+    let last = at.in_ballot("propose").next()?;
+    let promise = at.earlier("promise").find(|promise| {
+        let has_vote = promise.votes.iter().flatten().any(|vote| Some(vote.0) == last.slot);
+        promise.ballot > last.ballot && promise.slot <= last.slot && !has_vote
+    })?;
+    let is_open = at.earlier("decide").all(|other| other.slot != last.slot);
+    let has_one_epoch = at.earlier("stop-sign").next().is_none();
+    (is_open && has_one_epoch).then(|| ExportedEvent { voter: promise.node, ..at.acts("remote-vote", last) })
 }
 
 fn lost_snapshot(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
