@@ -30,9 +30,10 @@ macro_rules! alterations {
 
 pub(super) const ALTERATIONS: &[Alteration] = alterations! {
     "prepare": foreign_ballot, ballot_before_crash;
-    "promise": lower_promise, lost_vote, lost_remote_vote, invented_vote, unrequested_slot, early_election;
+    "promise": lower_promise, lost_vote, invented_vote, unrequested_slot, early_election;
     "propose": ignored_vote, minority, absent_promise, second_value;
-    "accept": other_value, vote_below_promise, early_decision, above_stop_sign, early_configuration;
+    "accept": other_value, vote_below_promise, early_decision, unread_region;
+    "accept": above_stop_sign, early_configuration;
     "remote-vote": other_value, early_decision;
     "decide": other_value, amnesiac_vote, learner_vote;
     "configure": other_voters, next_slot;
@@ -109,17 +110,6 @@ impl<'a> AlteredPlace<'a> {
     fn follows(self, kind: &str, model: &ExportedEvent) -> ExportedEvent {
         ExportedEvent { kind: kind.into(), time: self.event.time, ..model.clone() }
     }
-
-    /// Returns this promise or restart without a vote that `is_owed`.
-    fn without_vote(self, is_owed: impl Fn(&ListedVote) -> bool) -> Option<ExportedEvent> {
-        let mut votes = self.event.votes.clone()?;
-        votes.remove(votes.iter().rposition(|vote| Some(vote.0) >= self.event.slot && is_owed(vote))?);
-        (!self.is_closing()).then(|| ExportedEvent { votes: Some(votes), ..self.copy() })
-    }
-}
-
-fn casts(event: &ExportedEvent, (slot, ballot, _): &ListedVote) -> bool {
-    (event.slot, event.ballot) == (Some(*slot), Some(*ballot))
 }
 
 /// The lowest bits of a ballot are its owner.
@@ -138,24 +128,32 @@ fn lower_promise(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
     (!at.is_amnesiac()).then(|| ExportedEvent { ballot: lower.ballot, ..at.copy() })
 }
 
+/// A promise or a restart lacks a vote that its node has acknowledged.
 fn lost_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
-    at.without_vote(|vote| at.own("accept").any(|accept| casts(accept, vote)))
+    let mut votes = at.event.votes.clone()?;
+    let is_owed = |vote: &ListedVote| {
+        Some(vote.0) >= at.event.slot && at.own("accept").any(|accept| listed(accept).as_ref() == Some(vote))
+    };
+    votes.remove(votes.iter().rposition(is_owed)?);
+    (!at.is_closing()).then(|| ExportedEvent { votes: Some(votes), ..at.copy() })
 }
 
-/// The node has never acknowledged or listed the vote, and no other value is decided in its slot.
-fn lost_remote_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
-    at.without_vote(|vote @ (slot, _, value)| {
-        at.earlier("remote-vote").any(|remote| remote.voter == at.event.node && casts(remote, vote))
-            && !at.own("accept").any(|accept| casts(accept, vote))
-            && !at
-                .own("promise")
-                .chain(at.own("restart"))
-                .flat_map(|other| &other.votes)
-                .any(|all| all.contains(vote))
-            && at
-                .earlier("decide")
-                .all(|other| other.slot != Some(*slot) || other.value.as_ref() == Some(value))
-    })
+fn listed(vote: &ExportedEvent) -> Option<ListedVote> {
+    Some((vote.slot?, vote.ballot?, vote.value.clone()?))
+}
+
+/// The node promises with its acknowledged votes, before it has read one that the leader has counted from its region.
+fn unread_region(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
+    let &ExportedEvent { node, ballot, slot, .. } = at.event;
+    let prepare =
+        at.earlier("prepare").next().filter(|prepare| prepare.ballot > ballot && prepare.slot <= slot)?;
+    at.in_slot("remote-vote").find(|remote| remote.voter == node && remote.ballot == ballot)?;
+    let acknowledged = at.own("accept").filter(|accept| accept.slot >= prepare.slot && accept.slot != slot);
+    let mut votes: Vec<ListedVote> = acknowledged.filter_map(listed).collect();
+    votes.sort_by_key(|vote| vote.0);
+    votes.dedup_by_key(|vote| vote.0);
+    let is_owed = at.in_slot("decide").all(|decision| decision.value == at.event.value) && !at.is_closing();
+    is_owed.then(|| ExportedEvent { votes: Some(votes), ..at.acts("promise", prepare) })
 }
 
 fn invented_vote(at: AlteredPlace<'_>) -> Option<ExportedEvent> {
