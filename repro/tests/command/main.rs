@@ -1,12 +1,14 @@
 //! The command `seedfast` and the library behind it, as their users call them.
 
 mod binary;
+mod browser;
 mod ci;
 mod explore;
 mod fakes;
 mod former;
 mod kinds;
 mod merge;
+mod play;
 mod recording;
 mod redact;
 mod replay;
