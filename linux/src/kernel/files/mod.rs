@@ -65,8 +65,8 @@ pub(super) struct ProgramFiles {
     locks: locks::LockTable,
     /// Whether it has had a shared writable mapping of a file, through which it changes files without a call.
     stores_to_files: bool,
-/// Whether a call of an executable has failed with `EIO` or `ENOSPC`.
-pub(super) has_met_disk_error: bool,
+    /// Whether a call of an executable has failed with `EIO` or `ENOSPC`.
+    pub(super) has_met_disk_error: bool,
 }
 
 impl Default for ProgramFiles {
@@ -75,7 +75,8 @@ impl Default for ProgramFiles {
             working_directory: system::HOME,
             umask: 0o022,
             locks: Default::default(),
-            stores_to_files: false, has_met_disk_error: false,
+            stores_to_files: false,
+            has_met_disk_error: false,
         }
     }
 }

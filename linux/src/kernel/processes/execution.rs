@@ -156,7 +156,7 @@ impl Kernel {
             None => None,
         };
         self.take_time(EXECUTION_TIME)?;
-// From here on, the call cannot return to the former program.
+        // From here on, the call cannot return to the former program.
         self.release_memory();
         let former = std::mem::take(&mut self.space.mappings).process.filter(|_| self.runs_image());
         let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();

@@ -69,8 +69,10 @@ impl ProcessTable {
 }
 
 impl Kernel {
-/// Makes a call take simulated time. A loop that starts processes would otherwise cost minutes for a simulated second.
-fn take_time(&mut self, nanos: u64) -> CallResult<()> { if std::mem::replace(&mut self.call.stage, 1) == 0 { Err(self.pause(nanos)) } else { Ok(()) } }
+    /// Makes a call take simulated time. A loop that starts processes would otherwise cost minutes for a simulated second.
+    fn take_time(&mut self, nanos: u64) -> CallResult<()> {
+        if std::mem::replace(&mut self.call.stage, 1) == 0 { Err(self.pause(nanos)) } else { Ok(()) }
+    }
 
     #[inline]
     pub(super) fn process_id(&self) -> i32 {

@@ -127,7 +127,7 @@ impl Kernel {
 
     fn create_process(&mut self, thread: usize, request: CloneRequest) -> CallResult {
         self.take_time(FORK_TIME)?;
-let count = self.program.processes.parked.len() + 1;
+        let count = self.program.processes.parked.len() + 1;
         if count >= MOST_PROCESSES || count as u64 >= self.soft_limit(RLIMIT_NPROC) {
             return Err(Errno(EAGAIN));
         }

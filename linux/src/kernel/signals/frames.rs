@@ -43,7 +43,7 @@ impl Kernel {
     /// Runs a thread of an executable, whose last call returned `result`, until its next call.
     pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
         self.program.files.has_met_disk_error |= result == -i64::from(EIO) || result == -i64::from(ENOSPC);
-if result == INTERRUPTED
+        if result == INTERRUPTED
             && let Some(entry) = self.program.signals.entering.remove(&thread)
             && self.push_frame(thread, entry).is_err()
         {
