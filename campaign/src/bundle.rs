@@ -10,23 +10,27 @@ use crate::identity::BuildIdentity;
 use crate::layout;
 use crate::recorded::RecordedEvents;
 use crate::user_error::UserError;
-use seedfast_sim::{Outcome, Plan};
+use seedfast_sim::{Outcome, Plan, Scenario};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 pub use crate::compat::names::bundle::*;
+pub use crate::inputs::ScenarioInputs;
 pub use crate::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds: format 1 had no `events`.
 pub const FORMAT: i64 = 2;
 /// The format of a bundle that has a [`Bundle::rate`].
 pub const FORMAT_WITH_RATE: i64 = 3;
+/// The format of a bundle that has [`Bundle::inputs`].
+pub const FORMAT_WITH_INPUTS: i64 = 4;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
-    /// [`FORMAT`] or [`FORMAT_WITH_RATE`].
+    /// [`FORMAT`], [`FORMAT_WITH_RATE`] or [`FORMAT_WITH_INPUTS`].
     pub format: i64,
     /// The scenario's name.
     pub scenario: String,
@@ -44,6 +48,9 @@ pub struct Bundle {
     pub build: BuildIdentity,
     /// The plan that is run.
     pub plan: Plan,
+    /// The cluster file, and the hashes of executables and libraries; absent if the build alone determines the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inputs: Option<ScenarioInputs>,
     /// The events of the run that were kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -97,12 +104,6 @@ struct HeadText<'a> {
     build: &'a BuildIdentity,
 }
 
-/// The part after the plan.
-#[derive(Serialize)]
-struct TailText<'a> {
-    events: &'a RecordedEvents,
-}
-
 /// The fields that a bundle of any format is expected to have.
 #[derive(Deserialize)]
 struct BundleHeader {
@@ -136,8 +137,16 @@ impl Bundle {
             build: BuildIdentity::current().clone(),
             plan,
             rate: None,
+            inputs: None,
             events: None,
         })
+    }
+
+    /// Creates the bundle of a run of this process, with the inputs of its scenario.
+    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: Plan, outcome: &Outcome) -> Result<Self, UserError> {
+        let inputs = ScenarioInputs::of(scenario);
+        let format = if inputs.is_some() { FORMAT_WITH_INPUTS } else { FORMAT };
+        Ok(Bundle { format, inputs, ..Bundle::new(scenario.name(), seed, plan, Some(outcome))? })
     }
 
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.
@@ -147,7 +156,12 @@ impl Bundle {
 
     /// Sets the rate, and the format that can express it.
     pub(crate) fn set_rate(&mut self, rate: Option<FailureRate>) {
-        (self.rate, self.format) = (rate, if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT });
+        self.rate = rate;
+        self.format = match (&self.inputs, rate) {
+            (Some(_), _) => FORMAT_WITH_INPUTS,
+            (None, Some(_)) => FORMAT_WITH_RATE,
+            (None, None) => FORMAT,
+        };
     }
 
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same run in the former file.
@@ -180,9 +194,13 @@ impl Bundle {
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
         body.push('\n');
         body.push_str(&layout::table("plan", &self.plan).map_err(|error| unwritable(&error))?);
+        if let Some(inputs) = &self.inputs {
+            body.push_str("\n# The files on which the run depended, with their hashes.\n");
+            body.push_str(&section("inputs", inputs)?);
+        }
         if let Some(events) = &self.events {
             body.push_str("\n# The events of the run, for `replay --check`; they may be cut off.\n");
-            body.push_str(&toml::to_string(&TailText { events }).map_err(|error| unwritable(&error))?);
+            body.push_str(&section("events", events)?);
         }
         let name = self.file_name();
         Ok(format!(
@@ -204,12 +222,12 @@ impl Bundle {
             UserError::new(format!("{name} is not a valid bundle: {}", located(&error, text)))
         })?;
         match head.format {
-            Some(1..=FORMAT_WITH_RATE) => {}
+            Some(1..=FORMAT_WITH_INPUTS) => {}
             Some(other) => {
                 let commit = head.build.and_then(|build| build.commit);
                 let commit = commit.map_or_else(String::new, |commit| format!(" (commit {commit})"));
                 return Err(UserError::new(format!(
-                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT_WITH_RATE}; replay it with the \
+                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT_WITH_INPUTS}; replay it with the \
                      build that wrote it{commit}"
                 )));
             }
@@ -239,6 +257,7 @@ impl Bundle {
 
 /// Returns how the names of the files of one run begin.
 pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
+    let scenario = crate::scenario_files::stem(scenario).unwrap_or(scenario);
     format!("{}-{seed}", scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"))
 }
 
@@ -247,6 +266,10 @@ fn plan_hash(scenario: &str, seed: u64, plan: &Plan) -> Result<String, UserError
     let plan = toml::to_string(plan).map_err(|error| unwritable(&error))?;
     let text = format!("{scenario}\n{seed}\n{plan}");
     Ok(format!("{:016x}", seedfast_boundary::checksum::xxh3_64(text.as_bytes())))
+}
+
+fn section(name: &str, contents: &impl Serialize) -> Result<String, UserError> {
+    toml::to_string(&BTreeMap::from([(name, contents)])).map_err(|error| unwritable(&error))
 }
 
 fn unwritable(error: &toml::ser::Error) -> UserError {
@@ -345,7 +368,7 @@ mod tests {
             ("<html>".to_owned(), "line 1"),
             (String::new(), "is not a valid bundle"),
             ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 3"),
+            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 4"),
             (text.replace("seed = 1", "sede = 1"), "sede"),
             (text.replace("\"heal\"", "\"hail\""), "hail"),
             (text[..text.len() / 2].to_owned(), "it"),

@@ -267,7 +267,7 @@ fn save(
     let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
     files::prepare_directory(directory)?;
     let path = directory.join(format!("{}-unfixed.repro", bundle::file_stem(scenario.name(), case.seed)));
-    Bundle::new(scenario.name(), case.seed, case.plan, Some(outcome))?.write(&path)?;
+    Bundle::of(scenario, case.seed, case.plan, outcome)?.write(&path)?;
     let violation = &outcome.broken.as_ref().expect("only failing runs are saved").violation;
     Ok((format!("{}  {}", violation.invariant, violation.what), path.display().to_string()))
 }

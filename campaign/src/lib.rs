@@ -85,6 +85,7 @@ mod failure_kind;
 pub mod files;
 mod fixed;
 pub mod identity;
+mod inputs;
 mod interrupt;
 #[doc(hidden)]
 pub mod layout;
@@ -106,6 +107,8 @@ pub mod replay;
 mod report;
 #[doc(hidden)]
 pub mod rerun;
+#[doc(hidden)]
+pub mod scenario_files;
 mod scenarios;
 #[doc(hidden)]
 pub mod seeds;

@@ -1,6 +1,6 @@
 //! The `replay` command: shows one run, of a seed or of a bundle, in detail.
 
-use crate::bundle::{self, Bundle, SavedVerdict};
+use crate::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
 use crate::events::{self, Descriptions, Filter, LEGEND};
 use crate::execute;
 use crate::explain::{self, debugger};
@@ -12,6 +12,7 @@ use crate::panics;
 use crate::recorded::{Comparison, RecordedEvents};
 use crate::report::{self, ReplayHint};
 use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
+use crate::scenario_files;
 use crate::scenarios;
 use crate::seeds;
 use crate::text::{Console, Paint, count};
@@ -58,10 +59,11 @@ pub(crate) fn replay(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     let case = find(scenarios, &options.what, options.seed.as_deref(), "replay")?;
-    let differences = case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(bundle, console));
+    let differences = case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(case.scenario, bundle, console));
     let paint = console.paint();
     let ReplayTarget { scenario, seed, .. } = case;
-    let again = if case.bundle.is_some() { ReplayHint::File(&options.what) } else { ReplayHint::Seed };
+    let file = options.seed.as_ref().unwrap_or(&options.what);
+    let again = if case.bundle.is_some() { ReplayHint::File(file) } else { ReplayHint::Seed };
 
     if options.gdb {
         return debugger::replay(&case, options);
@@ -150,7 +152,7 @@ pub(crate) fn replay(
     })
 }
 
-/// Interprets the arguments `SCENARIO SEED` or `BUNDLE` of a command.
+/// Interprets the arguments `SCENARIO SEED`, `BUNDLE` or `FILE.toml BUNDLE` of a command.
 pub(crate) fn find(
     scenarios: &[&'static dyn Scenario],
     what: &str,
@@ -160,6 +162,9 @@ pub(crate) fn find(
     let path = Path::new(what);
     if let Some(seed) = seed {
         let scenario = scenarios::find(scenarios, what)?;
+        if scenario_files::stem(what).is_some() && seeds::seed(seed).is_err() && Path::new(seed).is_file() {
+            return of_bundle(scenario, Bundle::read(Path::new(seed))?, seed);
+        }
         let seed = seeds::seed(seed)?;
         return Ok(ReplayTarget { scenario, seed, plan: execute::plan(scenario, seed)?, bundle: None });
     }
@@ -174,24 +179,38 @@ pub(crate) fn find(
             )),
         });
     }
-    let bundle = Bundle::read(path)?;
-    let scenario = scenarios::find(scenarios, &bundle.scenario)?;
+    let bundle = Bundle::read(path).map_err(|problem| match scenario_files::stem(what) {
+        Some(_) => UserError::new(format!("which seed of {what}? write: {command} {what} SEED")),
+        None => problem,
+    })?;
+    of_bundle(scenarios::of_bundle(scenarios, &bundle)?, bundle, what)
+}
+
+fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Result<ReplayTarget, UserError> {
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
     })?;
     Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
 }
 
-/// Prints in which parts the build that wrote a bundle differs from this one, and whether the bundle was edited.
+/// Prints in which parts the build and the files of a bundle differ from those here, and whether the bundle was edited.
 /// Returns these parts.
-pub(crate) fn warn(bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
-    let differences = BuildIdentity::current().differences(&bundle.build);
-    if !differences.is_empty() {
-        let mut text = "warning: another build wrote this bundle, so its run may differ here:\n".to_owned();
-        for part in &differences {
-            let _ = writeln!(text, "  {part}");
+pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
+    let of_build = BuildIdentity::current().differences(&bundle.build);
+    let of_files = bundle.inputs.as_ref().map_or_else(Vec::new, |inputs| inputs.differences(scenario));
+    for (cause, parts) in [("another build wrote this bundle", &of_build), ("this bundle ran with other files", &of_files)] {
+        if !parts.is_empty() {
+            console.note(&format!("warning: {cause}, so its run may differ here:\n  {}\n", parts.join("\n  ")));
         }
-        console.note(&text);
+    }
+    let edited = scenario_files::edited_since(scenario);
+    if !edited.is_empty() {
+        console.note(&format!(
+            "note: this run uses the bundle's copy of {}, which differs from the one on the disk; for that, write {} \
+             before the bundle\n",
+            edited.join(" and "),
+            scenario.name()
+        ));
     }
     if bundle.is_edited() {
         console.note(
@@ -199,7 +218,7 @@ pub(crate) fn warn(bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
              verdict no longer applies: this replay uses the edited contents\n",
         );
     }
-    differences
+    [of_build, of_files].concat()
 }
 
 /// Returns the verdict that a replay must reproduce.
@@ -321,12 +340,13 @@ fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserErro
     let events = RecordedEvents::redacted(&replayed.trace);
     let of_run = |bundle: &Bundle| Bundle {
         events: events.clone(),
+        inputs: bundle.inputs.clone().map(|inputs| ScenarioInputs { texts: Default::default(), ..inputs }),
         format: bundle.format.max(bundle::FORMAT),
         ..bundle.clone()
     };
     match case.bundle.as_ref().filter(|bundle| !bundle.is_edited()) {
         Some(bundle) => Ok(of_run(bundle)),
-        None => Bundle::new(case.scenario.name(), case.seed, case.plan.clone(), Some(&replayed.outcome))
+        None => Bundle::of(case.scenario, case.seed, case.plan.clone(), &replayed.outcome)
             .map(|bundle| of_run(&bundle)),
     }
 }
@@ -375,6 +395,11 @@ fn explain(
         || format!("  the first event that differs is unknown: {why_unknown}\n"),
         |difference| report::difference(&difference, console.paint()),
     );
+    if case.bundle.as_ref().is_some_and(|bundle| BuildIdentity::current().differences(&bundle.build).is_empty()) {
+        let files = differences.join("\n    ");
+        console.print(&format!("\n{shown}\n  this run is reproducible, so the difference comes from:\n    {files}\n"))?;
+        return Ok(None);
+    }
     console.print(&format!(
             "\n{shown}\n  this build is reproducible, so the difference comes from the build: check out the bundle's\n"
         ),

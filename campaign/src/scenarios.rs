@@ -1,6 +1,7 @@
 //! Lists scenarios and finds them by name.
 
-use crate::identity;
+use crate::bundle::{Bundle, ScenarioInputs};
+use crate::{identity, scenario_files};
 use crate::text::{Console, nearest};
 use crate::user_error::UserError;
 use seedfast_sim::Scenario;
@@ -23,7 +24,7 @@ pub(crate) fn distinct(scenarios: &[&'static dyn Scenario]) -> Result<(), UserEr
     Ok(())
 }
 
-/// Returns the scenario with this name.
+/// Returns the scenario with this name, or the one that the file of this name describes.
 ///
 /// # Errors
 /// If there is no scenario with this name; the error suggests the nearest one.
@@ -31,7 +32,30 @@ pub(crate) fn find(
     scenarios: &[&'static dyn Scenario],
     name: &str,
 ) -> Result<&'static dyn Scenario, UserError> {
-    scenarios.iter().copied().find(|scenario| scenario.name() == name).ok_or_else(|| {
+    find_with(scenarios, name, None)
+}
+
+/// Returns the scenario of a bundle. If a file described it, the bundle's copy of that file applies.
+pub(crate) fn of_bundle(
+    scenarios: &[&'static dyn Scenario],
+    bundle: &Bundle,
+) -> Result<&'static dyn Scenario, UserError> {
+    find_with(scenarios, &bundle.scenario, bundle.inputs.as_ref())
+}
+
+fn find_with(
+    scenarios: &[&'static dyn Scenario],
+    name: &str,
+    saved: Option<&ScenarioInputs>,
+) -> Result<&'static dyn Scenario, UserError> {
+    let found = scenarios.iter().copied().find(|scenario| scenario.name() == name);
+    if found.is_none() && scenario_files::stem(name).is_some() {
+        return scenario_files::load(name, saved);
+    }
+    found.ok_or_else(|| {
+        if std::path::Path::new(name).is_file() {
+            return UserError::new(format!("there is no scenario `{name}`; the name of a cluster file ends in .toml"));
+        }
         let suggestion = nearest(name, scenarios.iter().map(|scenario| scenario.name()))
             .map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         let list = identity::invocation();

@@ -207,7 +207,7 @@ fn confirm(
     outcome: &Outcome,
     bytes: Option<&[u8]>,
 ) -> Result<(FailedSeed, Option<Mismatch>, Vec<u8>), UserError> {
-    let bundle = Bundle::new(item.scenario.name(), item.seed, plan, Some(outcome))?;
+    let bundle = Bundle::of(item.scenario, item.seed, plan, outcome)?;
     let read = Bundle::from_text(&bundle.to_text()?, &bundle.file_name())?;
     let subject = Subject { scenario: item.scenario, seed: read.seed, plan: &read.plan };
     let (replayed, trace) = subject.record(world)?;

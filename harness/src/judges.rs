@@ -77,6 +77,7 @@ enum LogRule {
     Never(Arc<dyn Fn(&LogLine) -> bool + Send + Sync>),
     Unique(LineKey),
     Agree(LineKey),
+    Matched(LineKey, LineKey),
 }
 
 /// The judges of a scenario, each with its name.
@@ -140,6 +141,18 @@ pub trait Judged: Sized {
         key: impl Fn(&LogLine) -> Option<&str> + Send + Sync + 'static,
     ) -> Self {
         with(self, name, LogRule::Agree(Arc::new(key)))
+    }
+
+    /// Requires that each `key` is also the `counterpart` of some line, earlier or later, when the run ends. Unlike
+    /// [`at_end`](Self::at_end), it reports the line that has none.
+    #[must_use]
+    fn matched(
+        self,
+        name: &'static str,
+        key: impl Fn(&LogLine) -> Option<&str> + Send + Sync + 'static,
+        counterpart: impl Fn(&LogLine) -> Option<&str> + Send + Sync + 'static,
+    ) -> Self {
+        with(self, name, LogRule::Matched(Arc::new(key), Arc::new(counterpart)))
     }
 
     /// Requires that `holds` is true at the heal or becomes true [`within`](Eventually::within) a time after it.
@@ -236,14 +249,20 @@ impl LogJudge {
     /// The first judge that is violated.
     pub fn finish(&self, end: Instant) -> Result<(), Violation> {
         self.check_deadlines(end)?;
-        let is_false = |rule: &LogRule| matches!(rule, LogRule::AtEnd(holds) if !holds(&self.log));
-        match self.rules.iter().find(|(_, rule)| is_false(rule)) {
-            Some((name, _)) => Err(Violation {
-                invariant: (*name).to_owned(),
-                what: "false at the end of the run".to_owned(),
-            }),
-            None => Ok(()),
+        for (name, rule) in &self.rules {
+            let what = match rule {
+                LogRule::AtEnd(holds) if !holds(&self.log) => "false at the end of the run".to_owned(),
+                LogRule::Matched(key, counterpart) => {
+                    let present: BTreeSet<&str> = self.log.lines.iter().filter_map(|line| counterpart(line)).collect();
+                    let is_unmatched = |line: &&LogLine| key(line).is_some_and(|key| !present.contains(key));
+                    let Some(line) = self.log.lines.iter().find(is_unmatched) else { continue };
+                    format!("{} logged {:?}, and no line of the run matches it", line.name, line.text)
+                }
+                _ => continue,
+            };
+            return Err(Violation { invariant: (*name).to_owned(), what });
         }
+        Ok(())
     }
 
     fn remove_met(&mut self) {
@@ -301,6 +320,9 @@ mod tests {
         let at_end = Judges::default().at_end("a", is_known);
         assert_eq!(verdict(&at_end, &["got 1", "put 1"]), None);
         assert!(verdict(&at_end, &["got 2", "put 1"]).is_some());
+        let matched = Judges::default().matched("a", |line| line.after("got "), |line| line.after("put "));
+        assert_eq!(verdict(&matched, &["got 1", "put 1", "put 2"]), None);
+        assert!(verdict(&matched, &["put 1", "got 1", "got 2"]).unwrap().starts_with("a logged \"got 2\""));
         let never = Judges::default().never("a", |line| line.contains("error"));
         assert_eq!([&["ok"], &["an error"]].map(|lines| verdict(&never, lines).is_some()), [false, true]);
         let unique = Judges::default().unique("a", |line| line.after("id "));

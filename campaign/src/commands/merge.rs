@@ -125,7 +125,8 @@ fn key(kept: &SavedCampaign) -> (&[String], u64, u64, u64, u64) {
 fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Result<Merged, UserError> {
     let first = parts.first().expect("at least one directory was named, and it had a part");
     for (index, part) in parts.iter().enumerate() {
-        let differences = first.kept.build.differences(&part.kept.build);
+        let mut differences = first.kept.build.differences(&part.kept.build);
+        differences.extend(part.kept.differing_inputs(&first.kept));
         if !differences.is_empty() {
             return Err(UserError::new(format!(
                 "{} and {} are of different builds ({}); merge those of one build",

@@ -45,7 +45,7 @@ pub(crate) const VARIATIONS: u64 = 200;
 /// The options of `run`.
 #[cfg_attr(feature = "cli", derive(clap::Args))]
 pub(crate) struct RunArgs {
-    /// The scenarios among which the seeds are distributed
+    /// The scenarios among which the seeds are distributed: names, or paths of cluster files (cluster.toml)
     #[cfg_attr(feature = "cli", arg(value_name = "SCENARIO"))]
     pub(crate) scenarios: Vec<String>,
     /// Number of seeds, from a base that is derived from the build (20000), or a range without its end (100..200)

@@ -7,7 +7,7 @@ use crate::shrink::case::Trial;
 use crate::shrink::{ShrinkError, ShrinkResources, pace, regression, shrink_case};
 use crate::text::Console;
 use crate::user_error::UserError;
-use crate::{files, replay};
+use crate::{files, replay, scenario_files};
 use seedfast_sim::Scenario;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -20,8 +20,14 @@ pub(crate) fn shrink(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     let case = replay::find(scenarios, &options.what, options.seed.as_deref(), "shrink")?;
+    if options.test && scenario_files::read_for(case.scenario).is_some() {
+        return Err(UserError::new(
+            "--test prints a test in Rust, which cannot run a cluster file; keep the bundle, and let CI run: replay \
+             FILE.toml BUNDLE",
+        ));
+    }
     if let Some(bundle) = &case.bundle {
-        replay::warn(bundle, console);
+        replay::warn(case.scenario, bundle, console);
     }
     let means = ShrinkResources {
         jobs: options.jobs.map_or_else(processors, usize::from),

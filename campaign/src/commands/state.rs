@@ -8,6 +8,7 @@
 use crate::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::files;
 use crate::identity::BuildIdentity;
+use crate::inputs::{self, FileHashes, ScenarioInputs};
 use crate::names::{self, Name};
 use crate::refusal::Refusals;
 use crate::seeds::{SeedRange, Shard};
@@ -16,6 +17,7 @@ use crate::user_error::UserError;
 use seedfast_sim::Scenario;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -30,6 +32,8 @@ const LOCK: &str = ".campaign.lock";
 const FORMAT: &str = "seedfast campaign, format 1";
 /// The format that adds `refusals`. Builds that cannot report them must not read such a file.
 const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
+/// The format that adds `inputs`, here and in bundles.
+const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -39,12 +43,15 @@ const SHARE: u32 = 20;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCampaign {
-    /// [`FORMAT`] or [`FORMAT_WITH_REFUSALS`].
+    /// [`FORMAT`], [`FORMAT_WITH_REFUSALS`] or [`FORMAT_WITH_INPUTS`].
     pub(crate) format: String,
     /// The build that ran the campaign.
     pub(crate) build: BuildIdentity,
     /// The scenarios among which seeds are distributed.
     pub(crate) scenarios: Vec<String>,
+    /// The files on which each scenario depends, if it has any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    inputs: BTreeMap<String, FileHashes>,
     /// The first seed, before sharding.
     pub(crate) first: u64,
     /// The end of the seeds, excluded, before sharding.
@@ -84,8 +91,9 @@ pub(crate) struct SavedStuck {
 impl SavedCampaign {
     fn of(campaign: &Campaign) -> Self {
         let SeedRange { first, end, shard } = campaign.span;
-        SavedCampaign {
+        let mut saved = SavedCampaign {
             format: FORMAT.to_owned(),
+            inputs: BTreeMap::new(),
             build: BuildIdentity::current().clone(),
             scenarios: campaign.scenarios.iter().map(|scenario| scenario.name().to_owned()).collect(),
             first,
@@ -99,7 +107,40 @@ impl SavedCampaign {
             sums: Sums::none(campaign.scenarios.len()),
             refusals: Refusals::default(),
             _guided: IgnoredAny,
+        };
+        for scenario in &campaign.scenarios {
+            let inputs = ScenarioInputs::of(*scenario);
+            saved.inputs.extend(inputs.map(|inputs| (scenario.name().to_owned(), inputs.hashes())));
         }
+        saved.set_format();
+        saved
+    }
+
+    /// Chooses the oldest format that can express the contents.
+    fn set_format(&mut self) {
+        let mut failures = self.sums.signatures.values().flat_map(|signature| &signature.examples);
+        let format = if !self.inputs.is_empty() || failures.any(|failure| failure.bundle.inputs.is_some()) {
+            FORMAT_WITH_INPUTS
+        } else if !self.refusals.is_empty() {
+            FORMAT_WITH_REFUSALS
+        } else {
+            FORMAT
+        };
+        format.clone_into(&mut self.format);
+    }
+
+    /// Names the files of common scenarios that `other` had in another version.
+    pub(crate) fn differing_inputs(&self, other: &SavedCampaign) -> Vec<String> {
+        let mut parts = Vec::new();
+        for (scenario, there) in &self.inputs {
+            let Some(here) = other.inputs.get(scenario) else { continue };
+            // A state that was first saved after some runs also lists the executables of their child processes.
+            let [mut there, mut here] = [there.clone(), here.clone()];
+            there.retain(|path, _| here.contains_key(path));
+            here.retain(|path, _| there.contains_key(path));
+            parts.extend(inputs::differences(&there, &here));
+        }
+        parts
     }
 
     /// Reads the file of a directory; `None` if it does not exist.
@@ -120,10 +161,10 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if head.format != FORMAT && head.format != FORMAT_WITH_REFUSALS {
+        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS].contains(&head.format.as_str()) {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and format 2; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` to format 3; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
@@ -154,7 +195,7 @@ impl SavedCampaign {
     /// Returns the seed that did not end, if its scenario is one of `scenarios`.
     pub(crate) fn stuck(&self, scenarios: &[&'static dyn Scenario]) -> Option<Stuck> {
         let SavedStuck { scenario, seed, after_nanos } = self.stuck.as_ref()?;
-        let scenario = scenarios.iter().copied().find(|one| one.name() == *scenario)?;
+        let scenario = crate::scenarios::find(scenarios, scenario).ok()?;
         Some(Stuck { scenario, seed: *seed, after: Duration::from_nanos(*after_nanos) })
     }
 
@@ -172,6 +213,7 @@ impl SavedCampaign {
         compare("--rerun", self.rerun_percent.to_string(), other.rerun_percent.to_string());
         compare("--keep-going", yes(self.keep_going), yes(other.keep_going));
         parts.extend(other.build.differences(&self.build));
+        parts.extend(self.differing_inputs(other));
         parts
     }
 }
@@ -288,9 +330,9 @@ impl StateFile {
     /// Saves the state.
     pub(crate) fn keep(&mut self, state: &CampaignState) {
         let began = Instant::now();
-        self.kept.format = if state.refusals.is_empty() { FORMAT } else { FORMAT_WITH_REFUSALS }.to_owned();
         self.kept.sums.clone_from(&state.sums);
         self.kept.refusals.clone_from(&state.refusals);
+        self.kept.set_format();
         self.kept.wall_nanos = nanos(state.wall);
         self.kept.is_complete = state.is_complete;
         self.kept.stuck = state.stuck.map(|Stuck { scenario, seed, after }| SavedStuck {

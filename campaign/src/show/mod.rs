@@ -41,7 +41,7 @@ pub(crate) fn show(
 ) -> Result<u8, UserError> {
     let case = replay::find(scenarios, &options.what, options.seed.as_deref(), "show")?;
     if let Some(bundle) = &case.bundle {
-        replay::warn(bundle, console);
+        replay::warn(case.scenario, bundle, console);
     }
     let (scenario, seed, drawing) = (case.scenario, case.seed, Drawing::of(&case, options.watchdog)?);
     let (page, outcome) = (drawing.page(None), &drawing.outcome);

@@ -131,7 +131,7 @@ pub(crate) fn shrink_case(
         return Err(ShrinkError::Differs);
     }
     let bundle =
-        Bundle::new(scenario.name(), case.seed, case.plan.clone(), Some(&outcome))?.with_events(&trace);
+        Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?.with_events(&trace);
     Ok(Shrunk {
         scenario: scenario.name(),
         seed,

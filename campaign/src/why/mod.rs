@@ -35,7 +35,7 @@ pub(crate) fn why(
 ) -> Result<u8, UserError> {
     let target = replay::find(scenarios, &options.what, options.seed.as_deref(), "why")?;
     if let Some(bundle) = &target.bundle {
-        replay::warn(bundle, console);
+        replay::warn(target.scenario, bundle, console);
     }
     let drawing = Drawing::of(&target, options.watchdog)?;
     let (scenario, name, seed) = (target.scenario, target.scenario.name(), target.seed);

@@ -90,6 +90,16 @@ pub trait PlanExecutor {
     fn inputs(&self) -> Vec<(String, Vec<u8>)> {
         Vec::new()
     }
+
+    /// Returns the executables and libraries that runs are known to use so far, by their paths on a node.
+    fn code_files(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the path on the real machine of one of those files.
+    fn machine_path_of(&self, on_node: &str) -> String {
+        on_node.to_owned()
+    }
 }
 
 impl World {
