@@ -12,9 +12,11 @@ pub(crate) struct RecordedHistory {
     history: History,
     /// The numbers of the keys by their names.
     keys: BTreeMap<String, u16>,
-    /// The operations without a result, by their node and their number there.
-    pending: BTreeMap<(NodeId, u64), OperationIndex>,
+    /// The operations without a result and the times of their beginnings, by their node and their id there.
+    pending: BTreeMap<(NodeId, String), (OperationIndex, u64)>,
     appended: BTreeSet<(u16, u64)>,
+    /// The number of operations whose result was printed at the time of their beginning.
+    instantaneous: usize,
 }
 
 impl RecordedHistory {
@@ -25,16 +27,18 @@ impl RecordedHistory {
     }
 
     fn entry(&mut self, at: u64, node: NodeId, text: &str) -> Result<(), &'static str> {
-        const MALFORMED: &str = "this line is not an entry of a history";
+        const MALFORMED: &str = "this line is not an entry of a history (`ID write NUMBER KEY`, `ID read - KEY`, \
+            `ID append NUMBER KEY`, `ID list - KEY`, `ID ok [NUMBERS]` or `ID failed`)";
         let parse = |word: Option<&str>| word.and_then(|word| word.parse::<u64>().ok()).ok_or(MALFORMED);
         let mut words = text.splitn(3, ' ');
-        let (number, verb, rest) =
-            (parse(words.next())?, words.next().ok_or(MALFORMED)?, words.next().unwrap_or_default());
+        let (id, verb, rest) =
+            (words.next().ok_or(MALFORMED)?.to_owned(), words.next().ok_or(MALFORMED)?, words.next().unwrap_or_default());
         if matches!(verb, "ok" | "failed") {
-            let index = self.pending.remove(&(node, number)).ok_or("no such operation has begun")?;
+            let (index, began) = self.pending.remove(&(node, id)).ok_or("no such operation has begun")?;
             let values =
                 rest.split_whitespace().map(|word| parse(Some(word))).collect::<Result<Vec<_>, _>>()?;
             let operation = &self.history.operations()[index.0 as usize];
+            self.instantaneous += usize::from(began == at);
             let end = match (verb, operation.function, operation.key) {
                 ("failed", ..) => OperationEnd::Fail,
                 (_, Function::Read, Key::List(_)) => OperationEnd::Read(ReadValue::List(values)),
@@ -62,7 +66,7 @@ impl RecordedHistory {
         };
         // A program may have many operations in flight, so each counts as a process of its own.
         let process = self.history.operations().len() as u64;
-        self.pending.insert((node, number), self.history.invoke(at, process, key, function));
+        self.pending.insert((node, id), (self.history.invoke(at, process, key, function), at));
         Ok(())
     }
 
@@ -89,9 +93,13 @@ impl RecordedHistory {
                 keys.iter()
                     .fold(what, |what, key| what.replace(&format!("{key} "), &format!("{key} ({name:?}) ")))
             });
+            let hint = match self.instantaneous * 2 > operations.len() {
+                true => "; most operations took no time, so check that the clients flush each line that they print",
+                false => "",
+            };
             Violation {
                 invariant: if invariant == "I14" { "linearizable".into() } else { invariant },
-                what: named,
+                what: named + hint,
             }
         })
     }

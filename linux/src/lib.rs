@@ -10,6 +10,7 @@ compile_error!(
 );
 
 // - `cluster`, `plan`, `scene`, `nodes_of`: the scenario; `record`, `history`, `antithesis`: judges
+// - `cluster_file`: the same scenario in TOML; `readiness`: the order of starts; `libraries`: what executables need
 // - `kernel`: the model of Linux, in safe code
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
@@ -21,6 +22,9 @@ mod antithesis;
 mod calendar;
 mod certificates;
 mod cluster;
+#[cfg(feature = "cluster-file")]
+#[doc(hidden)]
+pub mod cluster_file;
 mod crashes;
 mod explain;
 mod file_system;
@@ -28,10 +32,12 @@ mod history;
 mod imports;
 mod job;
 mod kernel;
+mod libraries;
 mod nodes_of;
 mod place;
 mod plan;
 mod processor;
+mod readiness;
 pub mod record;
 mod scene;
 mod switches;

@@ -1,4 +1,4 @@
-//! The command line over the scenarios of this repository.
+//! The command line over the scenarios of this repository, and over cluster files.
 
 use std::process::ExitCode;
 
@@ -7,5 +7,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    seedfast_campaign::scenario_files::install(seedfast_linux::cluster_file::parse);
     seedfast::cli::main(&seedfast_scenarios::all())
 }

@@ -55,6 +55,9 @@ impl Flavour {
         }
         if !self.contracts {
             cargo.arg("--no-default-features");
+        } else if tree != shell::root() {
+            // Copies with mutants run no cluster file.
+            cargo.args(["--no-default-features", "--features", "contracts"]);
         }
         eprintln!("$ {}", shell::line(&cargo));
         let built = shell::output(&mut cargo)?;

@@ -29,6 +29,7 @@ type CiStep = (&'static str, fn() -> TaskResult);
 const STEPS: &[CiStep] = &[
     ("format", format),
     ("JavaScript", javascript::run),
+    ("Python", crate::python::run),
     ("clippy", clippy),
     ("edges", edges::run),
     ("packages and their documentation", packages),
@@ -37,6 +38,7 @@ const STEPS: &[CiStep] = &[
     ("golden hashes", || task("golden")),
     ("determinism", || task("determinism")),
     ("campaign", campaign),
+    ("executables", crate::executables::in_ci),
     ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),

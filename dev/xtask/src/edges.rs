@@ -29,7 +29,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("example-bank", "server core"),
     ("runtime-sim", "sim core"),
     ("scenarios", "runtime-sim harness sim kv core"),
-    ("seedfast", "scenarios campaign sim core"),
+    ("seedfast", "scenarios linux campaign sim core"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.

@@ -8,6 +8,7 @@ mod copies;
 mod crates;
 mod determinism;
 mod edges;
+mod executables;
 mod fixtures;
 mod golden;
 mod guest;
@@ -16,6 +17,7 @@ mod javascript;
 mod lines;
 mod mutants;
 mod newcomer;
+mod python;
 mod shell;
 mod spec;
 mod torture;
@@ -48,6 +50,10 @@ enum DevelopmentTask {
     Examples,
     /// Runs published crates as unmodified programs (docs/simulating/found.md)
     Crates(crates::CratesArgs),
+    /// Installs Redis, etcd and PostgreSQL, and runs the cluster files (examples/executables/README.md)
+    Executables(executables::ExecutablesArgs),
+    /// Lints Python files and checks their types (needs Python with venv)
+    Python,
     /// Lints JavaScript files and checks their types (needs npm)
     Javascript,
     /// Checks that what was written against a release still works (dev/xtask/interface/README.md)
@@ -121,6 +127,8 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Tidy => ci::tidy(),
         DevelopmentTask::Examples => ci::examples(),
         DevelopmentTask::Crates(args) => crates::run(&args),
+        DevelopmentTask::Executables(args) => executables::run(&args),
+        DevelopmentTask::Python => python::run(),
         DevelopmentTask::Javascript => javascript::run(),
         DevelopmentTask::Interface(args) => interface::run(&args),
         DevelopmentTask::Readme(args) => newcomer::readme::run(&args),

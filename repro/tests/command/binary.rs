@@ -3,13 +3,13 @@
 use crate::fakes::{Ran, Scratch, read, read_text, saved_campaign};
 use std::process::{Command, Output, Stdio};
 
-fn seedfast(arguments: &[&str]) -> Command {
+pub(crate) fn seedfast(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedfast"));
     command.args(arguments).current_dir(std::env::temp_dir()).env_remove("RUST_BACKTRACE");
     command
 }
 
-fn ended(output: std::io::Result<Output>) -> Ran {
+pub(crate) fn ended(output: std::io::Result<Output>) -> Ran {
     let output = output.expect("the program can be started");
     let code = output.status.code().unwrap_or_else(|| panic!("a signal ended it: {output:?}")) as u8;
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();

@@ -2,6 +2,8 @@
 
 mod binary;
 mod ci;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod cluster_file;
 mod fakes;
 mod former;
 mod kinds;

@@ -2,6 +2,7 @@
 //! manual.
 
 mod clusters;
+mod executables;
 mod figures;
 mod first_build;
 mod page;
@@ -61,7 +62,7 @@ const SERVICES: &str = "example-services";
 
 /// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
 /// and of the machine have other first parts.
-const BENCHES: [(&str, BenchKind); 15] = [
+const BENCHES: [(&str, BenchKind); 16] = [
     ("host", BenchKind::Example(SERVICES, "bench")),
     ("world", BenchKind::Example("seedfast-sim", "raw")),
     ("core", BenchKind::Example("seedfast-core", "throughput")),
@@ -71,6 +72,7 @@ const BENCHES: [(&str, BenchKind); 15] = [
     ("kv", BenchKind::Service),
     (start::FIGURES, BenchKind::Start),
     ("everything", BenchKind::Long(everything)),
+    (executables::FIGURES, BenchKind::Long(executables::measure)),
     ("failover", BenchKind::Long(pauses::failover)),
     ("handover", BenchKind::Long(pauses::handover)),
     ("members", BenchKind::Long(pauses::members)),

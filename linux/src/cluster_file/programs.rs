@@ -1,0 +1,151 @@
+//! The tables `[server.NAME]`, `[client.NAME]` and `[after_heal.NAME]`.
+
+use super::commands::ParsedCommand;
+use super::values::{Checked, TomlEntry, in_order};
+use crate::Cluster;
+use crate::kernel::ProgramRole;
+use seedfast_campaign::names::kept;
+use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use std::path::Path;
+
+fn keys(role: ProgramRole) -> &'static [&'static str] {
+    match role {
+        ProgramRole::Server => &["command", "instances", "env", "files", "templates", "setup", "ready", "after", "audit"],
+        ProgramRole::Client => &["command", "instances", "env", "files", "templates", "setup"],
+        ProgramRole::AfterHeal => &["command", "env", "files", "templates", "setup"],
+    }
+}
+
+/// Adds the programs of one role.
+pub(super) fn add_all(
+    mut cluster: Cluster,
+    table: TomlEntry<'_>,
+    role: ProgramRole,
+    source: &mut ScenarioSource,
+) -> Checked<Cluster> {
+    let example = format!("[{}.NAME]", table.key);
+    let programs = table.entries(&example)?;
+    let names = Vec::from_iter(programs.iter().map(|program| (program.key, kept(program.key))));
+    for program in programs {
+        if !program.value.is_table() {
+            return Err(table.needs(&format!("the name of the program in its header: {example}")));
+        }
+        program.fields(&example, keys(role))?;
+        cluster = add(cluster, program, role, source)?;
+        for server in program.get("after").into_iter().flat_map(TomlEntry::elements) {
+            cluster = cluster.starts_after(server.choice(&names)?);
+        }
+        cluster.check_names().map_err(|why| program.mistake(why))?;
+    }
+    Ok(cluster)
+}
+
+fn add(cluster: Cluster, program: TomlEntry<'_>, role: ProgramRole, source: &mut ScenarioSource) -> Checked<Cluster> {
+    let [files, templates] = [files(program.get("files"), source)?, files(program.get("templates"), source)?];
+    let is_on_node = |path: &str| files.iter().chain(&templates).any(|(known, _)| known == plain(path));
+    let entry = program.get("command").ok_or_else(|| program.needs("a `command`"))?;
+    let command = ParsedCommand::parse(entry, is_on_node, source)?;
+    let instances = program.get("instances").map_or(Ok(1), |instances| instances.number(1..=64))? as u8;
+    let (name, executable) = (kept(program.key), &command.words[0]);
+    let mut cluster = match role {
+        ProgramRole::Server => cluster.executables(name, instances, executable),
+        ProgramRole::Client => cluster.client_executables(name, instances, executable),
+        ProgramRole::AfterHeal => cluster.after_heal_executable(name, executable),
+    };
+    cluster = command.install(cluster).args(&command.words[1..]);
+    for entry in program.get("env").map_or(Ok(Vec::new()), |env| env.entries("{ PORT = \"80\" }"))? {
+        cluster = cluster.env(variable(entry)?, entry.word()?);
+    }
+    for (path, bytes) in &files {
+        cluster = cluster.file(path, bytes.as_slice());
+    }
+    for (path, bytes) in &templates {
+        let text = decode(bytes).ok_or_else(|| program.mistake(format!("the template {path} is not text")))?;
+        cluster = cluster.template(path, text);
+    }
+    // After each command, so that what is missing has its line.
+    cluster.check_executables().map_err(|why| entry.mistake(why))?;
+    for entry in ["setup", "audit"].into_iter().filter_map(|key| program.get(key)) {
+        let command = ParsedCommand::parse(entry, is_on_node, source)?;
+        cluster = match entry.key {
+            "setup" => command.install(cluster).setup_command(command.words),
+            _ => command.install(cluster).audit_command(command.words),
+        };
+        cluster.check_executables().map_err(|why| entry.mistake(why))?;
+    }
+    program.get("ready").into_iter().try_fold(cluster, readiness)
+}
+
+fn readiness(cluster: Cluster, ready: TomlEntry<'_>) -> Checked<Cluster> {
+    match ready.fields("{ port = 5432 } or { line = \"listening\" }", &["port", "line"])?[..] {
+        [port @ TomlEntry { key: "port", .. }] => Ok(cluster.ready_on_port(port.number(1..=65_535)? as u16)),
+        [line] => Ok(cluster.ready_on_line(line.text()?)),
+        _ => Err(ready.needs("either `port` or `line`")),
+    }
+}
+
+/// Returns the key of an entry as the name of a variable.
+pub(super) fn variable(entry: TomlEntry<'_>) -> Checked<&str> {
+    if entry.key.is_empty() || entry.key.contains(['=', '\0']) {
+        return Err(entry.mistake(format!("{:?} cannot be the name of a variable", entry.key)));
+    }
+    Ok(entry.key)
+}
+
+pub(super) fn read(entry: TomlEntry<'_>, path: &str, source: &mut ScenarioSource) -> Checked<Vec<u8>> {
+    let place = source.directory().join(path);
+    source.read(path).map_err(|why| entry.mistake(format!("cannot read {}: {why}", place.display())))
+}
+
+pub(super) fn plain(path: &str) -> &str {
+    path.trim_start_matches("./").trim_end_matches('/')
+}
+
+/// The paths of files on a node, and their contents.
+type PlacedFiles = Vec<(String, Vec<u8>)>;
+
+/// Reads a list of paths, or a table from paths on the node to texts or to `{ from = PATH }`.
+fn files(entry: Option<TomlEntry<'_>>, source: &mut ScenarioSource) -> Checked<PlacedFiles> {
+    let (Some(entry), mut files) = (entry, Vec::new()) else { return Ok(Vec::new()) };
+    let Some(table) = entry.value.as_table() else {
+        for from in entry.elements() {
+            files.extend(copy(from, destination(from, from.text()?)?, source)?);
+        }
+        return Ok(files);
+    };
+    for file in in_order(table) {
+        let to = destination(file, file.key)?;
+        match (file.value.as_str(), file.get("from")) {
+            (Some(text), _) => files.push((to.to_owned(), text.into())),
+            (_, Some(from)) => files.extend(file.fields("", &["from"]).and_then(|_| copy(from, to, source))?),
+            _ => return Err(file.needs("its text or { from = \"PATH\" }, and quotes if its name has a dot")),
+        }
+    }
+    Ok(files)
+}
+
+fn destination<'a>(entry: TomlEntry<'_>, path: &'a str) -> Checked<&'a str> {
+    if Path::new(path).file_name().is_none() || path.split('/').any(|step| step == "..") {
+        return Err(entry.mistake(format!(
+            "{path:?} cannot be a path on the node; choose one with {{ \"NAME\" = {{ from = {path:?} }} }}"
+        )));
+    }
+    Ok(plain(path))
+}
+
+/// Reads a file, or all files below a directory.
+fn copy(from: TomlEntry<'_>, to: &str, source: &mut ScenarioSource) -> Checked<PlacedFiles> {
+    let path = plain(from.text()?);
+    let suffixes = match source.list(path) {
+        Some(names) => names.iter().map(|name| format!("/{name}")).collect(),
+        None => vec![String::new()],
+    };
+    let mut files = Vec::new();
+    for suffix in suffixes {
+        let bytes = read(from, &format!("{path}{suffix}"), source)?;
+        // Linux cannot start a script with a byte order mark or with the line breaks of Windows.
+        let script = decode(&bytes).filter(|text| text.starts_with("#!"));
+        files.push((format!("{to}{suffix}"), script.map_or(bytes, String::into_bytes)));
+    }
+    Ok(files)
+}

@@ -1,0 +1,68 @@
+//! Notices when a server is ready for the first time, and holds back the programs that wait for that.
+
+use super::Kernel;
+use seedfast_boundary::{NodeId, PeerSet};
+use std::cell::Cell;
+use std::fmt;
+
+/// What shows that a server is ready.
+#[derive(Clone)]
+pub(crate) enum ReadySign {
+    Line(String),
+    Port(u16),
+}
+
+impl fmt::Display for ReadySign {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ReadySign::Line(text) => write!(to, "printed {text:?}"),
+            ReadySign::Port(port) => write!(to, "listened on port {port}"),
+        }
+    }
+}
+
+/// The readiness of all nodes of a run.
+#[derive(Default)]
+pub(crate) struct RunReadiness {
+    /// The sign of each node.
+    pub(crate) signs: Vec<Option<ReadySign>>,
+    /// The nodes for which each node waits.
+    pub(crate) awaited: Vec<PeerSet>,
+    /// The nodes that have not shown their sign yet.
+    pub(crate) pending: Cell<PeerSet>,
+}
+
+impl RunReadiness {
+    pub(crate) fn missing_sign(&self, node: u8) -> Option<&ReadySign> {
+        self.signs.get(usize::from(node))?.as_ref().filter(|_| self.pending.get().contains(NodeId(node)))
+    }
+
+    pub(super) fn holds_back(&self, node: u8) -> bool {
+        self.pending.get().iter().any(|server| self.awaited[usize::from(node)].contains(server))
+    }
+
+    pub(super) fn is_sign(&self, node: u8, line: &[u8]) -> bool {
+        let Some(ReadySign::Line(text)) = self.missing_sign(node) else { return false };
+        let mut plain = Vec::new();
+        super::console::without_colours(line, &mut plain);
+        String::from_utf8_lossy(&plain).contains(text)
+    }
+}
+
+impl Kernel {
+    pub(super) fn check_ready_port(&mut self) {
+        if let Some(ReadySign::Port(port)) = self.cluster.readiness.missing_sign(self.setup.node)
+            && self.network.listens_on(*port)
+        {
+            self.become_ready();
+        }
+    }
+
+    pub(super) fn become_ready(&mut self) {
+        // A setup may run the server itself for a while.
+        if !self.supervisor.is_preparing {
+            self.cluster.readiness.pending.update(|pending| pending.without(NodeId(self.setup.node)));
+            self.notice(format_args!("ready"));
+        }
+    }
+}
