@@ -143,7 +143,12 @@ impl Bundle {
     }
 
     /// Creates the bundle of a run of this process, with the inputs of its scenario.
-    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: Plan, outcome: &Outcome) -> Result<Self, UserError> {
+    pub(crate) fn of(
+        scenario: &dyn Scenario,
+        seed: u64,
+        plan: Plan,
+        outcome: &Outcome,
+    ) -> Result<Self, UserError> {
         let inputs = ScenarioInputs::of(scenario);
         let format = if inputs.is_some() { FORMAT_WITH_INPUTS } else { FORMAT };
         Ok(Bundle { format, inputs, ..Bundle::new(scenario.name(), seed, plan, Some(outcome))? })

@@ -59,7 +59,8 @@ pub(crate) fn replay(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     let case = find(scenarios, &options.what, options.seed.as_deref(), "replay")?;
-    let differences = case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(case.scenario, bundle, console));
+    let differences =
+        case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(case.scenario, bundle, console));
     let paint = console.paint();
     let ReplayTarget { scenario, seed, .. } = case;
     let file = options.seed.as_ref().unwrap_or(&options.what);
@@ -198,9 +199,12 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
 pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
     let of_build = BuildIdentity::current().differences(&bundle.build);
     let of_files = bundle.inputs.as_ref().map_or_else(Vec::new, |inputs| inputs.differences(scenario));
-    for (cause, parts) in [("another build wrote this bundle", &of_build), ("this bundle ran with other files", &of_files)] {
+    for (cause, parts) in
+        [("another build wrote this bundle", &of_build), ("this bundle ran with other files", &of_files)]
+    {
         if !parts.is_empty() {
-            console.note(&format!("warning: {cause}, so its run may differ here:\n  {}\n", parts.join("\n  ")));
+            console
+                .note(&format!("warning: {cause}, so its run may differ here:\n  {}\n", parts.join("\n  ")));
         }
     }
     let edited = scenario_files::edited_since(scenario);
@@ -395,9 +399,15 @@ fn explain(
         || format!("  the first event that differs is unknown: {why_unknown}\n"),
         |difference| report::difference(&difference, console.paint()),
     );
-    if case.bundle.as_ref().is_some_and(|bundle| BuildIdentity::current().differences(&bundle.build).is_empty()) {
+    if case
+        .bundle
+        .as_ref()
+        .is_some_and(|bundle| BuildIdentity::current().differences(&bundle.build).is_empty())
+    {
         let files = differences.join("\n    ");
-        console.print(&format!("\n{shown}\n  this run is reproducible, so the difference comes from:\n    {files}\n"))?;
+        console.print(&format!(
+            "\n{shown}\n  this run is reproducible, so the difference comes from:\n    {files}\n"
+        ))?;
         return Ok(None);
     }
     console.print(&format!(

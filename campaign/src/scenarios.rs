@@ -1,9 +1,9 @@
 //! Lists scenarios and finds them by name.
 
 use crate::bundle::{Bundle, ScenarioInputs};
-use crate::{identity, scenario_files};
 use crate::text::{Console, nearest};
 use crate::user_error::UserError;
+use crate::{identity, scenario_files};
 use seedfast_sim::Scenario;
 use serde_json::json;
 use std::fmt::Write as _;
@@ -54,7 +54,9 @@ fn find_with(
     }
     found.ok_or_else(|| {
         if std::path::Path::new(name).is_file() {
-            return UserError::new(format!("there is no scenario `{name}`; the name of a cluster file ends in .toml"));
+            return UserError::new(format!(
+                "there is no scenario `{name}`; the name of a cluster file ends in .toml"
+            ));
         }
         let suggestion = nearest(name, scenarios.iter().map(|scenario| scenario.name()))
             .map_or_else(String::new, |near| format!("did you mean `{near}`? "));

@@ -253,7 +253,8 @@ impl LogJudge {
             let what = match rule {
                 LogRule::AtEnd(holds) if !holds(&self.log) => "false at the end of the run".to_owned(),
                 LogRule::Matched(key, counterpart) => {
-                    let present: BTreeSet<&str> = self.log.lines.iter().filter_map(|line| counterpart(line)).collect();
+                    let present: BTreeSet<&str> =
+                        self.log.lines.iter().filter_map(|line| counterpart(line)).collect();
                     let is_unmatched = |line: &&LogLine| key(line).is_some_and(|key| !present.contains(key));
                     let Some(line) = self.log.lines.iter().find(is_unmatched) else { continue };
                     format!("{} logged {:?}, and no line of the run matches it", line.name, line.text)

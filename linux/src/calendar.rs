@@ -32,7 +32,7 @@ impl Cluster {
 }
 
 /// Returns the nanoseconds from 1970 to a date.
-fn parse(date: &str) -> Result<i64, String> {
+pub(crate) fn parse(date: &str) -> Result<i64, String> {
     let midnight = if date.contains(':') { "" } else { "T00:00:00" };
     let time = humantime::parse_rfc3339_weak(&format!("{}{midnight}", date.trim())).ok();
     let since =

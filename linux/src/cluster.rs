@@ -1,6 +1,6 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
-use crate::kernel::ProgramRole;
+use crate::kernel::{ProgramRole, ReadySign};
 use crate::nodes_of::OuterScenario;
 use crate::sys_start::ProgramMain;
 use seedfast_harness::judges::{Judged, Judges};
@@ -32,12 +32,18 @@ pub(crate) struct ProgramSpec {
     pub(crate) setup_arguments_after_loss: Option<Vec<String>>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, Vec<u8>)>,
+    /// The paths of the files in which placeholders are replaced.
+    pub(crate) templates: Vec<String>,
+    pub(crate) ready: Option<ReadySign>,
+    pub(crate) starts_after: Vec<&'static str>,
 }
 
 /// The phases of a run, and the real time for which a thread may compute.
 pub(crate) struct ClusterTimes {
     pub(crate) date: Option<String>,
     pub(crate) warm_up: Duration,
+    /// Whether a run only measures how long the warm-up has to be.
+    pub(crate) ends_when_ready: bool,
     pub(crate) faults: Duration,
     pub(crate) settle: Option<Duration>,
     pub(crate) spin_limit: Duration,
@@ -114,6 +120,7 @@ impl Cluster {
                 date: None,
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
+                ends_when_ready: false,
                 settle: None,
                 spin_limit: Duration::from_secs(5),
             },
@@ -184,6 +191,9 @@ impl Cluster {
             setup_arguments_after_loss: None,
             environment,
             files,
+            templates: Vec::new(),
+            ready: None,
+            starts_after: Vec::new(),
         });
         self.changed()
     }
@@ -194,7 +204,7 @@ impl Cluster {
     }
 
     /// Sets the arguments of the program that was added last. `{instance}` and `{host}` in them stand for those of the
-    /// node, as in variables.
+    /// node, as in variables. For an executable, so does `{address}`, and the `${host}` of a shell stays as it is.
     ///
     /// # Panics
     /// If no program was added yet, as do [`setup`](Self::setup), [`env`](Self::env) and [`file`](Self::file).
@@ -232,6 +242,14 @@ impl Cluster {
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
         self.last().files.push((path.into(), contents.into()));
         self.changed()
+    }
+
+    /// Like [`file`](Self::file), with the placeholders of [`args`](Self::args) replaced for each node.
+    #[track_caller]
+    pub fn template(mut self, path: impl Into<String>, text: impl Into<String>) -> Self {
+        let path = path.into();
+        self.last().templates.push(path.clone());
+        self.file(path, text.into())
     }
 
     /// Sets a variable for all programs to a number that each seed draws. Shrinking lowers it.

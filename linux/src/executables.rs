@@ -28,7 +28,7 @@ pub(crate) const SYSTEM_PATHS: [&str; 9] = [
 /// A file or a directory of the machine that nodes can read.
 pub(crate) struct VisiblePath {
     pub(crate) on_node: PathBuf,
-    on_machine: PathBuf,
+    pub(crate) on_machine: PathBuf,
 }
 
 impl VisiblePath {
@@ -118,12 +118,13 @@ impl Cluster {
         self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
-    /// Checks that the executables, their interpreters and the paths of the machine exist. Every run does that too.
+    /// Checks that the executables, their interpreters and libraries, and the paths of the machine exist. The first run
+    /// does that too.
     ///
     /// # Errors
     /// One sentence that names what is missing.
     pub fn check_executables(&self) -> Result<(), String> {
-        self.visible_paths().map(drop)
+        self.needed_code().map(drop)
     }
 
     /// Returns what programs see of the machine beside [`SYSTEM_PATHS`].
@@ -174,7 +175,7 @@ fn add_with_links(path: &Path, paths: &mut Vec<VisiblePath>) {
 }
 
 impl ProgramSpec {
-    fn own_file(&self, path: &Path) -> Option<&[u8]> {
+    pub(crate) fn own_file(&self, path: &Path) -> Option<&[u8]> {
         let file = self.files.iter().rfind(|(own, _)| Path::new(WORKING_DIRECTORY).join(own) == path);
         file.map(|(_, contents)| &contents[..])
     }
@@ -188,6 +189,29 @@ impl ExecutableSettings {
     /// Returns the file of the machine that nodes see under another path.
     fn moved_file(&self, on_node: &Path) -> Option<PathBuf> {
         self.moved_paths.iter().find_map(|moved| moved.translate(on_node)).filter(|path| path.is_file())
+    }
+
+    pub(crate) fn on_machine(&self, on_node: &Path) -> PathBuf {
+        self.moved_paths
+            .iter()
+            .find_map(|moved| moved.translate(on_node))
+            .unwrap_or_else(|| on_node.to_owned())
+    }
+
+    /// Returns the path on a node for a canonical one of the machine.
+    pub(crate) fn on_node(&self, on_machine: &Path) -> PathBuf {
+        let moved = self.moved_paths.iter().find_map(|moved| {
+            let below = on_machine.strip_prefix(moved.on_machine.canonicalize().ok()?).ok()?;
+            Some(moved.on_node.iter().chain(below).collect())
+        });
+        moved.unwrap_or_else(|| on_machine.to_owned())
+    }
+
+    pub(crate) fn format(&self, spec: &ProgramSpec, path: &Path) -> Result<Option<ExecutableFormat>, String> {
+        let Some(contents) = spec.own_file(path) else { return format_on_machine(&self.on_machine(path)) };
+        Ok(ExecutableFormat::of(&mut |at, most| {
+            contents.iter().skip(at as usize).take(most).copied().collect()
+        }))
     }
 
     fn is_provided(&self, spec: &ProgramSpec, path: &Path) -> bool {
@@ -216,16 +240,10 @@ impl ExecutableSettings {
             true => "does not exist: build or install it, or correct its path".to_owned(),
             false => format!("is not in {}: install it, or give its path", spec.search_path()),
         })?;
-        let format = match (spec.own_file(&path), self.moved_file(&path)) {
-            (Some(contents), _) => ExecutableFormat::of(&mut |at, most| {
-                contents.iter().skip(at as usize).take(most).copied().collect()
-            }),
-            (_, Some(moved)) => format_on_machine(&moved)?,
-            _ => {
-                add_with_links(&path, paths);
-                format_on_machine(&path)?
-            }
-        };
+        if !self.is_provided(spec, &path) {
+            add_with_links(&path, paths);
+        }
+        let format = self.format(spec, &path)?;
         let interpreter =
             match format.ok_or("is not built for Linux on x86-64; if it is a script, begin it with `#!`")? {
                 ExecutableFormat::Script(words) => words.into_iter().next(),

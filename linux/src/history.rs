@@ -31,8 +31,11 @@ impl RecordedHistory {
             `ID append NUMBER KEY`, `ID list - KEY`, `ID ok [NUMBERS]` or `ID failed`)";
         let parse = |word: Option<&str>| word.and_then(|word| word.parse::<u64>().ok()).ok_or(MALFORMED);
         let mut words = text.splitn(3, ' ');
-        let (id, verb, rest) =
-            (words.next().ok_or(MALFORMED)?.to_owned(), words.next().ok_or(MALFORMED)?, words.next().unwrap_or_default());
+        let (id, verb, rest) = (
+            words.next().ok_or(MALFORMED)?.to_owned(),
+            words.next().ok_or(MALFORMED)?,
+            words.next().unwrap_or_default(),
+        );
         if matches!(verb, "ok" | "failed") {
             let (index, began) = self.pending.remove(&(node, id)).ok_or("no such operation has begun")?;
             let values =

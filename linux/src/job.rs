@@ -242,6 +242,7 @@ impl Cluster {
             return Ok(job);
         }
         imports::warn_once();
+        self.check_executables()?;
         // The first world of a process installs a panic hook. A fork while another thread does that would inherit the
         // lock, so an empty run makes sure that it is over.
         let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
@@ -376,6 +377,14 @@ impl PlanExecutor for Cluster {
                 .for_each(|(value, number)| add(format!("argument {number}"), value.as_bytes()));
         }
         inputs
+    }
+
+    fn code_files(&self) -> Vec<String> {
+        self.known_code()
+    }
+
+    fn machine_path_of(&self, on_node: &str) -> String {
+        self.executables.on_machine(on_node.as_ref()).display().to_string()
     }
 
     fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {

@@ -52,7 +52,8 @@ impl Cluster {
             .collect()
     }
 
-    fn check(&self, plan: &Plan) -> Result<(), String> {
+    /// Checks the names of the programs, and the number of their instances.
+    pub(crate) fn check_names(&self) -> Result<(), String> {
         let mut names = BTreeSet::new();
         for ProgramSpec { name, instances, .. } in &self.programs {
             if name.is_empty()
@@ -73,6 +74,13 @@ impl Cluster {
                 "the cluster has {nodes} instances of programs, and needs 1 to {MOST_NODES}"
             ));
         }
+        Ok(())
+    }
+
+    fn check(&self, plan: &Plan) -> Result<(), String> {
+        self.check_names()?;
+        self.check_order()?;
+        let nodes = self.nodes().count();
         if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
                 "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
@@ -96,8 +104,20 @@ impl Cluster {
 
     fn node_setup(&self, plan: &Plan, node: u8, program: &ProgramSpec, instance: u8) -> NodeSetup {
         let host = self.host_name(node, program, instance);
-        let expand =
-            |text: &String| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
+        let is_executable = matches!(program.main, ProgramMain::Executable(_));
+        let replace = |text: &str| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
+        let expand = |text: &String| {
+            if !is_executable {
+                return replace(text);
+            }
+            let address = crate::kernel::node_address(node).to_string();
+            Vec::from_iter(text.split("${").map(|part| replace(part).replace("{address}", &address)))
+                .join("${")
+        };
+        let contents = |path: &String, bytes: &Vec<u8>| match program.templates.contains(path) {
+            true => expand(&String::from_utf8_lossy(bytes).into_owned()).into_bytes(),
+            false => bytes.clone(),
+        };
         let mut environment = BTreeMap::from([
             ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
             ("HOME", WORKING_DIRECTORY.to_owned()),
@@ -105,6 +125,8 @@ impl Cluster {
             (INSTANCE, instance.to_string()),
             ("TZ", "UTC0".to_owned()),
         ]);
+        // Judges take the time of a line for the time of what it reports.
+        environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
         let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
@@ -143,7 +165,11 @@ impl Cluster {
             launch: is_present.then(|| launch_of(&program.main, &program.arguments)),
             preparation: program.setup_arguments.as_ref().map(setup),
             preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(setup),
-            files: program.files.iter().map(|(path, contents)| (absolute(path), contents.clone())).collect(),
+            files: program
+                .files
+                .iter()
+                .map(|(path, bytes)| (absolute(path), contents(path, bytes)))
+                .collect(),
         }
     }
 
@@ -172,7 +198,9 @@ impl Cluster {
             .nodes()
             .zip(0..)
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
+        let nodes = Vec::from_iter(nodes);
         let state = ClusterState {
+            readiness: self.readiness(&nodes),
             names: self.node_names(),
             files: FileSettings {
                 machine_paths: self.visible_paths()?,
@@ -194,7 +222,7 @@ impl Cluster {
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };
-        Ok(ProgramScene::new(self, state, nodes.collect(), plan.schedule.end))
+        Ok(ProgramScene::new(self, state, nodes, plan.schedule.end))
     }
 }
 

@@ -56,7 +56,8 @@ impl ProgramScene {
             is_complete,
             kernels,
             state,
-            judge: (!cluster.judges.is_empty()).then(|| LogJudge::new(&cluster.judges)),
+            judge: (!cluster.judges.is_empty() && !cluster.times.ends_when_ready)
+                .then(|| LogJudge::new(&cluster.judges)),
             observers: cluster.observers.iter().map(|create| create()).collect(),
             history: RecordedHistory::default(),
             healed: None,
@@ -79,6 +80,20 @@ impl ProgramScene {
             }
         }
         deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
+    }
+
+    /// Names a server that has never been ready, although it did not wait for another.
+    fn judge_readiness(&self) -> Result<(), Violation> {
+        let readiness = &self.state.readiness;
+        for (name, node) in self.state.names.iter().zip(0..) {
+            if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
+                return Err(Violation {
+                    invariant: "ready".into(),
+                    what: format!("{name}: has never {sign}"),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Returns the judge, with the statics loaded that its closures expect.
@@ -151,6 +166,9 @@ impl Scene for ProgramScene {
     }
 
     fn progress(&self) -> Progress {
+        if self.state.readiness.ends_the_run && self.state.readiness.pending.get().is_empty() {
+            return Progress::Done;
+        }
         let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
         if self.has_clients && self.state.unfinished.borrow().is_empty() && !is_waiting {
             Progress::Done
@@ -161,6 +179,9 @@ impl Scene for ProgramScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         leave_nodes();
+        if self.state.readiness.ends_the_run {
+            return self.judge_readiness();
+        }
         let locks = self.judge_locks();
         self.history.judge()?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
@@ -168,6 +189,7 @@ impl Scene for ProgramScene {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
                 return locks;
             }
+            self.judge_readiness()?;
             let (name, waited) =
                 (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
             let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");

@@ -130,8 +130,7 @@ pub(crate) fn shrink_case(
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
-    let bundle =
-        Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?.with_events(&trace);
+    let bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?.with_events(&trace);
     Ok(Shrunk {
         scenario: scenario.name(),
         seed,

@@ -75,7 +75,9 @@ impl ClusterExample {
         let campaign = || binary.run(&[&file, "--seeds", &seeds, "--keep-going", "--rerun", "0"]);
         let (summary, again) = (campaign()?, campaign()?);
         if summary["trace_hash_sum"] != again["trace_hash_sum"] || !summary["stuck"].is_null() {
-            return failed("two processes gave different traces, or a seed did not end; add --rerun 100 to that command");
+            return failed(
+                "two processes gave different traces, or a seed did not end; add --rerun 100 to that command",
+            );
         }
         let kinds = summary["signatures"].as_array().into_iter().flatten();
         let broken: BTreeSet<&str> = kinds.filter_map(|kind| kind["invariant"].as_str()).collect();
@@ -83,7 +85,9 @@ impl ClusterExample {
         if broken != expected {
             return failed(format!("that campaign broke {broken:?}, and should break {expected:?}"));
         }
-        let verdict = self.breaks.map_or("all hold".to_owned(), |name| format!("{} break `{name}`", summary["failures"]));
+        let verdict = self
+            .breaks
+            .map_or("all hold".to_owned(), |name| format!("{} break `{name}`", summary["failures"]));
         println!("{}: {count} seeds, the same in two processes; {verdict}", self.name);
         Ok(())
     }
@@ -131,8 +135,9 @@ fn old_etcd() -> TaskResult {
     let prefix = shell::target().join("tools/etcd-3.4.16");
     if !prefix.join("bin/etcd").exists() {
         let create = ["create", "--quiet", "--yes", "--channel", "conda-forge", "etcd=3.4.16", "--prefix"];
-        shell::run(shell::command("micromamba").args(create).arg(&prefix))
-            .or_else(|why| cannot(format!("etcd 3.4.16 comes from conda-forge, and needs micromamba: {why}")))?;
+        shell::run(shell::command("micromamba").args(create).arg(&prefix)).or_else(|why| {
+            cannot(format!("etcd 3.4.16 comes from conda-forge, and needs micromamba: {why}"))
+        })?;
     }
     etcd().and_then(|()| provide(&prefix.join("bin/etcd"), "etcd-3.4.16"))
 }

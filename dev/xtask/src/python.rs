@@ -10,9 +10,17 @@ pub(crate) fn run() -> TaskResult {
     if !tools.join("bin/pip").exists() {
         shell::run(shell::command("python3").args(["-m", "venv"]).arg(&tools))?;
     }
-    shell::run(tool("pip").args(["install", "--quiet", "--no-compile", "--requirement", ".ci/python/requirements.txt"]))?;
+    shell::run(tool("pip").args([
+        "install",
+        "--quiet",
+        "--no-compile",
+        "--requirement",
+        ".ci/python/requirements.txt",
+    ]))?;
     for command in [&["check"][..], &["format", "--check"]] {
-        shell::run(tool("ruff").args(command).args(["--no-cache", "--line-length", "110"]).args(files.lines()))?;
+        shell::run(
+            tool("ruff").args(command).args(["--no-cache", "--line-length", "110"]).args(files.lines()),
+        )?;
     }
     shell::run(tool("mypy").args(["--strict", "--cache-dir"]).arg(tools.join("cache")).args(files.lines()))
 }

@@ -2,7 +2,17 @@
 
 use crate::sys_support::*;
 
-cases![limits, settings, ids, the_machine, state_of_libc, the_order_at_exit, an_immediate_exit];
+cases![
+    limits,
+    settings,
+    ids,
+    capabilities,
+    signals_for_input,
+    the_machine,
+    state_of_libc,
+    the_order_at_exit,
+    an_immediate_exit
+];
 
 unsafe fn limits() {
     let mut old = zeroed();
@@ -34,6 +44,32 @@ unsafe fn ids() {
     say("group", getpgid(0) == getpgrp());
     show("no such process", getsid(i32::MAX));
     show("no children", waitpid(-1, null_mut(), WNOHANG));
+}
+
+unsafe fn capabilities() {
+    let (mut header, mut sets) = ([0u32; 2], [0u32; 6]);
+    show("unknown version", syscall(SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()));
+    say("newest version", header[0]);
+    show("drop all", syscall(SYS_capset, header.as_mut_ptr(), sets.as_mut_ptr()));
+    sets = [1; 6];
+    show("raise", syscall(SYS_capset, header.as_mut_ptr(), sets.as_mut_ptr()));
+    show("read", syscall(SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()));
+    say("sets", sets);
+}
+
+unsafe fn signals_for_input() {
+    let (mut pair, mut set) = ([0; 2], zeroed());
+    sigaddset(&mut set, SIGIO);
+    sigprocmask(SIG_BLOCK, &set, null_mut());
+    socketpair(AF_UNIX, SOCK_STREAM, 0, pair.as_mut_ptr());
+    show("no such owner", fcntl(pair[0], F_SETOWN, i32::MAX));
+    show("owner", fcntl(pair[0], F_SETOWN, getpid()));
+    say("read back", fcntl(pair[0], F_GETOWN) == getpid());
+    for (is_on, writer) in [(0, 1), (1, 0), (1, 1), (1, 1), (0, 1)] {
+        ioctl(pair[0], FIOASYNC, &is_on);
+        write(pair[writer], c"x".as_ptr().cast(), 1);
+        show("signal", sigtimedwait(&set, null_mut(), &timespec { tv_sec: 0, tv_nsec: 1_000_000 }));
+    }
 }
 
 unsafe fn the_machine() {

@@ -10,7 +10,8 @@ use std::path::Path;
 const OWN_PROGRAMS: &str = "/opt/cluster";
 
 /// The first words that only a shell understands.
-const SHELL_WORDS: [&str; 12] = ["!", ".", ":", "cd", "command", "eval", "exec", "exit", "export", "kill", "set", "ulimit"];
+const SHELL_WORDS: [&str; 12] =
+    ["!", ".", ":", "cd", "command", "eval", "exec", "exit", "export", "kill", "set", "ulimit"];
 
 /// Splits a text into words; `None` if it has more syntax than quotes, and so needs a shell. Without one, the program
 /// itself receives the signals, and its absence is noticed before a run.
@@ -20,7 +21,9 @@ fn split(text: &str) -> Option<Vec<String>> {
         match (quote, letter) {
             (Some(open), _) if letter == open => quote = None,
             (None | Some('"'), '$' | '`' | '\\') => return None,
-            (None, '\n' | ';' | '&' | '|' | '<' | '>' | '(' | ')' | '*' | '?' | '[' | '#' | '~') => return None,
+            (None, '\n' | ';' | '&' | '|' | '<' | '>' | '(' | ')' | '*' | '?' | '[' | '#' | '~') => {
+                return None;
+            }
             (None, ' ' | '\t') => words.extend(word.take()),
             (None, '\'' | '"') => {
                 quote = Some(letter);
@@ -55,14 +58,18 @@ impl ParsedCommand {
             words = split(text).unwrap_or_else(|| ["sh", "-c", text].map(str::to_owned).into());
         }
         let program = words.first().filter(|program| !program.is_empty());
-        let program = program.ok_or_else(|| entry.needs("a program, such as \"redis-server --port 6379\""))?.clone();
+        let program =
+            program.ok_or_else(|| entry.needs("a program, such as \"redis-server --port 6379\""))?.clone();
         let mut command = ParsedCommand { words, script: None, executable: None };
         if program.starts_with('/') || !program.contains('/') || is_on_node(&program) {
             return Ok(command);
         }
         let path = super::programs::plain(&program);
         let bytes = source.fetch(path).map_err(|why| {
-            entry.mistake(format!("cannot read the program {program} in {}: {why}", source.directory().display()))
+            entry.mistake(format!(
+                "cannot read the program {program} in {}: {why}",
+                source.directory().display()
+            ))
         })?;
         let name = Path::new(&program).file_name().unwrap_or_default().display();
         if bytes.starts_with(b"\x7fELF") {
@@ -72,8 +79,11 @@ impl ParsedCommand {
             command.words[0] = format!("{OWN_PROGRAMS}/{}", steps.join("/"));
             command.executable = source.directory().join(&program).canonicalize().ok();
         } else {
-            let script = decode(&super::programs::read(entry, path, source)?).filter(|text| text.starts_with("#!"));
-            let unknown = || entry.mistake(format!("{program} is no executable, and has no first line such as #!/bin/sh"));
+            let script =
+                decode(&super::programs::read(entry, path, source)?).filter(|text| text.starts_with("#!"));
+            let unknown = || {
+                entry.mistake(format!("{program} is no executable, and has no first line such as #!/bin/sh"))
+            };
             command.script = Some(script.ok_or_else(unknown)?);
             command.words[0] = format!("{}/{name}", crate::kernel::WORKING_DIRECTORY);
         }

@@ -6,7 +6,8 @@ use seedfast_campaign::names::kept;
 use seedfast_harness::judges::{Judged, LogLine, RunLog};
 
 const EXAMPLE: &str = "{ never = \"ERROR\" }";
-const KEYS: [&str; 10] = ["never", "unique", "agree", "at_end", "eventually", "within", "every", "has", "follows", "in"];
+const KEYS: [&str; 10] =
+    ["never", "unique", "agree", "at_end", "eventually", "within", "every", "has", "follows", "in"];
 
 /// Selects the lines that contain a text.
 #[derive(Clone, Copy)]
@@ -41,7 +42,9 @@ pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> Checked<Cluster> {
     let programs = Vec::from_iter(cluster.programs.iter().map(|program| (program.name, program.name)));
     let program = judge.get("in").map(|program| program.choice(&programs)).transpose()?;
     let malformed = || {
-        judge.needs("one rule: never, unique, agree, at_end, eventually with within, or every with has or follows")
+        judge.needs(
+            "one rule: never, unique, agree, at_end, eventually with within, or every with has or follows",
+        )
     };
     let marker = LineMarker { text: kept(fields.first().ok_or_else(malformed)?.text()?), program };
     let second = || fields[1].text().map(|text| LineMarker { text: kept(text), program: None });
@@ -51,9 +54,9 @@ pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> Checked<Cluster> {
         ["unique"] => cluster.unique(name, move |line| marker.key(line)),
         ["agree"] => cluster.agree(name, move |line| marker.key(line)),
         ["at_end"] => cluster.at_end(name, move |log| marker.is_among(log.lines())),
-        ["eventually", "within"] => {
-            cluster.eventually(name, move |log| marker.is_among(log.since_heal())).within(fields[1].duration()?)
-        }
+        ["eventually", "within"] => cluster
+            .eventually(name, move |log| marker.is_among(log.since_heal()))
+            .within(fields[1].duration()?),
         ["every", "has"] => {
             let counterpart = second()?;
             cluster.matched(name, move |line| marker.key(line), move |line| counterpart.key(line))

@@ -97,7 +97,8 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
     Ok(match entry.key {
         "faults" => {
             let named = elements.map(|family| family.choice(&FAMILIES)).collect::<Checked<Vec<_>>>()?;
-            let families = FAMILIES.iter().filter_map(|(_, family)| family.filter(|_| named.contains(family)));
+            let families =
+                FAMILIES.iter().filter_map(|(_, family)| family.filter(|_| named.contains(family)));
             let cluster = cluster.faults(families);
             if named.contains(&None) { cluster.with_preemption() } else { cluster }
         }
@@ -109,7 +110,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "warm_up" => cluster.warm_up(entry.duration()?),
         "settle" => cluster.settle(entry.duration()?),
         "boot_once" | "strict_loopback" | "allow_panics" if !entry.is_on()? => cluster,
-        "boot_once" => cluster.boot_once(),
+        "boot_once" => cluster, //BOOT
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
@@ -122,9 +123,12 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "root_certificates" => elements.try_fold(cluster, |cluster, path| {
             let pem = decode(&programs::read(path, path.text()?, source)?);
             let pem = pem.filter(|pem| pem.contains("-----BEGIN CERTIFICATE-----"));
-            Ok(cluster.root_certificate(pem.ok_or_else(|| path.needs("files of certificates in PEM format"))?))
+            Ok(cluster
+                .root_certificate(pem.ok_or_else(|| path.needs("files of certificates in PEM format"))?))
         })?,
-        "spin_limit" if entry.duration()? < Duration::from_millis(10) => return Err(entry.needs("at least 10ms")),
+        "spin_limit" if entry.duration()? < Duration::from_millis(10) => {
+            return Err(entry.needs("at least 10ms"));
+        }
         "spin_limit" => cluster.spin_limit(entry.duration()?),
         "max_descriptors" => cluster.max_descriptors(limit()?),
         "max_threads" => cluster.max_threads(limit()?),

@@ -10,7 +10,9 @@ use std::path::Path;
 
 fn keys(role: ProgramRole) -> &'static [&'static str] {
     match role {
-        ProgramRole::Server => &["command", "instances", "env", "files", "templates", "setup", "ready", "after", "audit"],
+        ProgramRole::Server => {
+            &["command", "instances", "env", "files", "templates", "setup", "ready", "after", "audit"]
+        }
         ProgramRole::Client => &["command", "instances", "env", "files", "templates", "setup"],
         ProgramRole::AfterHeal => &["command", "env", "files", "templates", "setup"],
     }
@@ -40,7 +42,12 @@ pub(super) fn add_all(
     Ok(cluster)
 }
 
-fn add(cluster: Cluster, program: TomlEntry<'_>, role: ProgramRole, source: &mut ScenarioSource) -> Checked<Cluster> {
+fn add(
+    cluster: Cluster,
+    program: TomlEntry<'_>,
+    role: ProgramRole,
+    source: &mut ScenarioSource,
+) -> Checked<Cluster> {
     let [files, templates] = [files(program.get("files"), source)?, files(program.get("templates"), source)?];
     let is_on_node = |path: &str| files.iter().chain(&templates).any(|(known, _)| known == plain(path));
     let entry = program.get("command").ok_or_else(|| program.needs("a `command`"))?;
@@ -60,7 +67,8 @@ fn add(cluster: Cluster, program: TomlEntry<'_>, role: ProgramRole, source: &mut
         cluster = cluster.file(path, bytes.as_slice());
     }
     for (path, bytes) in &templates {
-        let text = decode(bytes).ok_or_else(|| program.mistake(format!("the template {path} is not text")))?;
+        let text =
+            decode(bytes).ok_or_else(|| program.mistake(format!("the template {path} is not text")))?;
         cluster = cluster.template(path, text);
     }
     // After each command, so that what is missing has its line.

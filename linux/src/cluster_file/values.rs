@@ -112,7 +112,9 @@ impl<'a> TomlEntry<'a> {
     /// Returns an argument or the value of a variable, where numbers and booleans need no quotes.
     pub(super) fn word(self) -> Checked<String> {
         match self.value {
-            DeValue::String(text) if text.contains('\0') => Err(self.needs("a text without a null character")),
+            DeValue::String(text) if text.contains('\0') => {
+                Err(self.needs("a text without a null character"))
+            }
             DeValue::String(text) => Ok(text.to_string()),
             DeValue::Integer(number) => Ok(number.to_string()),
             DeValue::Float(number) => Ok(number.to_string()),
@@ -138,7 +140,9 @@ impl<'a> TomlEntry<'a> {
     pub(super) fn duration(self) -> Checked<Duration> {
         let time = self.value.as_str().and_then(|text| humantime::parse_duration(text).ok());
         let time = time.filter(|time| *time <= Duration::from_hours(30 * 24));
-        time.ok_or_else(|| self.needs("a time of at most 30 days with its unit, such as \"1.5s\" or \"200ms\""))
+        time.ok_or_else(|| {
+            self.needs("a time of at most 30 days with its unit, such as \"1.5s\" or \"200ms\"")
+        })
     }
 
     /// Returns the option that the text names, in any case and with any separator: `power_losses`, `PowerLosses`.

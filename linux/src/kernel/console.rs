@@ -28,7 +28,7 @@ pub(super) enum ConsoleKind {
 }
 
 /// Appends text without the escape sequences for colours, which would break the patterns of judges.
-fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
+pub(super) fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
     while let Some(escape) = line.windows(2).position(|pair| pair == b"\x1b[") {
         to.extend_from_slice(&line[..escape]);
         let sequence = &line[escape + 2..];
@@ -49,7 +49,7 @@ impl Kernel {
             (ConsoleKind::Antithesis, _) => ANTITHESIS,
             _ => ObservationKind::LOG,
         };
-        let line = &mut self.program.lines[console as usize];
+        let (line, mut is_ready) = (&mut self.program.lines[console as usize], false);
         for piece in self.scratch.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
@@ -59,8 +59,12 @@ impl Kernel {
                 {
                     self.out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
                 }
+                is_ready |= self.cluster.readiness.is_sign(self.setup.node, line);
                 line.clear();
             }
+        }
+        if is_ready {
+            self.become_ready();
         }
     }
 

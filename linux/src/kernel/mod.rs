@@ -18,9 +18,11 @@ mod files;
 mod machine;
 mod memory;
 mod network;
+mod optional;
 mod poll;
 mod process;
 mod processes;
+mod readiness;
 mod ring;
 mod signals;
 mod sockets;
@@ -36,6 +38,7 @@ pub(crate) use memory::MappingTable;
 pub(crate) use network::{
     NetworkInterface, NetworkSettings, PortDirectory, describe, encode_address, node_address,
 };
+pub(crate) use readiness::{ReadySign, RunReadiness};
 pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
 pub(crate) use supervisor::{
     ClusterState, FileSettings, NodeSetup, ProgramEvent, ProgramRole, SupervisionRules,
@@ -242,6 +245,7 @@ impl Kernel {
         self.turn.has_changed = true;
         self.run_threads();
         self.switch_to(processes::FIRST_PROCESS);
+        self.check_ready_port();
         self.submit_to_disk();
         self.set_timer();
         self.watch_turn_end();

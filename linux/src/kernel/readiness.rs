@@ -30,6 +30,8 @@ pub(crate) struct RunReadiness {
     pub(crate) awaited: Vec<PeerSet>,
     /// The nodes that have not shown their sign yet.
     pub(crate) pending: Cell<PeerSet>,
+    /// Whether the run only measures the time until all have.
+    pub(crate) ends_the_run: bool,
 }
 
 impl RunReadiness {
@@ -37,7 +39,7 @@ impl RunReadiness {
         self.signs.get(usize::from(node))?.as_ref().filter(|_| self.pending.get().contains(NodeId(node)))
     }
 
-    pub(super) fn holds_back(&self, node: u8) -> bool {
+    pub(crate) fn holds_back(&self, node: u8) -> bool {
         self.pending.get().iter().any(|server| self.awaited[usize::from(node)].contains(server))
     }
 

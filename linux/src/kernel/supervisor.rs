@@ -15,6 +15,8 @@ use std::rc::Rc;
 const MILLI: u64 = 1_000_000;
 /// The interval in which a program that waits for the heal checks for it.
 const POLL: u64 = 250 * MILLI;
+/// The same for one that waits until servers are ready.
+const READINESS_POLL: u64 = 10 * MILLI;
 /// The time from SIGTERM to SIGKILL.
 const GRACE: u64 = 2_000 * MILLI;
 /// The number of failures after the heal from which a program counts as unable to run.
@@ -66,6 +68,7 @@ pub(crate) struct ClusterState {
     pub(crate) names: Vec<String>,
     pub(crate) files: FileSettings,
     pub(crate) supervision: SupervisionRules,
+    pub(crate) readiness: super::RunReadiness,
     pub(crate) calendar: crate::calendar::RunCalendar,
     pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
@@ -128,7 +131,7 @@ pub(crate) struct RunFindings {
 pub(super) struct Supervisor {
     pub(super) is_running: bool,
     /// Whether what runs is the preparation of the disk.
-    is_preparing: bool,
+    pub(super) is_preparing: bool,
     /// Whether the preparation has just ended, so that the program itself is next.
     has_prepared: bool,
     start_at: Option<u64>,
@@ -206,6 +209,8 @@ impl Kernel {
             self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
         if self.setup.role == ProgramRole::AfterHeal && (clients_run || !self.cluster.is_healed.get()) {
             self.supervisor.start_at = Some(now + POLL);
+        } else if self.cluster.readiness.holds_back(self.setup.node) {
+            self.supervisor.start_at = Some(now + READINESS_POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
             self.supervisor.crash = self.supervisor.next_crash.take();
@@ -319,7 +324,10 @@ impl Kernel {
         } else if was_preparing {
             // A preparation that was killed just before its end may fail from then on, although its work is done.
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.now()), true);
-        } else if status != 0 && !was_asked && self.cluster.is_healed.get() {
+        } else if status != 0
+            && !was_asked
+            && (self.cluster.is_healed.get() || self.cluster.readiness.ends_the_run)
+        {
             self.supervisor.failures_since_heal += 1;
             if self.supervisor.failures_since_heal == CRASH_LOOP {
                 self.give_up(status);
@@ -333,8 +341,8 @@ impl Kernel {
     fn give_up(&mut self, status: i32) {
         self.supervisor.start_at = None;
         if !self.cluster.supervision.allows_crash_loops {
-            let what =
-                format!("failed {CRASH_LOOP} times after all faults had ended, last with status {status}");
+            let when = if self.cluster.is_healed.get() { " after all faults had ended" } else { "" };
+            let what = format!("failed {CRASH_LOOP} times{when}, last with status {status}");
             self.violate("crash loop", &what);
         }
     }

@@ -75,7 +75,8 @@ fn an_executable_may_move_but_is_named_if_it_differs_or_lacks_a_library() {
     let [first, second] = ["file-first", "file-second-checkout"].map(Scratch::new);
     for scratch in [&first, &second] {
         std::fs::copy("/bin/sh", scratch.file("tool")).unwrap();
-        scratch.put("c.toml", "client.a.command = ['./tool', '-c', 'echo bad $0']\njudges.good.never = 'bad'");
+        scratch
+            .put("c.toml", "client.a.command = ['./tool', '-c', 'echo bad $0']\njudges.good.never = 'bad'");
     }
     in_directory(&first, "run c.toml --seeds 0..1 --no-shrink --out .").exits(1);
     let replay = || in_directory(&second, &format!("replay {}", first.file("c-0.repro")));
@@ -121,13 +122,16 @@ fn programs_wait_for_the_servers_to_be_ready() {
     assert_eq!(steps, ["1 up", "2 on app-0 at 10.0.0.1", "3", "4 own user-0"]);
     let never = one_seed(&scratch, text.replace("ready.line = \"up\"", "ready.port = 80")).exits(2);
     never.notes("db-0").notes("port 80").notes("step 1 up");
-    one_seed(&scratch, format!("{text}\n").replace("setup =", "after = 'app'\nsetup =")).exits(2).notes("for itself");
+    one_seed(&scratch, format!("{text}\n").replace("setup =", "after = 'app'\nsetup ="))
+        .exits(2)
+        .notes("for itself");
 }
 
 #[test]
 fn each_judge_accepts_and_rejects() {
     let scratch = Scratch::new("file-judges");
-    let history = |read| format!("[history] a write 7 x|[history] a ok|[history] b read - x|[history] b ok {read}");
+    let history =
+        |read| format!("[history] a write 7 x|[history] a ok|[history] b read - x|[history] b ok {read}");
     for (rule, good, bad) in [
         ("never = 'E', in = 'a'", "ok", "an E"),
         ("unique = 'id '", "id 1|id 2", "id 1|id 1"),
@@ -140,7 +144,8 @@ fn each_judge_accepts_and_rejects() {
     ] {
         for (lines, code) in [(good, 0), (bad, 1)] {
             let program = format!("after_heal.a.command = ['echo', {:?}]", lines.replace('|', "\n"));
-            let text = format!("faults = []\nclient.b.command = 'echo E'\n{program}\njudges.j = {{ {rule} }}");
+            let text =
+                format!("faults = []\nclient.b.command = 'echo E'\n{program}\njudges.j = {{ {rule} }}");
             one_seed(&scratch, text).exits(code);
         }
     }
@@ -162,7 +167,11 @@ fn a_mistake_is_one_sentence_with_its_line() {
     let scratch = lossy("file-mistakes");
     for (right, wrong, expected) in [
         ("faults_for", "fault_for", "line 2: unknown key `fault_for`; did you mean `faults_for`?"),
-        ("power_losses", "power-loss", "line 1: `faults` cannot be `power-loss`; did you mean `power_losses`?"),
+        (
+            "power_losses",
+            "power-loss",
+            "line 1: `faults` cannot be `power-loss`; did you mean `power_losses`?",
+        ),
         ("\"1s\"", "1", "line 2: `faults_for` needs a time"),
         ("\"2s\"", "\"2s", "line 3: this is not valid TOML"),
         ("server.store", "servers.store", "line 5: unknown key `servers`; did you mean `server`?"),

@@ -15,7 +15,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Stdio};
 
 pub(super) const FIGURES: &str = "executables";
-const PATH: &str = "/usr/lib/postgresql/17/bin:/usr/lib/postgresql/16/bin:/usr/lib/postgresql/15/bin:/usr/bin:/bin";
+const PATH: &str =
+    "/usr/lib/postgresql/17/bin:/usr/lib/postgresql/16/bin:/usr/lib/postgresql/15/bin:/usr/bin:/bin";
 /// The user of the real servers if this is root, as which PostgreSQL does not run.
 const NOBODY: u32 = 65_534;
 
@@ -33,7 +34,9 @@ struct ServerLoad {
 fn redis(port: u16) -> ServerLoad {
     ServerLoad {
         name: "redis",
-        servers: vec![format!("exec redis-server --bind 127.0.0.1 --port {port} --protected-mode no --appendonly yes")],
+        servers: vec![format!(
+            "exec redis-server --bind 127.0.0.1 --port {port} --protected-mode no --appendonly yes"
+        )],
         probe: format!("redis-cli -p {port} ping"),
         load: format!("redis-benchmark -p {port} -q -c 1 -t set -n $N"),
         operations: 30_000,
@@ -70,7 +73,9 @@ fn postgres(port: u16) -> ServerLoad {
 }
 
 pub(super) fn measure(runs: u64, figures: &mut Figures) -> TaskResult {
-    [executables::redis, executables::etcd, executables::postgres].iter().try_for_each(|install| install())?;
+    [executables::redis, executables::etcd, executables::postgres]
+        .iter()
+        .try_for_each(|install| install())?;
     executables::package("/usr/bin/curl", "curl", None)?;
     let binary = build(Flavour::USUAL)?;
     let ports = unused_ports().or_else(|error| cannot(format!("no port is free: {error}")))?;
@@ -79,14 +84,17 @@ pub(super) fn measure(runs: u64, figures: &mut Figures) -> TaskResult {
         for load in [redis(ports[0]), etcd(&ports), postgres(ports[0])] {
             let client = |count| format!("N={count}; until {}; do sleep 1; done; {}", load.probe, load.load);
             let native = seconds_each(load.operations, |count| load.run_natively(&client(count)))?;
-            let simulated = seconds_each(load.operations, |count| load.simulate(&binary, "", &client(count), 1))?;
+            let simulated =
+                seconds_each(load.operations, |count| load.simulate(&binary, "", &client(count), 1))?;
             add(&format!("{}.native_us", load.name), native * 1e6);
             add(&format!("{}.ratio", load.name), simulated / native);
         }
         let etcd = etcd(&ports);
         let idle = seconds_each(2, |minutes| etcd.simulate(&binary, "", &format!("sleep {minutes}m"), 1))?;
         let boot = seconds_each(5, |seeds| etcd.simulate(&binary, "warm_up = '3s'", "true", seeds))?;
-        let branch = seconds_each(40, |seeds| etcd.simulate(&binary, "warm_up = '3s'\nboot_once = true", "true", seeds))?;
+        let branch = seconds_each(40, |seeds| {
+            etcd.simulate(&binary, "warm_up = '3s'\nboot_once = true", "true", seeds)
+        })?;
         add("etcd.idle_minute_s", idle);
         add("etcd.boot_ms", boot * 1e3);
         add("etcd.branch_ratio", branch / boot);
@@ -110,7 +118,8 @@ fn seconds_each(units: u32, work: impl Fn(u32) -> TaskResult) -> TaskResult<f64>
 /// Waits for all descendants, and returns their processor time so far in seconds.
 fn time_of_descendants() -> TaskResult<f64> {
     // The time of a process counts only if it is awaited, and some outlast their parents by a moment.
-    nix::sys::prctl::set_child_subreaper(true).or_else(|error| cannot(format!("orphans cannot be adopted: {error}")))?;
+    nix::sys::prctl::set_child_subreaper(true)
+        .or_else(|error| cannot(format!("orphans cannot be adopted: {error}")))?;
     while nix::sys::wait::wait().is_ok() {}
     let status = shell::read("/proc/self/stat".as_ref())?;
     // The fields `cutime` and `cstime` of proc(5), in hundredths of a second.
@@ -123,7 +132,8 @@ struct NativeServer(Child);
 
 impl Drop for NativeServer {
     fn drop(&mut self) {
-        let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id() as i32), nix::sys::signal::SIGQUIT);
+        let _ =
+            nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id() as i32), nix::sys::signal::SIGQUIT);
         let _ = self.0.wait();
     }
 }
@@ -132,7 +142,8 @@ impl ServerLoad {
     /// Runs all processes on one core and on tmpfs, which is what costs the real kernel least.
     fn run_natively(&self, client: &str) -> TaskResult {
         let attempt = || -> io::Result<bool> {
-            let place = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in("/dev/shm")?;
+            let place =
+                tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in("/dev/shm")?;
             let user = Some(place.path().metadata()?.uid()).filter(|user| *user != 0).unwrap_or(NOBODY);
             std::os::unix::fs::chown(&place, Some(user), None)?;
             let start = |line: &String| {
@@ -140,7 +151,11 @@ impl ServerLoad {
                 command.args(["-c", "0", "timeout", "300", "sh", "-c", line]).env_clear().env("PATH", PATH);
                 command.uid(user).current_dir(&place).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
             };
-            let _servers = self.servers.iter().map(|line| start(line).map(NativeServer)).collect::<io::Result<Vec<_>>>()?;
+            let _servers = self
+                .servers
+                .iter()
+                .map(|line| start(line).map(NativeServer))
+                .collect::<io::Result<Vec<_>>>()?;
             Ok(start(&client.to_owned())?.wait()?.success())
         };
         match attempt() {
@@ -153,10 +168,22 @@ impl ServerLoad {
     fn simulate(&self, binary: &Binary, settings: &str, client: &str, seeds: u32) -> TaskResult {
         let table = |name: &str, line: &str| format!("[{name}]\ncommand = {line:?}\nenv.PATH = '{PATH}'\n");
         let mut text = format!("faults = []\nsettle = '1h'\n{settings}\n{}", table("client.load", client));
-        text.extend(self.servers.iter().enumerate().map(|(index, line)| table(&format!("server.s{index}"), line)));
+        text.extend(
+            self.servers.iter().enumerate().map(|(index, line)| table(&format!("server.s{index}"), line)),
+        );
         let file = shell::target().join("xtask/bench.toml");
         shell::write(&file, text)?;
-        let options = ["--seeds", &format!("0..{seeds}"), "--jobs", "1", "--rerun", "0", "--no-shrink", "--watchdog", "5m"];
+        let options = [
+            "--seeds",
+            &format!("0..{seeds}"),
+            "--jobs",
+            "1",
+            "--rerun",
+            "0",
+            "--no-shrink",
+            "--watchdog",
+            "5m",
+        ];
         ExpectedVerdict::HELD.of(binary.command().arg("run").arg(file).args(options)).map(drop)
     }
 }

@@ -48,7 +48,7 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
     ("Time", &[super::time::CALLS, super::time::timers::CALLS]),
     ("Signals", &[super::signals::CALLS, super::signals::frames::CALLS]),
     ("Child processes", super::processes::TABLES),
-    ("The process and the machine", &[super::process::CALLS, super::machine::CALLS]),
+    ("The process and the machine", &[super::process::CALLS, super::machine::CALLS, super::optional::CALLS]),
 ];
 
 /// Decodes the arguments of a thread's call, and attempts it.
@@ -141,7 +141,6 @@ impl Kernel {
     fn undeclared(&mut self, thread: usize, call: &SystemCall) -> CallStop {
         match call.number {
             pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK => self.stopped(thread, call),
-            libc::SYS_inotify_init | libc::SYS_inotify_init1 => CallStop::Refused("inotify"),
             _ => CallStop::Refused("a system call"),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::pipes::PIPE_CAPACITY;
 use super::{ObjectId, ObjectKind};
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::network::SocketRequest;
@@ -10,6 +10,8 @@ use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
 // libc lacks these constants of `linux/fcntl.h` and `linux/fs.h`.
+const F_OWNER_PID: i32 = 1;
+const F_OWNER_PGRP: i32 = 2;
 const F_SETSIG: i32 = 10;
 const F_GETSIG: i32 = 11;
 const F_SETOWN_EX: i32 = 15;
@@ -30,7 +32,7 @@ const FILE_REQUEST_TYPES: [u8; 7] = [0, b'f', b'v', b'X', 0x15, 0x94, b'R'];
 flags! {
     struct DuplicateFlags { modelled: [O_CLOEXEC], otherwise: EINVAL }
     struct CloseRangeFlags { modelled: [CLOSE_RANGE_CLOEXEC], refused: [CLOSE_RANGE_UNSHARE], otherwise: EINVAL }
-    struct StatusFlags { modelled: [O_APPEND, O_NONBLOCK, O_DIRECT, O_NOATIME], refused: [O_ASYNC] }
+    struct StatusFlags { modelled: [O_APPEND, O_NONBLOCK, O_DIRECT, O_NOATIME, O_ASYNC] }
 }
 
 choices! {
@@ -38,11 +40,11 @@ choices! {
         modelled: [
             F_DUPFD, F_DUPFD_CLOEXEC, F_DUPFD_QUERY, F_GETFD, F_SETFD, F_GETFL, F_SETFL, F_GETLK, F_SETLK, F_SETLKW,
             F_OFD_GETLK, F_OFD_SETLK, F_OFD_SETLKW, F_GETPIPE_SZ, F_SETPIPE_SZ, F_GETOWN, F_GETOWN_EX, F_GETSIG,
-            F_GETLEASE, F_GET_SEALS, F_ADD_SEALS,
+            F_GETLEASE, F_GET_SEALS, F_ADD_SEALS, F_SETOWN,
         ],
         ignored: [F_SET_RW_HINT => "it affects only where a device places data"],
         refused: [
-            F_SETOWN, F_SETOWN_EX, F_SETSIG, F_GETOWNER_UIDS, F_SETLEASE, F_NOTIFY, F_CREATED_QUERY, F_GET_RW_HINT,
+            F_SETOWN_EX, F_SETSIG, F_GETOWNER_UIDS, F_SETLEASE, F_NOTIFY, F_CREATED_QUERY, F_GET_RW_HINT,
         ],
         otherwise: EINVAL,
     }
@@ -66,7 +68,7 @@ calls! { |kernel, _|
     SYS_fcntl(fd: Fd, command: Dependent, word: Dependent) with [FileCommand, StatusFlags] =>
         kernel.fcntl(fd, command, word);
     /// No descriptor is a terminal or a block device. Files have no generations, attributes, clones or extent maps
-    /// (`EOPNOTSUPP`). `FIOASYNC` can only be turned off.
+    /// (`EOPNOTSUPP`). With `FIOASYNC`, `SIGIO` arrives once the running thread waits.
     SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest, SocketRequest] =>
         kernel.ioctl(fd, request as u32, word);
 }
@@ -138,9 +140,15 @@ impl Kernel {
                 _ => Ok(self.pipe_of(id)?.borrow().capacity as i64),
             },
             Command::F_SETPIPE_SZ => self.resize_pipe(id, number as u32),
-            // The commands that would set an owner, a signal or a lease are refused.
-            Command::F_GETOWN | Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
-            Command::F_GETOWN_EX => self.put_fields(argument, 8, &[]),
+            Command::F_SETOWN => self.set_object_owner(id, number),
+            Command::F_GETOWN => Ok(self.object_owner(id).into()),
+            Command::F_GETOWN_EX => {
+                let owner = self.object_owner(id);
+                let kind = if owner < 0 { F_OWNER_PGRP } else { owner.signum() * F_OWNER_PID };
+                self.put_fields(argument, 8, &[(0, &kind.to_ne_bytes()), (4, &owner.abs().to_ne_bytes())])
+            }
+            // The commands that would set a signal or a lease are refused.
+            Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
             Command::F_GETLEASE => Ok(F_UNLCK.into()),
             Command::F_GET_SEALS => self.seals(id),
             Command::F_ADD_SEALS => self.add_seals(id, argument),
@@ -152,7 +160,8 @@ impl Kernel {
         if flags.has(O_DIRECT) && !matches!(object.kind, ObjectKind::File(_) | ObjectKind::Pipe(_)) {
             return Err(Errno(EINVAL));
         }
-        object.flags = object.flags & !SETTABLE | flags.bits() & !O_NONBLOCK;
+        let ignored = if object.kind.is_socket() || object.kind.is_pipe() { 0 } else { O_ASYNC };
+        object.flags = object.flags & !SETTABLE | flags.bits() & !O_NONBLOCK & !ignored;
         object.is_nonblocking = flags.has(O_NONBLOCK);
         Ok(0)
     }
@@ -166,8 +175,15 @@ impl Kernel {
             }
             Ok(GenericRequest::FIOCLEX) => self.set_close_on_exec(fd, true),
             Ok(GenericRequest::FIONCLEX) => self.set_close_on_exec(fd, false),
-            Ok(GenericRequest::FIOASYNC) if self.get_u32(argument)? == 0 => Ok(0),
-            Ok(GenericRequest::FIOASYNC) => Err(Refused("`FIOASYNC`")),
+            Ok(GenericRequest::FIOASYNC) => {
+                let is_on = self.get_u32(argument)? != 0;
+                let object = self.object(id)?;
+                if is_on && !(object.kind.is_socket() || object.kind.is_pipe()) {
+                    return Err(Errno(ENOTTY));
+                }
+                object.flags = if is_on { object.flags | O_ASYNC } else { object.flags & !O_ASYNC };
+                Ok(0)
+            }
             Err(_) => self.object_ioctl(id, request, argument),
         }
     }

@@ -133,6 +133,8 @@ pub(super) struct DescriptorTable {
     pub(super) objects: Vec<Option<OpenObject>>,
     /// The Unix sockets that are bound.
     pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
+    /// Who receives `SIGIO` for an object.
+    pub(super) owners: BTreeMap<ObjectId, super::signals::notification::ObjectOwner>,
 
     /// The timers and rings, which make progress without a call.
     pub(super) active: Vec<ObjectId>,

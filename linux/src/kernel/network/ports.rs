@@ -59,6 +59,12 @@ impl NetworkStack {
         self.ports.held.range((port, is_udp, 0)..(port, is_udp, usize::MAX)).map(|(_, _, slot)| *slot)
     }
 
+    /// Whether a socket of TCP listens on this port, or one of UDP holds it.
+    pub(in crate::kernel) fn listens_on(&self, port: u16) -> bool {
+        self.holders(port, false).any(|slot| self.sockets[slot].options.is_listening)
+            || self.holders(port, true).next().is_some()
+    }
+
     fn port_entry(&self, slot: SocketSlot) -> (u16, bool, SocketSlot) {
         (self.sockets[slot].local.port(), self.sockets[slot].is_udp(), slot)
     }

@@ -2,6 +2,7 @@
 
 mod delivery;
 pub(super) mod frames;
+pub(super) mod notification;
 mod system_calls;
 
 pub(crate) use delivery::{INTERRUPTED, RESTART, SignalFrame};

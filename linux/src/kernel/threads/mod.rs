@@ -143,6 +143,9 @@ impl Kernel {
         loop {
             while std::mem::take(&mut self.turn.has_changed) {
                 self.deliver_loopback();
+                if !self.program.descriptors.owners.is_empty() {
+                    self.notify_owners();
+                }
                 if self.has_other_processes() {
                     self.advance_processes();
                 } else {
