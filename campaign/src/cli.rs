@@ -172,7 +172,9 @@ pub fn run_extended<E: Extension>(
         },
         CliCommand::More(command) => command.run(console),
         CliCommand::Shrink(options) => {
-            E::check_shrinkable(Path::new(&options.what))?;
+            if options.seed.is_none() {
+                E::check_shrinkable(Path::new(&options.what))?;
+            }
             shrink::shrink(scenarios, &options, console)
         }
         CliCommand::Show(options) => show::show(scenarios, &options, console),

@@ -42,7 +42,10 @@ spec:
           args:
             - >-
               exec seedfast run --seeds 0..1000000 --shard auto/8 --jobs 2
-              --keep-going --no-shrink --resume --out "/campaign/$JOB_COMPLETION_INDEX"
+              --keep-going --no-shrink --resume --out "/campaign/$JOB_COMPLETION_INDEX" $SCENARIOS
+          env:
+            # Names, or the path of a cluster file whose programs are in the image. Without any, all built-in ones run.
+            - { name: SCENARIOS, value: "" }
           resources:
             requests: { cpu: "2", memory: 1Gi }
             limits: { cpu: "2", memory: 2Gi }

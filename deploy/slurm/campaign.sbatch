@@ -20,7 +20,7 @@ set -euo pipefail
 : "${OUT:?is a directory that every node sees}"
 : "${SEEDS:?is which seeds, such as 0..1000000: a count would begin at the base of the build}"
 
-# SCENARIOS may name some; without any, all are run that have no planted bug.
+# SCENARIOS may name some, or a cluster file that every node sees; without any, all are run that have no planted bug.
 # With `exec`, the signals for the batch shell reach the program.
 # shellcheck disable=SC2086
 exec "$SEEDFAST" run ${SCENARIOS:-} --seeds "$SEEDS" --shard auto --jobs "${SLURM_CPUS_PER_TASK:-1}" \

@@ -76,7 +76,7 @@ impl Cluster {
         self.add(name, 1, ProgramRole::AfterHeal, ProgramMain::Executable(program.into()))
     }
 
-    /// Like [`setup`](Self::setup), with another executable and its arguments.
+    /// Like [`setup`](Self::setup), with another executable and its arguments. The disk is synced after its success.
     ///
     /// # Panics
     /// If no program was added yet, or the command is empty.

@@ -151,7 +151,15 @@ impl Cluster {
                     .collect(),
             })
         };
-        let setup = |arguments| launch_of(program.setup_main.as_ref().unwrap_or(&program.main), arguments);
+        let setup = |arguments: &Vec<String>| match &program.setup_main {
+            // It never runs again after a success, and commands such as `mkdir` leave their work to a later sync.
+            Some(ProgramMain::Executable(command)) => {
+                let path = self.executables.locate(program, command).unwrap_or_default().display().to_string();
+                let shell = ["-c", "\"$@\" && /bin/sync", "setup", &path].map(str::to_owned);
+                launch_of(&ProgramMain::Executable("/bin/sh".to_owned()), &[&shell[..], arguments].concat())
+            }
+            _ => launch_of(&program.main, arguments),
+        };
         let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| {

@@ -36,8 +36,10 @@ impl Extension for CoreCommand {
     fn replay(options: &ReplayArgs, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
         let path = Path::new(&options.what);
         // With a seed, `what` is the name of a scenario, even if a file of that name exists.
-        let recordings = if options.seed.is_none() { recording::find(path)? } else { None };
-        if let Some(paths) = recordings {
+        if options.seed.is_some() {
+            return Ok(None);
+        }
+        if let Some(paths) = recording::find(path)? {
             return recording::replay(&paths, options, console).map(Some);
         }
         explore::case_in(path)?.map(|case| explore::replay(&case, console)).transpose()

@@ -6,7 +6,7 @@ cases![
     limits,
     settings,
     ids,
-    capabilities,
+    sets_of_capabilities,
     signals_for_input,
     the_machine,
     state_of_libc,
@@ -46,7 +46,7 @@ unsafe fn ids() {
     show("no children", waitpid(-1, null_mut(), WNOHANG));
 }
 
-unsafe fn capabilities() {
+unsafe fn sets_of_capabilities() {
     let (mut header, mut sets) = ([0u32; 2], [0u32; 6]);
     show("unknown version", syscall(SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()));
     say("newest version", header[0]);

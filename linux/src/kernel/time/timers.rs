@@ -47,6 +47,7 @@ calls! { |kernel, _|
         let countdown = kernel.program.timers.alarm().countdown;
         kernel.put_countdown(to, MICRO, countdown)
     };
+    /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
     SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.create_timer(clock, event, to);
     SYS_timer_settime(id: Signed, flags: DeadlineFlags, new: Address, old: Address) => {
         let clock = kernel.program.timers.get(id)?.countdown.clock;
@@ -148,7 +149,10 @@ impl Kernel {
     }
 
     fn create_timer(&mut self, clock: i32, event: usize, to: usize) -> CallResult {
-        check_waitable(clock)?;
+        let counts_computation = matches!(clock, CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID);
+        if !counts_computation {
+            check_waitable(clock)?;
+        }
         let id = self.program.timers.next_id;
         let mut signal = SentSignal {
             number: SIGALRM,
@@ -172,6 +176,7 @@ impl Kernel {
                 Some(SentSignal { thread_id: Some(thread_id), ..signal })
             }
         };
+        let signal = signal.filter(|_| !counts_computation);
         self.put(to, &id.to_ne_bytes())?;
         let countdown = Countdown { clock, ..Countdown::default() };
         self.program.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
