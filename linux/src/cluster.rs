@@ -44,6 +44,8 @@ pub(crate) struct ClusterTimes {
     pub(crate) warm_up: Duration,
     /// Whether a run only measures how long the warm-up has to be.
     pub(crate) ends_when_ready: bool,
+    /// Whether the warm-up is the same for all seeds.
+    pub(crate) boots_once: bool,
     pub(crate) faults: Duration,
     pub(crate) settle: Option<Duration>,
     pub(crate) spin_limit: Duration,
@@ -118,6 +120,7 @@ impl Cluster {
             executables: Default::default(),
             times: ClusterTimes {
                 date: None,
+                boots_once: false,
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
                 ends_when_ready: false,

@@ -1,5 +1,6 @@
 //! When the servers of a cluster count as ready, which programs wait for them, and how long that takes.
 
+use crate::boot::BOOT_SEED;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign, RunReadiness};
 use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
@@ -58,19 +59,20 @@ impl Cluster {
             return Ok(self);
         }
         let (least, families, preempts) = (self.times.warm_up, self.families.clone(), self.preempts);
+        let boots_once = std::mem::take(&mut self.times.boots_once);
         self.times.ends_when_ready = true;
         self = self.faults([]).warm_up(least.max(LONGEST_BOOT));
         let needed = self.measure_boot()?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
+        self.times.boots_once = boots_once;
         // The margin is for the seeds whose messages and disks are a little slower.
         Ok(self.warm_up(least.max(Duration::from_millis(needed.as_millis() as u64 * 5 / 4 + 1))))
     }
 
     fn measure_boot(&self) -> Result<Duration, String> {
-        let (mut plan, mut trace) = (self.plan(0), Memory::default());
-        plan.schedule.faults.clear();
+        let (mut plan, mut trace) = (self.calm_start_of(&self.plan(BOOT_SEED)), Memory::default());
         plan.schedule.end = self.times.warm_up.as_nanos() as u64;
-        let outcome = self.execute(RunRequest::whole(0, &plan), &mut trace)?.outcome;
+        let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut trace)?.outcome;
         let Some(broken) = outcome.broken else { return Ok(Duration::from_nanos(outcome.sim_nanos)) };
         let what = broken.violation.what;
         let node = self.node_names().iter().position(|name| what.split(':').next() == Some(name));

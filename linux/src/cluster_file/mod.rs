@@ -110,7 +110,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "warm_up" => cluster.warm_up(entry.duration()?),
         "settle" => cluster.settle(entry.duration()?),
         "boot_once" | "strict_loopback" | "allow_panics" if !entry.is_on()? => cluster,
-        "boot_once" => cluster, //BOOT
+        "boot_once" => cluster.boot_once(),
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),

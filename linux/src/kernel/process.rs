@@ -2,7 +2,7 @@
 //!
 //! It belongs to an ordinary user.
 
-use super::CallStop::{Errno, Refused};
+use super::CallStop::Errno;
 use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
 use super::processes::ProcessIds;
@@ -60,7 +60,7 @@ calls! { |kernel, thread|
     SYS_setgroups() => Err(Errno(EPERM));
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
-    /// A limit that is ignored can be read back. A limit of memory below the machine's is refused.
+    /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.
     SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.named_process(process)?.own {
         id if id == kernel.process_id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
@@ -132,11 +132,9 @@ impl Kernel {
             match resource as u32 {
                 _ if soft > hard => return Err(Errno(EINVAL)),
                 _ if hard > former[1] => return Err(Errno(EPERM)),
-                RLIMIT_AS | RLIMIT_DATA if soft < super::machine::MEMORY => {
-                    return Err(Refused("a limit of memory"));
-                }
                 resource => self.program.process.limits.insert(resource, [soft, hard]),
             };
+            self.limit_heap();
         }
         old.map_or(Ok(()), |old| self.put(old, former.map(u64::to_ne_bytes).as_flattened())).map(|()| 0)
     }

@@ -118,10 +118,10 @@ impl AddressSpace {
         super::leave_nodes();
     }
 
-    /// Returns the heap of the program, unless it has a global allocator of its own.
+    /// Returns the heap of the program, unless it is an executable or has a global allocator of its own.
     pub(crate) fn global_heap(&mut self) -> Option<&mut NodeHeap> {
         // SAFETY: a program has started, and none of its threads runs while the space is borrowed.
-        unsafe { (!(*self.loader).swaps_always).then(|| &mut (*self.shared).heap) }
+        unsafe { (!(*self.loader).swaps_always && self.image.is_none()).then(|| &mut (*self.shared).heap) }
     }
 
     /// Whether an address lies in the heap or the executable.
