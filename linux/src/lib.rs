@@ -27,6 +27,7 @@ mod cluster;
 #[cfg(feature = "cluster-file")]
 #[doc(hidden)]
 pub mod cluster_file;
+mod crash_points;
 mod crashes;
 mod executables;
 mod explain;

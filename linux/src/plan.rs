@@ -11,6 +11,7 @@ use crate::switches::{PREEMPT, SwitchPlan};
 use crate::sys_start::{Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -220,6 +221,7 @@ impl Cluster {
                 has_write_back: plan.workload[WRITE_BACK] > 0,
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(self.crashes.file_system).into(),
+                crash_points: crate::crash_points::CrashPointPlan::of(plan)?,
             },
             supervision: SupervisionRules {
                 warm_up: nanos(self.times.warm_up),
@@ -288,6 +290,13 @@ impl Scenario for Cluster {
             workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));
         }
         Plan { workload, schedule }
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        let mut plan = self.plan(seed);
+        let calm = [(PREEMPT, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
+        plan.workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
+        self.scope_of(plan)
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {

@@ -6,6 +6,8 @@
 //! except for the duration.
 
 use crate::campaign::{Campaign, CampaignState, Stuck, Sums};
+use crate::commands::run::RunSettings;
+use crate::explore::census::Census;
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::inputs::{self, FileHashes, ScenarioInputs};
@@ -32,8 +34,8 @@ const LOCK: &str = ".campaign.lock";
 const FORMAT: &str = "seedfast campaign, format 1";
 /// The format that adds `refusals`. Builds that cannot report them must not read such a file.
 const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
-/// The format that adds `inputs`, here and in bundles.
-const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
+/// The format that adds `inputs`, and `explored`, with which all seeds in the file are numbers of schedules.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 3";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -43,7 +45,7 @@ const SHARE: u32 = 20;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCampaign {
-    /// [`FORMAT`], [`FORMAT_WITH_REFUSALS`] or [`FORMAT_WITH_INPUTS`].
+    /// [`FORMAT`], [`FORMAT_WITH_REFUSALS`] or [`NEWEST_FORMAT`].
     pub(crate) format: String,
     /// The build that ran the campaign.
     pub(crate) build: BuildIdentity,
@@ -73,6 +75,9 @@ pub(crate) struct SavedCampaign {
     /// The seeds that could not be run.
     #[serde(default, skip_serializing_if = "Refusals::is_empty")]
     pub(crate) refusals: Refusals,
+    /// The schedules, if the campaign is an exploration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) explored: Option<Census>,
     /// The state of the search, in the file of a build that had `run --guide`.
     #[serde(default, skip_serializing, rename = "guided")]
     _guided: IgnoredAny,
@@ -89,10 +94,13 @@ pub(crate) struct SavedStuck {
 }
 
 impl SavedCampaign {
-    fn of(campaign: &Campaign) -> Self {
+    fn of(settings: &RunSettings) -> Self {
+        let (campaign, explored) =
+            (&settings.campaign, settings.explored.as_ref().map(|(_, census)| census.clone()));
         let SeedRange { first, end, shard } = campaign.span;
         let mut saved = SavedCampaign {
             format: FORMAT.to_owned(),
+            explored,
             inputs: BTreeMap::new(),
             build: BuildIdentity::current().clone(),
             scenarios: campaign.scenarios.iter().map(|scenario| scenario.name().to_owned()).collect(),
@@ -119,8 +127,9 @@ impl SavedCampaign {
     /// Chooses the oldest format that can express the contents.
     fn set_format(&mut self) {
         let mut failures = self.sums.signatures.values().flat_map(|signature| &signature.examples);
-        let format = if !self.inputs.is_empty() || failures.any(|failure| failure.bundle.inputs.is_some()) {
-            FORMAT_WITH_INPUTS
+        let has_inputs = !self.inputs.is_empty() || failures.any(|failure| failure.bundle.inputs.is_some());
+        let format = if has_inputs || self.explored.is_some() {
+            NEWEST_FORMAT
         } else if !self.refusals.is_empty() {
             FORMAT_WITH_REFUSALS
         } else {
@@ -161,10 +170,10 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS].contains(&head.format.as_str()) {
+        if ![FORMAT, FORMAT_WITH_REFUSALS, NEWEST_FORMAT].contains(&head.format.as_str()) {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` to format 3; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 and 3; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
@@ -173,6 +182,9 @@ impl SavedCampaign {
             || kept.sums.signatures.values().any(|signature| signature.examples.is_empty());
         if !shard
             || lacks_examples
+            || kept.explored.as_ref().is_some_and(|census| {
+                (kept.first, kept.end, kept.scenarios.len()) != (0, census.schedules(), 1)
+            })
             || kept.first >= kept.end
             || kept.sums.tallies.len() != kept.scenarios.len()
         {
@@ -185,6 +197,18 @@ impl SavedCampaign {
     pub(crate) fn span(&self) -> SeedRange {
         let (index, count) = self.shard;
         SeedRange { first: self.first, end: self.end, shard: Shard { index, count } }
+    }
+
+    /// Returns what one run is called.
+    pub(crate) fn noun(&self) -> &'static str {
+        if self.explored.is_some() { "schedule" } else { "seed" }
+    }
+
+    /// Returns the command, with the flags that select the schedules of an exploration.
+    pub(crate) fn command(&self) -> String {
+        self.explored
+            .as_ref()
+            .map_or_else(|| "`run`".to_owned(), |census| format!("`explore {}`", census.bounds.flags()))
     }
 
     /// Returns the duration so far.
@@ -208,7 +232,8 @@ impl SavedCampaign {
             }
         };
         compare("scenarios", self.scenarios.join(" "), other.scenarios.join(" "));
-        compare("seeds", seeds(self), seeds(other));
+        compare("command", self.command(), other.command());
+        compare(&format!("{}s", self.noun()), seeds(self), seeds(other));
         compare("shard", self.span().shard.to_string(), other.span().shard.to_string());
         compare("--rerun", self.rerun_percent.to_string(), other.rerun_percent.to_string());
         compare("--keep-going", yes(self.keep_going), yes(other.keep_going));
@@ -255,13 +280,13 @@ impl Opened {
 }
 
 impl StateFile {
-    /// Opens `directory`, which must exist, for `campaign`. Continues from the saved state only if `resumes` is set.
+    /// Opens `directory`, which must exist, for a campaign. Continues from the saved state only if `resumes` is set.
     ///
     /// # Errors
     /// If the campaign is to continue but cannot, because the directory belongs to another campaign or is in use.
-    pub(crate) fn open(directory: &Path, campaign: &Campaign, resumes: bool) -> Result<Opened, UserError> {
+    pub(crate) fn open(directory: &Path, settings: &RunSettings, resumes: bool) -> Result<Opened, UserError> {
         let name = directory.display();
-        let fresh = SavedCampaign::of(campaign);
+        let (fresh, campaign) = (SavedCampaign::of(settings), &settings.campaign);
         let begin =
             |state_file: Option<StateFile>, note| Opened { state_file, note, ..Opened::nothing(campaign) };
         let lock = match lock(directory) {
@@ -291,7 +316,7 @@ impl StateFile {
                 )));
             }
             let note = (found.sums.seeds > 0).then(|| {
-                let seeds = count(found.sums.seeds, "seed");
+                let seeds = count(found.sums.seeds, found.noun());
                 format!("continuing after {seeds} that were run before in {name}\n")
             });
             let before = found.wall();
@@ -300,7 +325,7 @@ impl StateFile {
         }
         let note = (!found.is_complete).then(|| {
             let kept = directory.join(INTERRUPTED);
-            let seeds = count(found.sums.seeds, "seed");
+            let seeds = count(found.sums.seeds, found.noun());
             match fs::rename(directory.join(FILE), &kept) {
                 Ok(()) => format!(
                     "note: {name} held a campaign that was interrupted after {seeds}; without --resume it \

@@ -39,6 +39,7 @@ const STEPS: &[CiStep] = &[
     ("determinism", || task("determinism")),
     ("campaign", campaign),
     ("executables", crate::executables::in_ci),
+    ("every schedule with two deviations", || task("explore")),
     ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),

@@ -294,7 +294,7 @@ fn every_invariant_has_a_test_of_its_own() {
 const LARGE_TYPES: [(&str, &str); 6] = [
     ("Header JobResponse Mutant SavedCampaign SubmissionEntry", "mirrors a stored format, field by field"),
     (
-        "Cluster Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
+        "Cluster Config Disk Options ReplayArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
@@ -306,7 +306,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "Journal Leader Snapshots Fetching ConnectionState Pipe Link Node Submission",
         "one state machine, whose invariants span its fields",
     ),
-    ("Auditor Call Explorer TrialRunner WorkloadClient", "a model or driver, with the state that it checks"),
+    ("Auditor Call Explorer WorkloadClient", "a model or driver, with the state that it checks"),
 ];
 
 #[test]

@@ -3,6 +3,7 @@
 mod boots;
 mod crashes;
 mod executables;
+mod explore;
 mod files;
 mod judges;
 mod network;
