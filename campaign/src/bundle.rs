@@ -158,11 +158,14 @@ impl Bundle {
         plan: Plan,
         outcome: &Outcome,
     ) -> Result<Self, UserError> {
-        let bundle = Bundle::new(scenario.name(), seed, plan, Some(outcome))?;
-        Ok(match ScenarioInputs::of(scenario) {
-            None => bundle,
-            inputs => Bundle { format: NEWEST_FORMAT, inputs, ..bundle },
-        })
+        Ok(Bundle::new(scenario.name(), seed, plan, Some(outcome))?.with_inputs(scenario))
+    }
+
+    pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
+        match ScenarioInputs::of(scenario) {
+            None => self,
+            inputs => Bundle { format: NEWEST_FORMAT, inputs, ..self },
+        }
     }
 
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.

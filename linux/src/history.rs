@@ -7,6 +7,8 @@ use seedfast_harness::linearizable;
 use seedfast_sim::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
+const LINEARIZABLE: &str = "linearizable";
+
 #[derive(Default)]
 pub(crate) struct RecordedHistory {
     history: History,
@@ -17,12 +19,14 @@ pub(crate) struct RecordedHistory {
     appended: BTreeSet<(u16, u64)>,
     /// The number of operations whose result was printed at the time of their beginning.
     instantaneous: usize,
+    entries: Vec<(u64, NodeId, String)>,
 }
 
 impl RecordedHistory {
     /// Takes a line that a node logged, and ignores it unless it belongs to the history.
     pub(crate) fn line(&mut self, at: Instant, node: NodeId, line: &str) -> Result<(), String> {
         let Some(text) = line.strip_prefix(MARKER) else { return Ok(()) };
+        self.entries.push((at.as_nanos(), node, text.to_owned()));
         self.entry(at.as_nanos(), node, text).map_err(|why| format!("{why}: {line:?}"))
     }
 
@@ -73,7 +77,31 @@ impl RecordedHistory {
         Ok(())
     }
 
-    pub(crate) fn judge(&self) -> Result<(), Violation> {
+    /// Judges the history, and names the line with which it has ceased to be linearizable.
+    pub(crate) fn judge(&self, names: &[String]) -> Result<(), Violation> {
+        let Err(mut violation) = self.check() else { return Ok(()) };
+        if violation.invariant != LINEARIZABLE {
+            return Err(violation);
+        }
+        let holds_through = |last: &usize| {
+            let (mut prefix, mut entries) = (RecordedHistory::default(), self.entries[..=*last].iter());
+            entries.all(|(at, node, text)| prefix.entry(*at, *node, text).is_ok())
+                && prefix.check().err().is_none_or(|violation| violation.invariant != LINEARIZABLE)
+        };
+        let first = Vec::from_iter(0..self.entries.len() - 1).partition_point(holds_through);
+        let (_, node, text) = &self.entries[first];
+        violation.what += &format!(
+            "; the history was legal until {} logged {:?}",
+            names[usize::from(node.0)],
+            [MARKER, text].concat()
+        );
+        if self.instantaneous * 2 > self.history.operations().len() {
+            violation.what += "; most operations took no time, so check that the clients flush each line";
+        }
+        Err(violation)
+    }
+
+    fn check(&self) -> Result<(), Violation> {
         // A write in doubt whose value was never read can be taken as failed, which spares the search all of its orders.
         let operations = self.history.operations();
         let read = operations.iter().filter_map(|operation| match &operation.ended {
@@ -96,13 +124,9 @@ impl RecordedHistory {
                 keys.iter()
                     .fold(what, |what, key| what.replace(&format!("{key} "), &format!("{key} ({name:?}) ")))
             });
-            let hint = match self.instantaneous * 2 > operations.len() {
-                true => "; most operations took no time, so check that the clients flush each line that they print",
-                false => "",
-            };
             Violation {
-                invariant: if invariant == "I14" { "linearizable".into() } else { invariant },
-                what: named + hint,
+                invariant: if invariant == "I14" { LINEARIZABLE.into() } else { invariant },
+                what: named,
             }
         })
     }

@@ -192,7 +192,7 @@ impl Scene for ProgramScene {
             return self.judge_readiness();
         }
         let locks = self.judge_locks();
-        self.history.judge()?;
+        self.history.judge(&self.state.names)?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {

@@ -211,7 +211,7 @@ fn cover(
             && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)
         {
             bundle.set_explored(Some(number));
-            bundles.put(&bundle);
+            bundles.put(&bundle.with_inputs(setting.campaign.scenarios[0]));
         }
     }
     let mut coverage = ScheduleCoverage::none(census);

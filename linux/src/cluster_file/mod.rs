@@ -88,7 +88,13 @@ fn build(text: &str, source: &mut ScenarioSource) -> Checked<Cluster> {
         let what = "there is no program; add a table such as [server.db] with a `command`".to_owned();
         return Err(Mistake { offset: 0, what });
     }
-    Ok(cluster)
+    // A boot that differs between seeds may outlast the warm-up, and few installers survive a crash.
+    let knows_boot = cluster.programs.iter().any(|program| program.ready.is_some());
+    Ok(if knows_boot && !document.get_ref().contains_key("boot_once") {
+        cluster.boot_once()
+    } else {
+        cluster
+    })
 }
 
 fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> Checked<Cluster> {

@@ -94,7 +94,7 @@ fn an_executable_may_move_but_is_named_if_it_differs_or_lacks_a_library() {
 
 #[test]
 fn a_stored_bundle_and_campaign_open() {
-    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/format-3");
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/cluster-file");
     let run = |arguments: &[&str]| ended(seedfast(arguments).output());
     run(&["merge", stored]).exits(1).prints("replay stored.toml 0");
     run(&["replay", &format!("{stored}/stored-0.repro")]).exits(1).prints("a-0 logged \"bad\"");
@@ -146,7 +146,8 @@ fn each_judge_accepts_and_rejects() {
             let program = format!("after_heal.a.command = ['echo', {:?}]", lines.replace('|', "\n"));
             let text =
                 format!("faults = []\nclient.b.command = 'echo E'\n{program}\njudges.j = {{ {rule} }}");
-            one_seed(&scratch, text).exits(code);
+            let ran = one_seed(&scratch, text).exits(code);
+            assert_eq!(ran.out.contains("legal until a-0 logged \"[history] b ok 8\""), lines == history(8));
         }
     }
 }
