@@ -37,7 +37,7 @@ const EXAMPLES: [ClusterExample; 9] = [
     ClusterExample { name: "etcd/three", breaks: None, install: etcd },
     ClusterExample { name: "etcd/single", breaks: None, install: etcd },
     ClusterExample { name: "etcd/single-3.4.16", breaks: Some("linearizable"), install: old_etcd },
-    ClusterExample { name: "kv/cluster", breaks: None, install: kv },
+    ClusterExample { name: "seedfast-kv/cluster", breaks: None, install: kv },
     ClusterExample { name: "postgres/retry", breaks: Some("no order is charged twice"), install: payments },
     ClusterExample { name: "postgres/idempotent", breaks: None, install: payments },
 ];
