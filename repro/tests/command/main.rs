@@ -1,6 +1,7 @@
 //! The command `seedfast` and the library behind it, as their users call them.
 
 mod binary;
+mod browser;
 mod ci;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod cluster_file;
@@ -9,6 +10,7 @@ mod fakes;
 mod former;
 mod kinds;
 mod merge;
+mod play;
 mod recording;
 mod redact;
 mod replay;
