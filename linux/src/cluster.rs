@@ -25,17 +25,24 @@ pub(crate) struct ProgramSpec {
     pub(crate) role: ProgramRole,
     pub(crate) main: ProgramMain,
     pub(crate) arguments: Vec<String>,
-    /// What the setup runs instead of `main`, and the arguments that the audit has instead of the usual ones.
-    pub(crate) setup_main: Option<ProgramMain>,
+    /// The arguments that the audit has instead of the usual ones.
     pub(crate) audit_arguments: Option<Vec<String>>,
-    pub(crate) setup_arguments: Option<Vec<String>>,
-    pub(crate) setup_arguments_after_loss: Option<Vec<String>>,
+    pub(crate) setup: SetupSpec,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, Vec<u8>)>,
     /// The paths of the files in which placeholders are replaced.
     pub(crate) templates: Vec<String>,
     pub(crate) ready: Option<ReadySign>,
     pub(crate) starts_after: Vec<&'static str>,
+}
+
+/// What prepares the disk of a program.
+#[derive(Default)]
+pub(crate) struct SetupSpec {
+    /// What it runs instead of the program itself.
+    pub(crate) main: Option<ProgramMain>,
+    pub(crate) arguments: Option<Vec<String>>,
+    pub(crate) arguments_after_loss: Option<Vec<String>>,
 }
 
 /// The phases of a run, and the real time for which a thread may compute.
@@ -188,10 +195,8 @@ impl Cluster {
             role,
             main,
             arguments,
-            setup_main: None,
+            setup: SetupSpec::default(),
             audit_arguments: None,
-            setup_arguments: None,
-            setup_arguments_after_loss: None,
             environment,
             files,
             templates: Vec::new(),
@@ -221,14 +226,14 @@ impl Cluster {
     /// on its disk. The program starts after a failure too, as after a `;` in the entry point of a container.
     #[track_caller]
     pub fn setup(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.last().setup_arguments = Some(strings(arguments));
+        self.last().setup.arguments = Some(strings(arguments));
         self.changed()
     }
 
     /// Replaces the arguments of [`setup`](Self::setup) on a disk that takes the place of a lost one.
     #[track_caller]
     pub fn setup_after_loss(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.last().setup_arguments_after_loss = Some(strings(arguments));
+        self.last().setup.arguments_after_loss = Some(strings(arguments));
         self.changed()
     }
 

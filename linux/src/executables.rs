@@ -83,7 +83,7 @@ impl Cluster {
     #[track_caller]
     pub fn setup_command(mut self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let (main, arguments) = split_command(strings(command));
-        self.last().setup_main = Some(main);
+        self.last().setup.main = Some(main);
         self.setup(arguments)
     }
 
@@ -145,7 +145,7 @@ impl Cluster {
             add_with_links(&absolute.map_err(|why| unreadable(path, why))?, &mut paths);
         }
         for spec in &self.programs {
-            for main in [Some(&spec.main), spec.setup_main.as_ref(), self.crashes.audits.get(spec.name)] {
+            for main in [Some(&spec.main), spec.setup.main.as_ref(), self.crashes.audits.get(spec.name)] {
                 if let Some(ProgramMain::Executable(program)) = main {
                     self.executables
                         .add(spec, program, &mut paths)

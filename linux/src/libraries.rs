@@ -49,7 +49,7 @@ impl Cluster {
         };
         let mut needed = BTreeSet::new();
         for spec in &self.programs {
-            for main in [Some(&spec.main), spec.setup_main.as_ref(), self.crashes.audits.get(spec.name)] {
+            for main in [Some(&spec.main), spec.setup.main.as_ref(), self.crashes.audits.get(spec.name)] {
                 let Some(ProgramMain::Executable(program)) = main else { continue };
                 let problem = |why| format!("the executable `{program}` of `{}` {why}", spec.name);
                 let files = self.code_of(spec, program).map_err(problem)?;

@@ -152,7 +152,7 @@ impl Cluster {
                     .collect(),
             })
         };
-        let setup = |arguments: &Vec<String>| match &program.setup_main {
+        let setup = |arguments: &Vec<String>| match &program.setup.main {
             // It never runs again after a success, and commands such as `mkdir` leave their work to a later sync.
             Some(ProgramMain::Executable(command)) => {
                 let path =
@@ -173,8 +173,8 @@ impl Cluster {
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
             launch: is_present.then(|| launch_of(&program.main, &program.arguments)),
-            preparation: program.setup_arguments.as_ref().map(setup),
-            preparation_after_loss: program.setup_arguments_after_loss.as_ref().map(setup),
+            preparation: program.setup.arguments.as_ref().map(setup),
+            preparation_after_loss: program.setup.arguments_after_loss.as_ref().map(setup),
             files: program
                 .files
                 .iter()
@@ -213,7 +213,6 @@ impl Cluster {
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
         let nodes = Vec::from_iter(nodes);
         let state = ClusterState {
-            readiness: self.readiness(&nodes),
             names: self.node_names(),
             files: FileSettings {
                 machine_paths: self.visible_paths()?,
@@ -224,6 +223,7 @@ impl Cluster {
                 crash_points: crate::crash_points::CrashPointPlan::of(plan)?,
             },
             supervision: SupervisionRules {
+                readiness: self.readiness(&nodes),
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
                 allows_panics: self.allows_panics,

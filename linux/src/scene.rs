@@ -93,7 +93,7 @@ impl ProgramScene {
 
     /// Names a server that has never been ready, although it did not wait for another.
     fn judge_readiness(&self) -> Result<(), Violation> {
-        let readiness = &self.state.readiness;
+        let readiness = &self.state.supervision.readiness;
         for (name, node) in self.state.names.iter().zip(0..) {
             if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
                 return Err(Violation {
@@ -175,7 +175,9 @@ impl Scene for ProgramScene {
     }
 
     fn progress(&self) -> Progress {
-        if self.state.readiness.ends_the_run && self.state.readiness.pending.get().is_empty() {
+        if self.state.supervision.readiness.ends_the_run
+            && self.state.supervision.readiness.pending.get().is_empty()
+        {
             return Progress::Done;
         }
         let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
@@ -188,7 +190,7 @@ impl Scene for ProgramScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         leave_nodes();
-        if self.state.readiness.ends_the_run {
+        if self.state.supervision.readiness.ends_the_run {
             return self.judge_readiness();
         }
         let locks = self.judge_locks();

@@ -1,6 +1,6 @@
 //! A command in a cluster file: an array of words, or a text as it is typed in a shell.
 
-use super::values::{Checked, TomlEntry};
+use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use std::path::Path;
@@ -47,13 +47,13 @@ pub(super) struct ParsedCommand {
 }
 
 impl ParsedCommand {
-    /// Parses a command. `is_on_node` tells whether the description puts a file on the node itself.
+    /// Parses a command. `is_on_node` returns whether the description puts a file on the node itself.
     pub(super) fn parse(
         entry: TomlEntry<'_>,
         is_on_node: impl Fn(&str) -> bool,
         source: &mut ScenarioSource,
-    ) -> Checked<Self> {
-        let mut words = entry.elements().into_iter().map(TomlEntry::word).collect::<Checked<Vec<_>>>()?;
+    ) -> ParseResult<Self> {
+        let mut words = entry.elements().into_iter().map(TomlEntry::word).collect::<ParseResult<Vec<_>>>()?;
         if let Some(text) = entry.value.as_str() {
             words = split(text).unwrap_or_else(|| ["sh", "-c", text].map(str::to_owned).into());
         }

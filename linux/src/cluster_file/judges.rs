@@ -1,6 +1,6 @@
 //! The table `[judges]`: the judges of [`Judged`], with a marker in the place of each closure.
 
-use super::values::{Checked, TomlEntry};
+use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use seedfast_campaign::names::kept;
 use seedfast_harness::judges::{Judged, LogLine, RunLog};
@@ -35,7 +35,7 @@ impl LineMarker {
     }
 }
 
-pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> Checked<Cluster> {
+pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> ParseResult<Cluster> {
     let mut fields = judge.fields(EXAMPLE, &KEYS)?;
     fields.retain(|field| field.key != "in");
     fields.sort_by_key(|field| KEYS.iter().position(|key| *key == field.key));

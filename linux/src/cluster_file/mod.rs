@@ -15,7 +15,7 @@ use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::Scenario;
 use std::time::Duration;
 use toml::de::DeTable;
-use values::{Checked, Mistake, TomlEntry};
+use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
 const KEYS: [&str; 20] = [
@@ -75,7 +75,7 @@ pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserE
     Ok(Box::leak(Box::new(cluster)))
 }
 
-fn build(text: &str, source: &mut ScenarioSource) -> Checked<Cluster> {
+fn build(text: &str, source: &mut ScenarioSource) -> ParseResult<Cluster> {
     let document = DeTable::parse(text).map_err(|error| Mistake {
         offset: error.span().map_or(0, |span| span.start),
         what: format!("this is not valid TOML: {}", error.message().replace('\n', " ")),
@@ -97,12 +97,12 @@ fn build(text: &str, source: &mut ScenarioSource) -> Checked<Cluster> {
     })
 }
 
-fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> Checked<Cluster> {
+fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
     let mut elements = entry.elements().into_iter();
     let limit = || entry.number(1..=u32::MAX.into()).map(|limit| limit as usize);
     Ok(match entry.key {
         "faults" => {
-            let named = elements.map(|family| family.choice(&FAMILIES)).collect::<Checked<Vec<_>>>()?;
+            let named = elements.map(|family| family.choice(&FAMILIES)).collect::<ParseResult<Vec<_>>>()?;
             let families =
                 FAMILIES.iter().filter_map(|(_, family)| family.filter(|_| named.contains(family)));
             let cluster = cluster.faults(families);
@@ -147,7 +147,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
     })
 }
 
-fn number(cluster: Cluster, entry: TomlEntry<'_>) -> Checked<Cluster> {
+fn number(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
     let [least, most] = entry.elements()[..] else {
         return Err(entry.needs("its least and its greatest value, such as [1, 50]"));
     };
@@ -156,7 +156,11 @@ fn number(cluster: Cluster, entry: TomlEntry<'_>) -> Checked<Cluster> {
 }
 
 /// Adds a list of paths, or a table from the paths on a node to those of the machine.
-fn machine_paths(mut cluster: Cluster, entry: TomlEntry<'_>, source: &ScenarioSource) -> Checked<Cluster> {
+fn machine_paths(
+    mut cluster: Cluster,
+    entry: TomlEntry<'_>,
+    source: &ScenarioSource,
+) -> ParseResult<Cluster> {
     let table = entry.value.as_table().map(values::in_order);
     for path in table.clone().unwrap_or_else(|| entry.elements()) {
         let on_node = if table.is_some() { path.key } else { path.text()? };

@@ -1,7 +1,7 @@
 //! The tables `[server.NAME]`, `[client.NAME]` and `[after_heal.NAME]`.
 
 use super::commands::ParsedCommand;
-use super::values::{Checked, TomlEntry, in_order};
+use super::values::{ParseResult, TomlEntry, in_order};
 use crate::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_campaign::names::kept;
@@ -24,7 +24,7 @@ pub(super) fn add_all(
     table: TomlEntry<'_>,
     role: ProgramRole,
     source: &mut ScenarioSource,
-) -> Checked<Cluster> {
+) -> ParseResult<Cluster> {
     let example = format!("[{}.NAME]", table.key);
     let programs = table.entries(&example)?;
     let names = Vec::from_iter(programs.iter().map(|program| (program.key, kept(program.key))));
@@ -47,7 +47,7 @@ fn add(
     program: TomlEntry<'_>,
     role: ProgramRole,
     source: &mut ScenarioSource,
-) -> Checked<Cluster> {
+) -> ParseResult<Cluster> {
     let [files, templates] = [files(program.get("files"), source)?, files(program.get("templates"), source)?];
     let is_on_node = |path: &str| files.iter().chain(&templates).any(|(known, _)| known == plain(path));
     let entry = program.get("command").ok_or_else(|| program.needs("a `command`"))?;
@@ -84,7 +84,7 @@ fn add(
     program.get("ready").into_iter().try_fold(cluster, readiness)
 }
 
-fn readiness(cluster: Cluster, ready: TomlEntry<'_>) -> Checked<Cluster> {
+fn readiness(cluster: Cluster, ready: TomlEntry<'_>) -> ParseResult<Cluster> {
     match ready.fields("{ port = 5432 } or { line = \"listening\" }", &["port", "line"])?[..] {
         [port @ TomlEntry { key: "port", .. }] => Ok(cluster.ready_on_port(port.number(1..=65_535)? as u16)),
         [line] => Ok(cluster.ready_on_line(line.text()?)),
@@ -93,14 +93,14 @@ fn readiness(cluster: Cluster, ready: TomlEntry<'_>) -> Checked<Cluster> {
 }
 
 /// Returns the key of an entry as the name of a variable.
-pub(super) fn variable(entry: TomlEntry<'_>) -> Checked<&str> {
+pub(super) fn variable(entry: TomlEntry<'_>) -> ParseResult<&str> {
     if entry.key.is_empty() || entry.key.contains(['=', '\0']) {
         return Err(entry.mistake(format!("{:?} cannot be the name of a variable", entry.key)));
     }
     Ok(entry.key)
 }
 
-pub(super) fn read(entry: TomlEntry<'_>, path: &str, source: &mut ScenarioSource) -> Checked<Vec<u8>> {
+pub(super) fn read(entry: TomlEntry<'_>, path: &str, source: &mut ScenarioSource) -> ParseResult<Vec<u8>> {
     let place = source.directory().join(path);
     source.read(path).map_err(|why| entry.mistake(format!("cannot read {}: {why}", place.display())))
 }
@@ -113,7 +113,7 @@ pub(super) fn plain(path: &str) -> &str {
 type PlacedFiles = Vec<(String, Vec<u8>)>;
 
 /// Reads a list of paths, or a table from paths on the node to texts or to `{ from = PATH }`.
-fn files(entry: Option<TomlEntry<'_>>, source: &mut ScenarioSource) -> Checked<PlacedFiles> {
+fn files(entry: Option<TomlEntry<'_>>, source: &mut ScenarioSource) -> ParseResult<PlacedFiles> {
     let (Some(entry), mut files) = (entry, Vec::new()) else { return Ok(Vec::new()) };
     let Some(table) = entry.value.as_table() else {
         for from in entry.elements() {
@@ -132,7 +132,7 @@ fn files(entry: Option<TomlEntry<'_>>, source: &mut ScenarioSource) -> Checked<P
     Ok(files)
 }
 
-fn destination<'a>(entry: TomlEntry<'_>, path: &'a str) -> Checked<&'a str> {
+fn destination<'a>(entry: TomlEntry<'_>, path: &'a str) -> ParseResult<&'a str> {
     if Path::new(path).file_name().is_none() || path.split('/').any(|step| step == "..") {
         return Err(entry.mistake(format!(
             "{path:?} cannot be a path on the node; choose one with {{ \"NAME\" = {{ from = {path:?} }} }}"
@@ -142,7 +142,7 @@ fn destination<'a>(entry: TomlEntry<'_>, path: &'a str) -> Checked<&'a str> {
 }
 
 /// Reads a file, or all files below a directory.
-fn copy(from: TomlEntry<'_>, to: &str, source: &mut ScenarioSource) -> Checked<PlacedFiles> {
+fn copy(from: TomlEntry<'_>, to: &str, source: &mut ScenarioSource) -> ParseResult<PlacedFiles> {
     let path = plain(from.text()?);
     let suffixes = match source.list(path) {
         Some(names) => names.iter().map(|name| format!("/{name}")).collect(),

@@ -12,7 +12,7 @@ pub(super) struct Mistake {
     pub(super) what: String,
 }
 
-pub(super) type Checked<T> = Result<T, Mistake>;
+pub(super) type ParseResult<T> = Result<T, Mistake>;
 
 /// Words of Compose, Kubernetes and the builder, with ours.
 const SYNONYMS: [(&str, &str); 15] = [
@@ -81,12 +81,12 @@ impl<'a> TomlEntry<'a> {
     }
 
     /// Returns the entries of a table, of which `example` shows the form.
-    pub(super) fn entries(self, example: &str) -> Checked<Vec<Self>> {
+    pub(super) fn entries(self, example: &str) -> ParseResult<Vec<Self>> {
         self.value.as_table().map(in_order).ok_or_else(|| self.needs(&format!("a table, such as {example}")))
     }
 
     /// Returns the same for a table whose keys are among `valid`.
-    pub(super) fn fields(self, example: &str, valid: &[&str]) -> Checked<Vec<Self>> {
+    pub(super) fn fields(self, example: &str, valid: &[&str]) -> ParseResult<Vec<Self>> {
         let entries = self.entries(example)?;
         match entries.iter().find(|entry| !valid.contains(&entry.key)) {
             Some(entry) => Err(entry.unknown(valid)),
@@ -104,13 +104,13 @@ impl<'a> TomlEntry<'a> {
         array.iter().map(|one| TomlEntry { offset: one.span().start, value: one.get_ref(), ..self }).collect()
     }
 
-    pub(super) fn text(self) -> Checked<&'a str> {
+    pub(super) fn text(self) -> ParseResult<&'a str> {
         let text = self.value.as_str().ok_or_else(|| self.needs("a text in quotes"))?;
         if text.trim().is_empty() { Err(self.needs("a text that is not empty")) } else { Ok(text) }
     }
 
     /// Returns an argument or the value of a variable, where numbers and booleans need no quotes.
-    pub(super) fn word(self) -> Checked<String> {
+    pub(super) fn word(self) -> ParseResult<String> {
         match self.value {
             DeValue::String(text) if text.contains('\0') => {
                 Err(self.needs("a text without a null character"))
@@ -124,7 +124,7 @@ impl<'a> TomlEntry<'a> {
         }
     }
 
-    pub(super) fn number(self, range: RangeInclusive<u64>) -> Checked<u64> {
+    pub(super) fn number(self, range: RangeInclusive<u64>) -> ParseResult<u64> {
         let number = match self.value {
             DeValue::Integer(number) => u64::from_str_radix(number.as_str(), number.radix()).ok(),
             other => other.as_str().and_then(|text| text.parse().ok()),
@@ -133,11 +133,11 @@ impl<'a> TomlEntry<'a> {
         number.ok_or_else(|| self.needs(&format!("a whole number from {} to {}", range.start(), range.end())))
     }
 
-    pub(super) fn is_on(self) -> Checked<bool> {
+    pub(super) fn is_on(self) -> ParseResult<bool> {
         self.value.as_bool().ok_or_else(|| self.needs("true or false, without quotes"))
     }
 
-    pub(super) fn duration(self) -> Checked<Duration> {
+    pub(super) fn duration(self) -> ParseResult<Duration> {
         let time = self.value.as_str().and_then(|text| humantime::parse_duration(text).ok());
         let time = time.filter(|time| *time <= Duration::from_hours(30 * 24));
         time.ok_or_else(|| {
@@ -146,7 +146,7 @@ impl<'a> TomlEntry<'a> {
     }
 
     /// Returns the option that the text names, in any case and with any separator: `power_losses`, `PowerLosses`.
-    pub(super) fn choice<T: Copy>(self, options: &[(&str, T)]) -> Checked<T> {
+    pub(super) fn choice<T: Copy>(self, options: &[(&str, T)]) -> ParseResult<T> {
         let (text, plain) = (self.text()?, |name: &str| name.to_lowercase().replace(['-', '_', ' '], ""));
         let chosen = options.iter().find(|(name, _)| plain(name) == plain(text));
         chosen.map(|(_, option)| *option).ok_or_else(|| {

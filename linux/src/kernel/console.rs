@@ -59,7 +59,7 @@ impl Kernel {
                 {
                     self.out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
                 }
-                is_ready |= self.cluster.readiness.is_sign(self.setup.node, line);
+                is_ready |= self.cluster.supervision.readiness.is_sign(self.setup.node, line);
                 line.clear();
             }
         }

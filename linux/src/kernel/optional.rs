@@ -21,8 +21,6 @@ calls! { |kernel, _|
         if kernel.space.bytes(sets, length)?.iter().all(|byte| *byte == 0) { Ok(0) } else { Err(Errno(EPERM)) }
     };
     /// A program has no capabilities.
-    SYS_chroot() => Err(Errno(EPERM));
-    /// A program has no capabilities.
     SYS_mount() => Err(Errno(EPERM));
     /// A program has no capabilities.
     SYS_sethostname() => Err(Errno(EPERM));

@@ -53,7 +53,7 @@ impl RunReadiness {
 
 impl Kernel {
     pub(super) fn check_ready_port(&mut self) {
-        if let Some(ReadySign::Port(port)) = self.cluster.readiness.missing_sign(self.setup.node)
+        if let Some(ReadySign::Port(port)) = self.cluster.supervision.readiness.missing_sign(self.setup.node)
             && self.network.listens_on(*port)
         {
             self.become_ready();
@@ -63,7 +63,11 @@ impl Kernel {
     pub(super) fn become_ready(&mut self) {
         // A setup may run the server itself for a while.
         if !self.supervisor.is_preparing {
-            self.cluster.readiness.pending.update(|pending| pending.without(NodeId(self.setup.node)));
+            self.cluster
+                .supervision
+                .readiness
+                .pending
+                .update(|pending| pending.without(NodeId(self.setup.node)));
             self.notice(format_args!("ready"));
         }
     }

@@ -68,7 +68,6 @@ pub(crate) struct ClusterState {
     pub(crate) names: Vec<String>,
     pub(crate) files: FileSettings,
     pub(crate) supervision: SupervisionRules,
-    pub(crate) readiness: super::RunReadiness,
     pub(crate) calendar: crate::calendar::RunCalendar,
     pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
@@ -86,7 +85,7 @@ pub(crate) struct ClusterState {
 impl ClusterState {
     /// Takes over what a boot has changed.
     pub(crate) fn take_progress(&self, boot: &ClusterState) {
-        self.readiness.pending.swap(&boot.readiness.pending);
+        self.supervision.readiness.pending.swap(&boot.supervision.readiness.pending);
         self.ports.swap(&boot.ports);
         self.unfinished.swap(&boot.unfinished);
         self.findings.executed.swap(&boot.findings.executed);
@@ -100,6 +99,7 @@ impl ClusterState {
 pub(crate) struct SupervisionRules {
     /// The time for which clients let the servers start, in nanoseconds.
     pub(crate) warm_up: u64,
+    pub(crate) readiness: super::RunReadiness,
     /// The time from the end of a program to its restart, in nanoseconds.
     pub(crate) restart_delay: u64,
     pub(crate) allows_panics: bool,
@@ -222,7 +222,7 @@ impl Kernel {
             self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
         if self.setup.role == ProgramRole::AfterHeal && (clients_run || !self.cluster.is_healed.get()) {
             self.supervisor.start_at = Some(now + POLL);
-        } else if self.cluster.readiness.holds_back(self.setup.node) {
+        } else if self.cluster.supervision.readiness.holds_back(self.setup.node) {
             self.supervisor.start_at = Some(now + READINESS_POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
@@ -346,7 +346,7 @@ impl Kernel {
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.now()), true);
         } else if status != 0
             && !was_asked
-            && (self.cluster.is_healed.get() || self.cluster.readiness.ends_the_run)
+            && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
         {
             self.supervisor.failures_since_heal += 1;
             if self.supervisor.failures_since_heal == CRASH_LOOP {

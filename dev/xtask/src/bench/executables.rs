@@ -18,7 +18,7 @@ pub(super) const FIGURES: &str = "executables";
 const PATH: &str =
     "/usr/lib/postgresql/17/bin:/usr/lib/postgresql/16/bin:/usr/lib/postgresql/15/bin:/usr/bin:/bin";
 /// The user of the real servers if this is root, as which PostgreSQL does not run.
-const NOBODY: u32 = 65_534;
+const UNPRIVILEGED: u32 = 65_534;
 
 /// Shell commands that use only loopback, which the simulator routes between its nodes.
 struct ServerLoad {
@@ -144,7 +144,7 @@ impl ServerLoad {
         let attempt = || -> io::Result<bool> {
             let place =
                 tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in("/dev/shm")?;
-            let user = Some(place.path().metadata()?.uid()).filter(|user| *user != 0).unwrap_or(NOBODY);
+            let user = Some(place.path().metadata()?.uid()).filter(|user| *user != 0).unwrap_or(UNPRIVILEGED);
             std::os::unix::fs::chown(&place, Some(user), None)?;
             let start = |line: &String| {
                 let mut command = shell::command("taskset");
