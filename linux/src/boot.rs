@@ -12,7 +12,7 @@ use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Fault, Network, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
 
-const BOOT_SEED: u64 = 0;
+pub(crate) const BOOT_SEED: u64 = 0;
 
 impl Cluster {
     /// Makes the [warm-up](Self::warm_up) the same for all seeds, so that each job runs it only once and continues a copy
@@ -48,13 +48,15 @@ impl Cluster {
 
     /// Returns the plan of the boot with which a plan begins. All drawn plans have the same; a shrunk one may not.
     pub(crate) fn boot_of(&self, plan: &Plan) -> Option<Plan> {
-        self.times.boots_once.then(|| {
-            let mut workload = self.calm();
-            workload
-                .extend(plan.workload.clone().into_iter().filter(|(name, _)| name.starts_with("instances.")));
-            let end = nanos(self.times.warm_up) + nanos(self.times.faults) + self.settle_time();
-            Plan { workload, schedule: Schedule { faults: Vec::new(), end, ..plan.schedule.clone() } }
-        })
+        self.times.boots_once.then(|| self.calm_start_of(plan))
+    }
+
+    /// Returns a plan for the same instances, without faults and with the simplest numbers.
+    pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
+        let mut workload = self.calm();
+        workload.extend(plan.workload.clone().into_iter().filter(|(name, _)| name.starts_with("instances.")));
+        let end = nanos(self.times.warm_up) + nanos(self.times.faults) + self.settle_time();
+        Plan { workload, schedule: Schedule { faults: Vec::new(), end, ..plan.schedule.clone() } }
     }
 
     pub(crate) fn has_functions(&self) -> bool {

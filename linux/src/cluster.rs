@@ -1,6 +1,6 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
-use crate::kernel::ProgramRole;
+use crate::kernel::{ProgramRole, ReadySign};
 use crate::nodes_of::OuterScenario;
 use crate::sys_start::ProgramMain;
 use seedfast_harness::judges::{Judged, Judges};
@@ -25,19 +25,32 @@ pub(crate) struct ProgramSpec {
     pub(crate) role: ProgramRole,
     pub(crate) main: ProgramMain,
     pub(crate) arguments: Vec<String>,
-    /// What the setup runs instead of `main`, and the arguments that the audit has instead of the usual ones.
-    pub(crate) setup_main: Option<ProgramMain>,
+    /// The arguments that the audit has instead of the usual ones.
     pub(crate) audit_arguments: Option<Vec<String>>,
-    pub(crate) setup_arguments: Option<Vec<String>>,
-    pub(crate) setup_arguments_after_loss: Option<Vec<String>>,
+    pub(crate) setup: SetupSpec,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, Vec<u8>)>,
+    /// The paths of the files in which placeholders are replaced.
+    pub(crate) templates: Vec<String>,
+    pub(crate) ready: Option<ReadySign>,
+    pub(crate) starts_after: Vec<&'static str>,
+}
+
+/// What prepares the disk of a program.
+#[derive(Default)]
+pub(crate) struct SetupSpec {
+    /// What it runs instead of the program itself.
+    pub(crate) main: Option<ProgramMain>,
+    pub(crate) arguments: Option<Vec<String>>,
+    pub(crate) arguments_after_loss: Option<Vec<String>>,
 }
 
 /// The phases of a run, and the real time for which a thread may compute.
 pub(crate) struct ClusterTimes {
     pub(crate) date: Option<String>,
     pub(crate) warm_up: Duration,
+    /// Whether a run only measures how long the warm-up has to be.
+    pub(crate) ends_when_ready: bool,
     /// Whether the warm-up is the same for all seeds.
     pub(crate) boots_once: bool,
     pub(crate) faults: Duration,
@@ -117,6 +130,7 @@ impl Cluster {
                 boots_once: false,
                 warm_up: Duration::from_millis(100),
                 faults: Duration::from_secs(10),
+                ends_when_ready: false,
                 settle: None,
                 spin_limit: Duration::from_secs(5),
             },
@@ -181,12 +195,13 @@ impl Cluster {
             role,
             main,
             arguments,
-            setup_main: None,
+            setup: SetupSpec::default(),
             audit_arguments: None,
-            setup_arguments: None,
-            setup_arguments_after_loss: None,
             environment,
             files,
+            templates: Vec::new(),
+            ready: None,
+            starts_after: Vec::new(),
         });
         self.changed()
     }
@@ -197,7 +212,7 @@ impl Cluster {
     }
 
     /// Sets the arguments of the program that was added last. `{instance}` and `{host}` in them stand for those of the
-    /// node, as in variables.
+    /// node, as in variables. For an executable, so does `{address}`, and the `${host}` of a shell stays as it is.
     ///
     /// # Panics
     /// If no program was added yet, as do [`setup`](Self::setup), [`env`](Self::env) and [`file`](Self::file).
@@ -211,14 +226,14 @@ impl Cluster {
     /// on its disk. The program starts after a failure too, as after a `;` in the entry point of a container.
     #[track_caller]
     pub fn setup(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.last().setup_arguments = Some(strings(arguments));
+        self.last().setup.arguments = Some(strings(arguments));
         self.changed()
     }
 
     /// Replaces the arguments of [`setup`](Self::setup) on a disk that takes the place of a lost one.
     #[track_caller]
     pub fn setup_after_loss(mut self, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.last().setup_arguments_after_loss = Some(strings(arguments));
+        self.last().setup.arguments_after_loss = Some(strings(arguments));
         self.changed()
     }
 
@@ -235,6 +250,14 @@ impl Cluster {
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
         self.last().files.push((path.into(), contents.into()));
         self.changed()
+    }
+
+    /// Like [`file`](Self::file), with the placeholders of [`args`](Self::args) replaced for each node.
+    #[track_caller]
+    pub fn template(mut self, path: impl Into<String>, text: impl Into<String>) -> Self {
+        let path = path.into();
+        self.last().templates.push(path.clone());
+        self.file(path, text.into())
     }
 
     /// Sets a variable for all programs to a number that each seed draws. Shrinking lowers it.
