@@ -6,6 +6,7 @@ use crate::duration::human;
 use crate::identity::{self, BuildIdentity};
 use crate::refusal::RefusedSeeds;
 use crate::rerun::{Difference, Mismatch, Origin};
+use crate::shrink::{case::Trial, lines};
 use crate::text::{Paint, count, grouped, shell_path, shell_word};
 use crate::worker::FailedSeed;
 use std::collections::BTreeMap;
@@ -137,9 +138,8 @@ pub(crate) fn failure(
     text.push_str(&self::halts(halts));
     if bundle.explored.is_some() {
         text.push_str("\n  its schedule:\n");
-        for timed in &bundle.plan.schedule.faults {
-            let _ =
-                writeln!(text, "    t={} {}", seedfast_boundary::Duration::from_nanos(timed.at), timed.fault);
+        for line in lines::faults(&Trial { seed: bundle.seed, plan: bundle.plan.clone() }, &[]) {
+            let _ = writeln!(text, "    {line}");
         }
     }
     if !last_events.is_empty() {

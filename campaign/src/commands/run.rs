@@ -205,8 +205,9 @@ fn cover(
     bundles.put_quickest(&conclusion.findings.signatures);
     for &number in &named {
         let space = space.clone();
-        let trial =
-            crate::replay::guarded(setting.campaign.watchdog, move || space.trial(&mut World::new(), number));
+        let trial = crate::replay::guarded(setting.campaign.watchdog.max(commands::WATCHDOG), move || {
+            space.trial(&mut World::new(), number)
+        });
         if let Ok(Some(Ok(trial))) = trial
             && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)
         {

@@ -122,7 +122,7 @@ impl ExplorationBounds {
             ));
         }
         if self.deviations.is_empty() {
-            return Err("none of its faults has a deviation; name some with --deviations".to_owned());
+            return Err("it allows no fault that has a deviation; if its judges tolerate some, name them with --deviations".to_owned());
         }
         if self.until > scope.end_of_faults() {
             return Err(format!(

@@ -12,7 +12,7 @@ pub(super) struct VolatileState {
     in_flight: BTreeMap<OperationId, OperationInFlight>,
     /// The devices that were written to since their last sync.
     unsynced: BTreeSet<u8>,
-    /// Whether an operation has failed or outlived its process, or a peer has had access to the memory. What becomes
+    /// Whether an operation has failed, a write has outlived its process, or a peer has had access to the memory. What becomes
     /// of those is not followed.
     is_uncertain: bool,
 }
@@ -47,7 +47,8 @@ impl VolatileState {
             }
             EventKind::Remote { .. } | EventKind::Placed { .. } => self.is_uncertain = true,
             EventKind::Down { power: true, .. } => *self = Self::default(),
-            EventKind::Down { power: false, .. } => self.is_uncertain |= !self.in_flight.is_empty(),
+            // On NVM, a sync does not cover the stores of an earlier incarnation.
+            EventKind::Down { power: false, .. } => self.is_uncertain = !self.is_empty(),
             _ => {}
         }
     }
@@ -62,5 +63,31 @@ impl VolatileState {
             if is_durable && !overlaps { OperationInFlight::Sync(device) } else { OperationInFlight::Write };
         self.in_flight.insert(op, operation);
         self.unsynced.insert(device);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_boundary::{Incarnation, Instant, Now, WallTime};
+
+    #[test]
+    fn a_sync_covers_only_the_completed_writes_of_its_own_incarnation() {
+        let op = |number| OperationId { incarnation: Incarnation(1), number };
+        let submit =
+            |number, durable| EventKind::Submit { op: op(number), device: 0, durable, steps: Vec::new() };
+        let done = |number| EventKind::Turn {
+            local: Now { monotonic: Instant::ZERO, wall: WallTime(0) },
+            reason: TurnCause::Completed { op: op(number), result: "done", data: None },
+        };
+        let leaves_nothing = |events: &[EventKind<'_>]| {
+            let mut state = VolatileState::default();
+            events.iter().for_each(|event| state.see(event));
+            state.is_empty()
+        };
+        let crash = EventKind::Down { power: false, dropped: 0 };
+        assert!(leaves_nothing(&[submit(1, false), done(1), submit(2, true), done(2)]));
+        assert!(!leaves_nothing(&[submit(1, false), submit(2, true), done(1), done(2)]));
+        assert!(!leaves_nothing(&[submit(1, false), done(1), crash, submit(2, true), done(2)]));
     }
 }

@@ -10,7 +10,7 @@ mod cast;
 mod drawn;
 mod faults;
 mod lab;
-mod lines;
+pub(crate) mod lines;
 mod numbers;
 pub(crate) mod pace;
 pub(crate) mod regression;

@@ -39,7 +39,10 @@ fn open_with_magic(path: &str) -> io::Result<()> {
 #[test]
 fn one_deviation_finds_a_creation_that_is_not_atomic() {
     let report = failure(server(|| open_with_magic("db")), "1");
-    assert!(report.contains("wrong magic number") && report.contains("crash at point 3"), "{report}");
+    assert!(
+        report.contains("wrong magic number") && report.contains("loses its process at its crash point 3"),
+        "{report}"
+    );
     // As fjall does: the marker of a complete store follows a file that must be new.
     let with_marker = || match fs::exists("version")? {
         true => Ok(()),
@@ -70,7 +73,11 @@ fn a_power_loss_follows_the_last_change() {
     };
     let cluster = server(main).audit_disk(|| assert_eq!(fs::read("log").unwrap(), b"entry"));
     let report = failure(cluster, "1");
-    assert!(report.contains("the file was not synced") && report.contains("power at point 6"), "{report}");
+    assert!(
+        report.contains("the file was not synced")
+            && report.contains("all unsynced writes at its crash point 6"),
+        "{report}"
+    );
 }
 
 #[test]

@@ -7,10 +7,15 @@ use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 
 /// Returns the scope of a drawn plan.
 pub(crate) fn of_plan(plan: Plan) -> ExplorationScope {
-    let has_leases = Workload::from_plan(&plan.workload).is_ok_and(|workload| workload.clock_drift > 0);
+    // The scene refuses an invalid workload later.
+    let workload = Workload::from_plan(&plan.workload).unwrap_or(workload::calm());
     let mut scope = ExplorationScope::without_faults(plan);
     // An early timer is a jump of a clock, which exceeds the drift that leases assume.
-    scope.kinds.retain(|kind| !has_leases || *kind != DeviationKind::Timer);
+    scope.kinds.retain(|kind| workload.clock_drift == 0 || *kind != DeviationKind::Timer);
+    // These clients measure a run without faults, and take any refusal or delay for a defect.
+    if workload.scripts > 1 || workload.patient > 0 || workload.smallest > 0 {
+        scope.kinds.clear();
+    }
     scope
 }
 
