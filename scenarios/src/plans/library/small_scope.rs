@@ -19,7 +19,7 @@ pub(crate) fn of_plan(plan: Plan) -> ExplorationScope {
     scope
 }
 
-/// Returns the small scope: three replicas from their first start on, and one client with three operations on one list.
+/// Returns the small scope: three replicas from their first election on, and one client with three operations on one list.
 /// With the default seed these are an append, a read and an append.
 pub(super) fn three_operations() -> ExplorationScope {
     // The time until the heal has room for two more elections.
@@ -36,6 +36,9 @@ pub(super) fn three_operations() -> ExplorationScope {
         ..workload::calm()
     };
     let mut scope = of_plan(sketch.plan());
-    scope.ends_when_idle = true;
+    // Until the first pre-vote, the client only polls for a leader.
+    (scope.window.start, scope.ends_when_idle) = (79 * MILLI, true);
+    // These records fit into a sector. `explore journal` tears longer ones in every way.
+    scope.kinds.retain(|kind| *kind != DeviationKind::Tear);
     scope
 }
