@@ -16,7 +16,7 @@ EXTENDS Integers, FiniteSets, Sequences, TLC
 
 CONSTANTS
     Node,       \* the numbers of the nodes
-    Events      \* the lines as records, from "config" to an added "end"
+    Events      \* the lines as records, from "config" to an added "end", without those of "durable"
 
 VARIABLES
     line,       \* the line that the next step takes
@@ -447,7 +447,7 @@ FitsIncarnation ==
 -----------------------------------------------------------------------------
 
 Step == \E e \in {kind} :
-    CASE e = "durable"     -> UNCHANGED state
+    CASE e = "refused"     -> UNCHANGED state
       [] e = "apply"       -> Apply
       [] e = "decide"      -> Decide
       [] e = "accept"      -> Accept
@@ -469,7 +469,7 @@ Step == \E e \in {kind} :
       [] e = "restart"     -> Restart
       [] e = "halt"        -> Stop
       [] e = "crash"       -> Stop
-      [] OTHER             -> Rule("the kind of event is known", e = "refused") /\ UNCHANGED state
+      [] OTHER             -> Rule("the kind of event is known", FALSE) /\ UNCHANGED state
 
 Next ==
     \/ /\ kind # "end"

@@ -16,6 +16,9 @@ pub(super) type ListedVote = (u32, u64, String);
 /// A line of an export. Its kind determines which fields it has.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct ExportedEvent {
+    /// Its number in the file, from 1.
+    #[serde(skip)]
+    pub(super) line: usize,
     #[serde(rename = "e")]
     pub(super) kind: String,
     #[serde(rename = "t")]
@@ -51,12 +54,8 @@ pub(super) struct ExportedEvent {
 
 impl ExportedEvent {
     fn parse(line: &str) -> Result<Self, String> {
-        let mut event: Self = serde_json::from_str(line)
+        let event: Self = serde_json::from_str(line)
             .map_err(|error| error.to_string().replace(" at line 1 column", " at column"))?;
-        if event.kind == "durable" {
-            // Here `r` numbers a record of the journal. No rule needs it, and it may exceed the integers of TLC.
-            event.round = None;
-        }
         let texts = [&event.value, &event.digest, &event.wall_time].into_iter().flatten();
         let listed = event.votes.iter().flatten().map(|(_, _, value)| value);
         let is_plain = |text: &String| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
@@ -116,8 +115,6 @@ fn set(items: impl IntoIterator<Item: Display>) -> String {
 #[derive(Debug, Default)]
 pub(super) struct GroupEvents {
     pub(super) events: Vec<ExportedEvent>,
-    /// The number of lines in the export before these.
-    pub(super) offset: usize,
     /// Whether the run went on after these events.
     pub(super) is_cut: bool,
 }
@@ -142,15 +139,19 @@ impl GroupEvents {
 /// Returns the first `limit` events of each group in an export, or what is wrong with it.
 pub(super) fn parse(text: &str, limit: usize) -> Result<Vec<GroupEvents>, String> {
     let mut groups = Vec::new();
-    for (offset, line) in text.trim_start_matches('\u{feff}').trim_end().lines().enumerate() {
-        let event = ExportedEvent::parse(line).map_err(|why| format!("line {}: {why}", offset + 1))?;
+    for (text, line) in text.trim_start_matches('\u{feff}').trim_end().lines().zip(1..) {
+        let event = ExportedEvent::parse(text).map_err(|why| format!("line {line}: {why}"))?;
         if event.kind == "config" {
-            groups.push(GroupEvents { offset, ..GroupEvents::default() });
+            groups.push(GroupEvents::default());
         }
         let group = groups.last_mut().ok_or("line 1 is no `config`")?;
+        // A sixth of all lines report the progress of a journal, which is no step of the protocol.
+        if event.kind == "durable" {
+            continue;
+        }
         group.is_cut |= event.kind == "truncated" || group.events.len() == limit;
         if !group.is_cut {
-            group.events.push(event);
+            group.events.push(ExportedEvent { line, ..event });
         }
     }
     groups.iter_mut().for_each(GroupEvents::renumber_high_ballots);
@@ -175,15 +176,16 @@ mod tests {
     use super::*;
 
     const CONFIG: &str = "{\"e\":\"config\",\"voters\":[0]}\n";
+    const DURABLE: &str = "{\"e\":\"durable\",\"n\":0,\"i\":1,\"r\":0}\n";
     const START: &str = "{\"e\":\"start\",\"n\":0,\"i\":1}\n";
 
     #[test]
     fn each_group_is_read_up_to_the_limit_and_a_cut_is_noted() {
-        let text = [CONFIG, START, START, CONFIG, START, CONFIG, "{\"e\":\"truncated\"}"].concat();
+        let text = [CONFIG, START, START, CONFIG, START, DURABLE, CONFIG, "{\"e\":\"truncated\"}"].concat();
         let groups = parse(&text, 2).unwrap();
         let shapes: Vec<_> =
-            groups.iter().map(|group| (group.offset, group.events.len(), group.is_cut)).collect();
-        assert_eq!(shapes, [(0, 2, true), (3, 2, false), (5, 1, true)]);
+            groups.iter().map(|group| (group.events[0].line, group.events.len(), group.is_cut)).collect();
+        assert_eq!(shapes, [(1, 2, true), (4, 2, false), (7, 1, true)]);
     }
 
     #[test]

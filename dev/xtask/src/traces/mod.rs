@@ -114,10 +114,10 @@ fn walk_file(walker: &TraceWalker, name: &str, file: &Path, limit: usize) -> Tas
         let module = if number == 0 { name.to_owned() } else { format!("{name}_group_{number}") };
         let rejected = walker.walk(&module, "A run as it was exported.", &group.events)?;
         if let Some(RejectedStep { line, rule }) = &rejected {
+            let event = &group.events[line - 1];
             println!(
-                "{shown}:{}: REJECTED by \"{rule}\"\n    {}",
-                group.offset + line,
-                group.events[line - 1]
+                "{shown}:{}: REJECTED by \"{rule}\"\n    event {line} of {module}.tla: {event}",
+                event.line
             );
         } else if group.is_cut {
             println!("{shown}: only the first {} events were walked", group.events.len());
