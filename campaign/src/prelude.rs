@@ -9,4 +9,4 @@ pub use seedfast_harness::process_cluster::{ProcessCluster, ProcessSetup};
 pub use seedfast_harness::sampler::generic::FaultFamily;
 pub use seedfast_sim::{Scenario, Schedule};
 #[cfg(feature = "typed")]
-pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess};
+pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess, TypedWal, TypedWalEvent};

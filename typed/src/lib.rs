@@ -2,15 +2,19 @@
 //!
 //! - [`TypedProcess`] is what a protocol implements, [`Context`] is how it acts, and [`Typed`] makes it a process
 //! - [`ReplyTo`] and [`PendingRequests`] match responses to requests, with any process
-//! - [`encode`] and [`decode`] are the format: postcard, followed by a checksum
+//! - [`TypedWal`] is a write-ahead log whose records are values
+//! - [`encode`] and [`decode`] are the format: postcard, followed by a checksum; [`node_id`] adds node ids to it
 //!
 //! Nothing here depends on the simulator, so the same protocol runs on a real runtime.
 #![forbid(unsafe_code)]
 
 mod encoding;
+pub mod node_id;
 mod process;
 mod requests;
+mod wal;
 
 pub use encoding::{decode, encode};
 pub use process::{Context, Typed, TypedProcess};
 pub use requests::{PendingRequests, ReplyTo};
+pub use wal::{TypedWal, TypedWalEvent};

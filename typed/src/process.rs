@@ -3,7 +3,8 @@
 use crate::{decode, encode};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
-    Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, Process, Start, TimerId,
+    Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
+    TimerId,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,6 +29,15 @@ pub trait TypedProcess: Sized {
 
     /// Processes any other input, such as a client's request, a completion or the end of a burst.
     fn input(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
+
+    /// Processes an [`Input::Receive`] that is no `Message` and belongs to another group than 0. A protocol that embeds
+    /// another process, such as a replica, gives it a group of its own and passes its frames on from here.
+    fn receive_embedded(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
+
+    /// Describes a frame of an embedded process for readers of a trace.
+    fn describe_embedded(&self, _kind: Kind, _frame: &[u8]) -> Option<String> {
+        None
+    }
 
     /// Describes the current state for readers of `replay --at`.
     fn describe_state(&self) -> Option<String> {
@@ -80,6 +90,15 @@ impl<P: TypedProcess> Context<'_, P> {
             write!(bytes, "{line}").expect("writing to a vector cannot fail");
         });
     }
+
+    /// Reports a value to the scene, which [`decode`]s it from an observation of kind 0. As with [`log`](Self::log), call
+    /// it before the effect. In production `event` is not called.
+    pub fn observe<T: Serialize>(&mut self, event: impl FnOnce() -> T) {
+        if self.out.observing() {
+            let bytes = encode(&event(), self.out.buffer());
+            self.out.push(Output::Observe { kind: ObservationKind(0), bytes });
+        }
+    }
 }
 
 /// The [`Process`] of a [`TypedProcess`].
@@ -107,11 +126,11 @@ impl<P: TypedProcess> Process for Typed<P> {
         let cx = &mut Context { node: *node, nodes: *nodes, now, random, out, protocol: PhantomData };
         match input {
             Input::Start(start) => protocol.start(&start, cx),
-            Input::Receive { from, frame, .. } => {
-                if let Ok(message) = decode(&frame) {
-                    protocol.receive(from, message, cx);
-                }
-            }
+            Input::Receive { from, group, ref frame, .. } => match decode(frame) {
+                Ok(message) => protocol.receive(from, message, cx),
+                Err(_) if group != GroupId(0) => protocol.receive_embedded(input, cx),
+                Err(_) => {}
+            },
             Input::Timer { id } => protocol.timer(id, cx),
             input => protocol.input(input, cx),
         }
@@ -121,7 +140,10 @@ impl<P: TypedProcess> Process for Typed<P> {
         self.protocol.describe_state()
     }
 
-    fn describe(&self, _kind: Kind, frame: &[u8]) -> Option<String> {
-        decode::<P::Message>(frame).ok().map(|message| format!("{message:?}"))
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        match decode::<P::Message>(frame) {
+            Ok(message) => Some(format!("{message:?}")),
+            Err(_) => self.protocol.describe_embedded(kind, frame),
+        }
     }
 }

@@ -17,8 +17,15 @@ pub struct ReplyTo {
 impl ReplyTo {
     /// Decodes an input that is a request of this type, and returns it with the address of its response.
     pub fn request<T: DeserializeOwned>(input: &Input) -> Option<(T, ReplyTo)> {
-        let Input::Request { connection, sequence, bytes, .. } = input else { return None };
-        Some((decode(bytes).ok()?, ReplyTo { connection: *connection, sequence: *sequence }))
+        let reply_to = ReplyTo::of(input)?;
+        Some((decode(&input.bytes()).ok()?, reply_to))
+    }
+
+    /// Returns the address of the response to any request. A runtime holds room for a request until it has a response,
+    /// so a malformed one needs a response too.
+    pub fn of(input: &Input) -> Option<ReplyTo> {
+        let Input::Request { connection, sequence, .. } = *input else { return None };
+        Some(ReplyTo { connection, sequence })
     }
 
     /// Sends the response.

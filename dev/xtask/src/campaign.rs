@@ -18,6 +18,41 @@ pub(crate) const BUILD_FAST: [&str; 8] = [
     "profile.release.incremental=true",
 ];
 
+/// A program with the command line of `seedfast`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SimulatorProgram {
+    /// The arguments with which cargo selects it.
+    selection: [&'static str; 4],
+    /// Its file in the directory of a profile.
+    artifact: &'static str,
+    /// The source file with its `main`.
+    pub(crate) main: &'static str,
+    /// The name of its build with all mutants.
+    pub(crate) with_mutants: &'static str,
+}
+
+impl SimulatorProgram {
+    /// The built-in scenarios.
+    pub(crate) const SEEDFAST: Self = SimulatorProgram {
+        selection: ["-p", "seedfast", "--bin", "seedfast"],
+        artifact: "seedfast",
+        main: "repro/src/main.rs",
+        with_mutants: "mutants",
+    };
+    /// The simulation of the example.
+    pub(crate) const CRAQ: Self = SimulatorProgram {
+        selection: ["-p", "example-craq", "--example", "simulate"],
+        artifact: "examples/simulate",
+        main: "examples/craq/simulation/main.rs",
+        with_mutants: "craq-mutants",
+    };
+
+    /// Returns the program that tests a source file.
+    pub(crate) fn of(file: &str) -> Self {
+        if file.starts_with("examples/craq/") { Self::CRAQ } else { Self::SEEDFAST }
+    }
+}
+
 /// A build configuration of the binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Flavour {
@@ -46,10 +81,16 @@ impl Flavour {
     }
 
     /// Builds the binary of the tree at `tree` and keeps a copy, since the next flavour overwrites cargo's.
-    pub(crate) fn build(self, tree: &Path, target: &Path, speed: &[&str]) -> TaskResult<Binary> {
+    pub(crate) fn build(
+        self,
+        program: SimulatorProgram,
+        tree: &Path,
+        target: &Path,
+        speed: &[&str],
+    ) -> TaskResult<Binary> {
         let mut cargo = shell::cargo();
         cargo.current_dir(tree).env("CARGO_TARGET_DIR", target);
-        cargo.args(["build", "--quiet", "--locked", "-p", "seedfast", "--bin", "seedfast"]).args(speed);
+        cargo.args(["build", "--quiet", "--locked"]).args(program.selection).args(speed);
         if self.release {
             cargo.arg("--release");
         }
@@ -64,15 +105,15 @@ impl Flavour {
                 String::from_utf8_lossy(&built.stderr).trim_end()
             ));
         }
-        self.keep(target)
+        self.keep(program, target)
     }
 
     /// Copies the binary that was built last.
-    fn keep(self, target: &Path) -> TaskResult<Binary> {
+    fn keep(self, program: SimulatorProgram, target: &Path) -> TaskResult<Binary> {
         let profile = if self.release { "release" } else { "debug" };
         let path =
             target.join("xtask").join(format!("seedfast-{}{}", self.name(), std::env::consts::EXE_SUFFIX));
-        let from = target.join(profile).join(format!("seedfast{}", std::env::consts::EXE_SUFFIX));
+        let from = target.join(profile).join(format!("{}{}", program.artifact, std::env::consts::EXE_SUFFIX));
         shell::copy(&from, &path)?;
         Ok(Binary { path })
     }
@@ -83,7 +124,7 @@ pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
     let target = shell::target();
     if flavour == Flavour::DEBUG {
         shell::build_tests()?;
-        return flavour.keep(&target);
+        return flavour.keep(SimulatorProgram::SEEDFAST, &target);
     }
     if flavour == Flavour::PRODUCTION {
         // A directory of its own, so that two can be built at once. Its hashes are compared with those of the usual
@@ -97,9 +138,14 @@ pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
             "--config=profile.release.package.seedfast.opt-level=0",
             "--config=profile.release.package.seedfast-campaign.opt-level=0",
         ];
-        return flavour.build(shell::root(), &target.join("xtask").join(flavour.name()), &speed);
+        return flavour.build(
+            SimulatorProgram::SEEDFAST,
+            shell::root(),
+            &target.join("xtask").join(flavour.name()),
+            &speed,
+        );
     }
-    flavour.build(shell::root(), &target, &[])
+    flavour.build(SimulatorProgram::SEEDFAST, shell::root(), &target, &[])
 }
 
 /// Builds both flavours for release.

@@ -13,14 +13,8 @@ use std::time::Instant;
 const CAMPAIGN: u64 = 10_000;
 
 /// The crates that only this repository uses.
-const UNPUBLISHED: [&str; 6] = [
-    "xtask",
-    "seedfast-guest",
-    "seedfast-testkit",
-    "seedfast-conformance",
-    "example-bank",
-    "example-register",
-];
+const UNPUBLISHED: [&str; 6] =
+    ["xtask", "seedfast-guest", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-craq"];
 
 /// A step: its name and its function.
 type CiStep = (&'static str, fn() -> TaskResult);

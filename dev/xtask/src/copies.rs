@@ -1,6 +1,6 @@
 //! Changed copies of the tree: each is built once for every state of the tree, and its binary is cached.
 
-use crate::campaign::{BUILD_FAST, Binary, Flavour};
+use crate::campaign::{BUILD_FAST, Binary, Flavour, SimulatorProgram};
 use crate::{TaskError, TaskResult, cannot, shell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
@@ -49,7 +49,13 @@ impl Copies {
 
     /// Builds a copy of the tree with the `changed` files, unless the binary of the same sources is cached. All copies
     /// share one directory and one incremental build.
-    pub(crate) fn build(&self, name: &str, flavour: Flavour, changed: &ChangedFiles) -> TaskResult<Binary> {
+    pub(crate) fn build(
+        &self,
+        name: &str,
+        program: SimulatorProgram,
+        flavour: Flavour,
+        changed: &ChangedFiles,
+    ) -> TaskResult<Binary> {
         let kept = shell::target().join("bugs/kept");
         let known = format!("{name}-{}-", flavour.name());
         let path = kept.join(format!("{known}{:016x}", self.state(changed)));
@@ -58,7 +64,7 @@ impl Copies {
         }
         let (tree, target) = (shell::target().join("bugs/tree"), shell::target().join("bugs/target"));
         self.sync(&tree, changed)?;
-        let built = flavour.build(&tree, &target, &BUILD_FAST)?;
+        let built = flavour.build(program, &tree, &target, &BUILD_FAST)?;
         let moved = std::fs::create_dir_all(&kept).and_then(|()| {
             for old in std::fs::read_dir(&kept)? {
                 let old = old?;

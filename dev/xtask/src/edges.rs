@@ -17,7 +17,6 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("linux", "campaign harness sim boundary"),
     // Only its feature `full` needs `seedfast`.
     ("host", "linux campaign harness sim boundary seedfast"),
-    ("example-register", "boundary"),
 ];
 
 /// The other crates: the replicated core, its simulation, and the tools of this repository.
@@ -27,6 +26,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-real", "core"),
     ("server", "kv runtime-real core"),
     ("example-bank", "server core"),
+    ("example-craq", "kv runtime-real typed core"),
     ("runtime-sim", "sim core"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("seedfast", "scenarios campaign sim core"),

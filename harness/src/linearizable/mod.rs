@@ -16,7 +16,7 @@ mod tests;
 
 use crate::history::{History, Key};
 use general::{Finding, check};
-use models::{ListCall, ListModel, RegisterModel, list_calls, register_calls};
+use models::{ListCall, ListModel, RegisterCall, RegisterModel, list_calls, register_calls};
 use seedfast_sim::Violation;
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
     let keys: BTreeSet<Key> = history.operations().iter().map(|operation| operation.key).collect();
     for key in keys {
         let finding = match key {
-            Key::Register(_) => check(&RegisterModel, &register_calls(history, key), BUDGET),
+            Key::Register(_) => search_register(history, key),
             Key::List(_) if sampled(key) => search_list(history, key),
             // These keys are judged by the oracle that executes the log.
             Key::List(_) | Key::Store => continue,
@@ -77,6 +77,25 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
         }
     }
     Ok(())
+}
+
+/// Judges a register by the search. If it is only read and written, a write in doubt whose value no read returned may be
+/// assumed never to have taken effect. Each one that stayed would double the search.
+fn search_register(history: &History, key: Key) -> Finding {
+    let mut calls = register_calls(history, key);
+    let mut seen = BTreeSet::new();
+    for timed in &calls {
+        match timed.call {
+            RegisterCall::Read(value) => seen.extend(value),
+            RegisterCall::Write(_) => {}
+            RegisterCall::Cas { .. } | RegisterCall::Delete { .. } => {
+                return check(&RegisterModel, &calls, BUDGET);
+            }
+        }
+    }
+    let is_unseen = |call| matches!(call, RegisterCall::Write(value) if !seen.contains(&value));
+    calls.retain(|timed| timed.returned.is_some() || !is_unseen(timed.call));
+    check(&RegisterModel, &calls, BUDGET)
 }
 
 /// Judges a list by the search, which uses the longest read to cut off states that contradict it. An append in doubt

@@ -333,3 +333,16 @@ fn three_checkers_agree_on_random_histories() {
     }
     assert!(good > 1_000 && bad > 1_000, "{good} good and {bad} bad ones: both kinds must be common");
 }
+
+#[test]
+fn many_writes_in_doubt_do_not_exhaust_the_search() {
+    let mut story = Story::default();
+    for value in 0..100 {
+        story.register(Function::Write { value }, OperationEnd::Info);
+    }
+    story.reads(None).reads(Some(7)).reads(Some(3)).accepted();
+    assert_eq!(
+        judge(&story.reads(Some(7)).history, |_| true).expect_err("7 was overwritten").invariant,
+        "I14"
+    );
+}

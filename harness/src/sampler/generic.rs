@@ -92,6 +92,25 @@ impl FaultMix<'_> {
         schedule
     }
 
+    /// Draws a schedule with client endpoints. A partition leaves each client on one of its sides, and clients still reach
+    /// an isolated node: only they can show that it serves stale data.
+    pub fn schedule_with_clients(&self, draws: &Draws, clients: u8) -> Schedule {
+        let mut schedule = Schedule { clients, ..self.schedule(draws) };
+        let mut draw = draws.of("sides of clients");
+        for timed in &mut schedule.faults {
+            match &mut timed.fault {
+                Fault::Isolate { clients_too, .. } => *clients_too = false,
+                Fault::Partition { groups, .. } => {
+                    for client in self.nodes..self.nodes.saturating_add(clients) {
+                        groups[draw.one_of(&[0, 1])].push(client);
+                    }
+                }
+                _ => {}
+            }
+        }
+        schedule
+    }
+
     /// Draws a time before the heal. Half of them are early, because a short workload may be over soon.
     pub fn time(&self, draw: &mut Draw) -> Nanos {
         let halvings = if draw.percent(50) { 0 } else { draw.between(1, 9) };
@@ -170,6 +189,18 @@ impl FaultMix<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_partition_leaves_no_client_alone() {
+        let families = &[FaultFamily::Partitions];
+        let mix = FaultMix { nodes: 3, targets: &[0, 1], families, window: MILLI..SECOND, settle: SECOND };
+        let faults = (0..20).flat_map(|seed| mix.schedule_with_clients(&Draws::new("a", seed), 2).faults);
+        let endpoints = faults.filter_map(|timed| match timed.fault {
+            Fault::Partition { groups, .. } => Some(groups.concat().len()),
+            _ => None,
+        });
+        assert_eq!(endpoints.min(), Some(5));
+    }
 
     #[test]
     fn schedules_are_valid_and_spare_other_nodes() {

@@ -50,6 +50,11 @@ fn name(text: &str) -> u64 {
 }
 
 impl Draw {
+    /// Creates a stream from the entropy that a simulated client receives.
+    pub fn new(entropy: &[u8; 32]) -> Self {
+        Draw(Random::new(entropy))
+    }
+
     /// Draws a number from `low` to `high`, both inclusive.
     ///
     /// # Panics

@@ -5,17 +5,16 @@
 //! `Connections` the set of all these streams. [`client`] is the client side without I/O, and [`Client`] a client
 //! over any runtime. There is no handshake, and responses arrive in any order: each has its session and sequence
 //! number.
+//!
+//! [`frame`] and [`serve()`] treat requests and responses as bytes, so they also connect clients to any other process.
 
 mod call;
 pub mod client;
 mod connections;
-#[doc(hidden)]
 pub mod frame;
 mod serve;
 
 pub use crate::compat::names::native::*;
 pub use call::Client;
-#[doc(hidden)]
 pub use connections::Connections;
-#[doc(hidden)]
 pub use serve::serve;

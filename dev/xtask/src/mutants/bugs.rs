@@ -133,7 +133,7 @@ fn shrink_all(bugs: &[PlantedBug<'_>], args: &BugsArgs, search: &mut MutantSearc
     for bug in bugs.iter().filter(|bug| bug.scenario != EXPLORER) {
         let shrunk = match search.ranges(bug.mutant, flavour, bug.scenario, 1)?.0.remove(0).by {
             Some(CaughtBy { seed: Some(seed), invariant, .. }) => {
-                let binary = search.builder.binary(Some(bug.mutant), flavour)?;
+                let binary = search.builder.binary(bug.mutant.program(), Some(bug.mutant), flavour)?;
                 shrink::measure(&binary, bug.name, bug.scenario, &FirstFailure { seed, invariant })
             }
             Some(by) => failed(format!("its campaign ended without a failing seed: {}", by.invariant)),

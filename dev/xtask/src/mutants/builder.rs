@@ -5,7 +5,7 @@
 
 use super::list::{Mutant, SourceEdit};
 use super::plant::{self, Change, SourceFile};
-use crate::campaign::Flavour;
+use crate::campaign::{Flavour, SimulatorProgram};
 use crate::copies::{ChangedFiles, Copies};
 use crate::{TaskError, TaskResult, cannot, shell};
 use std::collections::BTreeMap;
@@ -61,13 +61,18 @@ impl MutantBuilder {
     }
 
     /// Returns the binary that runs a mutant, or the original code. It is built unless it is cached.
-    pub(super) fn binary(&self, mutant: Option<&Mutant>, flavour: Flavour) -> TaskResult<MutantBinary> {
+    pub(super) fn binary(
+        &self,
+        program: SimulatorProgram,
+        mutant: Option<&Mutant>,
+        flavour: Flavour,
+    ) -> TaskResult<MutantBinary> {
         if let Some(mutant) = mutant.filter(|mutant| mutant.standalone) {
-            let built = self.copies.build(&mutant.id, flavour, &apply(mutant)?);
+            let built = self.copies.build(&mutant.id, program, flavour, &apply(mutant)?);
             let built = built.map_err(|why| TaskError::Cannot(format!("{}: {why}", mutant.id)))?;
             return Ok(MutantBinary { path: built.path, enabled: None });
         }
-        match self.copies.build("mutants", flavour, &self.planted) {
+        match self.copies.build(program.with_mutants, program, flavour, &self.planted) {
             Ok(built) => {
                 Ok(MutantBinary { path: built.path, enabled: mutant.map(|mutant| mutant.id.clone()) })
             }
@@ -142,7 +147,11 @@ fn add_switch(shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
         let text = files.remove(library).map_or_else(|| read(library), Ok)?;
         files.insert(library.to_owned(), text + addition);
     }
-    let main = "repro/src/main.rs";
+    let programs = [SimulatorProgram::SEEDFAST, SimulatorProgram::CRAQ];
+    programs.iter().try_for_each(|program| set_switch(program.main, shared, files))
+}
+
+fn set_switch(main: &str, shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
     let text = read(main)?;
     let Some((head, body)) = text.split_once("-> ExitCode {\n") else {
         return cannot(format!("{main} has no `fn main() -> ExitCode {{`, in which mutants are enabled"));

@@ -1,5 +1,6 @@
 //! The list of mutants: `scenarios/mutants/*.toml`, written by hand (`docs/internals/mutants.md` explains each field).
 
+use crate::campaign::SimulatorProgram;
 use crate::{TaskError, TaskResult, cannot, lines, shell};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +90,11 @@ impl Mutant {
             edits.entry(edit.file.as_ref().unwrap_or(&self.file).clone()).or_default().push(edit);
         }
         edits
+    }
+
+    /// Returns the program that contains it.
+    pub(crate) fn program(&self) -> SimulatorProgram {
+        SimulatorProgram::of(&self.file)
     }
 
     /// Returns the scenario that suits it best.

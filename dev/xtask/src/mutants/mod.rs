@@ -12,7 +12,7 @@ mod report;
 mod search;
 mod shrink;
 
-use crate::campaign::Flavour;
+use crate::campaign::{Flavour, SimulatorProgram};
 use crate::copies::ChangedFiles;
 use crate::{TaskResult, cannot, failed, shell};
 use list::Mutant;
@@ -69,7 +69,8 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     if args.write_docs && chosen.len() < all.len() {
         return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
     }
-    let binary = search.builder.binary(None, Flavour::USUAL)?;
+    let program = chosen.last().map_or(SimulatorProgram::SEEDFAST, Mutant::program);
+    let binary = search.builder.binary(program, None, Flavour::USUAL)?;
     eprintln!("to run a single mutant: {}=ID {} run", builder::SWITCH, shell::name(&binary.path));
     let mut results = Vec::new();
     for mutant in chosen {

@@ -3,7 +3,7 @@
 use super::SEEDS;
 use super::builder::MutantBuilder;
 use super::list::Mutant;
-use crate::campaign::{EXPLORER, FirstFailure, Flavour, lowest_failure};
+use crate::campaign::{EXPLORER, FirstFailure, Flavour, SimulatorProgram, lowest_failure};
 use crate::copies::{ChangedFiles, Copies};
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use serde::{Deserialize, Serialize};
@@ -88,6 +88,7 @@ impl RangeResults {
 /// The seeds of one campaign, and the build that runs them.
 #[derive(Clone, Copy)]
 struct MutantCampaign<'a> {
+    program: SimulatorProgram,
     flavour: Flavour,
     /// Empty for the default mix.
     scenario: &'a str,
@@ -112,8 +113,13 @@ impl<'a> MutantSearch<'a> {
 
     /// Runs the default mix with a mutant, and its own scenario if that finds nothing.
     pub(super) fn mutant(&mut self, mutant: &Mutant) -> TaskResult<MutantResult> {
-        let campaign =
-            MutantCampaign { flavour: Flavour::USUAL, scenario: "", first: FIRST, limit: self.seeds };
+        let campaign = MutantCampaign {
+            program: mutant.program(),
+            flavour: Flavour::USUAL,
+            scenario: "",
+            first: FIRST,
+            limit: self.seeds,
+        };
         let mix = self.caught(mutant, campaign)?;
         let own = match mutant.scenario.as_deref().filter(|_| mix.by.is_none()) {
             Some(scenario) => {
@@ -137,8 +143,10 @@ impl<'a> MutantSearch<'a> {
         count: u64,
     ) -> TaskResult<RangeResults> {
         let limit = if scenario == EXPLORER { self.seeds.min(MOST_EXPLORED) } else { self.seeds };
-        let range =
-            |range| self.caught(mutant, MutantCampaign { flavour, scenario, first: range * FIRST, limit });
+        let program = mutant.program();
+        let range = |range| {
+            self.caught(mutant, MutantCampaign { program, flavour, scenario, first: range * FIRST, limit })
+        };
         (1..=count).map(range).collect::<TaskResult<_>>().map(RangeResults)
     }
 
@@ -177,8 +185,8 @@ impl<'a> MutantSearch<'a> {
     }
 
     fn run(&self, mutant: Option<&Mutant>, campaign: MutantCampaign<'_>) -> TaskResult<CampaignResult> {
-        let MutantCampaign { flavour, scenario, first, limit } = campaign;
-        let binary = self.builder.binary(mutant, flavour)?;
+        let MutantCampaign { program, flavour, scenario, first, limit } = campaign;
+        let binary = self.builder.binary(program, mutant, flavour)?;
         let output = |end: &str| shell::target().join(format!("bugs/mutant.{end}"));
         let seeds = format!("{first}..{}", first + limit);
         // The shell sets the memory limit. If its `ulimit` cannot, the campaign runs without one.
@@ -286,7 +294,7 @@ impl ResultCache {
 
     fn key(mutant: Option<&Mutant>, campaign: MutantCampaign<'_>) -> String {
         let code = mutant.map_or_else(
-            || "original".to_owned(),
+            || format!("original of {}", campaign.program.main),
             |mutant| {
                 let edits = format!("{:?}", mutant.edits());
                 format!("{} {:016x}", mutant.id, twox_hash::XxHash3_64::oneshot(edits.as_bytes()))

@@ -1,0 +1,97 @@
+//! How a member follows the managers: heartbeats, new tables, leaving the chain and joining it again.
+
+use super::log::MemberRecord;
+use super::{ChainMember, MemberPhase};
+use crate::FAILURE_TIMEOUT;
+use crate::chain::{ChainEntry, ChainTable, LocalState, PublicState};
+use crate::messages::{CraqEvent, CraqMessage, CraqResponse};
+use seedfast_core::Duration;
+use seedfast_typed::Context;
+
+/// Time without a reply of the managers, or of the disk, after which a member leaves. It outlasts an election.
+const STUCK_TIMEOUT: Duration = FAILURE_TIMEOUT.times(2);
+
+impl ChainMember {
+    pub(super) fn send_heartbeat(&mut self, cx: &mut Context<'_, Self>) {
+        let local = match self.phase {
+            MemberPhase::UpToDate => LocalState::UpToDate,
+            _ if self.is_online() => LocalState::Online(self.label.disk),
+            _ => LocalState::Offline,
+        };
+        // A counter would repeat the ids of an earlier incarnation, whose replies may still arrive.
+        let id = cx.random.next();
+        self.lease.record_heartbeat(id, local, cx.now.monotonic);
+        let heartbeat = CraqMessage::Heartbeat { chain: self.table.version, id, local };
+        cx.multicast(self.config.manager_ids(), &heartbeat);
+    }
+
+    pub(super) fn on_lease(&mut self, id: u64, table: ChainTable, cx: &mut Context<'_, Self>) {
+        if !self.lease.confirm(id, cx.now.monotonic) {
+            return;
+        }
+        let is_new = table.version > self.table.version;
+        if is_new {
+            self.table = table;
+        }
+        // A member may leave after it was removed, and then no new table follows.
+        if is_new || self.phase == MemberPhase::Leaving {
+            self.assume_role(self.table.entry(cx.node).expect("a table lists all members"), cx);
+            self.retransmit(cx);
+        }
+    }
+
+    fn assume_role(&mut self, entry: ChainEntry, cx: &mut Context<'_, Self>) {
+        match entry.state {
+            _ if self.phase == MemberPhase::Discarding => {}
+            PublicState::Offline => {
+                // The chain may never have received this member's dirty versions. Without them it is merely behind, and
+                // synchronisation only has to add.
+                self.leave(cx);
+                self.phase = MemberPhase::Discarding;
+                self.log.append(MemberRecord::DiscardDirty);
+            }
+            PublicState::LastServing if entry.disk.is_some_and(|disk| disk != self.label.disk) => {
+                cx.out.halt("only this member's former disk has all writes: attach it again");
+            }
+            PublicState::LastServing => {
+                // This member keeps its dirty versions: a former tail may have committed them.
+                cx.out.sometimes(entry.disk.is_some(), "last-member-returned");
+                self.join(cx);
+            }
+            _ if self.phase == MemberPhase::Leaving => {}
+            // In a table that this member never received, the tail may have committed writes alone. So each new table
+            // restarts the synchronisation.
+            PublicState::Syncing => self.phase = MemberPhase::Fetching(String::new()),
+            PublicState::Waiting | PublicState::Serving => self.phase = MemberPhase::Online,
+        }
+    }
+
+    pub(super) fn join(&mut self, cx: &mut Context<'_, Self>) {
+        cx.observe(|| CraqEvent::Joining(self.store.inventory("", usize::MAX)));
+        self.phase = MemberPhase::Online;
+        self.send_heartbeat(cx);
+    }
+
+    /// Leaves if this member cannot receive or cannot write. Its heartbeats would keep it in the chain, which it blocks.
+    pub(super) fn leave_if_stuck(&mut self, cx: &mut Context<'_, Self>) {
+        let now = cx.now.monotonic;
+        if self.log.is_idle() {
+            self.log_progress = now;
+        }
+        if self.is_online() && now.since(self.log_progress.min(self.lease.last_reply)) > STUCK_TIMEOUT {
+            cx.out.sometimes(true, "stuck-member-left");
+            self.leave(cx);
+        }
+    }
+
+    /// Stops serving, so that the managers need not wait for the end of the lease.
+    fn leave(&mut self, cx: &mut Context<'_, Self>) {
+        self.phase = MemberPhase::Leaving;
+        for write in self.writes.drain(..) {
+            write.client.respond(&CraqResponse::InDoubt, cx.out);
+        }
+        for read in std::mem::take(&mut self.reads).into_values() {
+            read.client.respond(&CraqResponse::Refused, cx.out);
+        }
+    }
+}

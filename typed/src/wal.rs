@@ -1,0 +1,95 @@
+//! A write-ahead log of values, which returns each record once it is durable.
+
+use crate::{decode, encode};
+use seedfast_boundary::wal::{Wal, WalEvent};
+use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::VecDeque;
+use std::error::Error;
+
+/// Records that a [`TypedWal`] returns, oldest first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TypedWalEvent<R> {
+    /// The records. They are durable.
+    pub records: Vec<R>,
+    /// Whether they are those of earlier incarnations. This is true of the first event, also if the log is empty.
+    pub is_recovery: bool,
+}
+
+/// A [`Wal`] whose records are values. A protocol that acts on a record only when the log returns it cannot send anything
+/// that a crash would take back. After an error of the device, the log halts the process.
+#[derive(Debug)]
+pub struct TypedWal<R> {
+    /// `None` before the log is opened, and after an error.
+    wal: Option<Wal>,
+    /// The records to return, each with its number.
+    pending: VecDeque<(u64, R)>,
+}
+
+impl<R> Default for TypedWal<R> {
+    fn default() -> Self {
+        TypedWal { wal: None, pending: VecDeque::new() }
+    }
+}
+
+impl<R: Serialize + DeserializeOwned> TypedWal<R> {
+    /// Starts to recover the log on `device`. It must precede the other calls.
+    pub fn open(&mut self, start: &Start, device: DeviceId, out: &mut Outbox) {
+        self.wal = Wal::open(start, device, out).inspect_err(|error| out.halt(&error.to_string())).ok();
+    }
+
+    /// Appends a record, which [`input`](Self::input) returns when it is durable. The records of a burst share a write.
+    pub fn append(&mut self, record: R) {
+        if let Some(wal) = &mut self.wal {
+            self.pending.push_back((wal.append(&encode(&record, BufferMut::new())), record));
+        }
+    }
+
+    /// Appends a record that may be lost. It causes no write but joins the next one, and only recovery returns it.
+    pub fn append_lazily(&mut self, record: &R) {
+        if let Some(wal) = &mut self.wal {
+            wal.append(&encode(record, BufferMut::new()));
+        }
+    }
+
+    /// Whether every record of [`append`](Self::append) has been returned.
+    pub fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Processes completions and ends of bursts, all of which it must receive, and ignores other inputs.
+    pub fn input(&mut self, input: &Input, out: &mut Outbox) -> Option<TypedWalEvent<R>> {
+        self.try_input(input, out).unwrap_or_else(|error| {
+            self.wal = None;
+            out.halt(&error.to_string());
+            None
+        })
+    }
+
+    fn try_input(
+        &mut self,
+        input: &Input,
+        out: &mut Outbox,
+    ) -> Result<Option<TypedWalEvent<R>>, Box<dyn Error>> {
+        let Some(wal) = &mut self.wal else { return Ok(None) };
+        if matches!(input, Input::EndOfBurst) && !self.pending.is_empty() {
+            wal.flush(out)?;
+        }
+        let Input::Completed { op, result } = input else { return Ok(None) };
+        match wal.completed(*op, result, out)? {
+            None => Ok(None),
+            Some(WalEvent::Recovered(records)) => {
+                let records: Result<_, _> = records.iter().map(|bytes| decode(bytes)).collect();
+                let unknown = "the log contains a record of an unknown type: run the program that wrote it";
+                Ok(Some(TypedWalEvent { records: records.or(Err(unknown))?, is_recovery: true }))
+            }
+            Some(WalEvent::Durable(last)) => {
+                let durable = self.pending.partition_point(|(number, _)| *number <= last);
+                let records = self.pending.drain(..durable).map(|(_, record)| record).collect();
+                Ok(Some(TypedWalEvent { records, is_recovery: false }))
+            }
+        }
+    }
+}
