@@ -27,6 +27,8 @@ pub(crate) struct Clients {
     write_percent: u64,
     clients: BTreeMap<ClientId, Client>,
     pub(crate) history: History,
+    /// Whether clients begin no operation for now.
+    pub(crate) is_suspended: bool,
     /// The first operation after the heal.
     first_healed: Option<OperationIndex>,
     /// Once a write has succeeded after the heal, clients only read, every key at every member. These reads are done.
@@ -41,6 +43,7 @@ impl Clients {
             write_percent: plan.workload["write_percent"],
             clients: BTreeMap::new(),
             history: History::default(),
+            is_suspended: false,
             first_healed: None,
             final_reads: None,
         }
@@ -59,6 +62,7 @@ impl Clients {
         };
         match input {
             ClientInput::Start { .. } | ClientInput::Closed { .. } => client.pause(now, out),
+            ClientInput::Timer { .. } if self.is_suspended => client.pause(now, out),
             ClientInput::Timer { .. } => self.invoke(&mut client, now, out),
             ClientInput::Response { node, bytes, .. } => {
                 if let Some((operation, response)) = client.requests.finish(&bytes) {

@@ -75,9 +75,8 @@ fn transient_faults(draws: &Draws, nodes: u8) -> Schedule {
         FaultMix { nodes, targets: &targets, families: &FaultFamily::DEFAULT, window, settle: RECOVERY };
     let mut schedule = mix.schedule_with_clients(draws, CLIENTS);
 
-    for _ in 0..draw.between(0, 3) {
-        let member = MANAGERS + draw.node(nodes - MANAGERS);
-        schedule.faults.extend(lease_faults(member, draw.time(&(SECOND..HEAL - SECOND)), &mut draw));
+    for _ in 0..draw.between(0, 4) {
+        schedule.faults.extend(lasting_delay(nodes, &mut draw));
     }
     if draw.percent(20) {
         // Leases tolerate a clock that stops for less than half of the failure timeout.
@@ -88,17 +87,20 @@ fn transient_faults(draws: &Draws, nodes: u8) -> Schedule {
 }
 
 /// Draws faults that outlast a lease or leave neighbours with different tables, as the generic ones seldom do.
-fn lease_faults(member: u8, at: Nanos, draw: &mut Draw) -> Vec<Timed> {
+fn lasting_delay(nodes: u8, draw: &mut Draw) -> Vec<Timed> {
+    let member = MANAGERS + draw.node(nodes - MANAGERS);
+    let at = draw.time(&(SECOND..HEAL - SECOND));
     let lasts = draw.between(200, 3000) * MILLI;
     let hold = move |from, to, at| Timed { at, fault: Fault::Clog { from, to, lasts } };
     let hold_heartbeats = |at| (0..MANAGERS).map(move |manager| hold(member, manager, at));
     let hold_leases = |at| (0..MANAGERS).map(move |manager| hold(manager, member, at));
-    match draw.between(0, 4) {
+    match draw.between(0, 5) {
         0 => hold_heartbeats(at).collect(),
         1 => hold_leases(at).collect(),
         // The last leases may arrive after the member was removed.
         2 => hold_leases(at).chain(hold_heartbeats(at + 300 * MILLI)).collect(),
-        3 => {
+        3 => (MANAGERS..nodes).filter(|peer| *peer != member).map(|peer| hold(peer, member, at)).collect(),
+        4 => {
             let fault = Fault::Isolate { target: Target::Node(member), clients_too: false, lasts };
             vec![Timed { at, fault }]
         }

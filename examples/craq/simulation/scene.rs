@@ -37,7 +37,7 @@ impl CraqScene {
         CraqScene {
             config,
             clients: Clients::new(config.member_ids().collect(), plan),
-            judge: Judge::default(),
+            judge: Judge::new(&plan.schedule),
             impaired: PeerSet::EMPTY,
             end: plan.schedule.end,
             must_recover: false,
@@ -49,13 +49,20 @@ impl CraqScene {
         if !self.clients.has_written_since_heal() {
             return Some("no write has succeeded".to_owned());
         }
-        self.config.member_ids().filter(|member| !self.impaired.contains(*member)).find_map(|member| {
-            match (self.clients.unread_key(member), self.judge.dirty_key(member)) {
-                (Some(key), _) => Some(format!("{member} has served no read of {key}")),
-                (_, Some(key)) => Some(format!("{key} is still dirty on {member}")),
-                (None, None) => None,
-            }
-        })
+        if let Some((member, key)) = self.dirty_key() {
+            return Some(format!("{key} is still dirty on {member}"));
+        }
+        let (member, key) =
+            self.healthy().find_map(|member| Some((member, self.clients.unread_key(member)?)))?;
+        Some(format!("{member} has served no read of {key}"))
+    }
+
+    fn healthy(&self) -> impl Iterator<Item = NodeId> {
+        self.config.member_ids().filter(|member| !self.impaired.contains(*member))
+    }
+
+    fn dirty_key(&self) -> Option<(NodeId, &String)> {
+        self.healthy().find_map(|member| Some((member, self.judge.dirty_key(member)?)))
     }
 }
 
@@ -70,6 +77,8 @@ impl Scene for CraqScene {
     }
 
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
+        // A read makes its key clean, so the final ones would hide an acknowledgement that is lost for good.
+        self.clients.is_suspended = self.clients.has_written_since_heal() && self.dirty_key().is_some();
         self.clients.turn(client, now, input, out);
     }
 
@@ -95,7 +104,7 @@ impl Scene for CraqScene {
     }
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
-        self.judge.check_leased(&self.clients.history)?;
+        self.judge.check_reads(&self.clients.history)?;
         linearizable::judge(&self.clients.history, |_| true)?;
         match self.missing_progress().filter(|_| self.must_recover) {
             Some(missing) => violation(

@@ -14,7 +14,7 @@
 //! Two invariants make reads linearizable. The simulation and `spec/Craq.tla` check them under these names:
 //!
 //! - **replicated**: every serving member has each committed version of a key on its disk, or a newer one.
-//! - **leased**: a member serves a read only while the managers list it as serving.
+//! - **leased**: a member serves a read or a version query only while the managers list it as serving.
 //!
 //! So if a member's newest version of a key is committed (*clean*), no newer one is, and the member responds alone.
 //! Otherwise (*dirty*) it asks the tail which version is committed.

@@ -2,6 +2,7 @@
 
 use crate::chain::{ChainTable, ChainVersion, LocalState};
 use crate::store::{Inventory, ObjectVersion, Revision};
+use seedfast_core::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length in bytes of a key and its value together.
@@ -76,10 +77,16 @@ impl CraqMessage {
 pub enum CraqEvent {
     /// A manager has applied this table.
     Decided(ChainTable),
+    /// A member has restarted, and found these versions on its disk.
+    Recovered(Inventory),
     /// A member asks to join the chain, with these versions on its disk.
     Joining(Inventory),
     /// A member has this version of a key on its disk.
     Stored(String, ObjectVersion),
     /// A member treats this version of a key as committed.
     Committed(String, ObjectVersion),
+    /// A member begins the version query with this id.
+    Querying(u64),
+    /// A member accepts the reply of this tail to that query.
+    Resolved(u64, #[serde(with = "seedfast_typed::node_id")] NodeId),
 }

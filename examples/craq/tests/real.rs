@@ -1,6 +1,7 @@
 //! The program `craq`: three managers and three members as real processes on loopback.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::net::TcpListener;
 use std::process::{Child, Command};
 use tempfile::TempDir;
@@ -67,7 +68,11 @@ impl Cluster {
             process.kill().and_then(|()| process.wait()).unwrap();
         }
         // The kernel releases the disk and the ports of an io_uring a moment after its process.
-        std::thread::sleep(std::time::Duration::from_secs(1));
+        for node in nodes {
+            let role = if MEMBERS.contains(node) { "member" } else { "manager" };
+            File::open(self.directory.path().join(format!("{role}-{node}.disk"))).unwrap().lock().unwrap();
+        }
+        std::thread::sleep(std::time::Duration::from_millis(500));
     }
 }
 

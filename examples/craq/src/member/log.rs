@@ -2,6 +2,7 @@
 
 use super::{ChainMember, MemberPhase};
 use crate::chain::{ChainVersion, DiskId};
+use crate::messages::CraqEvent;
 use crate::store::{ObjectVersion, Revision};
 use seedfast_core::Start;
 use seedfast_core::random::Random;
@@ -73,6 +74,7 @@ impl ChainMember {
                 MemberRecord::EndOfPage { .. } => {}
             }
         }
+        cx.observe(|| CraqEvent::Recovered(self.store.inventory("", usize::MAX)));
         self.phase = MemberPhase::Leaving;
     }
 }

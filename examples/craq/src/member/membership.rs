@@ -59,8 +59,7 @@ impl ChainMember {
                 self.join(cx);
             }
             _ if self.phase == MemberPhase::Leaving => {}
-            // In a table that this member never received, the tail may have committed writes alone. So each new table
-            // restarts the synchronisation.
+            // A new table may have another tail. Starting again is cheap, because only missing revisions are copied.
             PublicState::Syncing => self.phase = MemberPhase::Fetching(String::new()),
             PublicState::Waiting | PublicState::Serving => self.phase = MemberPhase::Online,
         }

@@ -76,7 +76,7 @@ impl TypedProcess for ChainMember {
             CraqMessage::Update { revision, .. } => self.on_update(revision, cx),
             CraqMessage::Ack { key, version, .. } => self.commit(&key, version, cx),
             CraqMessage::VersionQuery { id, key, .. } => self.on_version_query(from, id, &key, cx),
-            CraqMessage::VersionReply { id, version, .. } => self.on_version_reply(id, version, cx),
+            CraqMessage::VersionReply { id, version, .. } => self.on_version_reply(from, id, version, cx),
             CraqMessage::SyncRequest { first, held, .. } => self.on_sync_request(from, first, &held, cx),
             CraqMessage::SyncPage { first, missing, next, .. } => self.on_sync_page(first, missing, next),
             CraqMessage::Heartbeat { .. } => {}

@@ -1,7 +1,7 @@
 //! Reads: a member serves a clean key alone, and asks the tail which version of a dirty one is committed.
 
 use super::{ChainMember, MAX_PENDING};
-use crate::messages::{CraqMessage, CraqResponse};
+use crate::messages::{CraqEvent, CraqMessage, CraqResponse};
 use crate::store::ObjectVersion;
 use seedfast_core::NodeId;
 use seedfast_typed::{Context, ReplyTo};
@@ -22,6 +22,7 @@ impl ChainMember {
         match self.store.newest_dirty(&key) {
             None => self.respond_clean(&key, client, cx),
             Some(dirty) => {
+                cx.observe(|| CraqEvent::Querying(self.sequence));
                 self.reads.insert(self.sequence, DirtyRead { key, newest: dirty.version, client });
                 self.query_tail(self.sequence, cx);
             }
@@ -46,11 +47,13 @@ impl ChainMember {
 
     pub(super) fn on_version_reply(
         &mut self,
+        tail: NodeId,
         id: u64,
         version: Option<ObjectVersion>,
         cx: &mut Context<'_, Self>,
     ) {
         let Some(read) = self.reads.remove(&id) else { return };
+        cx.observe(|| CraqEvent::Resolved(id, tail));
         cx.out.sometimes(true, "tail-resolved-read");
         // If the clean version is newer than the tail's, it was committed during this read, and is as correct.
         if let Some(version) = version {
