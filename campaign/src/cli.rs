@@ -19,10 +19,14 @@
 
 #[doc(hidden)]
 pub use crate::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION, banner, progress};
+#[doc(hidden)]
+pub use crate::play::level::{Level, LevelGoal};
 pub use crate::text::Console;
 
 use crate::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs, merge, run, shrink};
+use crate::explore::{self, options::ExploreArgs};
 use crate::options::{ReplayArgs, Show};
+use crate::play::{PlayArgs, play};
 use crate::user_error::UserError;
 use crate::{fixed, panics, replay, scenarios, show, why};
 use clap::{Parser, Subcommand};
@@ -47,6 +51,9 @@ struct CommandLine<E: Extension> {
 enum CliCommand<E: Extension> {
     /// Run many seeds: by default all scenarios without a planted bug, for 20 seconds
     Run(RunArgs),
+    /// Run every schedule with up to K deviations from a run without faults
+    #[command(after_help = E::EXPLORE_HELP)]
+    Explore(ExploreArgs),
     /// Merge the results of the parts of a campaign (`run --shard I/N --out DIR`)
     Merge(Merge),
     /// Replay one seed, or the bundle of a failed one, in detail
@@ -55,6 +62,8 @@ enum CliCommand<E: Extension> {
     Shrink(Shrink),
     /// Draw one run, or the bundle of a failed one, as a picture in one HTML file
     Show(Show),
+    /// Inject faults by hand, in a browser: as a game, into a scenario, or into the run of a bundle
+    Play(PlayArgs),
     /// Find the moment at which a failure was decided
     Why(WhyArgs),
     /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
@@ -72,6 +81,12 @@ enum CliCommand<E: Extension> {
 /// Further subcommands, and files that are no bundles. The crate `seedfast` adds those of the replicated core.
 #[doc(hidden)]
 pub trait Extension: Subcommand {
+    /// The end of the help of `explore`.
+    const EXPLORE_HELP: &str = "";
+
+    /// Rewrites a command line that begins like a common command, but means one of this extension.
+    fn redirect(_arguments: &mut [OsString]) {}
+
     /// Runs this subcommand and returns the exit code.
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError>;
 
@@ -83,6 +98,11 @@ pub trait Extension: Subcommand {
     /// Refuses to shrink a file of this extension.
     fn check_shrinkable(_path: &Path) -> Result<(), UserError> {
         Ok(())
+    }
+
+    /// Returns the levels that `play` offers without arguments.
+    fn levels() -> Vec<Level> {
+        Vec::new()
     }
 
     /// Returns the name that a probe had in an earlier release. JSON output has both.
@@ -144,9 +164,10 @@ pub fn run_with(
 #[doc(hidden)]
 pub fn run_extended<E: Extension>(
     scenarios: &[&'static dyn Scenario],
-    arguments: Vec<OsString>,
+    mut arguments: Vec<OsString>,
     console: &mut Console<'_>,
 ) -> u8 {
+    E::redirect(&mut arguments);
     let parsed = match CommandLine::<E>::try_parse_from(arguments) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -166,6 +187,9 @@ pub fn run_extended<E: Extension>(
     let result = panics::escaping(|| match parsed.command {
         CliCommand::Merge(options) => merge::merge(scenarios, &options, E::former_probe_name, console),
         CliCommand::Run(options) => run::run(scenarios, &options, E::former_probe_name, console),
+        CliCommand::Explore(options) => {
+            explore::explore(scenarios, &options, E::former_probe_name, console).map(|(code, _)| code)
+        }
         CliCommand::Replay(options) => match E::replay(&options, console)? {
             Some(code) => Ok(code),
             None => replay::replay(scenarios, &options, console),
@@ -176,6 +200,7 @@ pub fn run_extended<E: Extension>(
             shrink::shrink(scenarios, &options, console)
         }
         CliCommand::Show(options) => show::show(scenarios, &options, console),
+        CliCommand::Play(options) => play(scenarios, E::levels(), &options, console),
         CliCommand::Why(options) => why::why(scenarios, &options, console),
         CliCommand::Fixed(options) => fixed::fixed(scenarios, &options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),

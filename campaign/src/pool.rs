@@ -1,4 +1,4 @@
-//! Runs batches of plans on several workers, and returns their results in order.
+//! Runs plans on several workers, one by one or in batches.
 
 use crate::campaign::TICK;
 use crate::shrink::case::Trial;
@@ -15,48 +15,89 @@ pub(crate) type PooledRun = (Trial, Option<Branch>);
 /// The outcome of a run, or the scenario's reason to refuse its plan.
 pub(crate) type PooledResult = Result<Outcome, UserError>;
 
-/// Workers that keep their worlds between batches. They end when the pool is dropped.
-pub(crate) struct RunPool {
-    tasks: Sender<(usize, PooledRun)>,
-    results: Receiver<(usize, PooledResult)>,
-    watchdog: Duration,
+/// What a worker does with a task.
+type PoolWork<Task, Output> = dyn Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync;
+
+/// Workers that keep their worlds between runs. They end when the pool is dropped.
+pub(crate) struct RunPool<Task = PooledRun, Output = Outcome> {
+    work: Arc<PoolWork<Task, Output>>,
+    tasks: Sender<(usize, Task)>,
+    queue: Arc<Mutex<Receiver<(usize, Task)>>>,
+    done: Sender<(usize, Result<Output, UserError>)>,
+    results: Receiver<(usize, Result<Output, UserError>)>,
+    /// A run that takes longer counts as looping forever.
+    pub(crate) watchdog: Duration,
+}
+
+impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
+    pub(crate) fn of(
+        work: impl Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync + 'static,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Self, UserError> {
+        let ((tasks, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
+        let pool = RunPool {
+            work: Arc::new(work),
+            tasks,
+            queue: Arc::new(Mutex::new(queue)),
+            done,
+            results,
+            watchdog,
+        };
+        (0..jobs).try_for_each(|_| pool.add_worker())?;
+        Ok(pool)
+    }
+
+    pub(crate) fn add_worker(&self) -> Result<(), UserError> {
+        let (perform, queue, done) = (self.work.clone(), self.queue.clone(), self.done.clone());
+        let work = move || {
+            let mut world = World::new();
+            let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+            while let Ok((number, run)) = next() {
+                let result = panics::caught(|| perform(&mut world, &run));
+                if result.is_err() {
+                    // The harness itself panicked, so the world may be inconsistent.
+                    world = World::new();
+                }
+                if done.send((number, result.map_err(UserError::new).flatten())).is_err() {
+                    return;
+                }
+            }
+        };
+        std::thread::Builder::new().name("pool".to_owned()).spawn(work).map(drop).map_err(|error| {
+            UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
+        })
+    }
+
+    /// Queues a run, whose result will carry `number`.
+    pub(crate) fn submit(&self, number: usize, run: Task) {
+        self.tasks.send((number, run)).expect("the pool holds the other end");
+    }
+
+    /// Returns the result of the run that ends next, if one does within `timeout`.
+    pub(crate) fn next_result(&self, timeout: Duration) -> Option<(usize, Result<Output, UserError>)> {
+        self.results.recv_timeout(timeout).ok()
+    }
 }
 
 impl RunPool {
+    /// Starts workers that run plans of a scenario.
     pub(crate) fn start(
         scenario: &'static dyn Scenario,
         jobs: usize,
         watchdog: Duration,
     ) -> Result<Self, UserError> {
-        let ((tasks, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
-        let queue = Arc::new(Mutex::new(queue));
-        for _ in 0..jobs {
-            let (queue, done) = (queue.clone(), done.clone());
-            let work = move || {
-                let mut world = World::new();
-                let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                while let Ok((index, run)) = next() {
-                    let result = panics::caught(|| run_one(&mut world, scenario, &run));
-                    if done.send((index, result.map_err(UserError::new).flatten())).is_err() {
-                        return;
-                    }
-                }
-            };
-            std::thread::Builder::new().name("pool".to_owned()).spawn(work).map_err(|error| {
-                UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
-            })?;
-        }
-        Ok(RunPool { tasks, results, watchdog })
+        RunPool::of(move |world, run| run_one(world, scenario, run), jobs, watchdog)
     }
 
     /// Runs a batch. After an error, which means that a run does not end, the pool must not be used again.
     pub(crate) fn run(&self, batch: &[PooledRun]) -> Result<Vec<PooledResult>, UserError> {
-        for task in batch.iter().cloned().enumerate() {
-            self.tasks.send(task).expect("the workers run until the pool is dropped");
+        for (index, run) in batch.iter().cloned().enumerate() {
+            self.submit(index, run);
         }
         let mut results = vec![None; batch.len()];
         while let Some(open) = results.iter().position(Option::is_none) {
-            let (index, result) = self.results.recv_timeout(self.watchdog.max(TICK)).map_err(|_| {
+            let (index, result) = self.next_result(self.watchdog.max(TICK)).ok_or_else(|| {
                 UserError::new(format!(
                     "a run with seed {} has not ended after {:?}, so a turn may loop forever; --watchdog sets a \
                      longer limit",

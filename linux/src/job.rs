@@ -1,22 +1,22 @@
 //! Runs plans in a job process, one for each worker thread and cluster.
 //!
 //! The statics of a process can belong to only one node at a time, so worlds with programs cannot share it. A job is a
-//! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another.
+//! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another. If the
+//! cluster [boots once](crate::boot), a job runs one boot and returns to its end after each plan.
+
+mod serving;
 
 use crate::cluster::Cluster;
-use crate::file_system::{FileSystem, stricter_than_ext4};
+use crate::file_system::stricter_than_ext4;
 use crate::imports;
-use crate::kernel::diagnosis::LockAddress;
 use crate::switches;
 use crate::sys_coverage::{self, CoverageCounts};
 use crate::sys_job::JobProcess;
-use crate::sys_space::leave_nodes;
-use crate::{explain, sys_wakers};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
-use seedfast_sim::trace::{Memory, NoTrace, TraceSink};
+use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{
     Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
 };
@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read, Write};
-use std::ops::ControlFlow;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
@@ -53,14 +53,6 @@ struct DiagnosisRequest {
     stop: Option<StopPoint>,
 }
 
-/// What a run has to know from its beginning, but only an earlier run of the same plan can find.
-#[derive(Clone, Default, PartialEq)]
-struct Hindsight {
-    suspect_locks: Vec<(usize, Vec<LockAddress>)>,
-    /// The node and its step at which a debugger takes over.
-    stop: Option<(u8, u64)>,
-}
-
 /// The results of a run. The bytes of its trace follow.
 #[derive(Serialize, Deserialize)]
 struct JobResponse {
@@ -72,6 +64,7 @@ struct JobResponse {
     effects: BTreeMap<String, u64>,
     probes: BTreeMap<String, u64>,
     declared: BTreeSet<String>,
+    executed: BTreeSet<PathBuf>,
     history: String,
     switches: Vec<Timed>,
     explanation: Option<Explanation>,
@@ -79,24 +72,17 @@ struct JobResponse {
     is_cut: bool,
     is_judged_at_end: bool,
     is_tainted: bool,
+    /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
+    needs_hindsight: bool,
     coverage: CoverageCounts,
-}
-
-/// Keeps the trace, if it is wanted.
-struct JobSink<'a>(Option<&'a mut Memory>);
-
-impl TraceSink for JobSink<'_> {
-    fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
-        // However a run ends, the world writes its verdict here before it uses statics again.
-        leave_nodes();
-        self.0.as_mut().map_or(ControlFlow::Continue(()), |memory| memory.write(bytes))
-    }
 }
 
 struct ClusterJob {
     cluster: Weak<Mutex<BTreeSet<&'static str>>>,
     process: JobProcess,
     runs: u32,
+    /// The boot that it continues with each plan.
+    boot: Option<Plan>,
 }
 
 thread_local! {
@@ -121,113 +107,16 @@ fn receive<T: DeserializeOwned>(from: &UnixStream) -> io::Result<(T, Vec<u8>)> {
 }
 
 impl Cluster {
-    /// Runs in the job process until the worker closes the stream.
-    fn serve(&self, stream: &UnixStream, is_ready: &Result<(), String>) {
-        // The parent keeps the counts that the fork inherited.
-        sys_coverage::take();
-        let mut world = World::new();
-        while let Ok((request, _)) = receive::<JobRequest>(stream) {
-            let mut trace = Memory::default();
-            let response = is_ready.clone().and_then(|()| self.run_here(&mut world, &request, &mut trace));
-            if send(stream, &response, &trace.0).is_err() {
-                return;
-            }
-        }
-    }
-
-    fn run_here(
-        &self,
-        world: &mut World,
-        request: &JobRequest,
-        trace: &mut Memory,
-    ) -> Result<JobResponse, String> {
-        if request.diagnosis.is_some() {
-            sys_wakers::install();
-        }
-        let mut hindsight = Hindsight::default();
-        let response = self.run_once(world, request, &mut hindsight, trace)?;
-        if hindsight == Hindsight::default() {
-            return Ok(response);
-        }
-        trace.0.clear();
-        self.run_once(world, request, &mut hindsight, trace)
-    }
-
-    fn run_once(
-        &self,
-        world: &mut World,
-        request: &JobRequest,
-        hindsight: &mut Hindsight,
-        trace: &mut Memory,
-    ) -> Result<JobResponse, String> {
-        let (mut scene, state) = refusing_on_panic(|| self.scene_and_state(&request.plan, request.seed))?;
-        let kernels: Vec<_> = state.kernels.take().iter().filter_map(std::rc::Weak::upgrade).collect();
-        for (node, locks) in hindsight.suspect_locks.drain(..) {
-            kernels[node].borrow_mut().watch_locks(locks);
-        }
-        if let Some(DiagnosisRequest { environment, .. }) = &request.diagnosis {
-            state.findings.is_tainted.set(true);
-            for (kernel, node) in kernels.iter().zip(0..) {
-                let step = hindsight.stop.filter(|(stopped, _)| *stopped == node).map(|(_, step)| step);
-                kernel.borrow_mut().begin_diagnosis(step, environment);
-            }
-        }
-        state.switches.recorded.replace(request.wants_switches.then(Vec::new));
-        let plan = switches::for_world(&request.plan);
-        if request.is_on_ext4 {
-            state.files.crash_rules.set(self.crash_rules(FileSystem::Ext4));
-        }
-        let until = request.until.map(Instant::from_nanos);
-        let run =
-            RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
-        let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
-        let output = world.run_branch(run, request.branch, &mut *scene, &mut sink);
-        hindsight.suspect_locks = state.findings.suspect_locks.take();
-        if request.diagnosis.is_some() && explain::is_pile_up(&output) {
-            // The run ended before the judge of deadlocks, and a cycle of locks may be what the threads wait behind.
-            let suspects = kernels
-                .iter()
-                .enumerate()
-                .filter_map(|(node, kernel)| Some((node, kernel.borrow_mut().deadlock().err()?)));
-            hindsight.suspect_locks = suspects.collect();
-        }
-        let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
-            let (explanation, step) =
-                explain::assemble(&kernels, &output, &trace.0, plan.schedule.end, stop.unwrap_or_default());
-            hindsight.stop = stop.and(step);
-            leave_nodes();
-            explanation
-        });
-        let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
-        let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
-        Ok(JobResponse {
-            broken: outcome.broken.map(|Broken { violation, at, event }| {
-                (violation.invariant, violation.what + &place, at, event)
-            }),
-            trace_hash: outcome.trace_hash,
-            counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
-            effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
-            probes: outcome.probes,
-            losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),
-            declared: state.findings.declared.take(),
-            history,
-            explanation,
-            switches: state.switches.recorded.take().unwrap_or_default(),
-            is_cut,
-            is_judged_at_end,
-            is_tainted: state.findings.is_tainted.get(),
-            coverage: sys_coverage::take(),
-        })
-    }
-
     /// Removes this thread's job for the cluster from the list, or starts one.
-    fn take_job(&self, plan: &Plan, seed: u64) -> Result<ClusterJob, String> {
+    fn take_job(&self, plan: &Plan, seed: u64, boot: Option<Plan>) -> Result<ClusterJob, String> {
         let cluster = Arc::downgrade(&self.declared);
         let running = JOBS.with_borrow_mut(|jobs| {
             jobs.retain(|job| job.cluster.strong_count() > 0);
-            jobs.iter().position(|job| job.cluster.ptr_eq(&cluster)).map(|index| jobs.swap_remove(index))
+            let is_alike =
+                |job: &ClusterJob| job.cluster.ptr_eq(&cluster) && job.boot.is_some() == boot.is_some();
+            jobs.iter().position(is_alike).map(|index| jobs.swap_remove(index))
         });
-        if let Some(job) = running {
+        if let Some(job) = running.filter(|job| job.boot == boot) {
             return Ok(job);
         }
         imports::warn_once();
@@ -236,17 +125,32 @@ impl Cluster {
         let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
         World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
         drop(scene);
-        let process =
-            JobProcess::start(self.times.spin_limit, |stream, is_ready| self.serve(&stream, &is_ready))
-                .map_err(|why| {
-                    format!("no process can be started for its programs ({why}); ask for fewer jobs")
-                })?;
-        Ok(ClusterJob { cluster, process, runs: 0 })
+        let serve = |stream, is_ready: Result<(), String>| {
+            let is_ready =
+                is_ready.and_then(|()| boot.as_ref().map_or(Ok(()), |boot| self.serve_booted(&stream, boot)));
+            self.serve(&stream, &is_ready);
+        };
+        let process = JobProcess::start(self.times.spin_limit, serve).map_err(|why| {
+            format!("no process can be started for its programs ({why}); ask for fewer jobs")
+        })?;
+        Ok(ClusterJob { cluster, process, runs: 0, boot })
     }
 
     /// Returns the results of a run and the bytes of its trace.
     fn run_in_job(&self, request: &JobRequest) -> Result<(JobResponse, Vec<u8>), String> {
-        let mut job = self.take_job(&request.plan, request.seed)?;
+        let may_skip_boot =
+            request.diagnosis.is_none() && request.until.is_none_or(|until| until >= self.boot_end());
+        if let Some(boot) = self.boot_of(&request.plan).filter(|_| may_skip_boot) {
+            let results = self.exchange(request, Some(boot))?;
+            if !results.0.needs_hindsight {
+                return Ok(results);
+            }
+        }
+        self.exchange(request, None)
+    }
+
+    fn exchange(&self, request: &JobRequest, boot: Option<Plan>) -> Result<(JobResponse, Vec<u8>), String> {
+        let mut job = self.take_job(&request.plan, request.seed, boot)?;
         let exchanged = send(&job.process.stream, request, &[]).and_then(|()| receive(&job.process.stream));
         let (response, bytes): (Result<JobResponse, String>, _) = exchanged.map_err(|_| {
             let how = job.process.stop();
@@ -254,7 +158,9 @@ impl Cluster {
         })?;
         job.runs += 1;
         response.iter().for_each(|response| sys_coverage::add(&response.coverage));
-        if job.runs < RUNS_PER_JOB && !response.as_ref().is_ok_and(|response| response.is_tainted) {
+        let is_worn = job.runs >= RUNS_PER_JOB || response.as_ref().is_ok_and(|response| response.is_tainted);
+        // A return to the checkpoint undoes both.
+        if !is_worn || job.boot.is_some() {
             JOBS.with_borrow_mut(|jobs| jobs.push(job));
         }
         Ok((response?, bytes))
@@ -291,6 +197,7 @@ impl Cluster {
         let _ = trace.write(&bytes);
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
         self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
+        self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
         let [trace_bytes, events, delivered, sim_nanos] = response.counts;
         let outcome = Outcome {
             broken: response.broken.map(|(invariant, what, at, event)| Broken {

@@ -31,9 +31,11 @@ const STEPS: &[CiStep] = &[
     ("golden hashes", || task("golden")),
     ("determinism", || task("determinism")),
     ("campaign", campaign),
+    ("every schedule with two deviations", || task("explore")),
     ("README", crate::newcomer::readme::in_ci),
     ("torture", torture::short),
     ("guest and power cuts", guest::short),
+    ("runs against the specification", || task("traces")),
     ("tests", tests),
 ];
 

@@ -8,6 +8,7 @@ mod copies;
 mod crates;
 mod determinism;
 mod edges;
+mod explore;
 mod fixtures;
 mod golden;
 mod guest;
@@ -16,9 +17,11 @@ mod javascript;
 mod lines;
 mod mutants;
 mod newcomer;
+mod parallel;
 mod shell;
 mod spec;
 mod torture;
+mod traces;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -60,10 +63,14 @@ enum DevelopmentTask {
     Determinism(determinism::DeterminismArgs),
     /// Compares the trace hashes of 100 seeds with dev/xtask/golden/
     Golden(golden::GoldenArgs),
+    /// Runs every schedule of the replica's small scope (docs/simulating/explore.md)
+    Explore(explore::ExplorationArgs),
     /// Adds what this build stores to fixtures/ (docs/operating/formats.md)
     Fixtures(fixtures::FixturesArgs),
     /// Checks the TLA+ specifications and that their broken variants are rejected
     Spec(spec::SpecArgs),
+    /// Checks exported runs against spec/Trace.tla, and that altered runs are rejected (spec/README.md)
+    Traces(traces::TracesArgs),
     /// Counts the seeds that find each planted bug in its own scenario (docs/internals/mutants.md)
     Bugs(mutants::bugs::BugsArgs),
     /// Counts the seeds of the default mix that find each mutant (docs/internals/mutants.md)
@@ -127,8 +134,10 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Install(args) => newcomer::install::run(&args),
         DevelopmentTask::Determinism(args) => determinism::run(&args),
         DevelopmentTask::Golden(args) => golden::run(&args),
+        DevelopmentTask::Explore(args) => explore::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),
+        DevelopmentTask::Traces(args) => traces::run(&args),
         DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),
         DevelopmentTask::Mutants(args) => mutants::run(&args),
         DevelopmentTask::Torture(args) => torture::run(&args),

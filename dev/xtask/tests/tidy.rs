@@ -168,6 +168,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "linux/src/sys_",
+            "linux/src/image/sys_",
             "host/tests/programs/sys_",
             "host/tests/linux/sys_",
             "examples/crates/src/stores/sys_",
@@ -291,9 +292,12 @@ fn every_invariant_has_a_test_of_its_own() {
 
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
-    ("Header JobResponse Mutant SavedCampaign SubmissionEntry", "mirrors a stored format, field by field"),
     (
-        "Cluster Config Disk Options ReplayArgs RunArgs Serve TortureSettings TestCluster",
+        "ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry",
+        "mirrors a stored format, field by field",
+    ),
+    (
+        "Cluster Config Disk Options ReplayArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
@@ -305,7 +309,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "Journal Leader Snapshots Fetching ConnectionState Pipe Link Node Submission",
         "one state machine, whose invariants span its fields",
     ),
-    ("Auditor Call Explorer TrialRunner WorkloadClient", "a model or driver, with the state that it checks"),
+    ("Auditor Call Explorer WorkloadClient", "a model or driver, with the state that it checks"),
 ];
 
 #[test]

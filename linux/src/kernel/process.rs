@@ -1,16 +1,18 @@
-//! The attributes of a program's process: its ids, its limits and its settings.
+//! The attributes of a program's process: its user, its limits and its settings.
 //!
-//! It belongs to an ordinary user, leads its own session, and is a child of the supervisor, which has the id 1.
+//! It belongs to an ordinary user.
 
-use super::CallStop::{Errno, Refused};
+use super::CallStop::Errno;
 use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
-use super::{CallResult, Kernel, PROCESS_ID, USER_ID, pseudo};
+use super::processes::ProcessIds;
+use super::{CallResult, Kernel, USER_ID, pseudo};
 use libc::*;
 use std::collections::BTreeMap;
 
 /// The length of a thread's name, with its terminator.
 const NAME: usize = 16;
+const CAP_LAST_CAP: u32 = 40;
 
 choices! {
     enum LimitedResource {
@@ -25,33 +27,23 @@ choices! {
     }
     enum ProcessOption {
         modelled: [
+            PR_SET_PDEATHSIG,
             PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
-            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP,
+            PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_CAPBSET_READ,
+            PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_GET_SECUREBITS,
         ],
         ignored: [
-            PR_SET_PDEATHSIG | PR_SET_CHILD_SUBREAPER => "the parent never ends, and there are no children",
+            PR_SET_CHILD_SUBREAPER => "the supervisor awaits all orphans",
             PR_SET_DUMPABLE | PR_SET_PTRACER | PR_SET_VMA => "they concern only debuggers",
             PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
             PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
         ],
-        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM, PR_CAPBSET_READ, PR_CAPBSET_DROP, PR_CAP_AMBIENT],
+        refused: [PR_SET_SECCOMP, PR_SET_TSC, PR_SET_MM],
     }
 }
 
 calls! { |kernel, thread|
-    SYS_exit_group(status: Signed) => kernel.exit(status & 255);
     pseudo::PANIC(text: Address, length: Length) => kernel.panic(text, length);
-    /// It fails with `ENOSYS`, as under a filter of system calls.
-    SYS_pidfd_open() => Err(Errno(ENOSYS));
-    SYS_getpid() => Ok(PROCESS_ID);
-    SYS_getppid() => Ok(1);
-    SYS_getpgrp() => Ok(PROCESS_ID);
-    SYS_getpgid(process: Signed) => existing(process);
-    SYS_getsid(process: Signed) => existing(process);
-    /// A program leads its session already, as under systemd.
-    SYS_setsid() => Err(Errno(EPERM));
-    /// A program leads its session already, as under systemd.
-    SYS_setpgid(process: Signed) => existing(process).and(Err(Errno(EPERM)));
     SYS_getuid() => Ok(USER_ID.into());
     SYS_geteuid() => Ok(USER_ID.into());
     SYS_getgid() => Ok(USER_ID.into());
@@ -68,19 +60,20 @@ calls! { |kernel, thread|
     SYS_setgroups() => Err(Errno(EPERM));
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
-    /// A limit that is ignored can be read back. A limit of memory below the machine's is refused.
-    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match existing(process)? {
-        PROCESS_ID => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
+    /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.
+    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.named_process(process)?.own {
+        id if id == kernel.process_id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
     };
     /// A setting that is ignored can be read back.
     SYS_prctl(option: ProcessOption, word: Dependent) => kernel.control_process(thread, option, word);
-    SYS_wait4() => Err(Errno(ECHILD));
-    SYS_waitid() => Err(Errno(ECHILD));
 }
 
 #[derive(Default)]
 pub(super) struct ProcessAttributes {
+    pub(super) ids: ProcessIds,
+    /// Whether it has ended, and is current only until the next switch.
+    pub(super) has_ended: bool,
     /// The soft and the hard limits that were changed.
     limits: BTreeMap<u32, [u64; 2]>,
     /// The arguments of the options of `prctl` that are only stored.
@@ -89,12 +82,21 @@ pub(super) struct ProcessAttributes {
     pub(super) processor_time: u64,
 }
 
-/// Returns the process that a call names. Both processes lead their group and their session.
-fn existing(process: i32) -> CallResult {
-    match process.into() {
-        0 | PROCESS_ID => Ok(PROCESS_ID),
-        1 => Ok(1),
-        _ => Err(Errno(ESRCH)),
+impl ProcessAttributes {
+    /// Returns the attributes with which a child begins.
+    pub(super) fn fork(&self, child: i32) -> Self {
+        let mut settings = self.settings.clone();
+        settings.remove(&ProcessOption::PR_SET_PDEATHSIG);
+        settings.remove(&ProcessOption::PR_SET_CHILD_SUBREAPER);
+        let ids = ProcessIds { own: child, parent: self.ids.own, ..self.ids };
+        ProcessAttributes { ids, limits: self.limits.clone(), settings, ..Self::default() }
+    }
+
+    pub(super) fn parent_death_signal(&self) -> Option<i32> {
+        self.settings
+            .get(&ProcessOption::PR_SET_PDEATHSIG)
+            .map(|word| *word as i32)
+            .filter(|signal| *signal != 0)
     }
 }
 
@@ -130,11 +132,9 @@ impl Kernel {
             match resource as u32 {
                 _ if soft > hard => return Err(Errno(EINVAL)),
                 _ if hard > former[1] => return Err(Errno(EPERM)),
-                RLIMIT_AS | RLIMIT_DATA if soft < super::machine::MEMORY => {
-                    return Err(Refused("a limit of memory"));
-                }
                 resource => self.program.process.limits.insert(resource, [soft, hard]),
             };
+            self.limit_heap();
         }
         old.map_or(Ok(()), |old| self.put(old, former.map(u64::to_ne_bytes).as_flattened())).map(|()| 0)
     }
@@ -170,6 +170,15 @@ impl Kernel {
                 Ok(stored(self, O::PR_SET_TIMERSLACK).filter(|slack| *slack > 0).unwrap_or(50_000))
             }
             O::PR_GET_SECCOMP => Ok(SECCOMP_MODE_DISABLED.into()),
+            O::PR_GET_SECUREBITS => Ok(0),
+            O::PR_CAPBSET_READ if word as u32 > CAP_LAST_CAP => Err(Errno(EINVAL)),
+            O::PR_CAPBSET_READ => Ok(1),
+            O::PR_CAPBSET_DROP => Err(Errno(EPERM)),
+            O::PR_CAP_AMBIENT => match word as i32 {
+                PR_CAP_AMBIENT_IS_SET | PR_CAP_AMBIENT_LOWER | PR_CAP_AMBIENT_CLEAR_ALL => Ok(0),
+                PR_CAP_AMBIENT_RAISE => Err(Errno(EPERM)),
+                _ => Err(Errno(EINVAL)),
+            },
             O::PR_SET_PDEATHSIG if word as u32 > SIGRTMAX() as u32 => Err(Errno(EINVAL)),
             O::PR_SET_DUMPABLE | O::PR_SET_KEEPCAPS if word as u32 > 1 => Err(Errno(EINVAL)),
             O::PR_SET_NO_NEW_PRIVS if word as u32 != 1 => Err(Errno(EINVAL)),

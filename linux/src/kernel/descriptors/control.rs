@@ -87,7 +87,7 @@ impl Kernel {
     }
 
     fn set_close_on_exec(&mut self, fd: i32, closes: bool) -> CallResult {
-        self.program.descriptors.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
+        self.program.descriptors.own.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
             closes;
         Ok(0)
     }
@@ -178,7 +178,7 @@ impl Kernel {
             (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
             (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
-            (ObjectKind::Socket(_) | ObjectKind::Unix(_), _) => {
+            (kind, _) if kind.is_socket() => {
                 return self.socket_ioctl(id, request, argument);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,

@@ -187,14 +187,14 @@ impl Kernel {
         let object = self.program.descriptors.objects[id].as_mut();
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
         match &mut object.kind {
-            ObjectKind::Epoll(_) | ObjectKind::Ring(_) => return Err(Errno(EINVAL)),
+            ObjectKind::Epoll(_) | ObjectKind::Ring(_) | ObjectKind::Process(_) => return Err(Errno(EINVAL)),
             _ if most == 0 && matches!(buffers, IoBuffers::Vector(..)) => {}
             ObjectKind::Console(_) | ObjectKind::Null => {}
             ObjectKind::Zero { .. } => self.scratch.resize(most, 0),
             ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, buffers, at)?,
-            ObjectKind::Socket(_) | ObjectKind::Unix(_) if most == 0 => {}
-            ObjectKind::Socket(_) | ObjectKind::Unix(_) => {
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) if most == 0 => {}
+            ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) => {
                 return self.try_receive(
                     id,
                     buffers,

@@ -23,21 +23,21 @@ impl Cluster {
     /// lines that opened them.
     pub fn max_descriptors(mut self, descriptors: usize) -> Self {
         self.growth.descriptors = Some(descriptors);
-        self
+        self.changed()
     }
 
     /// Fails a run in which any program has more threads than this, including those that have ended and were neither
     /// joined nor detached. The report names the lines that spawned them.
     pub fn max_threads(mut self, threads: usize) -> Self {
         self.growth.threads = Some(threads);
-        self
+        self.changed()
     }
 
     /// Fails a run in which any program has allocated more bytes than this while its threads wait. The report names the
-    /// lines at which the heap grew. It needs the default global allocator.
+    /// lines at which the heap grew. It needs the default global allocator, and does not apply to executables.
     pub fn max_memory(mut self, bytes: usize) -> Self {
         self.growth.memory = Some(bytes);
-        self
+        self.changed()
     }
 }
 
@@ -52,7 +52,7 @@ impl Kernel {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) = threads.filter(|limit| self.program.threads.records().count() > *limit) {
             self.exceed("thread limit", limit, "threads", Self::thread_origins);
-        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running) {
+        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running && !self.runs_image()) {
             match self.space.global_heap().map(|heap| heap.allocated) {
                 Some(bytes) if bytes <= limit => {}
                 Some(_) => self.exceed("memory limit", limit, "allocated bytes", |kernel| {

@@ -1,9 +1,13 @@
 //! The calls that create, move, protect and remove mappings. Sources: `mmap(2)`, `mremap(2)`, `mprotect(2)`.
 //!
-//! The table has what a program maps itself. Its heap, stacks, statics and rings lie elsewhere, and stay mapped.
+//! The table has all memory of an executable but its rings. A function's heap, stacks and statics lie elsewhere too,
+//! and stay mapped.
 
+mod limits;
+pub(super) mod loader;
 pub(super) mod paging;
 mod regions;
+pub(super) mod segments;
 
 pub(super) use regions::MappingSource;
 pub(crate) use regions::MappingTable;
@@ -13,7 +17,7 @@ use super::arguments::{Address, Fd, Length, Offset, flags};
 use super::calls::calls;
 use super::descriptors::ObjectKind;
 use super::{CallResult, Kernel};
-use crate::sys_mappings::{MAPPED, MappingArea};
+use crate::sys_mappings::{MAPPED, MappingArea, SharedPages};
 use crate::sys_space::PAGE;
 use libc::*;
 use regions::MappedRegion;
@@ -61,13 +65,21 @@ fn pages(at: usize, length: usize, error: i32) -> CallResult<Range<usize>> {
     Ok(at..end.next_multiple_of(PAGE))
 }
 
+/// Creates memory that processes can share without a file.
+fn shared_zeros(length: usize) -> CallResult<Rc<SharedPages>> {
+    let pages = SharedPages::new().ok_or(Refused("more shared mappings than `ulimit -Hn` allows"))?;
+    pages.set_length(length as u64);
+    Ok(Rc::new(pages))
+}
+
 impl Kernel {
     fn area(&mut self) -> CallResult<&mut MappingArea> {
         self.space.mapping_area(self.cluster.names.len())
     }
 
     fn check_mapped(&self, range: &Range<usize>) -> CallResult<()> {
-        let is_mapped = match MAPPED.contains(&range.start) {
+        let is_mapped = match MAPPED.contains(&range.start) || self.space.mappings.is_complete {
+            _ if self.space.mappings.of_kernel.contains(&range.start) => true,
             true => self.space.mappings.covers(range, |_| true),
             false => range.is_empty() || crate::sys_mappings::is_mapped(range),
         };
@@ -95,12 +107,17 @@ impl Kernel {
         }
     }
 
-    /// Checks that the program's limits allow further mapped bytes.
-    fn check_growth(&self, bytes: usize, is_locked: bool) -> CallResult<()> {
-        let limit = self.soft_limit(RLIMIT_AS);
-        let mapped = || self.space.mappings.regions().map(|region| region.range.len()).sum::<usize>();
-        if limit != RLIM_INFINITY && (mapped() + bytes) as u64 > limit {
-            return Err(Errno(ENOMEM));
+    /// Checks that the program's limits allow further mapped bytes, in place of those in `replaced`.
+    fn check_growth(
+        &mut self,
+        bytes: usize,
+        replaced: &Range<usize>,
+        is_data: bool,
+        is_locked: bool,
+    ) -> CallResult<()> {
+        self.check_memory_limit(RLIMIT_AS, bytes, replaced)?;
+        if is_data {
+            self.check_memory_limit(RLIMIT_DATA, bytes, replaced)?;
         }
         if is_locked && !self.may_lock(bytes) { Err(Errno(EAGAIN)) } else { Ok(()) }
     }
@@ -124,7 +141,7 @@ impl Kernel {
         };
         let (range, writes) = (self.place(at, length, flags)?, protection.has(PROT_WRITE));
         let is_locked = flags.has(MAP_LOCKED) || self.space.mappings.locks_new;
-        self.check_growth(range.len(), is_locked)?;
+        self.check_growth(range.len(), &range, writes && !is_shared, is_locked)?;
         if writes && length > MOST_COMMITTED && !(flags.has(MAP_NORESERVE) || (is_shared && object.is_some()))
         {
             return Err(Errno(ENOMEM));
@@ -145,20 +162,34 @@ impl Kernel {
             }
         }
         let (protection, offset) = (protection.bits(), if source.is_some() { offset as u64 } else { 0 });
-        let file = source.as_ref().map(|source| (&*source.pages, offset));
-        self.area()?
-            .map(&range, protection, is_shared, file)
-            .map_err(|_| Refused("more mappings than this machine allows"))?;
         let is_populated = flags.has(MAP_POPULATE) && !flags.has(MAP_NONBLOCK);
-        Ok(self.replace_regions(MappedRegion {
-            range,
-            protection,
+        let shared_zeros = (is_shared && source.is_none()).then(|| shared_zeros(range.len())).transpose()?;
+        self.map_region(MappedRegion {
             is_shared,
             is_locked,
             is_populated,
             source,
+            shared_zeros,
             offset,
-        }))
+            ..MappedRegion::anonymous(range, protection)
+        })
+    }
+
+    /// Maps a region in place of what was there, and returns its address.
+    fn map_region(&mut self, region: MappedRegion) -> CallResult {
+        let file = region.pages().map(|pages| (pages, region.offset));
+        self.area()?
+            .map(&region.range, region.protection, region.is_shared, file)
+            .map_err(|_| Refused("more mappings than this machine allows"))?;
+        let code = (self.runs_image() && region.protection & PROT_EXEC != 0 && !region.is_shared)
+            .then(|| region.clone());
+        let start = self.replace_regions(region);
+        code.map_or(Ok(()), |code| self.patch_code(&code)).map(|()| start)
+    }
+
+    /// Closes the mapped files of a process whose memory is about to be discarded.
+    pub(super) fn remove_all_regions(&mut self) {
+        self.remove_regions(&USER_ADDRESSES);
     }
 
     /// Enters a region in place of what was there, and returns its address.
@@ -166,6 +197,7 @@ impl Kernel {
         let start = region.range.start;
         self.remove_regions(&region.range);
         self.space.mappings.insert(region);
+        self.limit_heap();
         start as i64
     }
 
@@ -185,13 +217,19 @@ impl Kernel {
         if area.is_heap(&range) {
             return Err(Refused("the removal of memory that `malloc` has returned"));
         }
-        area.unmap(&(range.start.max(area.range().start)..range.end.min(area.range().end)))?;
+        area.parts_of(&range).iter().try_for_each(|part| area.unmap(part))?;
         self.remove_regions(&range);
+        self.limit_heap();
         Ok(0)
     }
 
     fn protect(&mut self, range: Range<usize>, protection: PageProtection) -> CallResult {
         self.check_mapped(&range)?;
+        let parts = self.space.mappings.within(&range).filter(|part| !part.is_shared && !part.is_data());
+        let new_data: usize = parts.map(|part| part.range.len()).sum();
+        if protection.has(PROT_WRITE) && new_data > 0 {
+            self.check_memory_limit(RLIMIT_DATA, new_data, &(0..0))?;
+        }
         let shared =
             self.space.mappings.within(&range).filter(|part| part.is_shared && protection.has(PROT_WRITE));
         for source in shared.filter_map(|part| part.source).collect::<Vec<_>>() {
@@ -205,6 +243,7 @@ impl Kernel {
             _ => return Err(Refused("another protection of a stack or a static")),
         }
         self.space.mappings.update(&range, |part| part.protection = protection.bits());
+        self.limit_heap();
         Ok(0)
     }
 
@@ -229,7 +268,7 @@ impl Kernel {
         if !table.covers(&kept, |_| true) || !table.within(&kept).is_sorted_by(MappedRegion::continues_in) {
             return Err(Errno(EFAULT));
         }
-        self.check_growth(length - kept.len(), first.is_locked)?;
+        self.check_growth(length - kept.len(), &(0..0), first.is_data(), first.is_locked)?;
         let range = match is_fixed {
             true => self.place(to, length, MapFlags(MAP_FIXED as u32))?,
             false if self.is_free(&(kept.end..in_place.end))? => in_place,
