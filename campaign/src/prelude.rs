@@ -10,4 +10,4 @@ pub use seedfast_harness::sampler::generic::FaultFamily;
 pub use seedfast_sim::scope::DeviationKind;
 pub use seedfast_sim::{Scenario, Schedule};
 #[cfg(feature = "typed")]
-pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess};
+pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess, TypedWal, TypedWalEvent};
