@@ -10,8 +10,10 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::NoTls;
 
 const DATABASE: &str = "host=postgres user=service dbname=postgres";
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
+const COMMIT_TIMEOUT: Duration = Duration::from_millis(10);
 
-async fn charge(order: &str, is_idempotent: bool) -> Result<(), tokio_postgres::Error> {
+async fn charge(order: &str, is_idempotent: bool) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (mut client, connection) = tokio_postgres::connect(DATABASE, NoTls).await?;
     tokio::spawn(connection);
     let transaction = client.transaction().await?;
@@ -19,7 +21,7 @@ async fn charge(order: &str, is_idempotent: bool) -> Result<(), tokio_postgres::
     if !is_idempotent || transaction.execute(claim, &[&order]).await? == 1 {
         transaction.execute("INSERT INTO charges VALUES ($1)", &[&order]).await?;
     }
-    transaction.commit().await
+    Ok(timeout(COMMIT_TIMEOUT, transaction.commit()).await??)
 }
 
 async fn serve(mut stream: TcpStream, is_idempotent: bool) -> std::io::Result<()> {
@@ -27,7 +29,7 @@ async fn serve(mut stream: TcpStream, is_idempotent: bool) -> std::io::Result<()
     BufReader::new(&mut stream).read_line(&mut line).await?;
     let Some(order) = line.strip_suffix('\n') else { return Ok(()) };
     loop {
-        match timeout(Duration::from_millis(500), charge(order, is_idempotent)).await {
+        match timeout(ATTEMPT_TIMEOUT, charge(order, is_idempotent)).await {
             Ok(Ok(())) => return stream.write_all(b"confirmed\n").await,
             Ok(Err(error)) => println!("retrying {order}: {error}"),
             Err(_) => println!("retrying {order}: no reply"),
