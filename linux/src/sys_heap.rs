@@ -8,7 +8,7 @@
 use crate::image::sys_shared::{self, ARENA, is_shared};
 use crate::kernel::{SystemCall, pseudo};
 use crate::sys_names::real;
-use crate::sys_space::{PAGE, SIMULATED};
+use crate::sys_space::{PAGE, SIMULATED, lies_in};
 use crate::sys_thread::{call, current, untrapped};
 use std::arch::naked_asm;
 use std::ffi::{c_int, c_void};
@@ -236,7 +236,7 @@ unsafe extern "C" fn reallocate(pointer: *mut c_void, size: usize, caller: usize
         if pointer.is_null() {
             return allocate(size, caller);
         }
-        if !SIMULATED.contains(&pointer.addr()) && !is_shared() {
+        if !lies_in(SIMULATED, pointer as usize) && !is_shared() {
             return untrapped(|| __libc_realloc(pointer, size));
         }
         let usable = malloc_usable_size(pointer);
@@ -260,7 +260,7 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
     let fiber = current();
     // SAFETY: the contract is that of `free`. Only a node's own threads have pointers into its heap.
     unsafe {
-        if SIMULATED.contains(&pointer.addr()) {
+        if lies_in(SIMULATED, pointer as usize) {
             if !fiber.is_null() {
                 (*(*fiber).shared).heap.release(pointer);
             }
@@ -277,7 +277,7 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
 unsafe extern "C" fn malloc_usable_size(pointer: *mut c_void) -> usize {
     // SAFETY: the pointer is an allocation of one of the two heaps.
     unsafe {
-        if !SIMULATED.contains(&pointer.addr()) && !ARENA.contains(&pointer.addr()) {
+        if !lies_in(SIMULATED, pointer as usize) && !ARENA.contains(&pointer.addr()) {
             return real!(malloc_usable_size)(pointer as usize, 0, 0, 0, 0, 0) as usize;
         }
         let AllocationHeader { offset, length } = *pointer.byte_sub(HEADER).cast::<AllocationHeader>();

@@ -59,6 +59,12 @@ thread_local! {
     static LOADER: Cell<*mut Loader> = const { Cell::new(ptr::null_mut()) };
 }
 
+/// Like [`Range::contains`], which takes several calls in an unoptimised build.
+#[inline(always)]
+pub(crate) fn lies_in(range: Range<usize>, address: usize) -> bool {
+    range.start <= address && address < range.end
+}
+
 /// Maps zeroed memory, in place of what was there unless `flags` forbid that.
 pub(crate) unsafe fn map(range: Range<usize>, protection: i32, flags: i32) -> io::Result<()> {
     let flags = flags | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
@@ -262,6 +268,15 @@ impl AddressSpace {
         }
     }
 
+    /// Like [`MappingTable::enter`], at almost no cost for a job that has only one process.
+    #[inline(always)]
+    fn enter(&self) {
+        // SAFETY: the loader is never freed.
+        if unsafe { (*self.loader).control.is_shared } {
+            self.mappings.enter();
+        }
+    }
+
     pub(crate) fn control(&self) -> &JobControl {
         // SAFETY: the loader is never freed.
         unsafe { &(*self.loader).control }
@@ -297,7 +312,7 @@ impl AddressSpace {
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(crate) fn resume(&mut self, thread: usize, result: i64) -> SystemCall {
-        self.mappings.enter();
+        self.enter();
         let (fiber, loader) = (self.fibers[thread], self.loader);
         // SAFETY: the thread is suspended or new, and runs on its own statics.
         unsafe {
@@ -328,7 +343,7 @@ impl AddressSpace {
             return Err(CallStop::Errno(libc::EFAULT));
         }
         self.mappings.check_access(address, length, !libc::PROT_NONE)?;
-        self.mappings.enter();
+        self.enter();
         // SAFETY: the program lends this memory for the call, and none of its threads runs during the borrow.
         unsafe {
             let address = match self.image {

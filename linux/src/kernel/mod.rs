@@ -121,6 +121,15 @@ impl CallState {
     }
 }
 
+/// Returns the first of two deadlines.
+#[inline(always)]
+fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        (only, None) | (None, only) => only,
+    }
+}
+
 /// Everything that ends with the program. The threads, signals, timers and attributes are those of the current process.
 #[derive(Default)]
 struct RunningProgram {
@@ -277,7 +286,7 @@ impl Kernel {
             self.supervisor.deadline(),
             std::mem::take(&mut self.turn.is_cut_short).then(|| self.now() + 1),
         ];
-        if let Some(due) = deadlines.into_iter().flatten().min()
+        if let Some(due) = deadlines.into_iter().fold(None, earlier)
             && self.turn.timer.is_none_or(|set| due < set)
         {
             self.turn.timer = Some(due);

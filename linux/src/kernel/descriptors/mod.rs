@@ -124,7 +124,7 @@ pub(super) struct ProcessDescriptors {
     first_free: usize,
     /// The rings that threads have registered, by thread and index.
     pub(super) registered_rings: BTreeMap<(usize, u32), ObjectId>,
-    /// The objects that waiting calls [hold](Kernel::hold).
+    /// The objects that the waiting calls of an executable [hold](Kernel::hold). Those of a function end with its node.
     held: Vec<ObjectId>,
 }
 
@@ -334,7 +334,9 @@ impl Kernel {
     pub(super) fn hold(&mut self, fd: Option<i32>, id: ObjectId) {
         if self.call.held.is_none() {
             self.call.held = Some((fd, id));
-            self.program.descriptors.own.held.push(id);
+            if self.runs_image() {
+                self.program.descriptors.own.held.push(id);
+            }
             self.retain(id);
         }
     }
@@ -342,10 +344,12 @@ impl Kernel {
     /// Releases the object of a call that has ended or was interrupted.
     #[inline]
     pub(super) fn release_held(&mut self) {
-        if let Some((_, id)) = self.call.held.take()
-            && let Some(index) = self.program.descriptors.own.held.iter().position(|held| *held == id)
-        {
-            self.program.descriptors.own.held.swap_remove(index);
+        if let Some((_, id)) = self.call.held.take() {
+            if self.runs_image()
+                && let Some(index) = self.program.descriptors.own.held.iter().position(|held| *held == id)
+            {
+                self.program.descriptors.own.held.swap_remove(index);
+            }
             self.release(id);
         }
     }

@@ -5,7 +5,7 @@ use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
 use crate::kernel::{CallResult, CallStop};
 use crate::sys_mappings::{LOW, MAPPED, MappingArea, SharedPages};
-use crate::sys_space::PAGE;
+use crate::sys_space::{PAGE, lies_in};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -196,7 +196,7 @@ impl MappingTable {
     #[inline]
     pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
         // Rings lie elsewhere, and their operations refer to the kernel's copies of their arguments.
-        let is_listed = MAPPED.contains(&address)
+        let is_listed = lies_in(MAPPED, address)
             || (self.is_complete && (address < LOW.end || self.of_kernel.is_empty()));
         match !is_listed || self.allows(address..address.saturating_add(length), protections) {
             true => Ok(()),

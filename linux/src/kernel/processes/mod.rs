@@ -19,7 +19,7 @@ use super::process::ProcessAttributes;
 use super::signals::SignalTable;
 use super::threads::ThreadTable;
 use super::time::timers::SignalTimers;
-use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram};
+use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram, earlier};
 use crate::image::ProcessImage;
 use std::mem::swap;
 
@@ -74,24 +74,24 @@ impl Kernel {
         if std::mem::replace(&mut self.call.stage, 1) == 0 { Err(self.pause(nanos)) } else { Ok(()) }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn process_id(&self) -> i32 {
         self.program.process.ids.own
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn has_other_processes(&self) -> bool {
         !self.program.processes.parked.is_empty()
     }
 
     /// Whether the current process runs an executable rather than a function.
-    #[inline]
+    #[inline(always)]
     pub(super) fn runs_image(&self) -> bool {
         self.space.image.is_some()
     }
 
     /// Makes a process the current one, and returns whether it exists. One that has ended is dropped here.
-    #[inline]
+    #[inline(always)]
     pub(super) fn switch_to(&mut self, id: i32) -> bool {
         if id == self.process_id() { !self.program.process.has_ended } else { self.unpark(id) }
     }
@@ -169,9 +169,8 @@ impl Kernel {
     /// Returns when the first waiting call or timer of any process is due.
     #[inline]
     pub(super) fn processes_deadline(&self) -> Option<u64> {
-        let deadline = |threads: &ThreadTable, timers| {
-            [threads.next_attempt(), self.timers_deadline(timers)].into_iter().flatten().min()
-        };
+        let deadline =
+            |threads: &ThreadTable, timers| earlier(threads.next_attempt(), self.timers_deadline(timers));
         if !self.has_other_processes() {
             return deadline(&self.program.threads, &self.program.timers);
         }
