@@ -1,5 +1,6 @@
 //! Each service twice: a campaign finds its bug, and finds nothing without it.
 
+mod children;
 mod hangs;
 mod races;
 
