@@ -86,6 +86,7 @@ mod failure_kind;
 pub mod files;
 mod fixed;
 pub mod identity;
+mod inputs;
 mod interrupt;
 #[doc(hidden)]
 pub mod layout;
@@ -109,6 +110,8 @@ pub mod replay;
 mod report;
 #[doc(hidden)]
 pub mod rerun;
+#[doc(hidden)]
+pub mod scenario_files;
 mod scenarios;
 #[doc(hidden)]
 pub mod seeds;

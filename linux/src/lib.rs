@@ -10,6 +10,7 @@ compile_error!(
 );
 
 // - `cluster`, `plan`, `scene`, `nodes_of`, `boot`: the scenario; `record`, `history`, `antithesis`: judges
+// - `cluster_file`: the same scenario in TOML; `readiness`: the order of starts; `libraries`: what executables need
 // - `kernel`: the model of Linux, in safe code
 // - `sys_names`, `sys_traps`: the two ways from a program into the kernel
 // - `sys_space`, `sys_thread`, `sys_start`, `sys_statics`, `sys_heap`: the memory and the threads of a program
@@ -23,6 +24,9 @@ mod boot;
 mod calendar;
 mod certificates;
 mod cluster;
+#[cfg(feature = "cluster-file")]
+#[doc(hidden)]
+pub mod cluster_file;
 mod crash_points;
 mod crashes;
 mod executables;
@@ -33,10 +37,12 @@ mod image;
 mod imports;
 mod job;
 mod kernel;
+mod libraries;
 mod nodes_of;
 mod place;
 mod plan;
 mod processor;
+mod readiness;
 pub mod record;
 mod scene;
 mod switches;

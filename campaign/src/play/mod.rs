@@ -115,10 +115,10 @@ fn select(
     };
     let is_path = Path::new(what).is_file() || what.contains(['/', '.']);
     let named = scenarios::find(scenarios, what);
-    if options.seed.is_some() || (named.is_err() && is_path) {
+    if options.seed.is_some() || (named.is_err() && is_path && crate::scenario_files::stem(what).is_none()) {
         let case = replay::find(scenarios, what, options.seed.as_deref(), "play")?;
         if let Some(bundle) = &case.bundle {
-            replay::warn(bundle, console);
+            replay::warn(case.scenario, bundle, console);
         }
         return Ok(vec![Level::new(case.scenario, case.seed, case.plan)]);
     }

@@ -3,6 +3,8 @@
 mod binary;
 mod browser;
 mod ci;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod cluster_file;
 mod explore;
 mod fakes;
 mod former;
