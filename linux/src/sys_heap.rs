@@ -148,9 +148,13 @@ unsafe fn heap_for<'a>(caller: usize) -> Option<&'a mut NodeHeap> {
     let fiber = current();
     // SAFETY: the kernel does not touch the heap while one of the node's threads runs.
     unsafe {
-        (!fiber.is_null() && (*(*fiber).control).layout.contains(caller))
-            .then(|| &mut (*(*fiber).shared).heap)
-            .or_else(|| is_shared().then(|| sys_shared::heap()))
+        if !fiber.is_null() && (*(*fiber).control).layout.contains(caller) {
+            Some(&mut (*(*fiber).shared).heap)
+        } else if is_shared(fiber) {
+            Some(sys_shared::heap())
+        } else {
+            None
+        }
     }
 }
 
@@ -236,7 +240,7 @@ unsafe extern "C" fn reallocate(pointer: *mut c_void, size: usize, caller: usize
         if pointer.is_null() {
             return allocate(size, caller);
         }
-        if !lies_in(SIMULATED, pointer as usize) && !is_shared() {
+        if !lies_in(SIMULATED, pointer as usize) && !is_shared(current()) {
             return untrapped(|| __libc_realloc(pointer, size));
         }
         let usable = malloc_usable_size(pointer);
@@ -264,7 +268,7 @@ unsafe extern "C" fn free(pointer: *mut c_void) {
             if !fiber.is_null() {
                 (*(*fiber).shared).heap.release(pointer);
             }
-        } else if !is_shared() {
+        } else if !is_shared(fiber) {
             untrapped(|| __libc_free(pointer));
         } else if ARENA.contains(&pointer.addr()) {
             // Older blocks are kept, because glibc would unmap their memory in one process only.

@@ -10,7 +10,7 @@ use crate::sys_heap::NodeHeap;
 use crate::sys_mappings::MAPPED;
 use crate::sys_names::{real, with_errno};
 use crate::sys_space::{PAGE, SIMULATED, job_control};
-use crate::sys_thread::{current, raw_call};
+use crate::sys_thread::{Fiber, raw_call};
 use libc::{MADV_DONTNEED, MADV_REMOVE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_SHARED};
 use std::cell::Cell;
 use std::fs::File;
@@ -53,9 +53,11 @@ thread_local! {
 }
 
 /// Whether the caller runs in a job whose memory is shared.
+///
+/// # Safety
+/// `fiber` must be the current one, or null on a real thread.
 #[inline(always)]
-pub(crate) fn is_shared() -> bool {
-    let fiber = current();
+pub(crate) unsafe fn is_shared(fiber: *mut Fiber) -> bool {
     // SAFETY: the control block is never freed.
     if fiber.is_null() { IS_SHARED.get() } else { unsafe { (*(*fiber).control).is_shared } }
 }
