@@ -5,6 +5,7 @@
 
 use crate::paxos_scene::PaxosScene;
 use crate::probes;
+use crate::replicas::peers::AddressBook;
 use crate::sampler::clients::clients;
 use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media, operator};
 use crate::workload::{self, Workload};
@@ -65,15 +66,7 @@ impl Scenario for GroupsScenario {
             operator::change_members,
         ];
         (0..draw.between(2, 5)).for_each(|_| draw.one_of(&families)(&mut sketch, draw, &when));
-        // The focus of faults is the leader of the last group.
-        for timed in &mut sketch.faults {
-            if let Fault::Control { command, .. } = &mut timed.fault {
-                *command = addressed(GroupId(groups as u32 - 1), &*command);
-            }
-        }
-        let mut plan = sketch.plan();
-        plan.schedule.clients *= groups as u8;
-        plan
+        plan(sketch)
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
@@ -89,20 +82,44 @@ impl Scenario for GroupsScenario {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        let (groups, mut own) = (Workload::from_plan(&plan.workload)?.groups as u8, plan.clone());
-        if groups < 2 || !plan.schedule.clients.is_multiple_of(groups) {
-            return Err("there must be at least two groups, each with the same number of clients".into());
-        }
-        own.schedule.clients /= groups;
-        let scenes =
-            (0..groups).map(|group| Ok(PaxosScene::new(&own, seed)?.sharing_as(GroupId(group.into()))));
-        let scenes = scenes.collect::<Result<_, String>>()?;
-        Ok(Box::new(GroupsScene { scenes, share: 0, exported: 0 }))
+        scene(plan, seed)
     }
+}
+
+/// Returns the plan of a sketch with any number of groups, each with the sketch's clients.
+pub(crate) fn plan(mut sketch: Sketch) -> Plan {
+    let groups = sketch.workload.groups;
+    // The focus of faults is the leader of the last group.
+    for timed in sketch.faults.iter_mut().filter(|_| groups > 1) {
+        if let Fault::Control { command, .. } = &mut timed.fault {
+            *command = addressed(GroupId(groups as u32 - 1), &*command);
+        }
+    }
+    let mut plan = sketch.plan();
+    plan.schedule.clients *= groups as u8;
+    plan
+}
+
+/// Creates the scene of a plan with any number of groups.
+pub(crate) fn scene(plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+    if plan.workload.get("groups").is_none_or(|groups| *groups == 1) {
+        return Ok(Box::new(PaxosScene::new(plan, seed)?));
+    }
+    let (workload, mut own) = (Workload::from_plan(&plan.workload)?, plan.clone());
+    let (groups, nodes) = (workload.groups as u8, usize::from(plan.schedule.nodes));
+    if !plan.schedule.clients.is_multiple_of(groups) || workload.regions != 0 {
+        return Err("several groups need the same number of clients each, and can have no regions".into());
+    }
+    own.schedule.clients /= groups;
+    let scenes = (0..groups).map(|group| Ok(PaxosScene::new(&own, seed)?.sharing_as(GroupId(group.into()))));
+    let scenes: Vec<PaxosScene> = scenes.collect::<Result<_, String>>()?;
+    let addresses = AddressBook::of(nodes, scenes[0].config().voters.len());
+    Ok(Box::new(GroupsScene { scenes, addresses, share: 0, exported: 0 }))
 }
 
 struct GroupsScene {
     scenes: Vec<PaxosScene>,
+    addresses: Option<AddressBook>,
     /// Bytes of each group on a device.
     share: u64,
     /// The group whose history and events are exported: the one that failed, or the first.
@@ -119,7 +136,8 @@ impl GroupsScene {
 impl Scene for GroupsScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let processes = self.scenes.iter_mut().map(|scene| scene.process(node)).collect();
-        Box::new(Labelling { groups: Groups::new(GroupId(0), processes), frames: 0 })
+        let process = Box::new(Labelling { groups: Groups::new(GroupId(0), processes), frames: 0 });
+        AddressBook::connect(self.addresses.as_ref(), node, process)
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
@@ -153,6 +171,7 @@ impl Scene for GroupsScene {
 
     fn healed(&mut self, at: Instant) {
         self.scenes.iter_mut().for_each(|scene| scene.healed(at));
+        self.addresses.iter().for_each(AddressBook::complete);
     }
 
     fn focus(&self) -> Option<NodeId> {

@@ -5,6 +5,7 @@ pub mod groups;
 pub mod numbering;
 pub mod old_device;
 pub mod paxos_scene;
+pub(crate) mod peers;
 pub mod recorded;
 pub mod replicated;
 pub mod rested;

@@ -3,7 +3,6 @@
 //! of `core/src/paxos/{snapshot,sessions}.rs`.
 
 use crate::numbering::Numbering;
-use crate::paxos_scene::GROUP;
 use crate::workload::Workload;
 use seedfast_core::Geometry;
 use seedfast_core::codec::Write;
@@ -72,7 +71,7 @@ pub fn contents(
             kind: RecordKind::Piece as u8,
             flags: LAST,
             length: 0,
-            group: GROUP,
+            group: identity.group,
             cluster: CLUSTER,
             slot: workload.first_slot,
             ballot: 0,

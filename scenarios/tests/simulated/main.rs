@@ -4,6 +4,7 @@ mod bounds;
 mod common;
 mod faults;
 mod library;
+mod pairs;
 mod rdma;
 mod recording;
 mod releases;

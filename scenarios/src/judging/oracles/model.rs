@@ -26,6 +26,8 @@ pub(crate) struct StoreModel {
     /// The number of changes so far. `changed` holds, for each key that was ever set, the number of its last change.
     pub(crate) revision: u64,
     changed: BTreeMap<Vec<u8>, u64>,
+    /// The number of the last change that removed a key.
+    last_removal: u64,
     /// The time, and when keys expire, in milliseconds.
     now: i64,
     deadlines: BTreeMap<Vec<u8>, i64>,
@@ -40,7 +42,7 @@ const NOT_AN_INTEGER: &[u8] = &[6, 2];
 const OVERFLOW: &[u8] = &[6, 3];
 /// The replies to a command that is refused because of the size of a key, a value or the reply, or because the store is
 /// full.
-const REFUSED: [&[u8]; 2] = [&[6, 5], &[6, 6]];
+pub(super) const REFUSED: [&[u8]; 2] = [&[6, 5], &[6, 6]];
 const SEVERAL: u8 = 7;
 
 fn integer(number: i64) -> Vec<u8> {
@@ -90,8 +92,11 @@ impl StoreModel {
                     return if reply == ABORTED { Ok(()) } else { Err(ABORTED.into()) };
                 }
                 // A store need not record exactly when a key was removed, so it may abort a transaction that watches an
-                // absent key.
-                if reply == ABORTED && watched.iter().any(|(_, key)| !self.values.contains_key(*key)) {
+                // absent key if any key was removed since.
+                let is_in_doubt = |(since, key): &(u64, &[u8])| {
+                    *since < self.last_removal && !self.values.contains_key(*key)
+                };
+                if reply == ABORTED && watched.iter().any(is_in_doubt) {
                     return Ok(());
                 }
                 let replies = parts(reply).filter(|replies| replies.len() == commands.len());
@@ -132,6 +137,7 @@ impl StoreModel {
         let was_there = self.values.remove(key).is_some();
         if was_there {
             self.note_change(key);
+            self.last_removal = self.revision;
         }
         was_there
     }
@@ -145,6 +151,7 @@ impl StoreModel {
             self.values.remove(&key);
             self.changed.insert(key, first);
             self.revision += 1;
+            self.last_removal = self.revision;
         }
     }
 
@@ -160,11 +167,20 @@ impl StoreModel {
             }
             Ok(Command::ListLength { key } | Command::ListRange { key, .. }) => has_expired(key),
             Ok(Command::Exists { keys } | Command::MultiGet { keys }) => keys.iter().any(has_expired),
-            Ok(Command::Transaction { commands, .. }) => {
-                commands.iter().any(|part| self.is_stale(time, part))
+            Ok(Command::Count | Command::Revision | Command::Keys { .. } | Command::Scan { .. }) => {
+                self.deadlines.values().any(|deadline| *deadline <= now)
+            }
+            Ok(Command::Transaction { watched, commands }) => {
+                watched.iter().filter_map(watched_key).any(|(_, key)| has_expired(key))
+                    || commands.iter().any(|part| self.is_stale(time, part))
             }
             _ => false,
         }
+    }
+
+    /// The times at which keys expire.
+    pub(super) fn expiries(&self) -> impl Iterator<Item = WallTime> {
+        self.deadlines.values().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
     }
 
     /// The deadline of a key before and after `expiry`.
@@ -334,6 +350,7 @@ impl StoreModel {
                 self.changed
                     .extend(std::mem::take(&mut self.values).into_keys().map(|key| (key, self.revision)));
                 self.deadlines.clear();
+                self.last_removal = self.revision;
                 OK.into()
             }
             // These are judged in `execute`.

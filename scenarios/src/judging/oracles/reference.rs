@@ -1,7 +1,8 @@
 //! The state machine with which [`replay`](super::replay) executes the log: the key-value store, or a user's machine.
 
-use super::model::StoreModel;
+use super::model::{REFUSED, StoreModel};
 use super::{Verdict, broken};
+use crate::builds::first_version_with;
 use crate::words::Notation;
 use seedfast_core::WallTime;
 use seedfast_core::machine::ChunkedMachine;
@@ -28,23 +29,53 @@ pub(crate) trait ReferenceMachine {
     fn is_stale(&self, _time: WallTime, _query: &[u8]) -> bool {
         false
     }
+
+    /// Counts of the features that the log has used, by name.
+    fn effects(&self) -> Vec<(&'static str, u64)> {
+        Vec::new()
+    }
 }
 
 /// The key-value store, and an independent model that checks it.
 pub(super) struct ModelledStore {
     store: Store,
-    /// The limit on the size of the store, in bytes.
-    most: usize,
+    limits: Limits,
     model: StoreModel,
+    expired: u64,
+    transactions: u64,
 }
 
 impl ModelledStore {
     pub(super) fn new(limits: Limits) -> Self {
-        ModelledStore { store: Store::with_limits(limits), most: limits.total, model: StoreModel::default() }
+        ModelledStore {
+            store: Store::with_limits(limits),
+            limits,
+            model: StoreModel::default(),
+            expired: 0,
+            transactions: 0,
+        }
+    }
+
+    /// Whether a command may reach a limit. An entry takes less than 8 times the bytes that name it in a command, and no
+    /// drawn command reads a value more than 32 times.
+    fn may_exceed_limit(&self, command: &[u8]) -> bool {
+        let Limits { key, value, list, reply, total } = self.limits;
+        let grown = self.model.bytes() + 8 * command.len();
+        command.len() > key || grown > value.min(list).min(total).min(reply / 32)
     }
 
     /// Checks that the store's reply is the one that the model expects.
     fn compare(&mut self, command: &[u8], reply: &[u8]) -> Verdict {
+        if REFUSED.contains(&reply) && !self.may_exceed_limit(command) {
+            return broken("I14", format!("{:?} is refused far below every limit", Command::decode(command)));
+        }
+        let (stated, needed) = (self.store.version_of(command), first_version_with(command));
+        if stated != needed {
+            return broken(
+                "I38",
+                format!("{:?} needs version {needed}, not {stated}", Command::decode(command)),
+            );
+        }
         self.model.execute(command, reply).or_else(|right| {
             let command = Command::decode(command);
             broken("I14", format!("the reply to {command:?} is {reply:?} instead of {right:?}"))
@@ -59,18 +90,28 @@ impl ReferenceMachine for ModelledStore {
 
     fn advance(&mut self, time: WallTime) {
         self.store.advance(time);
+        let revision = self.model.revision;
         self.model.advance(time);
+        self.expired += self.model.revision - revision;
+    }
+
+    fn effects(&self) -> Vec<(&'static str, u64)> {
+        vec![("effect.expiry", self.expired), ("effect.transaction", self.transactions)]
     }
 
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict {
         self.store.apply(time, command, reply);
         self.compare(command, reply)?;
-        let (counted, real, most) = (self.store.bytes(), self.model.bytes(), self.most);
+        self.transactions += u64::from(matches!(Command::decode(command), Ok(Command::Transaction { .. })));
+        let (counted, real, most) = (self.store.bytes(), self.model.bytes(), self.limits.total);
         if counted != real || real > most {
             return broken(
                 "I14",
                 format!("a store of {real} bytes reports {counted} bytes; the limit is {most}"),
             );
+        }
+        if self.model.expiries().min().is_some_and(|first| !self.store.is_outdated(first, None)) {
+            return broken("I41", "the store does not report the time at which its first key expires".into());
         }
         Ok(())
     }
@@ -80,6 +121,14 @@ impl ReferenceMachine for ModelledStore {
     }
 
     fn check_query(&mut self, query: &[u8], reply: &[u8]) -> Verdict {
+        // The query may be repeated at any later time, and hardly ever is just when a key expires.
+        let is_missed = |at| self.model.is_stale(at, query) && !self.store.is_outdated(at, Some(query));
+        if self.model.expiries().any(is_missed) {
+            return broken(
+                "I35",
+                format!("{:?} would be served after a key has expired", Command::decode(query)),
+            );
+        }
         self.compare(query, reply)
     }
 

@@ -6,17 +6,17 @@
 //! more crashes, also during recovery; a power loss on all nodes; partitions and bad links; loss, duplication,
 //! reordering and corruption of messages; the loss of all messages of one kind; pauses and slow turns; clock faults;
 //! slow, failing, full, damaged and lost devices; small journals, windows, batches and session tables; planned changes
-//! of the leader and of the members; leases; one-sided accepts over RDMA.
+//! of the leader and of the members; leases; one-sided accepts over RDMA; old builds and upgrades; a second group.
 //! In a few runs a minority stays impaired after all other faults have ended,
 //! and clients continue: see `partial-failure`.
 
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
 use crate::sampler::{
-    Draw, Draws, Family, MILLI, SECOND, Sketch, age, bounds, environment, faults, impaired, media, operator,
-    rdma,
+    Draw, Draws, Family, MILLI, SECOND, Sketch, age, bounds, environment, faults, features, impaired, media,
+    operator, rdma,
 };
-use crate::strange;
+use crate::{groups, strange};
 use seedfast_sim::{Fault, Nanos, Plan};
 use std::ops::Range;
 
@@ -25,7 +25,8 @@ pub const EVERYTHING: Mix = Mix::new(
     "everything",
     "the default mix: crashes, partitions, and faults of clocks, networks and disks",
     plan,
-);
+)
+.with_scene(groups::scene);
 
 /// Maximum deviation of a clock's rate in parts per billion: a fifth.
 const DRIFT: u64 = 200_000_000;
@@ -45,13 +46,20 @@ fn size(draw: &mut Draw) -> u8 {
 
 fn plan(seed: u64) -> Plan {
     // The seeds with one-sided accepts have the same remainder, so that `--shard 3/4` selects them.
-    if seed % 4 == 2 { with_regions(seed) } else { sketch(seed, 0).plan() }
+    crossed(seed, seed % 4 == 2)
 }
 
 pub(super) fn with_regions(seed: u64) -> Plan {
-    let mut sketch = sketch(seed, 0);
-    rdma::regions(&mut sketch, &mut Draws::new("everything", seed).of("rdma"));
-    sketch.plan()
+    crossed(seed, true)
+}
+
+fn crossed(seed: u64, has_regions: bool) -> Plan {
+    let (mut sketch, draws) = (sketch(seed, 0), Draws::new("everything", seed));
+    if has_regions {
+        rdma::regions(&mut sketch, &mut draws.of("rdma"));
+    }
+    features::cross(&mut sketch, &draws, DRIFT / 1_000 + 1_000);
+    groups::plan(sketch)
 }
 
 /// Draws a run whose batches, devices and deadlines allow for commands of at least `longest` bytes.

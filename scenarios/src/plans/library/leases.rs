@@ -57,6 +57,18 @@ fn sketch(seed: u64) -> Sketch {
     }
     operator::reset(&mut sketch);
     operator::restarts_without_leases(&mut sketch, &mut draws.of("restarts without leases"));
+    // Expiry follows the wall clock, and leases must not.
+    let mut draw = draws.of("wall clocks");
+    if draw.percent(40) {
+        (sketch.workload.keys, sketch.workload.any_percent) = (6, 30);
+        for _ in 0..draw.between(0, 4) {
+            let step = Fault::Step {
+                target: faults::any_target(&mut draw, nodes),
+                by: draw.around_zero(2 * SECOND),
+            };
+            sketch.fault(draw.time(&when), step);
+        }
+    }
     sketch
 }
 

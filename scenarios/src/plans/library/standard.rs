@@ -2,8 +2,8 @@
 //!
 //! It has 60 simulated seconds, 500 commands from eight clients, the server's default timeouts and heartbeats, clocks
 //! that differ, and more than 10,000 delivered messages. Twice the leader crashes with commands in flight and recovers;
-//! twice a leader is isolated until another one decides commands, while a third node crashes. All oracles are active.
-//! The run continues to its end even when there is nothing left to check.
+//! twice a leader is isolated until another one decides commands, while a third node crashes. All oracles are active;
+//! the audit of single turns is not. The run continues to its end even when there is nothing left to check.
 
 use super::Mix;
 use crate::sampler::{Draws, SECOND, Sketch, environment, faults};
@@ -22,6 +22,7 @@ fn plan(seed: u64) -> Plan {
     let mut sketch = Sketch::calm(5, 8, 500, 36 * SECOND);
     sketch.heal = 42 * SECOND;
     sketch.workload.whole = 1;
+    sketch.workload.audited = 0;
     sketch.clocks = environment::clocks(&mut draws.of("clocks"), 5, DRIFT);
     let mut draw = draws.of("crashes");
     for at in [5 * SECOND, 20 * SECOND] {

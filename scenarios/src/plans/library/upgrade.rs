@@ -71,22 +71,20 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw, voters: u8) {
             sketch.fault(LAST_DOWNGRADE - 60 * MILLI, Fault::Sever { from: last, to, lasts: 150 * MILLI });
         }
     }
+    let force = draw.percent(40);
     for step in 0..8 {
         operator::command(
             sketch,
             LAST_DOWNGRADE + step * 500 * MILLI,
             Target::Focus,
-            Control::Upgrade { force: false },
+            Control::Upgrade { force },
         );
     }
     let families =
         [faults::stray_crash, faults::blackout, faults::partition, faults::bad_link, operator::steer];
     for _ in 0..draw.between(1, 3) {
         draw.one_of(&families)(sketch, draw, &when);
-        // In version 2 a voter with an old build could be removed. The upgrade would not wait for it, and stop it.
-        if sketch.workload.old_version == 1 {
-            operator::change_members(sketch, draw, &when);
-        }
+        operator::change_members(sketch, draw, &when);
     }
     operator::reset(sketch);
 }

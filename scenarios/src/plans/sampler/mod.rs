@@ -7,6 +7,7 @@ pub mod age;
 pub mod bounds;
 pub mod clients;
 pub mod faults;
+pub(crate) mod features;
 pub mod impaired;
 pub mod media;
 pub mod operator;

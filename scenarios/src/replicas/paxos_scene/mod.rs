@@ -6,6 +6,7 @@
 
 mod configuration;
 mod devices;
+mod embedding;
 mod machine;
 mod watched;
 
@@ -28,6 +29,7 @@ use crate::oracles::regular::RegularSnapshots;
 use crate::oracles::replay::ReferenceStore;
 use crate::oracles::transfers::Transfers;
 use crate::oracles::{By, Judge, Oracle, ProtocolStep};
+use crate::replicas::peers::AddressBook;
 use crate::rested::IdleMarks;
 use crate::strange;
 use crate::stray::Straying;
@@ -71,6 +73,7 @@ pub fn heal_time(schedule: &Schedule) -> Option<u64> {
 pub struct PaxosScene {
     config: Config,
     builds: Builds,
+    addresses: Option<AddressBook>,
     numbering: Numbering,
     workload: Workload,
     seed: u64,
@@ -176,6 +179,7 @@ impl PaxosScene {
             regular: RegularSnapshots::of(schedule, &config),
             transfers: Transfers::of(schedule, &config).filter(|_| workload.stray == 0),
             rested: IdleMarks::of(schedule, &config),
+            addresses: AddressBook::of(nodes, config.voters.len()),
             config,
             builds: Builds::default(),
             numbering,
@@ -240,24 +244,6 @@ impl PaxosScene {
         self.settle(client.0.into(), now);
     }
 
-    /// Configures the judge for clients that use byte streams.
-    #[must_use]
-    pub fn behind_streams(mut self) -> Self {
-        self.judge.clients_are_behind_streams();
-        self
-    }
-
-    /// Makes this one of several groups. The oracles that assume a device of its own are left out.
-    pub(crate) fn sharing_as(self, group: GroupId) -> Self {
-        PaxosScene {
-            config: Config { group, ..self.config },
-            calm: None,
-            regular: None,
-            rested: None,
-            ..self
-        }
-    }
-
     /// The workload of the clients.
     pub fn workload(&self) -> &Workload {
         &self.workload
@@ -296,7 +282,8 @@ impl Scene for PaxosScene {
         } else {
             replica()
         };
-        self.numbering.translate(Straying::wrap(process, self.workload.stray))
+        let process = self.numbering.translate(Straying::wrap(process, self.workload.stray));
+        AddressBook::connect(self.addresses.as_ref(), node, process)
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
@@ -436,6 +423,7 @@ impl Scene for PaxosScene {
 
     fn healed(&mut self, at: Instant) {
         self.judge.healed(at);
+        self.addresses.iter().for_each(AddressBook::complete);
     }
 
     fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
@@ -482,6 +470,7 @@ impl Scene for PaxosScene {
             };
             *effects.entry(name).or_default() += 1;
         }
+        effects.extend(self.replay.machine.effects());
         effects.retain(|_, count| *count > 0);
         effects
     }

@@ -1,0 +1,148 @@
+//! A replica that does not lead: it names its leader to clients (I40) and does not disturb it (I29, I34), its reads rest
+//! on a read index (I35, I37), it supports no older build (I38), and as a learner it reports only real progress (C2).
+
+use super::{AuditEvent, AuditedTurn};
+use crate::oracles::Verdict;
+use seedfast_core::client::{REQUEST_HEADER, Request, Response, Status, Verb};
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::wire::{HeartbeatReply, LeaseGrant, Message, newest_of};
+use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::{Buffer, Input, Instant, SessionId};
+use std::collections::BTreeMap;
+
+/// What one incarnation has exchanged with its leaders.
+#[derive(Default)]
+pub(super) struct FollowerAudit {
+    /// While a region is being closed, the replica acts on a change of the leader before its promise shows it.
+    pub(super) has_region: bool,
+    /// The ballot and the time of the last heartbeat that was confirmed, unless that leader has handed over.
+    confirmed: Option<(Ballot, Instant)>,
+    /// The clock reading in each grant, and when it was sent.
+    grants: Vec<(u64, Instant)>,
+    /// Each read index, and when the grant was sent to which it replies.
+    indexes: Vec<(Slot, Instant)>,
+    /// The first arrival and the query of each read that a follower may serve.
+    reads: BTreeMap<(SessionId, u64), (Instant, Buffer)>,
+    /// The commit indexes that a learner has received recently, and when.
+    commits: Vec<(Slot, Instant)>,
+}
+
+impl FollowerAudit {
+    pub(super) fn see(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        event: &AuditEvent<'_>,
+    ) -> Verdict {
+        match event {
+            AuditEvent::Received { message, .. } => self.received(turn, message),
+            AuditEvent::Sent { message, .. } => return self.sent(turn, message),
+            AuditEvent::Observed(Observation::Configure(_)) => self.confirmed = None,
+            AuditEvent::Input(Input::Request { session, sequence, bytes, .. })
+                if Request::decode(bytes).is_ok_and(|request| request.verb == Verb::QueryAnywhere) =>
+            {
+                let query = Buffer::copy_from(&bytes[REQUEST_HEADER..]);
+                self.reads.entry((*session, *sequence)).or_insert((turn.now.monotonic, query));
+            }
+            AuditEvent::Responded(response) => match response.status {
+                Status::NotLeader => return self.judge_hint(turn, response),
+                Status::Done => return self.judge_read(turn, response),
+                _ => {}
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The ballot of the leader that this replica has every reason to follow.
+    fn live_leader(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Option<Ballot> {
+        self.confirmed.filter(|(_, at)| turn.is_recent(*at) && !self.has_region).map(|(ballot, _)| ballot)
+    }
+
+    fn received(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, message: &Message) {
+        let now = turn.now.monotonic;
+        match message {
+            Message::TakeOver(take_over) if now.as_nanos() < take_over.expires => {
+                self.confirmed.take_if(|(ballot, _)| *ballot <= take_over.ballot);
+            }
+            Message::ReadIndex(index) => {
+                let grant = self.grants.iter().rfind(|(clock, _)| *clock == index.clock);
+                self.indexes.extend(grant.map(|(_, sent)| (index.commit, *sent)));
+            }
+            Message::Heartbeat(heartbeat) if turn.members.learner == Some(turn.me) => {
+                self.commits.retain(|(_, at)| now < *at + turn.config.election_max);
+                self.commits.push((heartbeat.commit, now));
+            }
+            _ => {}
+        }
+    }
+
+    fn sent(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, message: &Message) -> Verdict {
+        let now = turn.now.monotonic;
+        match *message {
+            Message::HeartbeatReply(_) if turn.members.learner == Some(turn.me) => {
+                let decided = turn.status().decided;
+                let keeps_up = self.commits.iter().any(|(commit, _)| *commit <= decided);
+                require!("C2", keeps_up, "a learner at slot {decided} reports that it has caught up");
+            }
+            Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => self.confirmed = Some((ballot, now)),
+            Message::LeaseGrant(LeaseGrant { ballot, clock, .. }) => {
+                self.confirmed = Some((ballot, now));
+                self.grants.push((clock, now));
+            }
+            Message::Prepare(prepare) => {
+                let is_needed = self.live_leader(turn).is_none();
+                require!(
+                    "I29",
+                    is_needed,
+                    "a campaign for {} begins although the leader is alive",
+                    prepare.ballot
+                );
+            }
+            Message::PreVoteReply(reply) if reply.granted => {
+                let disturbs =
+                    reply.ballot > reply.promised && self.live_leader(turn) == Some(reply.promised);
+                require!("I29", !disturbs, "a pre-vote is granted although {} is alive", reply.promised);
+                let (newest, version) = (newest_of(&turn.input.bytes()), turn.replica.version());
+                require!(
+                    "I38",
+                    newest >= version,
+                    "a build of version {newest} gets a pre-vote in version {version}"
+                );
+            }
+            Message::Volunteer(_) => {
+                require!("I34", !turn.status().steering.is_drained, "a drained replica offers to lead");
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn judge_hint(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, response: &Response<'_>) -> Verdict {
+        let hint = response.leader;
+        require!("I40", hint != Some(turn.me), "a replica that does not lead redirects a client to itself");
+        if let Some(ballot) = self.live_leader(turn) {
+            let is_right = hint == Some(ballot.node()) || turn.status().promised > ballot;
+            require!("I40", is_right, "a follower of {ballot} redirects a client to {hint:?}");
+        }
+        Ok(())
+    }
+
+    fn judge_read(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, response: &Response<'_>) -> Verdict {
+        let read = self.reads.get(&(response.session, response.sequence));
+        let (Some((arrived, query)), Some(stated)) = (read, response.payload.first_chunk()) else {
+            return Ok(());
+        };
+        let (stated, applied) = (u64::from_le_bytes(*stated), turn.status().applied);
+        let (slowest, fastest) = turn.clock_rates();
+        let justifies = |(commit, granted): &(Slot, Instant)| {
+            *commit <= applied
+                && u128::from(arrived.since(*granted).as_nanos()) * fastest / slowest <= stated.into()
+        };
+        let is_justified = self.indexes.iter().rev().any(justifies);
+        require!("I37", is_justified, "no read index shows that slot {applied} is at most {stated} ns stale");
+        let is_outdated = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
+        require!("I35", !is_outdated, "a follower serves a read whose reply has changed with time");
+        Ok(())
+    }
+}

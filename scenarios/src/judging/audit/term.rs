@@ -1,0 +1,312 @@
+//! One term of a leader: its reads (I16), its lease (I36), its transfers (I34) and its remote votes (I39) rest on what
+//! voters have really sent under its ballot. It lets expired keys be removed (I41), and refuses no supported command (I38).
+
+use super::changes::ChangeAudit;
+use super::{AuditEvent, AuditedTurn};
+use crate::oracles::Verdict;
+use seedfast_core::client::{Request, Status};
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::wire::{HeartbeatReply, LeaseGrant, Message, RegionOffer};
+use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::{Completion, Duration, Input, Instant, NodeId, Now, OperationId, Output, PeerSet};
+use std::collections::BTreeMap;
+
+/// Number of heartbeat timers after which an idle leader has proposed the time that removes expired keys.
+const IDLE_HEARTBEATS: u32 = 3;
+/// A limit of the log in memory that no simulated workload reaches, in bytes.
+const AMPLE_LOG: u64 = 32 << 20;
+
+/// What one peer has sent under the ballot.
+#[derive(Default)]
+pub(super) struct PeerReplies {
+    /// When its last reply arrived.
+    pub(super) at: Option<Instant>,
+    /// The highest round that it has confirmed.
+    pub(super) round: u64,
+    /// The highest round that it has confirmed with a build as new as the leader's.
+    pub(super) round_of_new_build: u64,
+    /// The slot after its highest vote.
+    pub(super) voted: Slot,
+    /// The earliest time on the leader's clock at which its grant may end.
+    bound_until: Instant,
+    has_volunteered: bool,
+    offers: Vec<RegionOffer>,
+}
+
+/// What was sent and received in a term.
+#[derive(Default)]
+pub(super) struct TermRecord {
+    pub(super) begun: Instant,
+    /// The slot after the proposals of the first turn, which cover all that earlier leaders may have decided.
+    pub(super) inherited: Option<Slot>,
+    /// The slot after the last proposal.
+    pub(super) next: Slot,
+    /// The last round that was sent.
+    pub(super) round: u64,
+    peers: BTreeMap<NodeId, PeerReplies>,
+}
+
+impl TermRecord {
+    pub(super) fn peers_with(&self, holds: impl Fn(&PeerReplies) -> bool) -> PeerSet {
+        self.peers.iter().filter(|(_, peer)| holds(peer)).map(|(node, _)| *node).collect()
+    }
+}
+
+/// The audit of one term.
+#[derive(Default)]
+pub(super) struct TermAudit {
+    ballot: Ballot,
+    record: TermRecord,
+    changes: ChangeAudit,
+    /// The rounds whose grants are not released, and when each was sent.
+    unreleased: Vec<(u64, Instant)>,
+    /// For the round that reads name, the last one that had been sent when they arrived.
+    reads: BTreeMap<u64, u64>,
+    /// The slot after the last one that was applied in this term.
+    applied: Slot,
+    is_stopped: bool,
+    /// The one-sided writes of this term, and their receivers.
+    writes: Vec<(OperationId, NodeId)>,
+    idle_heartbeats: u32,
+}
+
+impl TermAudit {
+    pub(super) fn new(ballot: Ballot, begun: Instant) -> Self {
+        TermAudit { ballot, record: TermRecord { begun, ..TermRecord::default() }, ..TermAudit::default() }
+    }
+
+    pub(super) fn see(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        event: &AuditEvent<'_>,
+    ) -> Verdict {
+        match *event {
+            AuditEvent::Received { from, newest, message } => self.received(turn, from, newest, message),
+            AuditEvent::Sent { to, message } => self.sent(turn, to, message)?,
+            AuditEvent::Observed(observed) => self.observed(turn, observed)?,
+            AuditEvent::Responded(ref response) if response.status == Status::Unsupported => {
+                self.judge_refusal(turn)?
+            }
+            AuditEvent::Output(Output::RemoteWrite { op, to, region, at, buffer, .. }) => {
+                let end = at + buffer.len() as u64;
+                let is_offered =
+                    self.has_offer(*to, |offer| offer.region == *region && end <= offer.ring.into());
+                require!("I39", is_offered, "{to} has not offered the memory that {} writes to", self.ballot);
+                self.writes.push((*op, *to));
+            }
+            AuditEvent::End => {
+                self.record.inherited.get_or_insert(self.record.next);
+                self.judge_end_of_lease(turn)?;
+            }
+            _ => {}
+        }
+        self.changes.see(turn, &self.record, event)
+    }
+
+    fn received<M: ChunkedMachine>(
+        &mut self,
+        turn: &AuditedTurn<'_, M>,
+        from: NodeId,
+        newest: u8,
+        message: &Message,
+    ) {
+        let peer = self.record.peers.entry(from).or_default();
+        match *message {
+            Message::Accepted(accepted) if accepted.ballot == self.ballot => {
+                peer.at = Some(turn.now.monotonic);
+                peer.voted = peer.voted.max(Slot(accepted.first.0 + u64::from(accepted.count)));
+            }
+            Message::HeartbeatReply(HeartbeatReply { ballot, round })
+            | Message::LeaseGrant(LeaseGrant { ballot, round, .. })
+                if ballot == self.ballot =>
+            {
+                (peer.at, peer.round) = (Some(turn.now.monotonic), peer.round.max(round));
+                if newest >= turn.config.newest_version {
+                    peer.round_of_new_build = peer.round_of_new_build.max(round);
+                }
+                if let Message::LeaseGrant(grant) = message
+                    && let Some((_, sent)) = self.unreleased.iter().rfind(|(sent, _)| *sent == round)
+                {
+                    let (slowest, fastest) = turn.clock_rates();
+                    let lasts = Duration::from_nanos((u128::from(grant.nanos) * slowest / fastest) as u64);
+                    peer.bound_until = peer.bound_until.max(*sent + lasts);
+                }
+            }
+            Message::Volunteer(volunteer) if volunteer.ballot == self.ballot => peer.has_volunteered = true,
+            Message::RegionOffer(offer) if offer.ballot == self.ballot => peer.offers.push(offer),
+            _ => {}
+        }
+    }
+
+    fn sent(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        to: PeerSet,
+        message: &Message,
+    ) -> Verdict {
+        match message {
+            Message::Heartbeat(heartbeat) => {
+                self.record.round = heartbeat.round;
+                self.unreleased.push((heartbeat.round, turn.now.monotonic));
+                let mut audience = turn.members.all().iter().chain(turn.members.leaving);
+                let reaches_all = audience.all(|node| node == turn.me || to.contains(node));
+                require!(
+                    "I40",
+                    reaches_all,
+                    "only {to:?} get heartbeats, so another node cannot name the leader"
+                );
+                if matches!(turn.input, Input::Timer { .. }) {
+                    self.judge_expiry(turn)?;
+                }
+            }
+            Message::LeaseRelease(release) => {
+                require!(
+                    "I36",
+                    release.round <= self.record.round || self.record.round == 0,
+                    "a future round is released"
+                );
+                self.unreleased.clear();
+                self.record.peers.values_mut().for_each(|peer| peer.bound_until = Instant::ZERO);
+            }
+            Message::ReadIndex(index) => {
+                require!(
+                    "I36",
+                    self.is_leased(turn, turn.now.monotonic),
+                    "a read index is sent without a lease"
+                );
+                self.judge_index(index.commit)?;
+            }
+            Message::TakeOver(take_over) => {
+                let volunteers = self.record.peers_with(|peer| peer.has_volunteered);
+                require!("I34", to.and(volunteers) == to, "{to:?} is to take over, but has not offered to");
+                require!(
+                    "I34",
+                    take_over.commit >= self.record.next,
+                    "the leader hands over with open proposals"
+                );
+                require!(
+                    "I34",
+                    self.unreleased.is_empty(),
+                    "the leader hands over without releasing its lease"
+                );
+            }
+            Message::PreVoteReply(reply) => {
+                require!("I29", !reply.granted, "the leader grants a pre-vote for {}", reply.ballot);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn observed(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, observed: &Observation) -> Verdict {
+        match *observed {
+            Observation::Propose { slot, .. } => {
+                (self.record.next, self.idle_heartbeats) = (self.record.next.max(slot.next()), 0);
+            }
+            Observation::Apply { slot, .. } => self.applied = slot.next(),
+            Observation::StopSign(..) => self.is_stopped = true,
+            Observation::Ask { index, round, .. } => {
+                self.judge_index(index)?;
+                let is_safe = round > 0 || self.is_leased(turn, turn.now.monotonic);
+                require!("I36", is_safe, "a read relies on a lease that binds no majority");
+                self.reads.insert(round, self.record.round);
+            }
+            Observation::Read { index, round, .. } => {
+                require!("I16", index <= self.applied, "a read is served before slot {index} is reached");
+                let earlier = self.reads.get(&round).copied().unwrap_or(u64::MAX);
+                let confirmed = self.record.peers_with(|peer| peer.round > earlier);
+                let is_confirmed = round == 0 || turn.is_quorum(confirmed, turn.members.voters);
+                require!(
+                    "I16",
+                    is_confirmed,
+                    "only {confirmed:?} confirmed a round that began after a read arrived"
+                );
+            }
+            Observation::RemoteVote { voter, grant, vote } => {
+                let is_durable = matches!(turn.input, Input::Completed { op, result: Completion::Done }
+                    if self.writes.iter().rev().any(|write| *write == (*op, voter)));
+                require!(
+                    "I39",
+                    is_durable,
+                    "a vote of {voter} is counted without a durable write of this term"
+                );
+                let is_offered =
+                    self.has_offer(voter, |offer| offer.number == grant && vote.slot < offer.below);
+                require!("I39", is_offered, "{voter} has not offered to vote in slot {}", vote.slot);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn has_offer(&self, from: NodeId, fits: impl Fn(&RegionOffer) -> bool) -> bool {
+        self.record.peers.get(&from).is_some_and(|peer| peer.offers.iter().rev().any(fits))
+    }
+
+    /// Whether grants keep a majority from electing another leader at `at`.
+    fn is_leased(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, at: Instant) -> bool {
+        !self.is_stopped
+            && turn.is_quorum(self.record.peers_with(|peer| at < peer.bound_until), turn.members.voters)
+    }
+
+    /// Checks that the replica would not rely on its lease at the first moment at which it binds no majority. A read
+    /// hardly ever arrives just then. The wall clock stands still meanwhile, as it may.
+    fn judge_end_of_lease(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        if !turn.replica.has_lease(turn.now) {
+            return Ok(());
+        }
+        let now = turn.now.monotonic;
+        let ends = self.record.peers.values().map(|peer| peer.bound_until.max(now)).chain([now]);
+        if let Some(monotonic) = ends.filter(|at| !self.is_leased(turn, *at)).min() {
+            let outlasts = turn.replica.has_lease(Now { monotonic, ..turn.now });
+            require!(
+                "I36",
+                !outlasts,
+                "the lease outlasts its grants, which bind a majority for {}",
+                monotonic.since(now)
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks that every write that may have been acknowledged lies below `index`.
+    fn judge_index(&self, index: Slot) -> Verdict {
+        require!("I16", !self.is_stopped, "a read is accepted after a stop-sign was proposed");
+        let least = self.applied.max(self.record.inherited.unwrap_or(self.record.next));
+        require!(
+            "I16",
+            index >= least,
+            "a read has the index {index}, but writes may be acknowledged below {least}"
+        );
+        Ok(())
+    }
+
+    fn judge_refusal(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        let (bytes, version) = (turn.input.bytes(), turn.replica.version());
+        let needed =
+            Request::decode(&bytes).map_or(0, |request| turn.replica.machine().version_of(request.payload));
+        require!("I38", needed > version, "a command of version {needed} is refused in version {version}");
+        let is_certain = Some(turn.status().decided) >= self.record.inherited;
+        require!("I38", is_certain, "a command is refused as too new, but an open slot may hold the upgrade");
+        Ok(())
+    }
+
+    fn judge_expiry(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        let may_propose = || {
+            let status = turn.status();
+            let has_room = 4 * status.log_used < status.log_bytes && turn.config.log_bytes >= AMPLE_LOG;
+            let is_device_full = turn.replica.is_stalled(turn.now, Duration::ZERO);
+            has_room && !is_device_full && !status.steering.is_transferring
+        };
+        let is_idle = self.applied >= self.record.next;
+        let is_due = is_idle && turn.replica.machine().is_outdated(turn.now.wall, None) && may_propose();
+        self.idle_heartbeats = if is_due { self.idle_heartbeats + 1 } else { 0 };
+        require!(
+            "I41",
+            self.idle_heartbeats <= IDLE_HEARTBEATS,
+            "an idle leader leaves expired keys in memory"
+        );
+        Ok(())
+    }
+}
