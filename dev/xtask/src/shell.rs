@@ -103,3 +103,11 @@ pub(crate) fn copy(from: &Path, to: &Path) -> TaskResult {
 pub(crate) fn name(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string()
 }
+
+/// Returns the user and system time of all descendants of this process that have been waited for.
+pub(crate) fn children_cpu_s() -> TaskResult<f64> {
+    let stat = read(Path::new("/proc/self/stat"))?;
+    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+    // These are `cutime` and `cstime` of proc(5), in hundredths of a second.
+    Ok(fields.skip(13).take(2).filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / 100.0)
+}

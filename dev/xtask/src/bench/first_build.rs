@@ -12,6 +12,7 @@ use super::figures::Figures;
 use crate::newcomer::commands::{MAIN_JOB, TESTS};
 use crate::newcomer::service::ServiceRecipe;
 use crate::newcomer::{ExpectedVerdict, empty_directory, markdown, readme, typed};
+use crate::shell::children_cpu_s;
 use crate::{TaskResult, cannot, shell};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -149,14 +150,6 @@ fn compare(name: &str, figures: &mut Figures) {
         let (own, other) = (format!("{name}.{clock}_s"), format!("{name}.other_{clock}_s"));
         figures.ratio(&format!("{name}.{clock}_ratio"), &own, &other);
     }
-}
-
-/// Returns the user and system time of all descendants of this process that have been waited for.
-fn children_cpu_s() -> TaskResult<f64> {
-    let stat = shell::read(Path::new("/proc/self/stat"))?;
-    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-    // These are `cutime` and `cstime` of proc(5), in hundredths of a second.
-    Ok(fields.skip(13).take(2).filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / 100.0)
 }
 
 /// Returns the lines that the manual of a tree recommends for `Cargo.toml`.

@@ -9,6 +9,7 @@ mod builder;
 mod list;
 mod plant;
 mod report;
+mod sample;
 mod search;
 mod shrink;
 
@@ -17,6 +18,7 @@ use crate::copies::ChangedFiles;
 use crate::{TaskResult, cannot, failed, shell};
 use list::Mutant;
 use search::MutantSearch;
+use std::hash::{BuildHasher, RandomState};
 
 /// Number of seeds of one campaign with a mutant.
 const SEEDS: u64 = 5000;
@@ -47,12 +49,24 @@ pub(crate) struct MutantsArgs {
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
     #[arg(long, value_name = "N", value_parser = crate::positive())]
     ranges: Option<u64>,
+    /// Draw N mutants at random from the sources of the protocol and the store, and score these
+    #[arg(long, value_name = "N", value_parser = crate::positive(), conflicts_with = "write_docs")]
+    sample: Option<u64>,
+    /// The number that determines the sample [default: a random one]
+    #[arg(long, value_name = "N", requires = "sample")]
+    draw: Option<u64>,
 }
 
 /// Runs campaigns against the named mutants, or against all, and reports which survive.
 pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
-    let all = list::read()?;
-    let chosen = list::choose(&all, &args.names)?;
+    let (mut all, mut names) = (list::read()?, args.names.clone());
+    if let Some(count) = args.sample {
+        all.extend(sample::draw(count, args.draw.unwrap_or_else(|| RandomState::new().hash_one(0) >> 32))?);
+        if names.is_empty() {
+            names.push(sample::LIST.to_owned());
+        }
+    }
+    let chosen = list::choose(&all, &names)?;
     if args.check {
         builder::plant(&all)?;
         power_controls()?;
@@ -83,6 +97,13 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     }
     if args.write_docs {
         report::write(&results, args.seeds)?;
+    }
+    // A sample has no verdict, because only reading its survivors shows which of them are equivalent.
+    if args.sample.is_some() {
+        if !args.json {
+            println!("\n{}", sample::summary(&results, args.seeds));
+        }
+        return Ok(());
     }
     report::judge(&results, args.seeds, args.json)
 }

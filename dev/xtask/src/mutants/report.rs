@@ -148,7 +148,13 @@ mod tests {
         let mutant =
             Mutant { id: text(id), bug: text("A bug."), source: source.map(text), ..Mutant::default() };
         let by = CaughtBy { scenario: text("crashes"), seed: Some(3), invariant: text("I4") };
-        (mutant, MutantResult { mix: CampaignResult { seeds: 3, by: caught.then_some(by) }, own: None })
+        (
+            mutant,
+            MutantResult {
+                mix: CampaignResult { cpu_seconds: None, seeds: 3, by: caught.then_some(by) },
+                own: None,
+            },
+        )
     }
 
     #[test]

@@ -5,6 +5,7 @@ use super::builder::MutantBuilder;
 use super::list::Mutant;
 use crate::campaign::{EXPLORER, FirstFailure, Flavour, lowest_failure};
 use crate::copies::{ChangedFiles, Copies};
+use crate::shell::children_cpu_s;
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -35,6 +36,8 @@ pub(super) struct CampaignResult {
     pub(super) seeds: u64,
     /// What failed; `None` if the mutant survived.
     pub(super) by: Option<CaughtBy>,
+    /// The processor time of the campaign, including the replay of its failure.
+    pub(super) cpu_seconds: Option<f64>,
 }
 
 /// What caught a mutant.
@@ -194,8 +197,11 @@ impl<'a> MutantSearch<'a> {
             .arg(shell::target().join("bugs/bundles"));
         command.args(self.jobs.iter().flat_map(|jobs| ["--jobs", jobs]));
         binary.enable(&mut command);
+        let before = children_cpu_s().ok();
         let ended = ended(&mut command, HANGS, &output("json"), &output("log"))?;
+        let cpu_seconds = before.zip(children_cpu_s().ok()).map(|(before, after)| after - before);
         let caught = |invariant: &str| CampaignResult {
+            cpu_seconds,
             seeds: 1,
             by: Some(CaughtBy { scenario: scenario.to_owned(), seed: None, invariant: invariant.to_owned() }),
         };
@@ -208,7 +214,7 @@ impl<'a> MutantSearch<'a> {
                         shell::line(&command)
                     ))
                 })?;
-                read(&summary, scenario, first, limit)
+                Ok(CampaignResult { cpu_seconds, ..read(&summary, scenario, first, limit)? })
             }
             None => Ok(caught("hang")),
             Some(Some(3)) => Ok(caught("mismatch")),
@@ -228,12 +234,16 @@ impl<'a> MutantSearch<'a> {
 /// Reads a campaign's result from the JSON object that it printed.
 fn read(summary: &Value, scenario: &str, first: u64, limit: u64) -> TaskResult<CampaignResult> {
     let Some(FirstFailure { seed, invariant }) = lowest_failure(summary, scenario)? else {
-        return Ok(CampaignResult { seeds: summary["seeds"].as_u64().unwrap_or(limit), by: None });
+        return Ok(CampaignResult {
+            cpu_seconds: None,
+            seeds: summary["seeds"].as_u64().unwrap_or(limit),
+            by: None,
+        });
     };
     let rows = summary["failed"].as_array().into_iter().flatten().chain([&summary["stuck"]]);
     let name = rows.filter(|row| row["seed"] == seed).find_map(|row| row["scenario"].as_str());
     let by = CaughtBy { scenario: name.unwrap_or(scenario).to_owned(), seed: Some(seed), invariant };
-    Ok(CampaignResult { seeds: seed - first + 1, by: Some(by) })
+    Ok(CampaignResult { cpu_seconds: None, seeds: seed - first + 1, by: Some(by) })
 }
 
 /// Runs a command until it exits; `None` if it exceeded `limit` and was killed.
@@ -321,7 +331,7 @@ mod tests {
     #[test]
     fn a_mutant_is_caught_by_the_default_mix_or_by_its_own_scenario() {
         let by = || Some(CaughtBy { scenario: "a".into(), seed: None, invariant: "I1".into() });
-        let found = |by| CampaignResult { seeds: 1, by };
+        let found = |by| CampaignResult { cpu_seconds: None, seeds: 1, by };
         assert!(MutantResult { mix: found(by()), own: None }.by().is_some());
         assert!(MutantResult { mix: found(None), own: Some(found(by())) }.by().is_some());
         assert!(MutantResult { mix: found(None), own: None }.by().is_none());
@@ -330,6 +340,7 @@ mod tests {
     #[test]
     fn a_range_without_a_failure_counts_as_the_slowest() {
         let range = |seeds, invariant: Option<&str>| CampaignResult {
+            cpu_seconds: None,
             seeds,
             by: invariant.map(|name| CaughtBy { scenario: "a".into(), seed: None, invariant: name.into() }),
         };
