@@ -225,7 +225,7 @@ fn confirm(
     outcome: &Outcome,
     bytes: Option<&[u8]>,
 ) -> Result<(FailedSeed, Option<Mismatch>, Vec<u8>), UserError> {
-    let bundle = Bundle::new(item.scenario.name(), trial.seed, trial.plan, Some(outcome))?;
+    let bundle = Bundle::of(item.scenario, trial.seed, trial.plan, outcome)?;
     let read = Bundle::from_text(&bundle.to_text()?, &bundle.file_name())?;
     let subject = Subject { scenario: item.scenario, seed: read.seed, plan: &read.plan };
     let (replayed, trace) = subject.record(world)?;

@@ -205,13 +205,14 @@ fn cover(
     bundles.put_quickest(&conclusion.findings.signatures);
     for &number in &named {
         let space = space.clone();
-        let trial =
-            crate::replay::guarded(setting.campaign.watchdog, move || space.trial(&mut World::new(), number));
+        let trial = crate::replay::guarded(setting.campaign.watchdog.max(commands::WATCHDOG), move || {
+            space.trial(&mut World::new(), number)
+        });
         if let Ok(Some(Ok(trial))) = trial
             && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)
         {
             bundle.set_explored(Some(number));
-            bundles.put(&bundle);
+            bundles.put(&bundle.with_inputs(setting.campaign.scenarios[0]));
         }
     }
     let mut coverage = ScheduleCoverage::none(census);

@@ -140,8 +140,8 @@ impl Game {
     /// Writes the bundle into `directory`. Its name contains a hash of the plan, so that it replaces no other game.
     pub(super) fn save(&self, directory: &Path) -> Result<PathBuf, UserError> {
         let (scenario, seed, run) = (self.level.scenario.name(), self.level.seed, &self.run);
-        let bundle =
-            Bundle::new(scenario, seed, run.plan.clone(), Some(&run.output.outcome))?.with_events(&run.trace);
+        let bundle = Bundle::of(self.level.scenario, seed, run.plan.clone(), &run.output.outcome)?
+            .with_events(&run.trace);
         let name = format!("{}-play-{}.repro", bundle::file_stem(scenario, seed), &bundle.plan_hash[..8]);
         let text =
             bundle.to_text()?.replacen("A failing seed", "A game", 1).replacen(&bundle.file_name(), &name, 1);

@@ -10,7 +10,7 @@ mod cast;
 mod drawn;
 mod faults;
 mod lab;
-mod lines;
+pub(crate) mod lines;
 mod numbers;
 pub(crate) mod pace;
 pub(crate) mod regression;
@@ -130,8 +130,7 @@ pub(crate) fn shrink_case(
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
-    let bundle =
-        Bundle::new(scenario.name(), case.seed, case.plan.clone(), Some(&outcome))?.with_events(&trace);
+    let bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?.with_events(&trace);
     Ok(Shrunk {
         scenario: scenario.name(),
         seed,

@@ -42,6 +42,7 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Runs a thread of an executable, whose last call returned `result`, until its next call.
     pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
+        self.program.files.has_met_disk_error |= result == -i64::from(EIO) || result == -i64::from(ENOSPC);
         if result == INTERRUPTED
             && let Some(entry) = self.program.signals.entering.remove(&thread)
             && self.push_frame(thread, entry).is_err()
@@ -54,7 +55,9 @@ impl Kernel {
             // Signals are delivered at the end of a call, and the thread must not run before this one is.
             return SystemCall::new(pseudo::HELD, &[if result == INTERRUPTED { 0 } else { result as usize }]);
         }
-        self.space.resume_image(thread, result, &mut self.random)
+        let call = self.space.resume_image(thread, result, &mut self.random);
+        self.sample_call_site(thread);
+        call
     }
 
     /// Returns the stack that a thread has set for handlers.
@@ -128,7 +131,7 @@ impl Kernel {
         }
         // To the real kernel, the addresses that the program has not mapped are mapped without access.
         let is_unmapped =
-            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.region_at(address).is_none();
+            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.is_unmapped(address);
         let (code, origin) =
             (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
         self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });
