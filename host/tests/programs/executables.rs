@@ -150,10 +150,14 @@ fn a_counting_loop_a_crash_and_an_unknown_call_are_reported_with_their_place() {
 
 #[test]
 fn an_abort_of_a_child_fails_the_run_unless_the_disk_has_failed_before() {
-let abort = "exec 2> /dev/null; sh -c 'kill -ABRT $$'; echo $?";
-assert!(run(&shell(abort), 1).failure().starts_with("crash: shell-0: the program aborted (process 1001 `sh`)"));
-assert_eq!(run(&shell(abort).allow_panics(), 1).printed(), ["134"]);
-assert_eq!(run(&shell(&format!("echo x > /dev/full 2>&1; {abort}")), 1).printed(), ["134"]);
+    let abort = "exec 2> /dev/null; sh -c 'kill -ABRT $$'; echo $?";
+    assert!(
+        run(&shell(abort), 1)
+            .failure()
+            .starts_with("crash: shell-0: the program aborted (process 1001 `sh`)")
+    );
+    assert_eq!(run(&shell(abort).allow_panics(), 1).printed(), ["134"]);
+    assert_eq!(run(&shell(&format!("echo x > /dev/full 2>&1; {abort}")), 1).printed(), ["134"]);
 }
 
 #[test]

@@ -163,13 +163,15 @@ fn spin_loops_end_after_the_same_number_of_rounds_in_every_job() {
 /// A worker takes a message from a queue and puts it back until the other takes it, as those of fjall do.
 fn requeue<const READS_CLOCK: bool, const BLOCKS: bool>() {
     let (queue, references, began) = (Mutex::new(true), AtomicU32::new(0), std::time::Instant::now());
+    // Each seed has another ratio between the sites.
+    let passes = 8 + std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ()) % 24;
     let pass_on = || {
         while let Ok(has_message) = queue.lock()
             && *has_message
         {
             // The site that is passed most often lies within the critical section.
-            (0..8).for_each(|_| _ = references.fetch_add(1, SeqCst));
-            assert!(!READS_CLOCK || began.elapsed() < Duration::from_secs(5));
+            (0..passes).for_each(|_| _ = references.fetch_add(1, SeqCst));
+            assert!(!READS_CLOCK || began.elapsed() < Duration::from_secs(1));
         }
     };
     let take = || {
@@ -182,7 +184,7 @@ fn requeue<const READS_CLOCK: bool, const BLOCKS: bool>() {
         }
     };
     together(pass_on, take);
-    assert!(began.elapsed() < Duration::from_secs(5));
+    assert!(began.elapsed() < Duration::from_secs(1));
 }
 
 #[test]

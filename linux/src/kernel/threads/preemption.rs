@@ -282,7 +282,7 @@ impl Kernel {
                 let made_no_call = is_check && std::mem::replace(&mut state.checked, progress) == progress;
                 let depth = self.space.stack_of(thread).end.wrapping_sub(stack_pointer);
                 let switch = self.expire(site, depth);
-                if is_check && let Some(nanos) = self.busy_hold_at_site(thread, made_no_call) {
+                if is_check && let Some(nanos) = self.busy_hold_at_site(thread, site, made_no_call) {
                     return self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos);
                 }
                 let Some(switch) = switch else { return Some(0) };

@@ -9,6 +9,8 @@ use crate::kernel::{Kernel, SystemCall, pseudo};
 /// Holds begin with this many nanoseconds and grow, so that a short wait ends on time and a long one costs few turns.
 const FIRST_HOLD: u64 = 50_000;
 const LONGEST_POLLING_HOLD: u64 = 6_400_000;
+/// A round of the sites ends when no new one was checked during this many holds at calls.
+const HOLDS_ENDING_ROUND: u32 = 4;
 /// A spinning thread is held for this fraction of its wait so far.
 const WAIT_DIVISOR: u64 = 16;
 /// It may only be computing, and must then not miss its deadlines. So the growth ends at the first bound, or at the
@@ -26,8 +28,10 @@ const HANDOVER_HOLD: u64 = 1_000;
 pub(super) struct BusyHolds {
     /// The length of its next hold for polling, or 0 before the first.
     polling: u64,
-    /// Whether that hold is at a site, because the last was at a call.
-    stops_at_site: bool,
+    /// The number of those holds at calls since the last one at a site.
+    holds_at_calls: u32,
+    /// The sites that have had their hold in this round.
+    served_sites: Vec<usize>,
     /// The sum of its holds for spinning.
     spinning: u64,
     /// The oldest task of the disk that a thread waited for at the last hold, and since when that was so.
@@ -40,8 +44,22 @@ impl BusyHolds {
     pub(super) fn next_polling_hold(&mut self) -> u64 {
         let nanos = self.polling.max(FIRST_HOLD);
         self.polling = (2 * nanos).min(LONGEST_POLLING_HOLD);
-        (self.stops_at_site, self.handovers) = (true, HANDOVERS);
+        (self.holds_at_calls, self.handovers) = (self.holds_at_calls.saturating_add(1), HANDOVERS);
         nanos
+    }
+
+    /// Returns the hold at a site that follows one at a call. The sites take turns, because the one that is passed most
+    /// often would nearly always be checked first.
+    fn polling_hold_at(&mut self, site: usize) -> Option<u64> {
+        if self.holds_at_calls > HOLDS_ENDING_ROUND {
+            self.served_sites.clear();
+        }
+        if self.holds_at_calls == 0 || self.served_sites.contains(&site) {
+            return None;
+        }
+        self.served_sites.push(site);
+        self.holds_at_calls = 0;
+        Some(self.polling)
     }
 
     pub(super) fn has_polled_long(&self) -> bool {
@@ -70,7 +88,12 @@ impl ThreadRecord {
 impl Kernel {
     /// Returns the time for which a thread is held at the check of a site. Once it spins, that happens at the checks of
     /// all sites until it waits.
-    pub(super) fn busy_hold_at_site(&mut self, thread: usize, made_no_call: bool) -> Option<u64> {
+    pub(super) fn busy_hold_at_site(
+        &mut self,
+        thread: usize,
+        site: usize,
+        made_no_call: bool,
+    ) -> Option<u64> {
         let (now, threads) = (self.now(), &mut self.program.threads);
         if threads.is_alone() {
             return None;
@@ -79,7 +102,7 @@ impl Kernel {
         let may_wait = threads.records().any(|(_, record)| record.awaits_event());
         let holds = &mut threads.get(thread).holds.busy;
         if !made_no_call && holds.spinning == 0 {
-            return std::mem::take(&mut holds.stops_at_site).then_some(holds.polling);
+            return holds.polling_hold_at(site);
         }
         // A disk can stall for seconds. A computation that is held for that long is delayed no more than its program.
         holds.stall = holds.stall.filter(|(former, _)| ticket == Some(*former)).or(ticket.zip(Some(now)));
