@@ -146,3 +146,30 @@ impl FollowerAudit {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_core::paxos::{Config, Members, Replica};
+    use seedfast_core::{ClusterId, GroupId, NodeId, Now, PeerSet, WallTime};
+
+    /// I40.
+    #[test]
+    fn a_follower_that_redirects_a_client_to_itself_is_caught() {
+        let config = &Config::new(GroupId(0), PeerSet::first(3));
+        let replica =
+            &Replica::new(config.clone(), seedfast_kv::Store::new()).expect("the defaults are valid");
+        let (now, members) = (
+            Now { monotonic: Instant::ZERO, wall: WallTime(0) },
+            &Members::initial(ClusterId(1), config.voters),
+        );
+        let turn = AuditedTurn { now, me: NodeId(0), input: &Input::EndOfBurst, config, members, replica };
+        let redirect = |to| {
+            let (status, leader, session) = (Status::NotLeader, Some(NodeId(to)), SessionId::NONE);
+            let response = Response { status, leader, session, sequence: 1, payload: &[] };
+            FollowerAudit::default().see(&turn, &AuditEvent::Responded(response))
+        };
+        assert_eq!(redirect(1), Ok(()));
+        assert_eq!(redirect(0).unwrap_err().invariant, "I40");
+    }
+}

@@ -136,3 +136,26 @@ impl ReferenceMachine for ModelledStore {
         self.model.is_stale(time, query)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_kv::{Expiry, command::Condition};
+
+    fn set(key: &[u8], millis: i64) -> Vec<u8> {
+        let (mut bytes, expiry) = (Vec::new(), Expiry::After(millis));
+        Command::Set { key, value: b"v", condition: Condition::Always, return_old: false, expiry }
+            .encode(&mut bytes);
+        bytes
+    }
+
+    /// I41.
+    #[test]
+    fn a_store_that_reports_its_first_expiry_late_is_caught() {
+        let (mut copy, time) = (ModelledStore::new(Limits::DEFAULT), WallTime(1));
+        copy.advance(time);
+        assert_eq!(copy.apply(time, &set(b"a", 5), &mut Vec::new()), Ok(()));
+        copy.store.apply(time, &set(b"a", 6), &mut Vec::new());
+        assert_eq!(copy.apply(time, &set(b"b", 9), &mut Vec::new()).unwrap_err().invariant, "I41");
+    }
+}

@@ -6,6 +6,7 @@
 use super::Mix;
 use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, environment, faults, operator};
 use crate::stray;
+use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
 
@@ -49,7 +50,8 @@ fn sketch(seed: u64) -> Sketch {
     }
     let when = 500 * MILLI..3_600 * MILLI;
     for at in [700, 1_700, 2_700] {
-        depose(&mut sketch, &mut draw, at * MILLI);
+        let disturb = if draw.percent(15) { abandoned_transfer } else { depose };
+        disturb(&mut sketch, &mut draw, at * MILLI);
     }
     let families = [faults::slow_process, faults::stray_crash, faults::bad_link, operator::steer];
     for _ in 0..draw.between(0, 3) {
@@ -70,6 +72,14 @@ fn sketch(seed: u64) -> Sketch {
         }
     }
     sketch
+}
+
+/// Delays a transfer, so that the leader releases its lease just before it gives the transfer up and serves again.
+fn abandoned_transfer(sketch: &mut Sketch, draw: &mut Draw, at: Nanos) {
+    let lasts = (sketch.workload.election_max_millis - draw.between(0, 150)) * MILLI;
+    sketch.fault(at, Fault::Starve { message: kind::ACCEPTED.0, to: None, lasts });
+    sketch.fault(at, Fault::Starve { message: kind::TAKE_OVER.0, to: None, lasts: SECOND });
+    operator::command(sketch, at + draw.between(10, 100) * MILLI, Target::Focus, Control::Transfer(None));
 }
 
 /// Cuts the leader off from its peers, but not from its clients.
