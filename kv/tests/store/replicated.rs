@@ -192,3 +192,25 @@ fn an_idle_cluster_frees_expired_keys_in_limited_steps_and_hides_the_rest() {
     cluster.run(Duration::from_secs(1));
     assert_eq!(cluster.status(leader).decided, decided, "there is nothing more to do");
 }
+
+/// I40.
+#[test]
+fn a_follower_names_its_leader() {
+    let (mut cluster, leader) = three();
+    cluster.request((leader + 1) % 3, Verb::Query, SessionId::NONE, 1, &encoded(Command::Count));
+    cluster.settle();
+    let response = cluster.responses.pop().expect("a response");
+    let hint = Response::decode(&response).expect("it is valid").leader;
+    assert_eq!(hint.map(|node| usize::from(node.0)), Some(leader));
+}
+
+/// I41.
+#[test]
+fn an_expired_key_leaves_every_replica_within_four_heartbeats() {
+    let (mut cluster, leader) = three();
+    cluster.request(leader, Verb::Once, SessionId::NONE, 1, &expiring(b"a", Expiry::After(10)));
+    cluster.settle();
+    assert!(cluster.nodes[leader].replica.machine().bytes() > 0);
+    cluster.run(Duration::from_millis(210));
+    assert!(cluster.nodes.iter().all(|node| node.replica.machine().bytes() == 0));
+}
