@@ -1,7 +1,10 @@
 //! What only executables can do: `fork(2)`, `wait(2)`, `execve(2)`, `shmget(2)`, `sigreturn(2)`.
 
 use crate::sys_support::*;
+use crate::sys_unix::receive_control;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
@@ -12,6 +15,7 @@ cases![
     scripts,
     shared_futexes,
     segments,
+    credentials,
     locks_of_two_processes,
     a_fault_on_the_signal_stack,
     a_loop_that_a_handler_ends,
@@ -184,4 +188,23 @@ unsafe fn a_loop_that_a_handler_ends() {
     child(|| _ = (pause_for(1), kill(getppid(), SIGUSR1)));
     while FLAG.load(SeqCst) == 0 {}
     say("signal", &FLAG);
+}
+
+unsafe fn credentials() {
+    let peer_of = |fd| {
+        let (mut peer, mut length): (ucred, _) = (zeroed(), 12);
+        getsockopt(fd, SOL_SOCKET, SO_PEERCRED, (&raw mut peer).cast(), &mut length);
+        peer.pid
+    };
+    let (listener, (near, far)) = (UnixListener::bind("s").unwrap(), pair(SOCK_STREAM));
+    set(far, SOL_SOCKET, SO_PASSCRED, 1);
+    let id = child(|| {
+        say("the server", peer_of(UnixStream::connect("s").unwrap().as_raw_fd()) == getppid());
+        say("pairs", [peer_of(near) == getppid(), peer_of(pair(SOCK_DGRAM).0) == getpid()]);
+        put(near, b"x");
+    });
+    status_of(id);
+    say("the client", peer_of(listener.accept().unwrap().0.as_raw_fd()) == id);
+    put(near, b"y");
+    say("senders", [id, getpid()].map(|sender| receive_control(far, 64, 0)[0] == sender));
 }

@@ -164,7 +164,7 @@ unsafe fn send_rights(fd: i32, bytes: &[u8], rights: &[i32]) -> isize {
 }
 
 /// Receives with this much room for control messages, and returns the data of the first.
-unsafe fn receive_control(fd: i32, room: usize, flags: i32) -> [i32; 3] {
+pub(crate) unsafe fn receive_control(fd: i32, room: usize, flags: i32) -> [i32; 3] {
     let (mut control, mut buffer) = ([0; 16], vector(vec![0; 99].leak()));
     let mut header =
         msghdr { msg_control: control.as_mut_ptr().cast(), msg_controllen: room, ..message(&mut buffer) };

@@ -1,5 +1,6 @@
 //! Executables of the machine as programs, and as the children of functions.
 
+use super::reports::{assert_lines, unshrunk};
 use super::*;
 use seedfast_sim::Loss;
 use std::io::{Read, Write};
@@ -150,10 +151,14 @@ fn a_counting_loop_a_crash_and_an_unknown_call_are_reported_with_their_place() {
 
 #[test]
 fn an_abort_of_a_child_fails_the_run_unless_the_disk_has_failed_before() {
-let abort = "exec 2> /dev/null; sh -c 'kill -ABRT $$'; echo $?";
-assert!(run(&shell(abort), 1).failure().starts_with("crash: shell-0: the program aborted (process 1001 `sh`)"));
-assert_eq!(run(&shell(abort).allow_panics(), 1).printed(), ["134"]);
-assert_eq!(run(&shell(&format!("echo x > /dev/full 2>&1; {abort}")), 1).printed(), ["134"]);
+    let abort = "exec 2> /dev/null; sh -c 'kill -ABRT $$'; echo $?";
+    assert!(
+        run(&shell(abort), 1)
+            .failure()
+            .starts_with("crash: shell-0: the program aborted (process 1001 `sh`)")
+    );
+    assert_eq!(run(&shell(abort).allow_panics(), 1).printed(), ["134"]);
+    assert_eq!(run(&shell(&format!("echo x > /dev/full 2>&1; {abort}")), 1).printed(), ["134"]);
 }
 
 #[test]
@@ -207,4 +212,80 @@ fn no_process_outlives_its_run_or_the_test() {
     eventually(|| processes_with(&shell).len() >= 2);
     test.kill().and_then(|()| test.wait()).unwrap();
     eventually(|| processes_with(&shell).is_empty());
+}
+
+#[test]
+fn the_leaks_of_a_child_are_judged_and_its_stacks_are_not() {
+    let source = r#"
+        #include <fcntl.h>
+        #include <pthread.h>
+        #include <stdlib.h>
+        #include <unistd.h>
+        void *volatile kept;
+        void *idle(void *unused) { pause(); return unused; }
+        int main(void) {
+            pthread_t thread;
+            if (fork()) return sleep(1);
+            for (int round = 0; round < 20; round++) {
+                free(kept = malloc(40 << 20));
+                kept = malloc(round % 2 ? 100000 : 200000);
+                open("/dev/null", O_RDONLY);
+                pthread_create(&thread, 0, idle, 0);
+            }
+            pause();
+        }"#;
+    let directory = tempfile::tempdir().unwrap();
+    let leaks = || compiled(directory.path(), &[], source);
+    let within = run(&leaks().max_descriptors(23).max_threads(21).max_memory(4 << 20), 0);
+    assert_eq!((within.broken, within.hash), (None, run(&leaks(), 0).hash));
+    for (cluster, unit) in [
+        (leaks().max_descriptors(22), "descriptors"),
+        (leaks().max_threads(20), "threads"),
+        (leaks().max_memory(3_000_000), "bytes"),
+    ] {
+        assert_lines(&unshrunk(cluster), &[&[unit, "(process 1001 `a.out`)"], &[unit, "originate"]]);
+    }
+}
+
+#[test]
+fn only_a_certain_cycle_of_mutexes_and_joins_is_a_deadlock() {
+    let source = r#"
+        #define _GNU_SOURCE
+        #include <linux/futex.h>
+        #include <pthread.h>
+        #include <string.h>
+        #include <sys/syscall.h>
+        #include <unistd.h>
+        #define CASE(name) if (!strcmp(arguments[1], name))
+        pthread_mutex_t a = PTHREAD_MUTEX_INITIALIZER, b = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+        void *reversed(void *unused) { pthread_mutex_lock(&b); pthread_mutex_lock(&a); return unused; }
+        void *idle(void *unused) { pause(); return unused; }
+        int main(int count, char **arguments) {
+            pthread_t thread;
+            if (count == 1) return sleep(2);
+            CASE("child") if (fork()) pause();
+            pthread_mutex_lock(&a);
+            pthread_create(&thread, 0, reversed, 0);
+            usleep(1000);
+            CASE("join") pthread_join(thread, 0);
+            CASE("twice") pthread_mutex_lock(&a);
+            CASE("chain") pause();
+            CASE("timed") pthread_mutex_timedlock(&b, &(struct timespec){time(0) + 9999});
+            CASE("semaphore") { pthread_create(&thread, 0, idle, 0); pthread_mutex_lock(&a); }
+            CASE("lookalike") syscall(SYS_futex, (int[10]){2, 0, getpid() + 1, 1}, FUTEX_WAIT_PRIVATE, 2, NULL);
+            pthread_mutex_lock(&b);
+        }"#;
+    for linking in ["-static", "-pie"] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut cluster = compiled(directory.path(), &[linking], source).executables("s", 1, "/opt/a.out");
+        for case in ["chain", "timed", "semaphore", "lookalike"] {
+            cluster = cluster.args([case]);
+            assert_eq!(run(&cluster, 1).broken, None, "{case}");
+        }
+        for case in ["order", "join", "twice", "child"] {
+            cluster = cluster.args([case]);
+            assert!(run(&cluster, 1).failure().starts_with("deadlock: s-0: thread"), "{case}");
+        }
+        assert_lines(&unshrunk(cluster), &[&["thread a.out#2 waits", "a lock that thread a.out#1 holds"]]);
+    }
 }

@@ -18,7 +18,7 @@ fn line_of(comment: &str) -> String {
 
 /// Asserts that for each list of parts, one line has them all.
 #[track_caller]
-fn assert_lines(text: &str, expected: &[&[&str]]) {
+pub(super) fn assert_lines(text: &str, expected: &[&[&str]]) {
     println!("{text}");
     for parts in expected {
         assert!(
@@ -38,7 +38,7 @@ fn report(check: seedfast::Check) -> String {
     text
 }
 
-fn unshrunk(cluster: Cluster) -> String {
+pub(super) fn unshrunk(cluster: Cluster) -> String {
     report(seedfast::check(cluster).shrink_for(Duration::ZERO))
 }
 

@@ -18,7 +18,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 20] = [
+const KEYS: [&str; 21] = [
     "faults",
     "without",
     "faults_for",
@@ -34,6 +34,7 @@ const KEYS: [&str; 20] = [
     "spin_limit",
     "max_descriptors",
     "max_threads",
+    "max_memory",
     "numbers",
     "server",
     "client",
@@ -138,6 +139,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "spin_limit" => cluster.spin_limit(entry.duration()?),
         "max_descriptors" => cluster.max_descriptors(limit()?),
         "max_threads" => cluster.max_threads(limit()?),
+        "max_memory" => cluster.max_memory(entry.size()?),
         "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
         "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
         "client" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,

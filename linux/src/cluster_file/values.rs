@@ -33,6 +33,23 @@ const SYNONYMS: [(&str, &str); 15] = [
     ("init", "setup"),
 ];
 
+const SIZE_UNITS: [(&str, usize); 8] = [
+    ("", 1),
+    ("B", 1),
+    ("kB", 1_000),
+    ("MB", 1_000_000),
+    ("GB", 1_000_000_000),
+    ("KiB", 1 << 10),
+    ("MiB", 1 << 20),
+    ("GiB", 1 << 30),
+];
+
+fn parse_size(text: &str) -> Option<usize> {
+    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let (_, factor) = SIZE_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
+    factor.checked_mul(digits.parse().ok()?).filter(|bytes| *bytes > 0)
+}
+
 /// Returns the next step for a user who wrote `wrong` instead of one of `valid`.
 pub(super) fn suggestion(wrong: &str, valid: &[&str]) -> String {
     let synonym = SYNONYMS.iter().find(|(theirs, ours)| *theirs == wrong && valid.contains(ours));
@@ -133,6 +150,11 @@ impl<'a> TomlEntry<'a> {
         number.ok_or_else(|| self.needs(&format!("a whole number from {} to {}", range.start(), range.end())))
     }
 
+    pub(super) fn size(self) -> ParseResult<usize> {
+        let bytes = self.word().ok().and_then(|text| parse_size(text.trim()));
+        bytes.ok_or_else(|| self.needs("a whole number above 0 of bytes, KiB, MiB or GiB, such as \"64MiB\""))
+    }
+
     pub(super) fn is_on(self) -> ParseResult<bool> {
         self.value.as_bool().ok_or_else(|| self.needs("true or false, without quotes"))
     }
@@ -153,5 +175,16 @@ impl<'a> TomlEntry<'a> {
             let names = Vec::from_iter(options.iter().map(|(name, _)| *name));
             self.mistake(format!("`{}` cannot be `{text}`; {}", self.key, suggestion(text, &names)))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_size;
+
+    #[test]
+    fn a_size_is_a_positive_number_with_a_known_unit() {
+        assert_eq!(["7", "64MiB", "2 gb"].map(parse_size), [7, 64 << 20, 2_000_000_000].map(Some));
+        assert_eq!(["", "0", "-1", "MiB", "1.5GiB", "1é", "99999999999GiB"].map(parse_size), [None; 7]);
     }
 }

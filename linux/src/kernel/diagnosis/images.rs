@@ -32,6 +32,11 @@ impl CodePlace {
         }
     }
 
+    pub(super) fn is_in_function(&self, name: &str) -> bool {
+        let located = self.file.with_bytes(|file| format::locate(file, self.offset));
+        matches!(located, Some((_, Some(function))) if function == name)
+    }
+
     fn is_in_libc(&self) -> bool {
         self.path.contains("/libc.")
     }

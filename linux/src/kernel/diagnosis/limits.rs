@@ -2,7 +2,9 @@
 
 use super::stacks::StackId;
 use crate::Cluster;
+use crate::kernel::processes::FIRST_PROCESS;
 use crate::kernel::{Kernel, SystemCall, pseudo};
+use libc::{SYS_brk, SYS_clone, SYS_mmap, SYS_mprotect, SYS_mremap};
 use std::collections::BTreeMap;
 
 /// Number of allocations whose stacks are sampled while the heap grows to its limit.
@@ -10,7 +12,7 @@ const HEAP_SAMPLES: usize = 256;
 /// Maximum number of places that are named for a leak.
 const ORIGINS: usize = 3;
 
-/// What no program may exceed.
+/// What no process may exceed.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct GrowthLimits {
     descriptors: Option<usize>,
@@ -34,7 +36,8 @@ impl Cluster {
     }
 
     /// Fails a run in which any program has allocated more bytes than this while its threads wait. The report names the
-    /// lines at which the heap grew. It needs the default global allocator, and does not apply to executables.
+    /// lines at which the heap grew. A function needs the default global allocator. Each process of an executable counts
+    /// its private, writable, anonymous mappings, without stacks.
     pub fn max_memory(mut self, bytes: usize) -> Self {
         self.growth.memory = Some(bytes);
         self.changed()
@@ -48,27 +51,56 @@ impl Kernel {
     #[inline]
     pub(super) fn judge_limits(&mut self) {
         let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
+        if descriptors.or(threads).or(memory).is_some() {
+            self.find_in_processes(|kernel| kernel.judge_process().then_some(()));
+        }
+    }
+
+    /// Returns whether the current process fails the run.
+    fn judge_process(&mut self) -> bool {
+        let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
         if let Some(limit) = descriptors.filter(|limit| self.open_descriptors().count() > *limit) {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) = threads.filter(|limit| self.program.threads.records().count() > *limit) {
             self.exceed("thread limit", limit, "threads", Self::thread_origins);
-        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running && !self.runs_image()) {
-            match self.space.global_heap().map(|heap| heap.allocated) {
-                Some(bytes) if bytes <= limit => {}
+        } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running) {
+            match self.allocated_bytes() {
+                Some(bytes) if bytes <= limit => return false,
                 Some(_) => self.exceed("memory limit", limit, "allocated bytes", |kernel| {
-                    kernel.diagnosis().program.growth.clone().into_iter().collect()
+                    kernel.heap_growth().clone().into_iter().collect()
                 }),
                 None => self.violate(
                     "unsupported",
                     "`max_memory` cannot measure another global allocator; leave that out under `cfg(test)`",
                 ),
             }
+        } else {
+            return false;
         }
+        true
+    }
+
+    fn allocated_bytes(&mut self) -> Option<usize> {
+        if self.runs_image() {
+            return Some(self.space.mappings.allocated_bytes());
+        }
+        self.space.global_heap().map(|heap| heap.allocated)
+    }
+
+    fn heap_growth(&mut self) -> &mut BTreeMap<StackId, usize> {
+        let process = self.process_id();
+        self.diagnosis().program.growth.entry(process).or_default()
     }
 
     #[cold]
     fn exceed(&mut self, invariant: &str, limit: usize, unit: &str, origins: OriginSearch) {
-        self.violate(invariant, &format!("has more than {limit} {unit}"));
+        let child = match (self.process_id(), self.program.threads.records().next()) {
+            (FIRST_PROCESS, _) | (_, None) => String::new(),
+            (id, Some((thread, _))) => {
+                format!(" (process {id} `{}`)", self.thread_name(thread).escape_ascii())
+            }
+        };
+        self.violate(invariant, &format!("has more than {limit} {unit}{child}"));
         if self.diagnosis.is_none() {
             return;
         }
@@ -93,17 +125,31 @@ impl Kernel {
         threads.into_iter().filter_map(|thread| Some((self.activity(thread).spawned_at?, 1))).collect()
     }
 
-    /// Records the stack of a call that created objects or a thread.
-    pub(super) fn record_origin(&mut self, thread: usize, call: &SystemCall) {
+    /// Records the stack of a call that created objects, a thread, or memory of an executable.
+    pub(super) fn record_origin(&mut self, thread: usize, call: &SystemCall, result: i64) {
         let end = self.next_object_id();
         for id in self.diagnosis().program.known_objects.replace(end).unwrap_or(end)..end {
             let stack = self.stack_id(thread);
             self.diagnosis().program.opened_at.insert(id, stack);
         }
-        if call.number == pseudo::SPAWN
+        if self.runs_image() && self.cluster.supervision.growth.memory.is_some() {
+            self.record_mapped(thread, call);
+        }
+        if [pseudo::SPAWN, SYS_clone].contains(&call.number)
+            && result >= 0
             && let Some((child, _)) = self.program.threads.records().max_by_key(|(_, record)| record.id)
         {
             self.activity(child).spawned_at = Some(self.stack_id(thread));
+        }
+    }
+
+    fn record_mapped(&mut self, thread: usize, call: &SystemCall) {
+        let (process, bytes) = (self.process_id(), self.space.mappings.allocated_bytes());
+        let peak = self.diagnosis().program.peaks.entry(process).or_insert(bytes);
+        let growth = bytes.saturating_sub(*peak);
+        *peak += growth;
+        if growth > 0 && [SYS_brk, SYS_mmap, SYS_mprotect, SYS_mremap].contains(&call.number) {
+            self.record_growth(thread, growth);
         }
     }
 
@@ -116,7 +162,7 @@ impl Kernel {
 
     pub(super) fn record_growth(&mut self, thread: usize, bytes: usize) -> i64 {
         let stack = self.stack_id(thread);
-        *self.diagnosis().program.growth.entry(stack).or_default() += bytes;
+        *self.heap_growth().entry(stack).or_default() += bytes;
         0
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The words of a mutex of the standard library or of glibc.
 const LOCKED: u32 = 1;
-const CONTENDED: u32 = 2;
+pub(super) const CONTENDED: u32 = 2;
 /// The bits of the standard library's `RwLock` that count readers. All are set for a writer.
 const READERS: u32 = (1 << 30) - 1;
 /// How far before a thread's futex parking_lot stores the address of the awaited lock, and whether it was handed over.
@@ -37,6 +37,10 @@ enum LockLayout {
 pub(crate) struct LockAddress(usize, LockLayout);
 
 impl LockAddress {
+    pub(super) fn of_mutex(word: usize) -> Self {
+        LockAddress(word, LockLayout::Mutex)
+    }
+
     fn length(self) -> usize {
         if self.1 == LockLayout::ParkingLot { 1 } else { size_of::<u32>() }
     }
@@ -75,15 +79,15 @@ impl LockWatch {
 
 /// An edge of the wait-for graph.
 #[derive(Clone, Copy)]
-struct WaitEdge {
-    waiter: usize,
-    holder: usize,
+pub(super) struct WaitEdge {
+    pub(super) waiter: usize,
+    pub(super) holder: usize,
     /// `None` for a join.
-    lock: Option<LockAddress>,
-    held_at: Option<StackId>,
+    pub(super) lock: Option<LockAddress>,
+    pub(super) held_at: Option<StackId>,
 }
 
-fn is_endless_wait(call: &SystemCall) -> bool {
+pub(super) fn is_endless_wait(call: &SystemCall) -> bool {
     let [_, operation, _, timeout, ..] = call.arguments;
     call.number == SYS_futex
         && matches!(operation as i32 & FUTEX_CMD_MASK, FUTEX_WAIT | FUTEX_WAIT_BITSET)
@@ -198,6 +202,9 @@ impl Kernel {
 
     /// Returns the edges of the wait-for graph, and each awaited lock with whether a holder is known.
     fn wait_for_graph(&mut self) -> (Vec<WaitEdge>, BTreeMap<LockAddress, bool>) {
+        if self.runs_image() {
+            return (self.image_wait_edges(), BTreeMap::new());
+        }
         let (mut edges, mut locks) = (Vec::new(), BTreeMap::new());
         let threads: Vec<_> =
             self.program.threads.records().map(|(thread, record)| (thread, record.state)).collect();
@@ -226,6 +233,10 @@ impl Kernel {
     /// # Errors
     /// The locks that a repetition of the run has to watch in order to decide that.
     pub(crate) fn deadlock(&mut self) -> Result<Option<String>, Vec<LockAddress>> {
+        self.find_in_processes(|kernel| kernel.process_deadlock().transpose()).transpose()
+    }
+
+    fn process_deadlock(&mut self) -> Result<Option<String>, Vec<LockAddress>> {
         let (edges, locks) = self.wait_for_graph();
         let cycle = cycle(edges);
         if self.locks.suspects.is_empty() && locks.values().any(|is_known| !is_known || !cycle.is_empty()) {
@@ -240,6 +251,10 @@ impl Kernel {
     }
 
     pub(super) fn explain_deadlock(&mut self) -> Option<String> {
+        self.find_in_processes(Self::explain_cycle)
+    }
+
+    fn explain_cycle(&mut self) -> Option<String> {
         let mut lines = String::new();
         for WaitEdge { waiter, holder, lock, held_at } in cycle(self.wait_for_graph().0) {
             let (name, other, location) =

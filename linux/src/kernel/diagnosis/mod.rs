@@ -7,6 +7,7 @@ mod hangs;
 mod images;
 mod limits;
 mod locks;
+mod mutexes;
 mod narration;
 mod snapshot;
 mod stacks;
@@ -73,8 +74,10 @@ struct ProgramActivity {
     opened_at: BTreeMap<ObjectId, StackId>,
     /// The latest read (`false`) and write (`true`) of each socket, if it is blocked.
     blocked: BTreeMap<(ObjectId, bool), BlockedTransfer>,
-    /// The bytes by which each stack has raised the peak of the heap.
-    growth: BTreeMap<StackId, usize>,
+    /// The bytes by which each stack has raised the peak of the heap, by process.
+    growth: BTreeMap<i32, BTreeMap<StackId, usize>>,
+    /// That peak for each process of an executable.
+    peaks: BTreeMap<i32, usize>,
 }
 
 /// What the diagnostic replay records about one node.
@@ -234,7 +237,7 @@ impl Kernel {
         };
         let would_block = result == -i64::from(libc::EAGAIN) && self.call.deadline.is_none();
         self.record_blocked(thread, call, would_block);
-        self.record_origin(thread, call);
+        self.record_origin(thread, call, result);
         let activity = self.activity(thread);
         activity.fruitless = if result > 0 { 0 } else { activity.fruitless + 1 };
         if call.number < pseudo::FIRST {

@@ -118,6 +118,7 @@ impl Kernel {
     ) -> CallResult<ThreadContext> {
         let length = self.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
         let stack = self.map_anywhere(length as usize, WRITABLE)?;
+        self.space.mappings.update(&stack, |part| part.is_stack = true);
         self.map_anywhere(STACK_GUARD, PROT_NONE)?;
         let vdso = self.map_anywhere(2 * PAGE, PROT_READ | PROT_EXEC)?;
         self.write_code(vdso.start, &sys_vdso::file())?;

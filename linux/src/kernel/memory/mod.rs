@@ -33,9 +33,9 @@ flags! {
     struct MapFlags {
         modelled: [
             MAP_SHARED, MAP_PRIVATE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_LOCKED, MAP_NORESERVE,
-            MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE,
+            MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE, MAP_STACK,
         ],
-        ignored: [MAP_STACK | MAP_DENYWRITE | MAP_EXECUTABLE => "they have no visible effect on Linux either"],
+        ignored: [MAP_DENYWRITE | MAP_EXECUTABLE => "they have no visible effect on Linux either"],
         refused: [MAP_32BIT, MAP_GROWSDOWN],
     }
     struct RemapFlags { modelled: [MREMAP_MAYMOVE, MREMAP_FIXED], refused: [MREMAP_DONTUNMAP], otherwise: EINVAL }
@@ -168,6 +168,7 @@ impl Kernel {
         self.map_region(MappedRegion {
             is_shared,
             is_locked,
+            is_stack: flags.has(MAP_STACK),
             is_populated,
             source,
             shared_zeros,

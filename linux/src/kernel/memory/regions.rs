@@ -26,6 +26,8 @@ pub(in crate::kernel) struct MappedRegion {
     pub(in crate::kernel) protection: i32,
     pub(in crate::kernel) is_shared: bool,
     pub(in crate::kernel) is_locked: bool,
+    /// Whether it was mapped as a stack.
+    pub(super) is_stack: bool,
     /// Whether all pages were made resident.
     pub(super) is_populated: bool,
     pub(in crate::kernel) source: Option<Rc<MappingSource>>,
@@ -44,6 +46,7 @@ impl MappedRegion {
             protection,
             is_shared: false,
             is_locked: false,
+            is_stack: false,
             is_populated: false,
             source: None,
             shared_zeros: None,
@@ -179,6 +182,13 @@ impl MappingTable {
 
     pub(in crate::kernel) fn regions(&self) -> impl Iterator<Item = &MappedRegion> {
         self.regions.values()
+    }
+
+    /// Returns the memory that an executable's allocators have requested, with its zeroed statics.
+    pub(in crate::kernel) fn allocated_bytes(&self) -> usize {
+        let allocated =
+            self.regions().filter(|region| region.is_data() && region.source.is_none() && !region.is_stack);
+        allocated.map(|region| region.range.len()).sum()
     }
 
     /// Returns the mapped parts of a range, in order.

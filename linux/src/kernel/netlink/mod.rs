@@ -14,7 +14,7 @@ use super::sockets::{
     EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketFlags,
     SocketOperations, SocketOptions, TYPE_MASK,
 };
-use super::{CallResult, Kernel, PROCESS_ID};
+use super::{CallResult, Kernel};
 use libc::*;
 use std::collections::VecDeque;
 use std::mem::offset_of;
@@ -174,7 +174,7 @@ impl Kernel {
 
     fn ensure_netlink_port(&mut self, id: ObjectId) -> CallResult<()> {
         if self.netlink(id)?.local.port == 0 {
-            let mut ports = [PROCESS_ID as i32].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
+            let mut ports = [self.process_id()].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
             self.netlink(id)?.local.port =
                 ports.find(|port| !self.is_netlink_port_used(*port)).ok_or(Errno(EADDRINUSE))?;
         }

@@ -126,6 +126,15 @@ impl Kernel {
         result
     }
 
+    /// Returns the first result of `search` in any process, the oldest first. The copy of a function is left out.
+    pub(super) fn find_in_processes<T>(&mut self, search: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
+        if !self.has_other_processes() {
+            return search(self);
+        }
+        let search = |kernel: &mut Self| if kernel.is_forked_function() { None } else { search(kernel) };
+        self.live_processes().into_iter().find_map(|ids| self.in_process(ids.own, search)?)
+    }
+
     /// Returns the processes that have not ended, the oldest first.
     pub(super) fn live_processes(&self) -> Vec<ProcessIds> {
         let parked = self.program.processes.parked.iter().map(|other| &other.attributes);

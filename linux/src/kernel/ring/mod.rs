@@ -164,7 +164,7 @@ impl Kernel {
     }
 
     /// Reads a structure as fields of 32 bits.
-    fn get_words<const N: usize>(&mut self, address: usize) -> CallResult<[u32; N]> {
+    pub(super) fn get_words<const N: usize>(&mut self, address: usize) -> CallResult<[u32; N]> {
         let (words, _) = self.space.bytes(address, 4 * N)?.as_chunks();
         Ok(std::array::from_fn(|index| u32::from_ne_bytes(words[index])))
     }

@@ -6,7 +6,7 @@ use crate::kernel::descriptors::ObjectId;
 use crate::kernel::netlink::NetlinkOption;
 use crate::kernel::network::NetworkInterface;
 use crate::kernel::poll::{READABLE, WRITABLE};
-use crate::kernel::{CallResult, Kernel, PROCESS_ID, USER_ID};
+use crate::kernel::{CallResult, Kernel, USER_ID};
 use libc::*;
 
 /// The default of `net.core.rmem_default` and `wmem_default`.
@@ -333,10 +333,8 @@ impl Kernel {
                 return Ok(device.map_or(Vec::new(), |device| device.name().to_bytes_with_nul().into()));
             }
             O::SO_PEERCRED => {
-                let has_peer = options.domain == AF_UNIX
-                    && (options.is_listening || (self.operations(id)?.name)(self, id, true).is_ok());
                 let credentials =
-                    if has_peer { [PROCESS_ID as i32, USER_ID as i32, USER_ID as i32] } else { [0, -1, -1] };
+                    self.peer_process(id).map_or([0, -1, -1], |peer| [peer, USER_ID as i32, USER_ID as i32]);
                 return Ok(credentials.map(i32::to_ne_bytes).concat());
             }
             _ => stored.unwrap_or(0),

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::poll::{READABLE, WRITABLE};
 use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
-use crate::kernel::{CallResult, Kernel, PROCESS_ID, USER_ID};
+use crate::kernel::{CallResult, Kernel, USER_ID};
 use libc::*;
 
 /// The default of `net.unix.max_dgram_qlen`. A queue accepts one datagram more.
@@ -16,7 +16,6 @@ const MOST_RIGHTS: usize = 253;
 const LONGEST_SEGMENT: usize = 36_544;
 /// The part of the send buffer that a datagram cannot use.
 const DATAGRAM_RESERVE: usize = 32;
-const OWN_CREDENTIALS: [u32; 3] = [PROCESS_ID as u32, USER_ID, USER_ID];
 /// What a receiver gets for a message that was sent before either end asked for credentials.
 const NO_CREDENTIALS: [u32; 3] = [0, 65_534, 65_534];
 
@@ -31,8 +30,19 @@ pub(super) struct UnixMessage {
     /// The objects that it passes, to each of which it holds a reference.
     rights: Vec<ObjectId>,
     has_credentials: bool,
+    sender_process: i32,
     /// The wall clock when it was sent.
     sent_at: i64,
+}
+
+impl UnixMessage {
+    fn credentials(&self) -> [u32; 3] {
+        if self.has_credentials { credentials_of(self.sender_process) } else { NO_CREDENTIALS }
+    }
+}
+
+fn credentials_of(process: i32) -> [u32; 3] {
+    [process as u32, USER_ID, USER_ID]
 }
 
 /// Approximates the memory that Linux charges for a message, so that a few hundred small writes fill a socket.
@@ -99,7 +109,7 @@ impl Kernel {
                     }
                 }
                 SCM_CREDENTIALS if control.data.len() == size_of::<ucred>() => {
-                    if words.ne(OWN_CREDENTIALS) {
+                    if words.ne(credentials_of(self.process_id())) {
                         return Err(Errno(EPERM));
                     }
                     message.has_credentials = true;
@@ -191,6 +201,7 @@ impl Kernel {
     fn enqueue_unix(&mut self, from: ObjectId, to: ObjectId, mut message: UnixMessage) -> CallResult<()> {
         message.rights.iter().for_each(|id| self.retain(*id));
         message.sent_at = self.wall_clock();
+        message.sender_process = self.process_id();
         let sender = self.unix(from)?;
         sender.charged += cost(message.bytes.len(), sender.options.kind);
         (message.sender, message.sender_path) = (from, sender.path.clone());
@@ -258,7 +269,12 @@ impl Kernel {
             (std::mem::take(&mut self.scratch), Vec::new(), Vec::new());
         let socket = self.unix(id)?;
         let is_stream = socket.options.kind == SOCK_STREAM;
+        let reported = socket.passes_credentials().then(|| socket.received[index].credentials());
         while let Some(message) = socket.received.get_mut(index) {
+            // The credentials that a read reports hold for all its bytes.
+            if reported.is_some_and(|reported| reported != message.credentials()) {
+                break;
+            }
             let unread = &message.bytes[message.read + std::mem::take(&mut skip)..];
             let count = if is_stream { unread.len().min(most - bytes.len()) } else { unread.len() };
             bytes.extend_from_slice(&unread[..count]);
@@ -313,7 +329,7 @@ fn describe_message(socket: &UnixSocket, message: &UnixMessage, to: &mut Receive
         to.push_timestamps(&socket.options, message.sent_at);
     }
     if socket.passes_credentials() {
-        let credentials = if message.has_credentials { OWN_CREDENTIALS } else { NO_CREDENTIALS };
+        let credentials = message.credentials();
         to.push_control(SOL_SOCKET, SCM_CREDENTIALS, credentials.map(u32::to_ne_bytes).as_flattened());
     }
 }

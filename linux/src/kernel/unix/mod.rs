@@ -54,6 +54,8 @@ pub(super) struct UnixSocket {
     peer: Option<ObjectId>,
     /// The peer's path at the time of the connection.
     peer_path: Vec<u8>,
+    /// The process that called `connect`, `listen` or `socketpair` for the peer. A listener has its own.
+    peer_process: Option<i32>,
     is_read_shut: bool,
     is_write_shut: bool,
     received: VecDeque<UnixMessage>,
@@ -74,6 +76,7 @@ impl UnixSocket {
             name: None,
             peer,
             peer_path: Vec::new(),
+            peer_process: None,
             is_read_shut: false,
             is_write_shut: false,
             received: VecDeque::new(),
@@ -143,6 +146,11 @@ impl Kernel {
         }
     }
 
+    /// Returns the process that `SO_PEERCRED` reports.
+    pub(super) fn peer_process(&mut self, id: ObjectId) -> Option<i32> {
+        self.unix(id).ok()?.peer_process
+    }
+
     pub(super) fn unix_socket(&mut self, kind: SocketType, protocol: usize, flags: i32) -> CallResult {
         self.open_object(ObjectKind::Unix(UnixSocket::new(check_type(kind, protocol)?, None)), flags)
     }
@@ -156,7 +164,9 @@ impl Kernel {
             _ => return Err(Errno(EAFNOSUPPORT)),
         };
         for peer in [self.next_object_id() + 1, self.next_object_id()] {
-            self.open_object(ObjectKind::Unix(UnixSocket::new(kind, Some(peer))), flags.bits())?;
+            let mut end = UnixSocket::new(kind, Some(peer));
+            end.peer_process = Some(self.process_id());
+            self.open_object(ObjectKind::Unix(end), flags.bits())?;
         }
         Ok(0)
     }
@@ -216,6 +226,7 @@ impl Kernel {
             return Err(Errno(EINVAL));
         }
         (socket.options.is_listening, socket.backlog) = (true, backlog);
+        self.unix(id)?.peer_process = Some(self.process_id());
         self.turn.has_changed = true;
         Ok(())
     }
@@ -235,12 +246,15 @@ impl Kernel {
         let mut end = UnixSocket::new(listener.options.kind, Some(id));
         end.path.clone_from(&listener.path);
         end.options.store(SOL_SOCKET, SO_PASSCRED, listener.passes_credentials().into());
+        let server = listener.peer_process;
+        end.peer_process = Some(self.process_id());
         let socket = self.unix(id)?;
         if socket.peer.is_some() || socket.options.is_listening {
             return Err(Errno(if socket.peer.is_some() { EISCONN } else { EINVAL }));
         }
         (socket.peer, socket.peer_path, end.peer_path) =
             (Some(second), end.path.clone(), socket.path.clone());
+        socket.peer_process = server;
         self.create_object(ObjectKind::Unix(end), 0);
         self.retain(second);
         self.unix(found)?.pending.push_back(second);
