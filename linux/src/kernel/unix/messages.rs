@@ -207,7 +207,7 @@ impl Kernel {
         (message.sender, message.sender_path) = (from, sender.path.clone());
         // A listener's connections may ask for credentials only after they were accepted.
         message.has_credentials |=
-            sender.passes_credentials() || (sender.has_connections() && !sender.peer_path.is_empty());
+            sender.passes_credentials() || (sender.has_connections() && !sender.remote.path.is_empty());
         let receiver = self.unix(to)?;
         message.has_credentials |= receiver.passes_credentials();
         receiver.received.push_back(message);

@@ -45,6 +45,14 @@ pub(super) enum UnixName {
     Abstract(i32, Vec<u8>),
 }
 
+/// What a socket records about its peer at the time of the connection.
+#[derive(Default)]
+struct PeerIdentity {
+    path: Vec<u8>,
+    /// The process that called `connect`, `listen` or `socketpair` for the peer. A listener has its own.
+    process: Option<i32>,
+}
+
 pub(super) struct UnixSocket {
     options: SocketOptions,
     /// The `sun_path` that it reports, which is empty until it is bound.
@@ -52,10 +60,7 @@ pub(super) struct UnixSocket {
     name: Option<UnixName>,
     /// The socket to which it is connected. That may have been closed.
     peer: Option<ObjectId>,
-    /// The peer's path at the time of the connection.
-    peer_path: Vec<u8>,
-    /// The process that called `connect`, `listen` or `socketpair` for the peer. A listener has its own.
-    peer_process: Option<i32>,
+    remote: PeerIdentity,
     is_read_shut: bool,
     is_write_shut: bool,
     received: VecDeque<UnixMessage>,
@@ -75,8 +80,7 @@ impl UnixSocket {
             path: Vec::new(),
             name: None,
             peer,
-            peer_path: Vec::new(),
-            peer_process: None,
+            remote: PeerIdentity::default(),
             is_read_shut: false,
             is_write_shut: false,
             received: VecDeque::new(),
@@ -102,7 +106,7 @@ impl UnixSocket {
 
     pub(super) fn describe(&self) -> String {
         let shown = |path: &[u8]| String::from_utf8_lossy(path).trim_end_matches('\0').replace('\0', "@");
-        match (&self.path[..], &self.peer_path[..]) {
+        match (&self.path[..], &self.remote.path[..]) {
             ([], []) => "a Unix socket".into(),
             ([], peer) => format!("a Unix socket to {}", shown(peer)),
             (own, _) => format!("the Unix socket {}", shown(own)),
@@ -148,7 +152,7 @@ impl Kernel {
 
     /// Returns the process that `SO_PEERCRED` reports.
     pub(super) fn peer_process(&mut self, id: ObjectId) -> Option<i32> {
-        self.unix(id).ok()?.peer_process
+        self.unix(id).ok()?.remote.process
     }
 
     pub(super) fn unix_socket(&mut self, kind: SocketType, protocol: usize, flags: i32) -> CallResult {
@@ -165,7 +169,7 @@ impl Kernel {
         };
         for peer in [self.next_object_id() + 1, self.next_object_id()] {
             let mut end = UnixSocket::new(kind, Some(peer));
-            end.peer_process = Some(self.process_id());
+            end.remote.process = Some(self.process_id());
             self.open_object(ObjectKind::Unix(end), flags.bits())?;
         }
         Ok(0)
@@ -226,7 +230,7 @@ impl Kernel {
             return Err(Errno(EINVAL));
         }
         (socket.options.is_listening, socket.backlog) = (true, backlog);
-        self.unix(id)?.peer_process = Some(self.process_id());
+        self.unix(id)?.remote.process = Some(self.process_id());
         self.turn.has_changed = true;
         Ok(())
     }
@@ -246,15 +250,15 @@ impl Kernel {
         let mut end = UnixSocket::new(listener.options.kind, Some(id));
         end.path.clone_from(&listener.path);
         end.options.store(SOL_SOCKET, SO_PASSCRED, listener.passes_credentials().into());
-        let server = listener.peer_process;
-        end.peer_process = Some(self.process_id());
+        let server = listener.remote.process;
+        end.remote.process = Some(self.process_id());
         let socket = self.unix(id)?;
         if socket.peer.is_some() || socket.options.is_listening {
             return Err(Errno(if socket.peer.is_some() { EISCONN } else { EINVAL }));
         }
-        (socket.peer, socket.peer_path, end.peer_path) =
+        (socket.peer, socket.remote.path, end.remote.path) =
             (Some(second), end.path.clone(), socket.path.clone());
-        socket.peer_process = server;
+        socket.remote.process = server;
         self.create_object(ObjectKind::Unix(end), 0);
         self.retain(second);
         self.unix(found)?.pending.push_back(second);
@@ -271,7 +275,7 @@ impl Kernel {
         if peer.peer.is_some_and(|other| other != id) {
             return Err(Errno(EPERM));
         }
-        self.unix(id)?.peer_path = peer.path.clone();
+        self.unix(id)?.remote.path = peer.path.clone();
         self.change_peer(id, Some(found))
     }
 
@@ -329,7 +333,7 @@ impl Kernel {
         let named = if of_peer { self.unix(id)?.peer.ok_or(Errno(ENOTCONN))? } else { id };
         match self.unix(named) {
             Ok(socket) => Ok(encode_path(&socket.path)),
-            Err(_) => Ok(encode_path(&self.unix(id)?.peer_path)),
+            Err(_) => Ok(encode_path(&self.unix(id)?.remote.path)),
         }
     }
 
