@@ -1,4 +1,4 @@
-//! What only executables can do: `fork(2)`, `wait(2)`, `execve(2)`, `shmget(2)`, `sigreturn(2)`.
+//! What only executables can do: `fork(2)`, `wait(2)`, `execve(2)`, `shmget(2)`, `semop(2)`, `sigreturn(2)`.
 
 use crate::sys_support::*;
 use crate::sys_unix::receive_control;
@@ -15,6 +15,7 @@ cases![
     scripts,
     shared_futexes,
     segments,
+    semaphores,
     credentials,
     locks_of_two_processes,
     a_fault_on_the_signal_stack,
@@ -207,4 +208,46 @@ unsafe fn credentials() {
     say("the client", peer_of(listener.accept().unwrap().0.as_raw_fd()) == id);
     put(near, b"y");
     say("senders", [id, getpid()].map(|sender| receive_control(far, 64, 0)[0] == sender));
+}
+
+unsafe fn semaphores() {
+    extern "C" fn ignore(_: i32) {}
+    let id = semget(IPC_PRIVATE, 2, 0o600);
+    let one = |sem_num, sem_op, flags: i32| sembuf { sem_num, sem_op, sem_flg: flags as i16 };
+    let apply = |operations: &[sembuf]| semop(id, operations.as_ptr().cast_mut(), operations.len());
+    let values = || {
+        let mut values = [0_u16; 2];
+        (semctl(id, 0, GETALL, &raw mut values), values)
+    };
+    let waiter = |change| {
+        let process = child(|| _exit(if apply(&[one(0, change, 0)]) < 0 { errno() } else { 0 }));
+        while semctl(id, 0, if change == 0 { GETZCNT } else { GETNCNT }) == 0 {
+            pause_for(1);
+        }
+        process
+    };
+    show("an empty set", semget(IPC_PRIVATE, 0, 0o600));
+    show("set", semctl(id, 0, SETALL, [1_u16, 5].as_ptr()));
+    show("negative", semctl(id, 0, SETVAL, -1));
+    show("beyond the set", semctl(id, 2, GETVAL));
+    for second in [one(0, -2, IPC_NOWAIT), one(2, 1, 0), one(0, i16::MAX, 0)] {
+        show("all or none", apply(&[one(1, -1, 0), second]));
+    }
+    show("timeout", syscall(SYS_semtimedop, id, &one(1, -6, 0), 1, &timespec { tv_sec: 0, tv_nsec: 1_000 }));
+    let process = child(|| say("taken", (apply(&[one(1, -3, SEM_UNDO), one(1, 1, 0)]), values())));
+    say("undone", (status_of(process), values(), semctl(id, 1, GETPID) == process));
+    let process = waiter(0);
+    say("a brief zero", (apply(&[one(0, -1, 0)]), apply(&[one(0, 1, 0)]), status_of(process)));
+    signal(SIGUSR1, ignore as *const () as usize);
+    for number in [SIGUSR1, SIGKILL] {
+        let process = waiter(-2);
+        say("signalled", (kill(process, number), status_of(process), semctl(id, 0, GETNCNT)));
+    }
+    let process = waiter(-2);
+    say("handed over", (semctl(id, 0, SETVAL, 4), values(), status_of(process)));
+    let mut status: semid_ds = zeroed();
+    say("status", (semctl(id, 0, IPC_STAT, &raw mut status), status.sem_nsems, status.sem_otime > 0));
+    let process = waiter(-9);
+    say("removed", (semctl(id, 0, IPC_RMID), status_of(process)));
+    show("gone", apply(&[one(0, 1, 0)]));
 }

@@ -143,6 +143,7 @@ struct RunningProgram {
     process: process::ProcessAttributes,
     processes: processes::ProcessTable,
     segments: Vec<memory::segments::MemorySegment>,
+    semaphores: processes::SemaphoreTable,
     /// The number of waits for futexes that have begun.
     futex_waits: u64,
     /// The incomplete last line of each kind of console.

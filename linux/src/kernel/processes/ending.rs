@@ -107,6 +107,7 @@ impl Kernel {
     fn end_child(&mut self, end: ProcessEnd) {
         let ids = self.program.process.ids;
         self.abandon_all_mutexes();
+        self.undo_semaphores();
         self.release_memory();
         self.close_descriptors(false);
         for orphan in self.live_processes().into_iter().filter(|other| other.parent == ids.own) {

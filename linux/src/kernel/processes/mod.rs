@@ -7,10 +7,12 @@
 mod ending;
 mod execution;
 mod family;
+mod semaphores;
 mod spawning;
 
 pub(super) use ending::ProcessEnd;
 pub(super) use family::ProcessIds;
+pub(super) use semaphores::SemaphoreTable;
 
 use super::calls::CallEntry;
 use super::descriptors::ProcessDescriptors;
@@ -23,7 +25,8 @@ use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram, earlie
 use crate::image::ProcessImage;
 use std::mem::swap;
 
-pub(super) const TABLES: &[&[CallEntry]] = &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS];
+pub(super) const TABLES: &[&[CallEntry]] =
+    &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
 
 /// The id of the process that the supervisor starts.
 pub(super) const FIRST_PROCESS: i32 = PROCESS_ID as i32;

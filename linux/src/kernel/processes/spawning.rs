@@ -31,7 +31,10 @@ flags! {
             CLONE_VM, CLONE_FS, CLONE_FILES, CLONE_SIGHAND, CLONE_THREAD, CLONE_VFORK, CLONE_SETTLS, CLONE_PIDFD,
             CLONE_PARENT_SETTID, CLONE_CHILD_SETTID, CLONE_CHILD_CLEARTID,
         ],
-        ignored: [CLONE_SYSVSEM | CLONE_DETACHED | CLONE_IO | CLONE_UNTRACED => "they have no effect on a node"],
+        ignored: [
+            CLONE_DETACHED | CLONE_IO | CLONE_UNTRACED => "they have no effect on a node",
+            CLONE_SYSVSEM => "the adjustments of `SEM_UNDO` always belong to one process",
+        ],
         refused: [CLONE_PARENT, CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET, CLONE_NEWIPC, CLONE_NEWUTS],
     }
 }

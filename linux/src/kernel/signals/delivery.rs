@@ -17,7 +17,9 @@ pub(crate) const INTERRUPTED: i64 = i64::MIN;
 pub(crate) const RESTART: i64 = i64::MIN + 1;
 
 /// The calls that fail with `EINTR` in spite of `SA_RESTART`. So does every call that has a timeout.
-const NEVER_RESTARTED: [i64; 11] = [
+const NEVER_RESTARTED: [i64; 13] = [
+    SYS_semop,
+    SYS_semtimedop,
     SYS_pause,
     SYS_rt_sigsuspend,
     SYS_rt_sigtimedwait,
