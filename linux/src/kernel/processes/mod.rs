@@ -7,10 +7,12 @@
 mod ending;
 mod execution;
 mod family;
+mod semaphores;
 mod spawning;
 
 pub(super) use ending::ProcessEnd;
 pub(super) use family::ProcessIds;
+pub(super) use semaphores::SemaphoreTable;
 
 use super::calls::CallEntry;
 use super::descriptors::ProcessDescriptors;
@@ -23,7 +25,8 @@ use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram, earlie
 use crate::image::ProcessImage;
 use std::mem::swap;
 
-pub(super) const TABLES: &[&[CallEntry]] = &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS];
+pub(super) const TABLES: &[&[CallEntry]] =
+    &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
 
 /// The id of the process that the supervisor starts.
 pub(super) const FIRST_PROCESS: i32 = PROCESS_ID as i32;
@@ -124,6 +127,15 @@ impl Kernel {
         let result = self.switch_to(id).then(|| action(self));
         self.switch_to(own);
         result
+    }
+
+    /// Returns the first result of `search` in any process, the oldest first. The copy of a function is left out.
+    pub(super) fn find_in_processes<T>(&mut self, search: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
+        if !self.has_other_processes() {
+            return search(self);
+        }
+        let search = |kernel: &mut Self| if kernel.is_forked_function() { None } else { search(kernel) };
+        self.live_processes().into_iter().find_map(|ids| self.in_process(ids.own, search)?)
     }
 
     /// Returns the processes that have not ended, the oldest first.
