@@ -95,6 +95,8 @@ impl TermAudit {
                 require!("I39", is_offered, "{to} has not offered the memory that {} writes to", self.ballot);
                 self.writes.push((*op, *to));
             }
+            // The leader is not idle: its open batch waits for further commands, possibly for many heartbeats.
+            AuditEvent::Probe(b"batch-waited") => self.idle_heartbeats = 0,
             AuditEvent::End => {
                 self.record.inherited.get_or_insert(self.record.next);
                 self.judge_end_of_lease(turn)?;
