@@ -5,9 +5,10 @@ use crate::image::GuestImage;
 use crate::machine::{Guest, GuestSetup};
 use crate::nbd::ServedDisk;
 use crate::packages::entry;
-use crate::replicas::{REPLICAS, ReplicaInfo};
-use crate::writers::{GuestClient, GuestWriters};
+use crate::replicas::REPLICAS;
+use crate::writers::{GuestWriters, client};
 use crate::{GuestResult, require};
+use seedfast_server::launcher::ReplicaInfo;
 use seedfast_torture::TortureResult;
 use std::path::Path;
 use std::sync::Arc;
@@ -92,7 +93,7 @@ fn without_a_device(guest: &mut Guest) -> GuestResult<String> {
 /// Waits until all replicas are connected to each other, and returns the number of connections over RDMA that each has.
 fn rdma_connections(guest: &mut Guest) -> GuestResult<[u64; 3]> {
     guest.eventually("all replicas are connected", |guest| {
-        let infos = REPLICAS.map(|replica| ReplicaInfo::of(guest, replica));
+        let infos = REPLICAS.map(|replica| guest.info(replica));
         let are_connected = infos.iter().all(|info| info.number("peers_connected") == 2);
         Ok(are_connected.then(|| infos.map(|info| info.number("rdma_connections"))))
     })
@@ -109,15 +110,13 @@ fn survive_a_kill(guest: &mut Guest, options: impl Fn(usize) -> String) -> Guest
     let mut writers = GuestWriters::after_others(guest)?;
     writers.write(guest, 30, |guest| {
         let leader = guest.eventually("a replica leads", |guest| {
-            Ok(REPLICAS
-                .into_iter()
-                .find(|replica| ReplicaInfo::of(guest, *replica).number("paxos_leads") == 1))
+            Ok(REPLICAS.into_iter().find(|replica| guest.info(*replica).number("paxos_leads") == 1))
         })?;
         guest.kill(leader).and_then(|()| guest.serve(leader, &options(leader)))
     })?;
     writers.write(guest, 30, |_| Ok(()))?;
     writers.check(guest)?;
-    guest.check_equal().map(|_| writers.acknowledged.into_inner())
+    guest.check_equal().map(|_| writers.acknowledged)
 }
 
 fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
@@ -125,16 +124,16 @@ fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
     await_only_rdma(guest)?;
     let written = survive_a_kill(guest, |_| "--rdma require".into())?;
     await_only_rdma(guest)?;
-    let (idle, mut client) = (guest.check_equal()?, GuestClient::new(guest));
+    let (idle, mut ask) = (guest.check_equal()?, client(guest));
     let leader = idle.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0) + 1;
-    let (began, before) = (Instant::now(), ReplicaInfo::of(guest, leader));
+    let (began, before) = (Instant::now(), guest.info(leader));
     for _ in 0..COUNTED {
-        guest.eventually("a write is acknowledged", |_| Ok(client.ask(&[b"INCR", b"counted"]).ok()))?;
+        guest.eventually("a write is acknowledged", |_| Ok(ask(&[b"INCR", b"counted"]).ok()))?;
     }
-    let (took, after) = (began.elapsed(), ReplicaInfo::of(guest, leader));
+    let (took, after) = (began.elapsed(), guest.info(leader));
     // Followers reply to heartbeats too. An equally long pause shows how many completions that takes.
     std::thread::sleep(took);
-    let later = ReplicaInfo::of(guest, leader);
+    let later = guest.info(leader);
     let grown =
         |name, from: &ReplicaInfo, to: &ReplicaInfo| to.number(name) as f64 - from.number(name) as f64;
     let each = |name, from, to| grown(name, from, to) / (2 * COUNTED) as f64;
@@ -153,11 +152,11 @@ fn over_rdma(guest: &mut Guest) -> GuestResult<String> {
 
 /// Makes short writes one after another. Returns the leader's index, and how a field of a replica grew for each write.
 fn count_writes(guest: &mut Guest) -> GuestResult<(usize, impl Fn(usize, &str) -> f64 + use<>)> {
-    let (before, mut client) = (guest.check_equal()?, GuestClient::new(guest));
+    let (before, mut ask) = (guest.check_equal()?, client(guest));
     for _ in 0..COUNTED / 2 {
-        guest.eventually("a write is acknowledged", |_| Ok(client.ask(&[b"INCR", b"counted"]).ok()))?;
+        guest.eventually("a write is acknowledged", |_| Ok(ask(&[b"INCR", b"counted"]).ok()))?;
     }
-    let after = REPLICAS.map(|replica| ReplicaInfo::of(guest, replica));
+    let after = REPLICAS.map(|replica| guest.info(replica));
     let leader = after.iter().position(|info| info.number("paxos_leads") == 1).unwrap_or(0);
     let grown =
         move |index: usize, name: &str| after[index].number(name) as f64 - before[index].number(name) as f64;

@@ -7,7 +7,7 @@ use crate::disk::PowerSupply;
 use crate::image::GuestImage;
 use crate::machine::{Guest, GuestSetup};
 use crate::nbd::ServedDisk;
-use crate::replicas::{REPLICAS, member};
+use crate::replicas::{REPLICAS, list};
 use crate::writers::GuestWriters;
 use crate::{GuestResult, GuestStop, require};
 use seedfast_core::random::Random;
@@ -154,10 +154,7 @@ pub fn run(settings: &PowerSettings<'_>) -> TortureResult {
             sectors.join(", ")
         );
     }
-    println!(
-        "{cuts} cuts, {} acknowledged writes, none lost, replicas equal",
-        run.writers.acknowledged.into_inner()
-    );
+    println!("{cuts} cuts, {} acknowledged writes, none lost, replicas equal", run.writers.acknowledged);
     println!("recovery found {:?}", run.rows);
     Ok(compare_with_the_simulator(run.rows)?)
 }
@@ -199,7 +196,7 @@ impl PowerRun {
         if let Some(command) = command {
             guest.power.fail_after(self.draw(if moment == Some(CutMoment::Format) { 18 } else { 28 }), Syncs);
             self.scratch = Some(false);
-            guest.run(&format!("kv {command} {} --data {SCRATCH}", member(1, HOST)))?;
+            guest.run(&format!("kv {command} --id 1 --cluster {} --data {SCRATCH}", list(HOST)))?;
             self.scratch = Some(true);
             return Ok(());
         }
@@ -274,7 +271,7 @@ impl PowerRun {
             })?;
             let served = guest.shell(&format!("timeout 60 kv serve --data {SCRATCH}"))?;
             require(served == verified, || format!("`verify` reports {verified:?}, and `serve` {served:?}"))?;
-            guest.run(&format!("kv format --size 16MiB {} --data {SCRATCH}", member(1, HOST)))?;
+            guest.run(&format!("kv format --size 16MiB --id 1 --cluster {} --data {SCRATCH}", list(HOST)))?;
         }
         guest.run(&format!("rm -r {SCRATCH} && sync")).map(drop)
     }

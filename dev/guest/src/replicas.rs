@@ -2,9 +2,9 @@
 
 use crate::machine::{Guest, PATIENCE};
 use crate::{GuestResult, GuestStop, require};
-use seedfast_kv::resp::answer::RespValue;
+use seedfast_server::launcher::{LoopbackReplica, ReplicaInfo};
 use seedfast_torture::RespConnection;
-use std::collections::BTreeMap;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -12,51 +12,39 @@ pub(crate) const REPLICAS: [usize; 3] = [1, 2, 3];
 /// Maximum time for one request.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(10);
 
-/// The fields of a replica's `INFO`.
-#[derive(Default)]
-pub(crate) struct ReplicaInfo(BTreeMap<String, String>);
-
-impl ReplicaInfo {
-    /// Asks a replica. There are no fields if it does not respond.
-    pub(crate) fn of(guest: &Guest, replica: usize) -> Self {
-        let deadline = Instant::now() + ATTEMPT;
-        let connection = RespConnection::open(guest.ports[replica - 1], deadline);
-        let Ok(RespValue::Bytes(text)) = connection.and_then(|mut one| one.words(&[b"INFO"], deadline))
-        else {
-            return ReplicaInfo::default();
-        };
-        let field = |line: &str| line.split_once(':').map(|(name, value)| (name.into(), value.into()));
-        ReplicaInfo(String::from_utf8_lossy(&text).lines().filter_map(field).collect())
-    }
-
-    pub(crate) fn text(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
-    }
-
-    pub(crate) fn number(&self, name: &str) -> u64 {
-        self.text(name).parse().unwrap_or(0)
-    }
+/// Describes a replica to the launcher. It has no native clients and no metrics.
+fn described(replica: usize) -> LoopbackReplica {
+    let ports = [7100 + replica as u16, 7000 + replica as u16, 0, 0];
+    LoopbackReplica::new(replica as u8, &ports, format!("/mnt/{replica}/replica").as_ref())
 }
 
-/// Returns the options that name a replica and its cluster on the address `host`.
-pub(crate) fn member(replica: usize, host: &str) -> String {
-    format!(
-        "--id {replica} --cluster {}",
-        REPLICAS.map(|id| format!("{id}={host}:710{id}/700{id}")).join(",")
-    )
+/// Returns the value of `--cluster` on the address `host`.
+pub(crate) fn list(host: &str) -> String {
+    REPLICAS.map(|replica| described(replica).entry()).join(",").replace("127.0.0.1", host)
+}
+
+/// Returns a command of the launcher as a line of the guest's shell. None of its words needs quotes.
+fn line(command: &Command) -> String {
+    let words = [command.get_program()].into_iter().chain(command.get_args());
+    words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
 }
 
 impl Guest {
+    /// Asks a replica for its `INFO`. There are no fields if it does not respond.
+    pub(crate) fn info(&self, replica: usize) -> ReplicaInfo {
+        let deadline = Instant::now() + ATTEMPT;
+        let connection = RespConnection::open(self.ports[replica - 1], deadline).ok();
+        connection.and_then(|mut to| ReplicaInfo::ask(&mut to, "all", deadline)).unwrap_or_default()
+    }
+
     pub(crate) fn format(&mut self, replica: usize, host: &str, options: &str) -> GuestResult {
-        let member = member(replica, host);
-        self.run(&format!("kv format {member} --size 16MiB --data /mnt/{replica}/replica {options}"))
-            .map(drop)
+        let mut format = described(replica).format_command(Command::new("kv"), &list(host), "16MiB");
+        self.run(&line(format.arg(options))).map(drop)
     }
 
     pub(crate) fn serve(&mut self, replica: usize, options: &str) -> GuestResult {
-        let serve = format!(
-            "kv serve --insecure --data /mnt/{replica}/replica --listen 0.0.0.0:700{replica} {options}"
-        );
+        let mut serve = described(replica).serve_command(Command::new("kv"), "");
+        let serve = line(serve.args(["--insecure", "--listen", &format!("0.0.0.0:700{replica}"), options]));
         self.run(&format!("{serve} >>/tmp/log-{replica} 2>&1 & pid{replica}=$!")).map(drop)
     }
 
@@ -90,12 +78,12 @@ impl Guest {
         let same =
             |infos: &[ReplicaInfo; 3], name| infos.iter().all(|info| info.text(name) == infos[0].text(name));
         let infos = self.eventually("all replicas have applied the same slots", |guest| {
-            let infos = REPLICAS.map(|replica| ReplicaInfo::of(guest, replica));
+            let infos = REPLICAS.map(|replica| guest.info(replica));
             Ok(Some(infos)
                 .filter(|infos| same(infos, "paxos_applied") && infos[0].number("paxos_applied") > 0))
         })?;
         let digest = "paxos_state_digest";
-        require(same(&infos, digest) && !infos[0].text(digest).is_empty(), || {
+        require(same(&infos, digest) && infos[0].text(digest).is_some(), || {
             format!(
                 "replicas that applied the same slots differ: {:?}",
                 infos.each_ref().map(|info| info.text(digest))

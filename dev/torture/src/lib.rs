@@ -6,7 +6,7 @@
 //! - `cluster`: the processes; `link`: the proxies between them; `disk`: their disks, which can hang, be slow or
 //!   full
 //! - `crowd`: clients that exhaust resources; `writer`: clients that write large values without a pause;
-//!   `overwritten`: their keys
+//!   `overwritten`, `appended`: their keys
 //! - `client`: the operations, sent through `native` or `resp`; `ledger`: the history
 //! - `generated`: the clients of a user's state machine; `machine`: checks their history
 //! - `nemesis`: injects the faults of the plan; `watch`: observes which replica leads
@@ -15,6 +15,7 @@
 //! - `members`: grows, shrinks and repairs a cluster under load
 #![forbid(unsafe_code)]
 
+mod appended;
 mod client;
 mod cluster;
 mod crowd;
@@ -37,14 +38,13 @@ mod shell;
 mod stall;
 mod trial;
 mod watch;
-mod writer;
+#[doc(hidden)]
+pub mod writer;
 
 #[doc(hidden)]
 pub use failover::run as failover;
 #[doc(hidden)]
 pub use members::run as members;
-#[doc(hidden)]
-pub use overwritten::OverwrittenKey;
 #[doc(hidden)]
 pub use seedfast_server::access::RespConnection;
 pub use settings::{Extent, TortureSettings};

@@ -1,5 +1,4 @@
-//! A key that one client overwrites with numbered values, and the check that no acknowledged write of it was lost. The
-//! torture and the power cuts both load a cluster with these.
+//! A key that one client overwrites with numbered values, and the check that no acknowledged write of it was lost.
 
 use seedfast_core::random::mix;
 use seedfast_kv::resp::answer::RespValue;
@@ -27,7 +26,7 @@ impl NumberedWrite {
 
 /// A key, and the writes whose value it may hold.
 #[derive(Debug)]
-pub struct OverwrittenKey {
+pub(crate) struct OverwrittenKey {
     name: String,
     sent: u64,
     /// The last write that was acknowledged or read.
@@ -38,17 +37,17 @@ pub struct OverwrittenKey {
 
 impl OverwrittenKey {
     /// Describes a key that does not exist yet.
-    pub fn new(name: String) -> Self {
+    pub(crate) fn new(name: String) -> Self {
         OverwrittenKey { name, sent: 0, certain: None, in_doubt: Vec::new() }
     }
 
     /// Returns the key as a word of a command.
-    pub fn name(&self) -> &[u8] {
+    pub(crate) fn name(&self) -> &[u8] {
         self.name.as_bytes()
     }
 
     /// Sends the next value through `ask`, and returns the reply. The value has `length` bytes, or at least its number.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         length: usize,
         ask: impl FnOnce(&[&[u8]]) -> Result<RespValue, Unanswered>,
@@ -65,7 +64,7 @@ impl OverwrittenKey {
     }
 
     /// Requires from now on that none of the writes without a reply takes effect.
-    pub fn rule_out_late_writes(&mut self) {
+    pub(crate) fn rule_out_late_writes(&mut self) {
         self.in_doubt.clear();
     }
 
@@ -73,7 +72,7 @@ impl OverwrittenKey {
     ///
     /// # Errors
     /// A sentence about the lost write or the damaged value.
-    pub fn check(&mut self, found: Option<&[u8]>) -> Result<(), String> {
+    pub(crate) fn check(&mut self, found: Option<&[u8]>) -> Result<(), String> {
         let number = found.and_then(<[u8]>::first_chunk).map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let write = self.certain.iter().chain(&self.in_doubt).find(|write| write.number == number).copied();
         let (name, expected) = (&self.name, self.certain.map_or(0, |write| write.number));

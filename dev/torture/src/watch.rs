@@ -3,7 +3,7 @@
 use super::RespConnection;
 use super::client::ClientContext;
 use super::cluster::ReplicaPorts;
-use seedfast_kv::resp::answer::RespValue;
+use seedfast_server::launcher::ReplicaInfo;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -32,21 +32,12 @@ pub(crate) fn ask(replica: &ReplicaPorts, within: Duration) -> Option<ReportedSt
 }
 
 fn poll(connection: &mut RespConnection, within: Duration) -> Option<ReportedStatus> {
-    let answer = connection.words(&[b"INFO", b"paxos"], Instant::now() + within);
-    let Ok(RespValue::Bytes(bytes)) = answer else { return None };
-    let text = String::from_utf8_lossy(&bytes);
-    let value = |name: &str| {
-        // Of several groups, the first one is watched.
-        let named = |line: &str| {
-            Some(line.trim_start_matches("group1_").strip_prefix(name)?.strip_prefix(':')?.to_owned())
-        };
-        text.lines().find_map(named)
-    };
+    let info = ReplicaInfo::ask(connection, "paxos", Instant::now() + within)?;
     Some(ReportedStatus {
-        leads: value("paxos_leads")? == "1",
-        ballot: value("paxos_ballot")?,
-        applied: value("paxos_applied")?.parse().ok()?,
-        digest: value("paxos_state_digest")?,
+        leads: info.number("paxos_leads") == 1,
+        ballot: info.text("paxos_ballot")?.into(),
+        applied: info.text("paxos_applied")?.parse().ok()?,
+        digest: info.text("paxos_state_digest")?.into(),
     })
 }
 

@@ -50,9 +50,15 @@ impl LoopbackReplica {
     }
 
     /// Formats the data directory for a member of `list`, with a journal of `size`.
-    pub fn format(&self, mut program: Command, list: &str, size: &str, flags: &[&str]) -> io::Result<()> {
-        program.args(["format", "--id", &self.id.to_string(), "--cluster", list, "--data", &self.data]);
-        run_to_success(program.args(["--size", size]).args(flags))
+    pub fn format(&self, program: Command, list: &str, size: &str, flags: &[&str]) -> io::Result<()> {
+        run_to_success(self.format_command(program, list, size).args(flags))
+    }
+
+    /// Adds the arguments that format the data directory.
+    pub fn format_command(&self, mut program: Command, list: &str, size: &str) -> Command {
+        program.args(["format", "--id", &self.id.to_string(), "--cluster", list]);
+        program.args(["--data", &self.data, "--size", size]);
+        program
     }
 
     /// Adds the arguments that start this replica. With an empty `list`, it takes the members from its data directory.

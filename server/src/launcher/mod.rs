@@ -1,13 +1,16 @@
 //! Starts replicas as processes on loopback, for the server's tests, the torture, the benchmarks and the fixtures.
+//! The guest runs the same commands in its shell.
 //!
 //! It requires only commands and flags of release 0.1.0, so that it can run any build. Every error is a sentence that
 //! names what failed.
 
 mod cluster;
+mod info;
 mod process;
 mod roaming;
 
 pub use cluster::{LoopbackCluster, LoopbackReplica};
+pub use info::ReplicaInfo;
 pub use process::{ChildProcess, signal};
 pub use roaming::{RoamingClient, Unanswered};
 
