@@ -55,9 +55,12 @@ pub(crate) fn leave_out(what_and_why: String) {
     LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
 }
 
-/// Runs every step; stops at the first that fails. What was left out and the counts of the tests end the output.
-pub(crate) fn run() -> TaskResult {
-    let result = steps();
+/// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
+pub(crate) fn run(chosen: &[usize]) -> TaskResult {
+    if let Some(number) = chosen.iter().find(|number| !(1..=STEPS.len()).contains(number)) {
+        return cannot(format!("there is no step {number}; choose from 1 to {}", STEPS.len()));
+    }
+    let result = steps(chosen);
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
         println!("left out: {what}");
     }
@@ -66,11 +69,17 @@ pub(crate) fn run() -> TaskResult {
     result
 }
 
-fn steps() -> TaskResult {
+fn steps(chosen: &[usize]) -> TaskResult {
     let begin = Instant::now();
-    let idle: Vec<IdleTask> = IN_IDLE_TIME.into_iter().map(IdleTask::start).collect::<TaskResult<_>>()?;
-    for (number, (name, step)) in STEPS.iter().enumerate() {
-        eprintln!("\n== {}/{} {name}", number + 1, STEPS.len());
+    let idle: Vec<IdleTask> = IN_IDLE_TIME
+        .into_iter()
+        .filter(|_| chosen.is_empty())
+        .map(IdleTask::start)
+        .collect::<TaskResult<_>>()?;
+    for (number, (name, step)) in
+        (1..).zip(STEPS).filter(|(number, _)| chosen.is_empty() || chosen.contains(number))
+    {
+        eprintln!("\n== {number}/{} {name}", STEPS.len());
         let start = Instant::now();
         step()?;
         eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());

@@ -44,7 +44,10 @@ struct CommandLine {
 #[derive(Subcommand)]
 enum DevelopmentTask {
     /// Runs everything that CI does, in order, until the first failure
-    Ci,
+    Ci {
+        /// Run only the steps with these numbers, and no task beside them
+        steps: Vec<usize>,
+    },
     /// Checks the dependencies between crates (ARCHITECTURE.md)
     Edges,
     /// Checks the style rules that can be checked automatically (dev/xtask/tests/tidy.rs)
@@ -129,7 +132,7 @@ fn run(line: CommandLine) -> TaskResult {
         return Ok(());
     };
     match task {
-        DevelopmentTask::Ci => ci::run(),
+        DevelopmentTask::Ci { steps } => ci::run(&steps),
         DevelopmentTask::Edges => edges::run(),
         DevelopmentTask::Tidy => ci::tidy(),
         DevelopmentTask::Examples => ci::examples(),

@@ -32,7 +32,10 @@ impl NameCollector<'_> {
     /// Collects the subcommands, flags and values of flags in the help of `command`, and in that of its subcommands.
     fn help(&mut self, command: &str) -> TaskResult {
         self.names.insert(format!("command {command}"));
-        let (help, mut section, mut flag) = (self.output(&format!("{command} -h"))?, "", "ARGUMENT");
+        // The released flags of `explore` belong to this subject, which has a help of its own.
+        let subjects: &[&str] = if command == "seedfast explore" { &["journal -h", "-h"] } else { &["-h"] };
+        let pages = subjects.iter().map(|subject| self.output(&format!("{command} {subject}")));
+        let (help, mut section, mut flag) = (pages.collect::<TaskResult<String>>()?, "", "ARGUMENT");
         for line in help.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
             let indentation = line.len() - line.trim_start().len();
