@@ -83,7 +83,7 @@ impl Paxos {
         // A quorum has promised this ballot, although its prepare may not have reached this node. Its first accept or
         // heartbeat therefore counts as a prepare, and the promise is recorded before the votes.
         self.follow(turn, from, ballot);
-        let allowance = self.note_accept();
+        let allowance = self.note_accept(commit);
         let settled = self.vote_for_all(turn, ballot, entries, allowance);
         self.advance_commit(turn, from, ballot, commit);
         // Acceptors that hold the decided value do not vote for this one, so the proposal may never reach a quorum.

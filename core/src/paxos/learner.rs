@@ -321,6 +321,7 @@ impl Paxos {
         let Learn { decided, ref entries } = *learn;
         let before = self.acceptor.log.decided();
         let mut is_full = false;
+        let for_gaps = self.acceptor.room_for_gaps(self.repair.reported.max(decided), turn);
         let most =
             before.plus(self.acceptor.config.votes_ahead() + u64::from(MAX_MESSAGES) * LEARN_SLOTS as u64);
         for entry in entries {
@@ -349,7 +350,7 @@ impl Paxos {
             let value = match vote {
                 // The value is already in memory and in the journal.
                 Some(value) => value,
-                None if !turn.has_room(entry.value.len()) => {
+                None if !turn.has_room_beside(for_gaps, entry.value.len()) => {
                     turn.out.sometimes(true, "learner-without-room");
                     is_full = true;
                     break;

@@ -136,6 +136,15 @@ impl Log {
         self.cells.iter().skip(skip).take(to.0.saturating_sub(from.0) as usize)
     }
 
+    /// Counts the undecided slots from `from` up to, but not including, `to` that have no vote under `ballot` or a higher
+    /// one.
+    pub(crate) fn gaps(&self, from: Slot, to: Slot, ballot: Ballot) -> u64 {
+        let from = from.max(self.decided);
+        let has_value =
+            |cell: &&Cell| cell.chosen.is_some() || (cell.ballot != Ballot::ZERO && cell.ballot >= ballot);
+        to.0.saturating_sub(from.0) - self.range(from, to).filter(has_value).count() as u64
+    }
+
     /// Copies a value that this node votes for or learns into a buffer that the log can reuse.
     pub(crate) fn keep(&mut self, bytes: &[u8]) -> Buffer {
         self.buffers.copy_of(bytes)

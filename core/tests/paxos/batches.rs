@@ -1,8 +1,9 @@
 //! How commands are collected into batches, how much room a replica reports, and when an idle journal writes its mark.
 
-use crate::common::{elected, propose, tick};
+use crate::common::{elected, propose, sent, tick};
 use seedfast_core::client::{REQUEST_HEADER, Request, Response, Status, Verb};
 use seedfast_core::journal::Options;
+use seedfast_core::paxos::wire::kind;
 use seedfast_core::process::Room;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Duration, Input, Process, SessionId};
@@ -104,8 +105,8 @@ fn a_leader_accepts_as_many_commands_as_it_reports_room_for() {
 }
 
 /// Returns a cluster whose leader has limited its bytes in flight, because its followers paused under load.
-fn after_a_pause() -> (TestCluster, usize) {
-    let (mut cluster, leader) = elected(3, |_| {});
+fn after_a_pause(mut cluster: TestCluster) -> (TestCluster, usize) {
+    let leader = cluster.elect();
     cluster.run(Duration::from_millis(200));
     let unlimited = cluster.nodes[leader].replica.room(GROUP);
     propose(&mut cluster, leader, SessionId::NONE, 1, &[7; 20_000]);
@@ -122,7 +123,7 @@ fn after_a_pause() -> (TestCluster, usize) {
 #[test]
 fn a_leader_that_limits_its_bytes_in_flight_refuses_nothing_that_it_reported_room_for() {
     for size in [8, 300, 5_000, 200_000] {
-        let (mut cluster, leader) = after_a_pause();
+        let (mut cluster, leader) = after_a_pause(TestCluster::new(3, |_| {}));
         let clients = Clients::new(1 << 20);
         let connections = [(); 3].map(|()| clients.connect());
         let count = (600_000 / size).min(600) as u64;
@@ -144,6 +145,21 @@ fn a_leader_that_limits_its_bytes_in_flight_refuses_nothing_that_it_reported_roo
         let done = statuses.iter().filter(|status| **status == Status::Done).count();
         assert_eq!((done as u64, statuses.len() as u64), (count, count), "commands of {size} bytes");
     }
+}
+
+#[test]
+fn a_limit_for_narrow_links_does_not_replace_that_of_the_journal() {
+    // The next leader has room for one segment of open slots, which is little more than one full batch.
+    let format = Options { copy: 512, area: 4096, segment: 32 << 10, segments: 4 };
+    let cluster =
+        TestCluster::with_log(3, &format, |config| (config.batch_bytes, config.eager) = (31 << 10, 32));
+    let (mut cluster, leader) = after_a_pause(cluster);
+    let before = sent(&cluster, kind::ACCEPT);
+    for sequence in 2..6 {
+        cluster.now += Duration::from_millis(2).as_nanos();
+        propose(&mut cluster, leader, SessionId::NONE, sequence, &[7; 1_000]);
+    }
+    assert_eq!(sent(&cluster, kind::ACCEPT) - before, 1);
 }
 
 #[test]

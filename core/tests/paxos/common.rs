@@ -2,7 +2,8 @@
 
 use seedfast_core::client::Verb;
 use seedfast_core::paxos::Config;
-use seedfast_core::{Duration, Input, Kind, SessionId};
+use seedfast_core::paxos::wire::Message;
+use seedfast_core::{Buffer, Duration, Input, Kind, NodeId, SessionId};
 use seedfast_testkit::cluster::TestCluster;
 
 /// Creates a cluster that has elected a leader and is idle, and returns its leader, too.
@@ -52,6 +53,23 @@ pub(crate) fn propose(
     let request = cluster.nodes[leader].inbox.pop_back().expect("it was just queued");
     cluster.turn(leader, request);
     cluster.turn(leader, Input::EndOfBurst);
+}
+
+/// Returns a batch of one command outside every session.
+pub(crate) fn batch(payload: &[u8]) -> Buffer {
+    let mut bytes = vec![0; 8];
+    bytes.extend(1_u32.to_le_bytes());
+    bytes.extend([0; 24]);
+    bytes.push(Verb::Once as u8);
+    bytes.extend((payload.len() as u32).to_le_bytes());
+    bytes.extend(payload);
+    Buffer::from(bytes)
+}
+
+/// Delivers `message` from `from` to `to`, ends the burst and completes the resulting writes.
+pub(crate) fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
+    cluster.deliver(to, NodeId(from), message);
+    cluster.settle_node(to);
 }
 
 /// Whether node `id` runs and is the leader.

@@ -1,32 +1,15 @@
 //! A decided value stays decided over later votes and restarts, and a leader that was replaced without noticing never
 //! sends its clients the results of another leader's decisions.
 
-use crate::common::{elected, propose, restart, started};
+use crate::common::{batch, deliver, elected, propose, restart, started};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::wire::{Accept, Entry, Learn, Message, PreVote, PreVoteReply, Promise};
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_core::{Buffer, Input, NodeId, SessionId};
+use seedfast_core::{Input, NodeId, SessionId};
 use seedfast_testkit::cluster::{ADDRESS, TestCluster};
 
-/// A batch of one command outside every session.
-fn batch(payload: u64) -> Buffer {
-    let mut bytes = vec![0; 8];
-    bytes.extend(1_u32.to_le_bytes());
-    bytes.extend([0; 24]);
-    bytes.push(Verb::Once as u8);
-    bytes.extend(8_u32.to_le_bytes());
-    bytes.extend(payload.to_le_bytes());
-    Buffer::from(bytes)
-}
-
 fn entry(slot: Slot, ballot: Ballot, payload: u64) -> Entry {
-    Entry { slot, ballot, id: ValueId(payload), value: batch(payload) }
-}
-
-/// Delivers `message` from `from` to `to`, ends the burst and completes the resulting writes.
-fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
-    cluster.deliver(to, NodeId(from), message);
-    cluster.settle_node(to);
+    Entry { slot, ballot, id: ValueId(payload), value: batch(&payload.to_le_bytes()) }
 }
 
 /// I3.

@@ -5,6 +5,7 @@ mod catch_up;
 mod common;
 mod control;
 mod decided;
+mod gaps;
 mod implausible;
 mod lab;
 mod leases;

@@ -154,12 +154,12 @@ impl Leader {
     fn window_left(&self, acceptor: &Acceptor, storage: &Storage) -> u64 {
         let (config, decided) = (&acceptor.config, acceptor.log.decided());
         let in_flight = self.next.0.saturating_sub(decided.0);
-        let left = u64::from(config.window).saturating_sub(in_flight);
+        let mut left = u64::from(config.window).saturating_sub(in_flight);
         if self.pace.limit() < u64::MAX {
             // The links to a quorum carry less than the clients write. Batches are small then. With one at a time,
             // clients wait outside the replica and are not refused.
             let is_free = in_flight == 0 || self.bytes_in_flight(acceptor) < self.pace.limit();
-            return left.min(u64::from(is_free));
+            left = left.min(u64::from(is_free));
         }
         // A new leader may have voted for another value in each of these slots, and counts a no-op for each.
         let votes = |bytes: usize| vote_of(Some(bytes)) + vote_of(None);

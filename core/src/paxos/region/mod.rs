@@ -222,10 +222,10 @@ impl Paxos {
 
     /// Records that an accept came as a message, and returns what its votes may take.
     #[inline]
-    pub(crate) fn note_accept(&mut self) -> Allowance {
-        let Some(region) = &mut self.region else { return Allowance::Message { reserved: 0 } };
+    pub(crate) fn note_accept(&mut self, commit: Slot) -> Allowance {
+        let Some(region) = &mut self.region else { return Allowance::Message { commit, reserved: 0 } };
         region.progress.is_bypassed = true;
-        Allowance::Message { reserved: region.progress.until.saturating_sub(region.progress.head) }
+        Allowance::Message { commit, reserved: region.progress.until.saturating_sub(region.progress.head) }
     }
 
     /// Records a commit index of the promised ballot. If this node lacks votes below it, they may be in the ring.
@@ -434,7 +434,9 @@ impl Region {
         }
         // This node cannot refuse what the leader writes, so it offers only a part of the room in its journal, and
         // leaves half of the slots in which it votes to messages.
-        let until = (progress.released + self.ring).min(progress.head + turn.storage.journal.spare() / 4);
+        let spare =
+            turn.storage.journal.spare().saturating_sub(acceptor.room_for_gaps(progress.commit, turn));
+        let until = (progress.released + self.ring).min(progress.head + spare / 4);
         let slots = config.votes_ahead() / 2;
         let (until, below) = (until.max(progress.until), acceptor.log.decided().plus(slots));
         // Each offer costs the leader a receive, so one is sent only when half of the last one is used up.
