@@ -134,8 +134,10 @@ impl Fetching {
         let expected = SLOW_RATE * (now.monotonic.since(self.since).as_nanos() / 1_000_000_000);
         // The second half has its own deadline, because a source can become slow at any time.
         let halves = if self.arrived() < self.name.bytes / 2 { 1 } else { 2 };
-        self.since + self.timeout.times(halves) <= now.monotonic
-            && self.arrived() < expected.min(self.name.bytes)
+        let is_late = self.since + self.timeout.times(halves) <= now.monotonic;
+        // After one long gap between responses, several requests would take many seconds to become overdue.
+        let has_stopped = self.silent > 0 && self.responded + self.timeout.over(2) <= now.monotonic;
+        has_stopped || (is_late && self.arrived() < expected.min(self.name.bytes))
     }
 
     /// Records that the piece was written.
