@@ -93,6 +93,7 @@ settings! {
     any_percent = 0, "any-percent", 0..=100, before 0, "The percentage of operations that use any command of the store, if `keys` is not 0.";
     scan_percent = 0, "scan-percent", 0..=100, before 0, "The percentage of these commands that list keys, in version 3; with RESP clients, of the commands of scripts.";
     large_percent = 0, "large-percent", 0..=100, before 0, "The percentage of these commands that have the maximum length.";
+    expiring_keys = 0, "expiring-keys", 0..=4_096, before 0, "The number of keys that a few of these commands set with one deadline.";
     openings = 0, "openings", 0..=4_096, before 0, "The number of sessions that the first client opens and does not use.";
     think_micros = 0, "think-micros", 0..=10_000_000, "The longest pause between two operations of a client.";
     attempt_millis = 300, "attempt-millis", 1..=60_000, "The maximum time without a response after which a client tries another node.";
@@ -169,6 +170,11 @@ impl Workload {
     /// cannot determine the correct replies to commands that depend on all keys.
     pub fn has_unnamed(&self) -> bool {
         self.resp + self.scripts + self.patient + self.smallest > 0
+    }
+
+    /// Returns the most bytes that the keys with one deadline take in a snapshot, with the replies for them.
+    pub(crate) fn expiring_bytes(&self) -> u64 {
+        80 * self.expiring_keys
     }
 
     /// Returns the percentage of commands that list keys, which is zero before version 3.

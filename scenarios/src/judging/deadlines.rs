@@ -25,7 +25,8 @@ impl Deadlines {
     /// The deadlines for a group of this configuration in the world of `schedule`.
     pub fn of(config: &Config, schedule: &Schedule, workload: &Workload) -> Self {
         let (network, disk) = (&schedule.network, &schedule.disk);
-        let (latency, write) = (network.latency_max, disk.write_max + disk.sync_max);
+        // A process has one sync in flight, so a write may wait for one of each other group.
+        let (latency, write) = (network.latency_max, workload.groups * (disk.write_max + disk.sync_max));
         // A round trip for the pre-vote and one for phase 1; the candidate makes its promise durable, and a voter its
         // own, after the write that is already in flight.
         let phase_one = Duration::from_nanos(4 * latency + 3 * write);
@@ -35,10 +36,14 @@ impl Deadlines {
         let doubled = if phase_one > config.election_min { phase_one.times(8) } else { Duration::ZERO };
         // Pieces are transferred one after the other: each is requested, read, sent and written.
         let piece = 2 * latency + 2 * write;
-        let command = piece * (workload.padding + OVERHEAD) / u64::from(config.piece_bytes);
-        // If a leader's links carry less than the clients send, it has to refuse some too.
+        let stored = workload.padding + OVERHEAD + workload.expiring_bytes() / workload.commands.max(1);
+        let command = piece * stored / u64::from(config.piece_bytes);
+        // If a leader's links carry less than the clients send, it has to refuse some too. Refusals are counted from
+        // the end of the last impairment, so only a permanent one excuses them.
         let narrowest = schedule.faults.iter().filter_map(|timed| match timed.fault {
-            Fault::Impair { how: Impairment::FarAway { throttle, .. }, .. } => Some(throttle),
+            Fault::Impair { how: Impairment::FarAway { throttle, .. }, lasts: None, .. } => {
+                Some(throttle / workload.groups)
+            }
             _ => None,
         });
         // If each slot holds one command, all requests in flight fit into the window and the open batch, and take no

@@ -12,13 +12,13 @@ use crate::workload::{self, Workload};
 use seedfast_core::groups::{Groups, addressed};
 use seedfast_core::random::mix;
 use seedfast_core::{
-    BufferMut, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox,
-    Process, Range,
+    BufferMut, Geometry, GroupId, Incarnation, Input, Instant, NodeId, Now, ObservationKind, Outbox, Process,
+    Range,
 };
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, ClientOutput, Fault, Formatted, Plan, Probe, Progress, Scenario,
-    Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, Probe, Progress,
+    Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 
@@ -133,6 +133,16 @@ impl GroupsScene {
     }
 }
 
+/// Returns one device that consists of the equal `ranges` of the groups.
+fn join(ranges: Formatted) -> Formatted {
+    let (geometry, mut contents) = (ranges[0].0, Vec::new());
+    let capacity = geometry.capacity * ranges.len() as u64;
+    for (index, (_, writes)) in (0..).zip(ranges) {
+        contents.extend(writes.into_iter().map(|(at, bytes)| (index * geometry.capacity + at, bytes)));
+    }
+    vec![(Geometry { capacity, ..geometry }, contents)]
+}
+
 impl Scene for GroupsScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let processes = self.scenes.iter_mut().map(|scene| scene.process(node)).collect();
@@ -142,12 +152,21 @@ impl Scene for GroupsScene {
 
     fn devices(&mut self, node: NodeId) -> Formatted {
         let ranges: Formatted = self.scenes.iter_mut().flat_map(|scene| scene.devices(node)).collect();
-        let (geometry, mut contents) = (ranges[0].0, Vec::new());
-        self.share = geometry.capacity;
-        for (index, (_, writes)) in (0..).zip(ranges) {
-            contents.extend(writes.into_iter().map(|(at, bytes)| (index * self.share + at, bytes)));
-        }
-        vec![(Geometry { capacity: self.share * self.scenes.len() as u64, ..geometry }, contents)]
+        self.share = ranges[0].0.capacity;
+        join(ranges)
+    }
+
+    fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
+        join(self.scenes.iter_mut().flat_map(|scene| scene.replacement_devices(node, lost)).collect())
+    }
+
+    fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        let Range { at, length } = damage.range;
+        (0..).zip(&self.scenes).all(|(index, scene)| {
+            let within = |offset: u64| offset.saturating_sub(index * self.share).min(self.share);
+            let range = Range { at: within(at), length: within(at + length) - within(at) };
+            range.length == 0 || scene.may_damage(&Damage { range, ..*damage })
+        })
     }
 
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
@@ -162,7 +181,14 @@ impl Scene for GroupsScene {
         }
         let (group, bytes) = (usize::from(seen.bytes[0]), &seen.bytes[1..]);
         let devices = seen.devices.part(Range { at: group as u64 * self.share, length: self.share });
-        self.scenes[group].observe(Seen { bytes, devices, ..seen }).map_err(|found| self.blame(group, found))
+        self.scenes[group]
+            .observe(Seen { bytes, devices, ..seen })
+            .map_err(|found| self.blame(group, found))?;
+        // A group that refuses its range of the device stops the whole process.
+        if self.scenes[group].refuses(seen.node) {
+            self.scenes.iter_mut().for_each(|scene| scene.share_refusal(seen.node));
+        }
+        Ok(())
     }
 
     fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
@@ -172,6 +198,10 @@ impl Scene for GroupsScene {
     fn healed(&mut self, at: Instant) {
         self.scenes.iter_mut().for_each(|scene| scene.healed(at));
         self.addresses.iter().for_each(AddressBook::complete);
+    }
+
+    fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
+        self.scenes.iter_mut().for_each(|scene| scene.impaired(at, node, is));
     }
 
     fn focus(&self) -> Option<NodeId> {
@@ -253,7 +283,5 @@ impl Process for Labelling {
         self.groups.turn(now, input, out);
     }
 
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.groups.describe(kind, frame)
-    }
+    super::forward_queries_to!(groups);
 }

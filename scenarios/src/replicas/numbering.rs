@@ -11,11 +11,8 @@ use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::observe::{MembersSeen, Observation, VoteSeen};
 use seedfast_core::paxos::{Ballot, MemberChange, Slot};
-use seedfast_core::process::Room;
 use seedfast_core::random::{Random, mix};
-use seedfast_core::{
-    GroupId, Incarnation, Input, Kind, NodeId, Now, OperationId, Outbox, Output, PeerSet, Process,
-};
+use seedfast_core::{Incarnation, Input, NodeId, Now, OperationId, Outbox, Output, PeerSet, Process};
 
 /// The numbering of the replicas in one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -292,21 +289,7 @@ impl Process for Renumbered {
         out.swap(&mut outputs);
     }
 
-    fn room(&self, group: GroupId) -> Room {
-        self.process.room(group)
-    }
-
-    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
-        self.process.response_size(group, request)
-    }
-
-    fn describe_state(&self) -> Option<String> {
-        self.process.describe_state()
-    }
-
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.process.describe(kind, frame)
-    }
+    super::forward_queries_to!(process);
 }
 
 #[cfg(test)]

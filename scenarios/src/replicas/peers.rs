@@ -1,8 +1,7 @@
 //! Carries out [`Output::Peer`] in scenarios without the real transport: a node exchanges frames only with peers whose
 //! addresses it has, and never again with one that it has removed.
 
-use seedfast_core::process::Room;
-use seedfast_core::{GroupId, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process};
+use seedfast_core::{Input, NodeId, Now, Outbox, Output, PeerSet, Process};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -64,19 +63,5 @@ impl Process for PeerFilter {
         }
     }
 
-    fn room(&self, group: GroupId) -> Room {
-        self.process.room(group)
-    }
-
-    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
-        self.process.response_size(group, request)
-    }
-
-    fn describe_state(&self) -> Option<String> {
-        self.process.describe_state()
-    }
-
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.process.describe(kind, frame)
-    }
+    super::forward_queries_to!(process);
 }

@@ -1,7 +1,6 @@
 //! Devices that a node was given by mistake, or whose contents no crash can produce. Each leads to one row of the table
 //! in `docs/internals/journal.md`. Whether a node refuses such a device or recovers from it, it must not serve wrong data.
 
-use crate::paxos_scene::GROUP;
 use seedfast_core::journal::frame::{self, Header, LAST, RecordKind};
 use seedfast_core::journal::metadata::METADATA_SEED;
 use seedfast_core::journal::{DeviceOrigin, Head, Identity, Layout, Metadata, Options, format};
@@ -27,7 +26,7 @@ pub fn device(kind: u64, identity: &Identity, geometry: Geometry, options: &Opti
         kind: RecordKind::Promise as u8,
         flags: LAST,
         length: 0,
-        group: GROUP,
+        group: identity.group,
         cluster: CLUSTER,
         slot: 0,
         ballot: 256 * number,
@@ -145,6 +144,7 @@ pub fn replacement(founding: Identity, time: u32) -> Identity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::paxos_scene::GROUP;
     use crate::rested::run_recovery;
     use seedfast_core::Incarnation;
     use seedfast_core::blocking::RecoveryOutcome;

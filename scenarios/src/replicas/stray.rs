@@ -11,7 +11,6 @@ use seedfast_core::paxos::wire::{
     Accept, Address, CatchUp, Entry, Heartbeat, Learn, Message, PreVote, Prepare,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_core::process::Room;
 use seedfast_core::random::Random;
 use seedfast_core::{Buffer, ClusterId, GroupId, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process};
 
@@ -34,6 +33,7 @@ pub struct Straying {
     kinds: u64,
     me: NodeId,
     cluster: ClusterId,
+    group: GroupId,
     random: Random,
     kept: Vec<(PeerSet, Kind, Buffer)>,
 }
@@ -45,7 +45,7 @@ impl Straying {
             return process;
         }
         let (me, cluster, random) = (NodeId(0), ClusterId(0), Random::new(&[0; 32]));
-        Box::new(Straying { process, kinds, me, cluster, random, kept: Vec::new() })
+        Box::new(Straying { process, kinds, me, cluster, group: GROUP, random, kept: Vec::new() })
     }
 
     /// Keeps some of the messages that were just sent, and sends one that was kept earlier.
@@ -53,7 +53,7 @@ impl Straying {
         if self.random.below(REPEATS) == 0 && !self.kept.is_empty() {
             let index = self.random.below(self.kept.len() as u64) as usize;
             let (to, kind, frame) = self.kept[index].clone();
-            out.send(to, kind, GROUP, frame);
+            out.send(to, kind, self.group, frame);
         }
         for message in sent {
             if self.random.below(KEEPS) > 0 {
@@ -124,7 +124,8 @@ impl Process for Straying {
         self.process.turn(now, input, out);
         let mut sent = Vec::new();
         for output in &out.outputs()[earlier..] {
-            if let Output::Send { to, kind, frame, .. } = output {
+            if let Output::Send { to, kind, group, frame } = output {
+                self.group = *group;
                 sent.push((*to, *kind, frame.clone()));
             }
         }
@@ -137,19 +138,5 @@ impl Process for Straying {
         }
     }
 
-    fn room(&self, group: GroupId) -> Room {
-        self.process.room(group)
-    }
-
-    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
-        self.process.response_size(group, request)
-    }
-
-    fn describe_state(&self) -> Option<String> {
-        self.process.describe_state()
-    }
-
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.process.describe(kind, frame)
-    }
+    super::forward_queries_to!(process);
 }

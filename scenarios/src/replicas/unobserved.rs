@@ -4,8 +4,7 @@
 //! [`Compared`] passes every input to two replicas, only one of which records observations, and compares the effects
 //! of each turn.
 
-use seedfast_core::process::Room;
-use seedfast_core::{GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, Process};
+use seedfast_core::{Input, Now, ObservationKind, Outbox, Output, Process};
 
 /// A process, and the same process without observations.
 pub struct Compared {
@@ -53,21 +52,7 @@ impl Process for Compared {
         }
     }
 
-    fn room(&self, group: GroupId) -> Room {
-        self.observed.room(group)
-    }
-
-    fn response_size(&self, group: GroupId, request: &[u8]) -> usize {
-        self.observed.response_size(group, request)
-    }
-
-    fn describe_state(&self) -> Option<String> {
-        self.observed.describe_state()
-    }
-
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.observed.describe(kind, frame)
-    }
+    super::forward_queries_to!(observed);
 }
 
 #[cfg(test)]

@@ -14,10 +14,11 @@ macro_rules! has_fault {
     };
 }
 
-const FEATURES: [RunTrait; 12] = [
+const FEATURES: [RunTrait; 13] = [
     ("leases", |plan| plan.workload["clock-drift"] > 0, &["read-with-lease"]),
     ("follower reads", |plan| plan.workload["anywhere-percent"] > 0, &["read-at-follower"]),
     ("expiry", |plan| plan.workload["keys"] > 0, &["effect.expiry"]),
+    ("mass expiry", |plan| plan.workload["expiring-keys"] > 0, &["effect.mass-expiry"]),
     ("transactions", |plan| plan.workload["keys"] > 0, &["effect.transaction"]),
     ("members", |plan| plan.workload["spares"] > 0, &["learner-promoted", "member-removed"]),
     ("transfers", |plan| has_command(plan, "transfer"), &["took-over"]),
@@ -51,20 +52,13 @@ const FAULTS: [RunTrait; 19] = [
     ("impairments", has_fault!(Fault::Impair { .. }), &[]),
 ];
 
-const PERMANENT_FAULTS: &[&str] = &["damage", "lost devices", "impairments"];
-
-/// The pairs that no plan has.
-const APART: [(&str, &[&str]); 5] = [
+/// The pairs that cannot exist.
+const APART: [(&str, &[&str]); 3] = [
     // A clock that stops breaks the bound on which leases rest.
     ("leases", &["frozen clocks"]),
     ("follower reads", &["frozen clocks"]),
     // A process with several groups gives them no regions.
     ("groups", &["one-sided accepts"]),
-    // These exist, but are not drawn. Their judges assume that a group has its devices and links to itself.
-    ("groups", PERMANENT_FAULTS),
-    // These faults spare a majority of the nodes, which need not be one of the voters. `reconfiguration` replaces a member
-    // that has lost its device.
-    ("members", PERMANENT_FAULTS),
 ];
 
 fn has_command(plan: &Plan, word: &str) -> bool {

@@ -3,6 +3,8 @@
 use super::Answered;
 use super::operations::{PlannedOperation, ReadMode};
 use crate::history::{Key, OperationIndex};
+use crate::replicas::old_build::lacks_request;
+use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Instant, NodeId, SessionId};
@@ -158,6 +160,13 @@ impl Call {
     pub(super) fn is_answered_by(&self, response: &Response<'_>) -> bool {
         let opened = self.what == CallKind::Open && response.status == Status::Done;
         response.sequence == self.sequence && (opened || response.session == self.session)
+    }
+
+    /// Whether the old builds of `workload` lack this request, or their version does. The audit of the leader judges
+    /// whether the group still has that version.
+    pub(super) fn may_be_unsupported(&self, workload: &Workload) -> bool {
+        let verb = if self.staleness.is_some() { Verb::QueryAnywhere } else { self.verb };
+        workload.old_builds_millis > 0 && lacks_request(workload.old_version as u8, verb, &self.payload)
     }
 
     /// Sends the request to `to`.

@@ -3,6 +3,7 @@
 //! The correct reply is not computed here, but by the copy of the store that executes the log
 //! ([`replay`](crate::oracles::replay)) and, for keys that only one connection uses, by `own`.
 
+use crate::workload::Workload;
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};
 use seedfast_kv::{Command, ExpireIf, Expiry, ScanCursor, integer::Decimal};
@@ -12,6 +13,8 @@ use seedfast_sim::WALL_EPOCH;
 const SET_HEADER: usize = 10;
 /// Number of keys that may hold values of the maximum length. It is small, so that the state stays small.
 pub const LARGE_KEYS: u64 = 4;
+/// The percentage of commands that set many keys with one deadline, if the workload has such keys.
+const MASS_EXPIRY_PERCENT: u64 = 4;
 
 /// The commands that may be drawn.
 #[derive(Clone, Copy, Debug)]
@@ -57,20 +60,28 @@ impl CommandScope<'_> {
         }
     }
 
+    /// Draws the next command of a client of `workload`.
+    pub(super) fn draw_for(&self, workload: &Workload, random: &mut Random, fresh: u64) -> DrawnCommand {
+        let scans = workload.scans_of_hundred();
+        if self.wild && workload.expiring_keys > 0 && random.below(100) < MASS_EXPIRY_PERCENT {
+            self.expiring_together(random, workload.expiring_keys)
+        } else if self.wild && scans > 0 && random.below(100) < scans {
+            // A flush is left out: the judges of lists and registers take every change from the history of their key.
+            self.on_all_keys(random, fresh, false)
+        } else {
+            self.draw(random, fresh)
+        }
+    }
+
     /// Draws several commands in a transaction. Some transactions are conditional on a key's revision, which may be old
     /// or not reached yet.
     fn transaction(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
         let parts: Vec<Vec<u8>> = (0..random.below(5)).map(|_| self.small(random, fresh).payload).collect();
-        let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let mut block = Vec::new();
         watched(random.below(500), &self.key(random, 0), &mut block);
         let blocks = [block.as_slice()];
         let watched = if self.wild && random.below(2) == 0 { &blocks[..] } else { &[] };
-        let command = Command::Transaction { watched: watched.into(), commands: parts.as_slice().into() };
-        let mut payload = Vec::new();
-        command.encode(&mut payload);
-        let too_long = payload.len() > self.longest;
-        DrawnCommand { payload, is_read: command.is_read_only(), too_long }
+        self.in_transaction(watched, &parts)
     }
 
     /// Draws a command that lists keys or, if `may_flush`, removes them all. Some are inside a transaction.
@@ -95,9 +106,24 @@ impl CommandScope<'_> {
             return DrawnCommand { payload, is_read: command.is_read_only(), too_long: false };
         }
         let parts = [self.small(random, fresh).payload, payload, self.small(random, fresh).payload];
-        let parts = parts.each_ref().map(Vec::as_slice);
-        let command =
-            Command::Transaction { watched: [].as_slice().into(), commands: parts.as_slice().into() };
+        self.in_transaction(&[], &parts)
+    }
+
+    /// Draws a transaction that sets the first `count` keys with one deadline.
+    fn expiring_together(&self, random: &mut Random, count: u64) -> DrawnCommand {
+        let (expiry, condition) = (Expiry::After(1 + random.below(1_000) as i64), Condition::Always);
+        let set = |number| {
+            let (key, mut part) = (format!("{}{number}", self.prefix).into_bytes(), Vec::new());
+            Command::Set { key: &key, value: b"7", condition, return_old: false, expiry }.encode(&mut part);
+            part
+        };
+        self.in_transaction(&[], &(0..count).map(set).collect::<Vec<_>>())
+    }
+
+    /// Encodes a transaction of the encoded commands `parts`.
+    fn in_transaction(&self, watched: &[&[u8]], parts: &[Vec<u8>]) -> DrawnCommand {
+        let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+        let command = Command::Transaction { watched: watched.into(), commands: parts.as_slice().into() };
         let mut payload = Vec::new();
         command.encode(&mut payload);
         let too_long = payload.len() > self.longest;

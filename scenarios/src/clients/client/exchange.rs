@@ -199,6 +199,13 @@ impl WorkloadClient {
                     self.back_off(index, turn.now, 5 * MILLI, 80 * MILLI);
                 }
             }
+            // The RESP server sends some reads through the log.
+            Status::InDoubt if call.verb == Verb::Query && !self.anonymous => {
+                self.problem(
+                    turn.ledger,
+                    "a read outside the log is in doubt, although it has no effect".into(),
+                );
+            }
             Status::InDoubt if call.must_not_retry() => self.finish(index, OperationEnd::Info, cause, turn),
             Status::InDoubt => {
                 if call.to == node {
@@ -211,7 +218,7 @@ impl WorkloadClient {
             {
                 self.finish(index, OperationEnd::Fail, cause, turn);
             }
-            Status::Unsupported if self.workload.old_builds_millis > 0 => {
+            Status::Unsupported if call.may_be_unsupported(&self.workload) => {
                 call.refusals += 1;
                 let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
                 self.finish(index, end, cause, turn);
@@ -219,7 +226,7 @@ impl WorkloadClient {
             Status::Unsupported => self.violated(
                 "I38",
                 turn.ledger,
-                "a group of the newest version refused a command as too new".into(),
+                "a request that every build of the run supports was refused as too new".into(),
             ),
             Status::Malformed => {
                 let what = format!(
@@ -311,8 +318,15 @@ impl WorkloadClient {
                 }
                 Ok(OperationEnd::Info)
             }
-            CallKind::Operation(operation) => operation.end(response.payload).inspect(|end| {
-                self.verbs.record(&operation, end);
+            CallKind::Operation(operation) => operation.end(response.payload).and_then(|end| {
+                if end == OperationEnd::Fail && !operation.may_exceed_limit(&self.workload) {
+                    return Err(format!(
+                        "{:?} of {} was refused below every limit",
+                        operation.function, operation.key
+                    ));
+                }
+                self.verbs.record(&operation, &end);
+                Ok(end)
             }),
             CallKind::Any { too_long: true } => {
                 Err("a command was executed although it exceeds the maximum length".into())

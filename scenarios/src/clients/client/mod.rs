@@ -387,13 +387,7 @@ impl WorkloadClient {
                 large_percent,
                 wild: !self.workload.has_unnamed(),
             };
-            // A flush is left out: the judges of lists and registers take every change from the history of their key.
-            let scans = self.workload.scans_of_hundred();
-            let drawn = if scope.wild && scans > 0 && self.random.below(100) < scans {
-                scope.on_all_keys(&mut self.random, fresh, false)
-            } else {
-                scope.draw(&mut self.random, fresh)
-            };
+            let drawn = scope.draw_for(&self.workload, &mut self.random, fresh);
             let too_long = drawn.too_long;
             (drawn, CallKind::Any { too_long })
         };

@@ -1,10 +1,11 @@
 //! The operations that a client sends to the store, and the interpretation of the store's replies.
 
 use crate::history::{Function, Key, OperationEnd, ReadValue};
+use crate::paxos_scene::store_limits;
 use crate::workload::Workload;
 use seedfast_core::random::Random;
 use seedfast_kv::integer::{Decimal, parse};
-use seedfast_kv::{Command, Error, Reply};
+use seedfast_kv::{Command, Error, Limits, Reply};
 use std::collections::BTreeMap;
 
 pub use crate::compat::names::client_operations::*;
@@ -77,6 +78,23 @@ impl PlannedOperation {
                 Command::PushRight { key, elements: elements.as_slice().into() }.encode(out);
             }
         }
+    }
+
+    /// Whether the store may refuse the operation in a run of `workload`, because of a limit that applies to it.
+    pub(super) fn may_exceed_limit(&self, workload: &Workload) -> bool {
+        let limits = store_limits(workload);
+        // An element has a number and a length besides its padding.
+        let element = workload.padding as usize + 32;
+        let list = (workload.commands as usize + 1) * element;
+        // Any other client may have filled a small store.
+        let may_be_full = limits.total < Limits::DEFAULT.total || list > limits.total;
+        self.key.to_string().len() > limits.key
+            || match self.function {
+                Function::Read => list > limits.reply,
+                Function::Delete => false,
+                Function::Append { .. } => may_be_full || element > limits.value || list > limits.list,
+                _ => may_be_full || element > limits.value,
+            }
     }
 
     /// Interprets the store's reply as the result of the operation.

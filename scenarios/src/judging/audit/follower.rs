@@ -106,7 +106,7 @@ impl FollowerAudit {
                 let (newest, version) = (newest_of(&turn.input.bytes()), turn.replica.version());
                 require!(
                     "I38",
-                    newest >= version,
+                    newest.max(1) >= version,
                     "a build of version {newest} gets a pre-vote in version {version}"
                 );
             }

@@ -2,7 +2,7 @@
 //! ones, and takes part only as a learner. It reports so only if a fault really destroyed its durable state.
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
-use seedfast_core::{Incarnation, NodeId};
+use seedfast_core::{Incarnation, NodeId, PeerSet};
 
 #[derive(Clone, Copy, Default)]
 struct NodeDamage {
@@ -31,6 +31,11 @@ impl Amnesia {
     /// Whether durable state of `node` was destroyed.
     pub fn is_struck(&self, node: usize) -> bool {
         self.nodes[node].struck
+    }
+
+    /// The nodes for which [`is_struck`](Self::is_struck) holds.
+    pub(super) fn struck_nodes(&self) -> PeerSet {
+        (0..self.nodes.len()).filter(|node| self.is_struck(*node)).map(|node| NodeId(node as u8)).collect()
     }
 
     /// Whether `node` reported the loss and is therefore only a learner.

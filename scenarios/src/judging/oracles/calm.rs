@@ -21,6 +21,8 @@ pub struct Calm {
     longest: Option<Duration>,
     /// Whether every clock shows the true time.
     has_exact_clocks: bool,
+    /// Whether followers serve reads.
+    has_follower_reads: bool,
 }
 
 impl Calm {
@@ -39,7 +41,14 @@ impl Calm {
         let is_even = network.tail == 0 && disk.stall == 0;
         let slack = Duration::from_millis(5);
         let longest = is_even.then_some(Duration::from_nanos(way) + config.gather + slack);
-        Some(Calm { longest, has_exact_clocks: schedule.clocks.is_empty() })
+        Some(Calm { longest, has_exact_clocks: schedule.clocks.is_empty(), has_follower_reads: false })
+    }
+
+    /// Allows for reads at followers. They wait for the next heartbeat, and may show keys that have just expired.
+    pub(crate) fn with_follower_reads(self, config: &Config) -> Self {
+        // The leader's clock may be slow.
+        let longest = self.longest.map(|longest| longest + config.heartbeat.times(2));
+        Calm { longest, has_exact_clocks: false, has_follower_reads: true }
     }
 
     /// What the leader's wall clock shows at `now`, if that is certain. Long delays can cause a change of the leader,
@@ -62,8 +71,9 @@ impl Calm {
                 (AttemptOutcome::Answered(_), Some(longest)) if took > longest => {
                     format!("answered after {took:?}, and its messages and writes take {longest:?} at most")
                 }
-                // The client retries, and its next attempt may be fast.
-                (AttemptOutcome::Closed, Some(longest)) if took > longest => {
+                // The client retries, and its next attempt may be fast. The response of a follower is not recorded if the
+                // leader has answered a retry before.
+                (AttemptOutcome::Closed, Some(longest)) if took > longest && !self.has_follower_reads => {
                     format!(
                         "not answered within {took:?}, and its messages and writes take {longest:?} at most"
                     )

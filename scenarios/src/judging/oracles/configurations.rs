@@ -57,6 +57,20 @@ impl Configurations {
         self.chain[self.chain.len() - 1].members
     }
 
+    /// Returns the voters of each earlier configuration that no `intact` one of them has left. These may not be able to
+    /// learn that its stop-sign is decided.
+    pub(super) fn unfinished(&self, intact: PeerSet) -> Vec<PeerSet> {
+        let has_left = |members: &MembersSeen| {
+            members
+                .voters
+                .and(intact)
+                .iter()
+                .any(|node| self.nodes[usize::from(node.0)] > members.epoch as usize)
+        };
+        let earlier = self.chain.iter().rev().skip(1).map(|oracles| oracles.members);
+        earlier.filter(|members| !has_left(members)).map(|members| members.voters).collect()
+    }
+
     fn push(&mut self, members: MembersSeen, promises: TruthfulPromises) {
         let (phase_one, majority) = (PhaseOne::new(members.voters), Majority::new(members.voters.len()));
         self.chain.push(ConfigurationOracles {

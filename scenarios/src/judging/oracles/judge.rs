@@ -35,7 +35,7 @@ pub struct Judge {
     digests: Digests,
     acknowledged: Acknowledged,
     amnesia: Amnesia,
-    liveness: Liveness,
+    pub(crate) liveness: Liveness,
     stranded: Stranded,
     service: ServiceOracles,
     fresh: Option<CommandSeen>,
@@ -75,9 +75,10 @@ impl Judge {
         let members = self.configurations.latest();
         let mut learner = members.all.iter().filter(|node| !members.voters.contains(*node));
         let is_able =
-            |node: usize| !self.amnesia.is_struck(node) && !self.liveness.is_excused(node, &self.amnesia);
+            |node: usize| !self.amnesia.is_amnesiac(node) && !self.liveness.is_excused(node, &self.amnesia);
+        // A quorum and the learner are a quorum after the promotion too, but an impaired leader may not reach them.
         members.epoch < self.planned
-            || (learner.next().is_some() && members.all.iter().all(|node| is_able(node.0.into())))
+            || (learner.any(|node| is_able(node.0.into())) && !self.service.has_impaired_leader())
     }
 
     /// Judges one step. The order of the oracles puts causes before their consequences, so that a step that violates
@@ -162,12 +163,16 @@ impl Judge {
         self.prefix.see(by, step)?;
         self.agreement.see(by, step)?;
         self.validity.see(by, step)?;
-        let before = self.configurations.latest().epoch;
+        let before = self.configurations.latest();
         self.configurations.see(by, step)?;
         let members = self.configurations.latest();
-        if members.epoch != before {
+        if members.epoch != before.epoch {
             self.liveness.set_members(members.voters, members.all);
+            self.liveness.disturbed(by.at);
             self.service.disturbed(by.at);
+            for node in members.all.iter().filter(|node| !before.all.contains(*node)) {
+                self.service.joined(by.at, node);
+            }
         }
         self.acknowledged.see(by, step)
     }
@@ -180,14 +185,23 @@ impl Judge {
         if !self.liveness.is_healed() || self.liveness.is_satisfied() {
             return Ok(());
         }
-        self.note_stranded();
+        self.note_losses();
         let slot = self.fresh.and_then(|command| self.once.slot_of(command));
         self.liveness.look(at, slot, &self.prefix, &self.amnesia)
     }
 
-    /// Passes the replicas that no candidate can count to the oracle of liveness.
-    fn note_stranded(&mut self) {
-        let stranded = self.stranded.all(self.liveness.impaired_nodes(), |node| self.amnesia.is_struck(node));
+    /// Passes what damage and impairments mean for quorums to the oracle of liveness.
+    fn note_losses(&mut self) {
+        let (impaired, struck) = (self.liveness.impaired_nodes(), self.amnesia.struck_nodes());
+        let (intact, members) = (PeerSet(!(impaired.0 | struck.0)), self.configurations.latest());
+        self.liveness.set_earlier_voters(self.configurations.unfinished(intact));
+        // An intact majority has a copy of every decided slot.
+        let stranded = if members.voters.and(intact).len() >= members.voters.majority() {
+            PeerSet::EMPTY
+        } else {
+            // Replicas request snapshots only from voters.
+            self.stranded.all(PeerSet(impaired.0 | !members.voters.0), |node| self.amnesia.is_struck(node))
+        };
         self.liveness.set_stranded(stranded);
     }
 
@@ -201,7 +215,7 @@ impl Judge {
         if !self.liveness.is_healed() {
             return Ok(());
         }
-        self.note_stranded();
+        self.note_losses();
         if !self.liveness.is_required(&self.amnesia) {
             self.service.disturbed(at);
             return Ok(());
@@ -304,7 +318,9 @@ impl Judge {
     }
 
     fn has_converged(&self) -> bool {
-        self.liveness.is_satisfied() && self.liveness.converged(&self.prefix, &self.amnesia)
+        let lacks_quorum = || self.liveness.is_healed() && !self.liveness.is_required(&self.amnesia);
+        (self.liveness.is_satisfied() || lacks_quorum())
+            && self.liveness.converged(&self.prefix, &self.amnesia)
     }
 
     /// Judges the end of the run.
@@ -312,7 +328,7 @@ impl Judge {
     /// # Errors
     /// The invariant that is violated at the end.
     pub fn finish(&mut self, at: Instant) -> Verdict {
-        self.note_stranded();
+        self.note_losses();
         let slot = self.fresh.and_then(|command| self.once.slot_of(command));
         self.liveness.finish(at, slot, &self.prefix, &self.amnesia)?;
         // Only after the replicas had time to converge must every running node have every acknowledged command.

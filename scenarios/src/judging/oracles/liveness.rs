@@ -6,8 +6,11 @@
 //! device, and a quorum of voters that do not refuse is left. A replica that reports the loss of its durable state does
 //! not vote, but it must still catch up as a learner.
 //!
-//! A node that is permanently impaired is excused too, as long as the others form a quorum. If they do not, nothing is
-//! required.
+//! A node need not keep up while it is impaired. While damage and impairments leave no quorum, no progress is required,
+//! and the bound starts again when there is one.
+
+#[cfg(test)]
+mod tests;
 
 use super::amnesia::Amnesia;
 use super::prefix::StablePrefix;
@@ -32,12 +35,14 @@ struct NodeHealth {
 pub struct Liveness {
     nodes: Vec<NodeHealth>,
     voters: PeerSet,
+    /// The voters of earlier configurations that may have to decide their stop-signs again.
+    earlier_voters: Vec<PeerSet>,
     /// The voters and the learner. Nothing is required of other nodes.
     members: PeerSet,
     /// The voters whose promises no candidate can count, because their snapshots are damaged.
     stranded: PeerSet,
     bound: Duration,
-    /// When faults ended, or an impairment began or ended after that.
+    /// When faults ended, or the last time after that at which the bound started again.
     healed: Option<Instant>,
     /// Clients begin new operations until this time.
     busy: Instant,
@@ -55,6 +60,7 @@ impl Liveness {
         Liveness {
             nodes: (0..nodes).map(|_| NodeHealth::default()).collect(),
             voters: PeerSet::first(nodes),
+            earlier_voters: Vec::new(),
             members: PeerSet::first(nodes),
             stranded: PeerSet::EMPTY,
             bound,
@@ -92,9 +98,27 @@ impl Liveness {
     /// Records that the impairment of a node began, or ended if `is` is false.
     pub fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
         self.nodes[usize::from(node.0)].impaired = is;
-        if let Some(healed) = &mut self.healed {
-            *healed = at;
-        }
+        self.disturbed(at);
+    }
+
+    /// Starts the bound again, because other nodes than before may have to apply the fresh command.
+    pub(super) fn disturbed(&mut self, at: Instant) {
+        (self.healed, self.satisfied) = (self.healed.and(Some(at)), None);
+    }
+
+    /// Records the voters of the earlier configurations that still need a quorum.
+    pub(super) fn set_earlier_voters(&mut self, voters: Vec<PeerSet>) {
+        self.earlier_voters = voters;
+    }
+
+    /// Whether `node` refuses to serve from a device that a fault destroyed.
+    pub(crate) fn refuses(&self, node: NodeId) -> bool {
+        self.nodes[usize::from(node.0)].refuses
+    }
+
+    /// Records such a refusal by another group in the same process.
+    pub(crate) fn set_refuses(&mut self, node: NodeId) {
+        self.nodes[usize::from(node.0)].refuses = true;
     }
 
     /// The nodes of which an impairment is in effect.
@@ -132,8 +156,8 @@ impl Liveness {
 
     /// Whether liveness is required at all: a quorum must be left that neither damage nor impairments affect.
     pub fn is_required(&self, amnesia: &Amnesia) -> bool {
-        let impaired = self.nodes.iter().any(|node| node.impaired);
-        !self.no_node_spared && (!impaired || self.has_quorum(amnesia))
+        let has_quorum = |voters: &PeerSet| self.has_quorum(*voters, amnesia);
+        !self.no_node_spared && has_quorum(&self.voters) && self.earlier_voters.iter().all(has_quorum)
     }
 
     /// Whether every replica applied the fresh command.
@@ -181,14 +205,16 @@ impl Liveness {
                 HaltCause::Full => self.healed.is_none_or(|healed| at <= healed + self.bound),
                 HaltCause::Lost | HaltCause::Foreign => false,
             };
-        if self.healed.is_some() && !early && !self.is_excused(index, amnesia) {
+        // A node that cannot take or fetch a snapshot frees no room, and the promises of later elections use up its reserve.
+        let is_full = cause == HaltCause::Full && self.nodes[index].impaired;
+        if self.healed.is_some() && !early && !is_full && !self.nodes[index].refuses && !self.no_node_spared {
             return broken("I19", format!("{node} stopped after faults had ended: {why}"));
         }
         Ok(())
     }
 
-    /// Whether the nodes that may vote and are not impaired form a quorum.
-    fn has_quorum(&self, amnesia: &Amnesia) -> bool {
+    /// Whether the nodes that may vote and are not impaired form a quorum of `voters`.
+    fn has_quorum(&self, voters: PeerSet, amnesia: &Amnesia) -> bool {
         let votes = |node: &usize| {
             let NodeHealth { refuses, impaired, .. } = self.nodes[*node];
             !refuses
@@ -196,15 +222,13 @@ impl Liveness {
                 && !amnesia.is_amnesiac(*node)
                 && !self.stranded.contains(NodeId(*node as u8))
         };
-        self.voters.iter().map(|node| usize::from(node.0)).filter(votes).count() >= self.voters.majority()
+        voters.iter().map(|node| usize::from(node.0)).filter(votes).count() >= voters.majority()
     }
 
     /// Whether the other nodes have to continue without `node`.
     pub fn is_excused(&self, node: usize, amnesia: &Amnesia) -> bool {
         let NodeHealth { refuses, impaired, .. } = self.nodes[node];
-        !self.members.contains(NodeId(node as u8))
-            || !self.is_required(amnesia)
-            || ((refuses || impaired) && self.has_quorum(amnesia))
+        !self.members.contains(NodeId(node as u8)) || refuses || impaired || !self.is_required(amnesia)
     }
 
     /// Checks whether every replica has applied the fresh command's `slot` by `at`. It has to be called after each
@@ -222,6 +246,10 @@ impl Liveness {
         let (Some(healed), None) = (self.healed, self.satisfied) else {
             return Ok(());
         };
+        if !self.is_required(amnesia) {
+            self.disturbed(at);
+            return Ok(());
+        }
         let missing = (0..self.nodes.len()).find(|&node| {
             let has = self.nodes[node].up && slot.is_some_and(|slot| applied.applied(node) >= Some(slot));
             !has && !self.is_excused(node, amnesia)
@@ -298,201 +326,5 @@ impl Liveness {
             ),
             _ => Ok(()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::testing::*;
-    use super::*;
-    use seedfast_core::Incarnation;
-
-    const BOUND: Duration = Duration::from_secs(7);
-
-    struct Group {
-        oracle: Liveness,
-        applied: StablePrefix,
-        amnesia: Amnesia,
-    }
-
-    /// A healthy group of `nodes` nodes, healed at second 10. Each node has installed a snapshot of everything below
-    /// slot 3.
-    fn healed(nodes: u8) -> Group {
-        let (mut oracle, mut applied) = (Liveness::new(nodes.into(), BOUND), StablePrefix::new(nodes.into()));
-        oracle.healed(second(10));
-        (0..nodes).for_each(|node| oracle.lifecycle(NodeId(node), true));
-        let story: Vec<Observed> = (0..nodes).map(|node| at(node).install(3, 1)).collect();
-        assert_holds(&mut applied, &story);
-        Group { oracle, applied, amnesia: Amnesia::new(nodes.into()) }
-    }
-
-    /// A group of three like [`healed`], in which a fault destroyed the durable state of node 0.
-    fn struck() -> Group {
-        let mut group = healed(3);
-        group.amnesia.struck(NodeId(0));
-        group
-    }
-
-    fn is_caught(verdict: Verdict) -> bool {
-        verdict.is_err_and(|violation| violation.invariant == "I19")
-    }
-
-    impl Group {
-        fn converged(&self) -> bool {
-            self.oracle.converged(&self.applied, &self.amnesia)
-        }
-
-        fn apply(&mut self, nodes: &[u8], slot: u64) {
-            let story: Vec<Observed> = nodes.iter().map(|&node| at(node).apply(slot, 7, 1, &[])).collect();
-            assert_holds(&mut self.applied, &story);
-        }
-
-        fn look(&mut self, seconds: u64) -> Verdict {
-            self.oracle.look(second(seconds), Some(Slot(3)), &self.applied, &self.amnesia)
-        }
-
-        fn finish(&mut self, seconds: u64) -> Verdict {
-            self.oracle.finish(second(seconds), Some(Slot(3)), &self.applied, &self.amnesia)
-        }
-
-        fn halt(&mut self, node: u8, cause: HaltCause) -> Verdict {
-            self.halt_at(11, node, cause)
-        }
-
-        fn halt_at(&mut self, seconds: u64, node: u8, cause: HaltCause) -> Verdict {
-            self.oracle.halt(second(seconds), NodeId(node), cause, "why", &self.amnesia)
-        }
-    }
-
-    #[test]
-    fn a_cluster_that_applies_and_converges_in_time_is_live() {
-        let mut group = healed(2);
-        assert_eq!(group.oracle.look(second(11), None, &group.applied, &group.amnesia), Ok(()));
-        group.apply(&[0, 1], 3);
-        assert_eq!(group.look(12), Ok(()));
-        assert!(group.oracle.is_satisfied() && group.converged());
-        group.oracle.quiet(second(12));
-        assert_eq!(group.finish(60), Ok(()));
-    }
-
-    #[test]
-    fn a_replica_that_lags_is_down_or_stopped_is_caught_after_the_bound() {
-        let mut group = healed(2);
-        group.apply(&[0], 3);
-        assert_eq!(group.look(17), Ok(()));
-        assert!(is_caught(group.look(18)));
-
-        let mut group = healed(2);
-        group.apply(&[0, 1], 3);
-        group.oracle.lifecycle(NodeId(1), false);
-        group.applied.started(NodeId(1), Incarnation(2));
-        assert!(group.look(18).unwrap_err().what.contains("n1 is down"));
-
-        for cause in [HaltCause::Device, HaltCause::Foreign, HaltCause::Full, HaltCause::Lost] {
-            assert!(is_caught(healed(3).halt(0, cause)));
-        }
-    }
-
-    #[test]
-    fn only_an_incarnation_that_began_before_the_heal_may_stop_after_it() {
-        let began_before = || {
-            let mut group = healed(3);
-            group.oracle.healed = None;
-            group.oracle.lifecycle(NodeId(0), true);
-            group.oracle.healed(second(10));
-            group
-        };
-        for cause in [HaltCause::Device, HaltCause::Full] {
-            let mut group = began_before();
-            assert_eq!(group.halt(0, cause), Ok(()));
-            group.oracle.lifecycle(NodeId(0), false);
-            group.oracle.lifecycle(NodeId(0), true);
-            assert!(is_caught(group.halt(0, cause)));
-        }
-        // An operation on a device may take long to fail. A device that is full reports it soon after the faults, or
-        // not at all.
-        assert_eq!(began_before().halt_at(60, 0, HaltCause::Device), Ok(()));
-        assert!(is_caught(began_before().halt_at(60, 0, HaltCause::Full)));
-        for cause in [HaltCause::Lost, HaltCause::Foreign] {
-            assert!(is_caught(began_before().halt(0, cause)), "no fault had damaged the device");
-        }
-    }
-
-    #[test]
-    fn a_replica_that_refuses_a_destroyed_device_is_excused_while_a_quorum_is_left() {
-        let mut group = struck();
-        assert_eq!(group.halt(0, HaltCause::Lost), Ok(()));
-        group.oracle.lifecycle(NodeId(0), false);
-        group.apply(&[1, 2], 3);
-        assert_eq!(group.look(18), Ok(()));
-        assert!(group.converged());
-        // If the node starts again and does not refuse, it has to catch up.
-        group.oracle.lifecycle(NodeId(0), true);
-        assert!(!group.converged());
-
-        let mut group = struck();
-        assert!(is_caught(group.halt(0, HaltCause::Full)), "another cause excuses nothing");
-        for cause in [HaltCause::Device, HaltCause::Foreign] {
-            assert!(is_caught(healed(3).halt(0, cause)), "no fault had damaged the device");
-            assert_eq!(struck().halt(0, cause), Ok(()), "it cannot be read, or is the wrong one");
-        }
-        group.amnesia.struck(NodeId(1));
-        assert_eq!(group.halt(0, HaltCause::Lost), Ok(()));
-        assert!(is_caught(group.halt(1, HaltCause::Lost)), "no quorum is left");
-    }
-
-    #[test]
-    fn a_node_that_lost_its_state_must_catch_up_and_is_no_voter() {
-        let amnesiac = || {
-            let mut group = struck();
-            assert_holds(&mut group.amnesia, &[at(0).amnesiac()]);
-            group
-        };
-        let mut group = amnesiac();
-        group.apply(&[1, 2], 3);
-        assert!(group.look(18).unwrap_err().what.contains("n0"));
-        let mut group = amnesiac();
-        group.amnesia.struck(NodeId(1));
-        assert!(is_caught(group.halt(1, HaltCause::Lost)), "one voter is no quorum of three");
-    }
-
-    #[test]
-    fn replicas_that_never_converge_and_clients_that_wait_for_ever_are_caught() {
-        let mut group = healed(2);
-        group.apply(&[0, 1], 3);
-        group.apply(&[0], 4);
-        assert_eq!(group.look(12), Ok(()));
-        assert!(group.finish(40).unwrap_err().what.contains("client"));
-        group.oracle.quiet(second(12));
-        assert!(group.finish(40).unwrap_err().what.contains("converged"));
-    }
-
-    #[test]
-    fn an_impaired_minority_is_excused_and_an_impaired_majority_excuses_every_node() {
-        let mut group = healed(3);
-        group.oracle.impaired(second(11), NodeId(0), true);
-        group.apply(&[1], 3);
-        assert_eq!(group.look(18), Ok(()), "the bound starts at the impairment");
-        assert!(group.look(19).unwrap_err().what.contains("n2"));
-        group.apply(&[2], 3);
-        assert_eq!(group.look(19), Ok(()));
-        assert!(group.converged());
-        group.oracle.impaired(second(20), NodeId(0), false);
-        assert!(!group.converged(), "it must catch up after the impairment");
-
-        let mut group = healed(3);
-        group.oracle.impaired(second(10), NodeId(0), true);
-        group.oracle.impaired(second(10), NodeId(1), true);
-        assert!(!group.oracle.is_required(&group.amnesia));
-        assert_eq!((group.look(60), group.finish(60)), (Ok(()), Ok(())));
-    }
-
-    #[test]
-    fn the_bound_starts_when_clients_stop() {
-        let mut group = healed(1);
-        group.apply(&[0], 3);
-        group.oracle.busy_until(second(40));
-        assert_eq!(group.finish(54), Ok(()));
-        assert!(group.finish(55).unwrap_err().what.contains("a client still waits"));
     }
 }

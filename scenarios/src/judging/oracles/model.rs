@@ -11,7 +11,7 @@ mod tests;
 use seedfast_core::WallTime;
 use seedfast_kv::command::{Command, Condition};
 use seedfast_kv::{ExpireIf, Expiry};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ModelValue {
@@ -31,7 +31,14 @@ pub(crate) struct StoreModel {
     /// The time, and when keys expire, in milliseconds.
     now: i64,
     deadlines: BTreeMap<Vec<u8>, i64>,
+    /// The timestamp of the last slot.
+    time: Option<WallTime>,
+    /// The most expired keys that a store may not have freed yet. They count for its size, and not yet for its revision.
+    pub(super) backlog: usize,
 }
+
+/// Number of expired keys that each slot has to free (`docs/operating/commands.md`).
+const FREED_IN_A_SLOT: usize = 1_024;
 
 const NIL: &[u8] = &[0];
 const OK: &[u8] = &[1];
@@ -106,6 +113,14 @@ impl StoreModel {
             Command::Scan { cursor, count, pattern, kind } => {
                 self.page(cursor.number(), count, pattern, kind, reply)
             }
+            Command::Count if (0..=self.backlog).any(|left| reply == count(self.values.len() + left)) => {
+                return Ok(());
+            }
+            Command::Revision
+                if (0..=self.backlog).any(|left| reply == integer(self.revision as i64 - left as i64)) =>
+            {
+                return Ok(());
+            }
             command => self.answer(&command).unwrap_or_else(|error| error),
         };
         if right == reply { Ok(()) } else { Err(right) }
@@ -152,7 +167,16 @@ impl StoreModel {
             self.changed.insert(key, first);
             self.revision += 1;
             self.last_removal = self.revision;
+            self.backlog += 1;
         }
+        if self.time.replace(time) != Some(time) {
+            self.backlog = self.backlog.saturating_sub(FREED_IN_A_SLOT);
+        }
+    }
+
+    /// Number of keys that have not expired.
+    pub(super) fn len(&self) -> usize {
+        self.values.len()
     }
 
     /// Whether a read that was sent at `time` must not be served from this state, because it would show a key that has
@@ -180,7 +204,8 @@ impl StoreModel {
 
     /// The times at which keys expire.
     pub(super) fn expiries(&self) -> impl Iterator<Item = WallTime> {
-        self.deadlines.values().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
+        let distinct: BTreeSet<i64> = self.deadlines.values().copied().collect();
+        distinct.into_iter().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
     }
 
     /// The deadline of a key before and after `expiry`.

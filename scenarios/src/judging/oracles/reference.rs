@@ -2,7 +2,7 @@
 
 use super::model::{REFUSED, StoreModel};
 use super::{Verdict, broken};
-use crate::builds::first_version_with;
+use crate::replicas::old_build::first_version_with;
 use crate::words::Notation;
 use seedfast_core::WallTime;
 use seedfast_core::machine::ChunkedMachine;
@@ -42,6 +42,8 @@ pub(super) struct ModelledStore {
     limits: Limits,
     model: StoreModel,
     expired: u64,
+    /// Number of slots that could not free all expired keys.
+    backlogs: u64,
     transactions: u64,
 }
 
@@ -52,6 +54,7 @@ impl ModelledStore {
             limits,
             model: StoreModel::default(),
             expired: 0,
+            backlogs: 0,
             transactions: 0,
         }
     }
@@ -60,7 +63,7 @@ impl ModelledStore {
     /// drawn command reads a value more than 32 times.
     fn may_exceed_limit(&self, command: &[u8]) -> bool {
         let Limits { key, value, list, reply, total } = self.limits;
-        let grown = self.model.bytes() + 8 * command.len();
+        let grown = self.model.bytes().max(self.store.bytes()) + 8 * command.len();
         command.len() > key || grown > value.min(list).min(total).min(reply / 32)
     }
 
@@ -93,10 +96,15 @@ impl ReferenceMachine for ModelledStore {
         let revision = self.model.revision;
         self.model.advance(time);
         self.expired += self.model.revision - revision;
+        self.backlogs += u64::from(self.model.backlog > 0);
     }
 
     fn effects(&self) -> Vec<(&'static str, u64)> {
-        vec![("effect.expiry", self.expired), ("effect.transaction", self.transactions)]
+        vec![
+            ("effect.expiry", self.expired),
+            ("effect.mass-expiry", self.backlogs),
+            ("effect.transaction", self.transactions),
+        ]
     }
 
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict {
@@ -104,7 +112,12 @@ impl ReferenceMachine for ModelledStore {
         self.compare(command, reply)?;
         self.transactions += u64::from(matches!(Command::decode(command), Ok(Command::Transaction { .. })));
         let (counted, real, most) = (self.store.bytes(), self.model.bytes(), self.limits.total);
-        if counted != real || real > most {
+        let left = self.store.len().saturating_sub(self.model.len());
+        if self.model.backlog > 0 && left > 0 {
+            if left > self.model.backlog || !self.store.is_outdated(time, None) {
+                return broken("I41", format!("the store does not free {left} expired keys in time"));
+            }
+        } else if counted != real || real > most {
             return broken(
                 "I14",
                 format!("a store of {real} bytes reports {counted} bytes; the limit is {most}"),

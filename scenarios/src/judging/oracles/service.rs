@@ -56,6 +56,16 @@ impl ServiceOracles {
         self.disturbed(at);
     }
 
+    /// Records that `node` became a member, and has to keep up from now on.
+    pub(super) fn joined(&mut self, at: Instant, node: NodeId) {
+        self.lag.impaired(at, usize::from(node.0), self.impaired.contains(node));
+    }
+
+    /// Whether the node that became leader last is impaired.
+    pub(super) fn has_impaired_leader(&self) -> bool {
+        !self.voting.leader.and(self.impaired).is_empty()
+    }
+
     /// Restarts every bound at `at`.
     pub fn disturbed(&mut self, at: Instant) {
         self.serving.disturbed(at);

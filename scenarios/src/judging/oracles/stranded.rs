@@ -45,14 +45,11 @@ impl Stranded {
     }
 
     /// Returns the stranded replicas among those for which `is_struck` holds: no other one may be without a state.
-    /// Without an impairment there is none, because damage spares a majority, and so a copy of every decided slot.
-    pub(super) fn all(&self, impaired: PeerSet, is_struck: impl Fn(usize) -> bool) -> PeerSet {
-        if impaired.is_empty() {
-            return PeerSet::EMPTY;
-        }
+    /// The states of the `unavailable` nodes do not count.
+    pub(super) fn all(&self, unavailable: PeerSet, is_struck: impl Fn(usize) -> bool) -> PeerSet {
         let nodes = || self.0.iter().copied().enumerate();
         let applied = |(node, reach)| match reach {
-            ReplicaReach::Applied(slot) if !impaired.contains(NodeId(node as u8)) => Some(slot),
+            ReplicaReach::Applied(slot) if !unavailable.contains(NodeId(node as u8)) => Some(slot),
             _ => None,
         };
         let is_stranded = |&(node, reach): &(usize, ReplicaReach)| match reach {

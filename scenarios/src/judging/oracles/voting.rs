@@ -14,7 +14,7 @@ pub struct Voting {
     /// For each node, the time of the first decision after its last vote, and the number of commands executed by then.
     silent: Vec<Option<(Instant, u64)>>,
     /// The node that became leader last.
-    leader: PeerSet,
+    pub(super) leader: PeerSet,
 }
 
 impl Voting {

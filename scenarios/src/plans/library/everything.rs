@@ -54,7 +54,11 @@ pub(super) fn with_regions(seed: u64) -> Plan {
 }
 
 fn crossed(seed: u64, has_regions: bool) -> Plan {
-    let (mut sketch, draws) = (sketch(seed, 0), Draws::new("everything", seed));
+    let draws = Draws::new("everything", seed);
+    let mut sketch = cluster(&draws, 0);
+    // These features come before the faults, because the duration of a run with an impairment depends on them.
+    features::enlarge(&mut sketch, &draws, has_regions);
+    let mut sketch = with_faults(sketch, &draws);
     if has_regions {
         rdma::regions(&mut sketch, &mut draws.of("rdma"));
     }
@@ -65,15 +69,22 @@ fn crossed(seed: u64, has_regions: bool) -> Plan {
 /// Draws a run whose batches, devices and deadlines allow for commands of at least `longest` bytes.
 pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     let draws = Draws::new("everything", seed);
+    with_faults(cluster(&draws, longest), &draws)
+}
+
+fn cluster(draws: &Draws, longest: u64) -> Sketch {
     let mut draw = draws.of("cluster");
     let (nodes, workers) = (size(&mut draw), draw.between(5, 6) as u8);
     let mut sketch = Sketch::calm(nodes, workers, draw.between(130, 200), draw.between(6_600, 8_000) * MILLI);
-    environment(&mut sketch, &draws);
+    environment(&mut sketch, draws);
     limits(&mut sketch, &mut draws.of("limits"));
     sketch.workload.padding = sketch.workload.padding.max(longest);
-    bounds(&mut sketch, &draws);
+    bounds(&mut sketch, draws);
     stray(&mut sketch, &mut draws.of("stray messages"));
+    sketch
+}
 
+fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
     faults::leader_crash(&mut sketch, &mut draws.of("leader crash"), &(900 * MILLI..1_500 * MILLI));
     faults::isolation_and_crash(&mut sketch, &mut draws.of("isolation"), &(2_800 * MILLI..3_400 * MILLI));
     if draws.of("second isolation?").percent(97) {
@@ -146,11 +157,9 @@ pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     sketch
 }
 
-/// Draws changes of the members, unless a fault of the run is permanent. Those spare a majority of all nodes, which need
-/// not be a majority of the voters.
+/// Draws changes of the members, unless a fault of the run is permanent. [`features::cross`] draws those of such runs.
 fn changes_of_members(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
-    let is_impaired = sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. }));
-    if sketch.nodes >= 4 && draw.percent(40) && !is_impaired && !sketch.may_lose_votes() {
+    if sketch.nodes >= 4 && draw.percent(40) && !sketch.has_permanent_fault() {
         sketch.workload.spares = 1;
         sketch.several(draw, 3..=8, operator::change_members, when);
     }

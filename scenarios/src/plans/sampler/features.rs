@@ -1,12 +1,32 @@
-//! Adds features to a run whose faults are drawn. Each has a stream of its own, so that any two of them meet.
+//! Adds features to a run. Each has a stream of its own, so that any two of them meet.
 //! `scenarios/tests/simulated/pairs.rs` checks that, and lists the pairs that do not.
 
 use super::{Draw, Draws, MILLI, SECOND, Sketch, operator};
 use crate::stray;
 use seedfast_core::paxos::control::Control;
-use seedfast_sim::{Cut, Fault, Loss, Target};
+use seedfast_sim::{Cut, Fault, Loss, Target, Timed};
 
-/// Draws the features of a run whose clocks drift by less than `drift` parts per million.
+/// Draws the features that make the state larger or the devices slower.
+pub(crate) fn enlarge(sketch: &mut Sketch, draws: &Draws, has_regions: bool) {
+    let workload = &mut sketch.workload;
+    // Several groups have no regions.
+    if draws.of("feature: groups").percent(10) && !has_regions {
+        // Forged frames claim to be of the next group, which exists here.
+        (workload.groups, workload.stray) = (2, workload.stray & stray::OLD);
+    }
+    let mut draw = draws.of("feature: expiring keys");
+    if draw.percent(2) {
+        // One slot frees 1,024 keys. Other commands use the same ones, and so find those that are left.
+        workload.expiring_keys = draw.one_of(&[1_025, 1_500, 2_200]);
+        (workload.keys, workload.any_percent, workload.large_percent) = (workload.expiring_keys, 60, 0);
+        // One batch has to hold the transaction that sets them.
+        (workload.batch_bytes, workload.log_kib) = (0, workload.log_kib.max(1_024));
+        workload.segment_kib = workload.segment_kib.max(128);
+        workload.journal_kib = workload.journal_kib.max(1_024);
+    }
+}
+
+/// Draws the other features of a run whose clocks drift by less than `drift` parts per million.
 pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
     let drawn = |name, percent| {
         let mut draw = draws.of(name);
@@ -30,9 +50,8 @@ pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
     if let Some(draw) = &mut drawn("feature: upgrade", 25) {
         upgrade(sketch, draw);
     }
-    if drawn("feature: groups", 16).is_some() && may_share_nodes(sketch) {
-        // Forged frames claim to be of the next group, which exists here.
-        (sketch.workload.groups, sketch.workload.stray) = (2, sketch.workload.stray & stray::OLD);
+    if let Some(draw) = &mut drawn("feature: members", 40) {
+        replace_failed_members(sketch, draw);
     }
 }
 
@@ -41,8 +60,9 @@ pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
 fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     let (last_downgrade, end) = (draw.between(300, 4_000) * MILLI, sketch.heal - 200 * MILLI);
     sketch.workload.old_builds_millis = last_downgrade / MILLI;
-    // A build of version 1 would not find the votes in a region.
-    sketch.workload.old_version = if sketch.workload.regions == 0 { draw.between(1, 2) } else { 2 };
+    // A build of version 1 has neither regions nor several groups.
+    sketch.workload.old_version =
+        if sketch.workload.regions == 0 && sketch.workload.groups == 1 { draw.between(1, 2) } else { 2 };
     let replaced = draw.one_of(&[last_downgrade + SECOND, end]);
     for target in (0..sketch.nodes).map(Target::Node) {
         let restart =
@@ -55,9 +75,24 @@ fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     }
 }
 
-/// Whether the run can have several groups. They use no regions, and the judges of damage and of service under an
-/// impairment assume that a group has its devices and links to itself.
-fn may_share_nodes(sketch: &Sketch) -> bool {
-    let is_impaired = sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. }));
-    sketch.workload.regions == 0 && !is_impaired && !sketch.may_lose_votes()
+/// Changes the members of a cluster that damage or an impairment strikes: at random, and to replace such a node.
+fn replace_failed_members(sketch: &mut Sketch, draw: &mut Draw) {
+    // Where links are cut for good, the one node that is still connected has to be a voter.
+    let is_cut = |timed: &Timed| timed.at > sketch.heal && matches!(timed.fault, Fault::Sever { .. });
+    if sketch.nodes < 4 || !sketch.has_permanent_fault() || sketch.faults.iter().any(is_cut) {
+        return;
+    }
+    sketch.workload.spares = 1;
+    for Timed { at, fault } in sketch.faults.clone() {
+        let is_permanent =
+            matches!(fault, Fault::Rot { .. } | Fault::LoseDevices { .. } | Fault::Impair { .. });
+        if let (true, Some(Target::Node(node))) = (is_permanent, fault.target()) {
+            let command = operator::add(sketch.nodes - 1, Some(node)).to_string();
+            // Unlike other faults, this request may come after the heal.
+            let (at, target) = (at + draw.between(0, 2 * SECOND), Target::Focus);
+            sketch.faults.push(Timed { at, fault: Fault::Control { target, command } });
+        }
+    }
+    let when = 4 * SECOND..sketch.heal - 400 * MILLI;
+    sketch.several(draw, 0..=6, operator::change_members, &when);
 }

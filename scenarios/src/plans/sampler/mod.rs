@@ -127,6 +127,11 @@ impl Sketch {
         })
     }
 
+    /// Whether a fault may outlast the heal.
+    pub(crate) fn has_permanent_fault(&self) -> bool {
+        self.may_lose_votes() || self.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. }))
+    }
+
     /// Lets clients continue after the heal, at the same rate, until the oracles of service can judge every
     /// impairment: a permanent one by whether a leader serves in time, a temporary one by whether the node catches up
     /// in time.
@@ -153,7 +158,8 @@ impl Sketch {
         // A snapshot also takes four syncs. It begins when half of the journal is in use, and the open slots need room too.
         // Clients that wait for these syncs write no more in each than they may have in flight.
         let in_flight = u64::from(self.workers) * self.workload.pipeline * self.workload.padding;
-        let during_syncs = kib_during(16 * self.disk.sync_max).min((8 * in_flight) >> 10);
+        let during_syncs =
+            kib_during(16 * self.workload.groups * self.disk.sync_max).min((8 * in_flight) >> 10);
         let needed = kib_during(snapshot).max(during_syncs).next_multiple_of(16);
         self.workload.journal_kib = self.workload.journal_kib.max(needed);
     }

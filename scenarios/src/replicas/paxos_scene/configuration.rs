@@ -40,6 +40,7 @@ fn state_of(workload: &Workload) -> u64 {
     let state = (32 << 10)
         + workload.commands * (workload.padding + 160)
         + 2 * long * segment_of(workload).min(256 << 10)
+        + workload.expiring_bytes()
         + workload.scripts * scripts::stored(workload.scripts);
     state.next_multiple_of(4096)
 }

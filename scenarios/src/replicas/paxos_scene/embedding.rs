@@ -1,8 +1,8 @@
 //! Adapts the scene to another one that contains it.
 
 use super::PaxosScene;
-use seedfast_core::GroupId;
 use seedfast_core::paxos::Config;
+use seedfast_core::{GroupId, NodeId};
 
 impl PaxosScene {
     /// Configures the judge for clients that use byte streams.
@@ -12,6 +12,16 @@ impl PaxosScene {
         // These replicas have the real transport.
         self.addresses = None;
         self
+    }
+
+    /// Whether `node` has stopped because a fault destroyed data on its device.
+    pub(crate) fn refuses(&self, node: NodeId) -> bool {
+        self.judge.liveness.refuses(node)
+    }
+
+    /// Records that another group has stopped `node` for that reason.
+    pub(crate) fn share_refusal(&mut self, node: NodeId) {
+        self.judge.liveness.set_refuses(node);
     }
 
     /// Makes this one of several groups. The oracles that assume a device of its own are left out.

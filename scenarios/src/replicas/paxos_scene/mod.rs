@@ -154,11 +154,9 @@ impl PaxosScene {
         let each =
             if workload.large_percent > 0 { config.batch_bytes.into() } else { workload.padding + 512 };
         let is_roomy = 4 * at_once * each <= config.log_bytes.min(workload.journal_kib << 10);
-        let calm = if is_roomy && workload.anywhere_percent == 0 {
-            Calm::of(schedule, &config, at_once)
-        } else {
-            None
-        };
+        let calm = Calm::of(schedule, &config, at_once).filter(|_| is_roomy);
+        let calm = calm
+            .map(|calm| if workload.anywhere_percent > 0 { calm.with_follower_reads(&config) } else { calm });
         let longest = (config.batch_bytes - BATCH_AND_COMMAND_HEADERS) as usize;
         let clients = (0..clients).map(|number| {
             WorkloadClient::new(number, clients, nodes, part(number).unwrap_or(nothing), workload, longest)
@@ -167,7 +165,7 @@ impl PaxosScene {
         let mut judge = Judge::new(nodes, Deadlines::of(&config, schedule, &workload), workload.commands);
         judge.plan_changes(nodes, PeerSet::first(config.voters.len()), workload.configurations as u32);
         judge.busy_until(Instant::from_nanos(until));
-        if schedule.disk.atlas != Atlas::Minority {
+        if schedule.disk.atlas == Atlas::Off {
             judge.damage_may_affect_every_node();
         }
         Ok(PaxosScene {

@@ -1,0 +1,251 @@
+//! A replica that stands for an older build: release 0.1.0 for version 1, and 0.1.1 for version 2.
+//!
+//! It runs the current code without the messages, requests and settings that the release lacks. The table of these is in
+//! `docs/internals/paxos.md`, "Features in campaigns".
+
+use crate::judging::audit::Audited;
+use seedfast_core::client::{Request, Response, Status, Verb};
+use seedfast_core::codec::Malformed;
+use seedfast_core::machine::{Chunk, ChunkedMachine};
+use seedfast_core::paxos::observe::{HaltCause, Observation};
+use seedfast_core::paxos::wire::{Address, Message, kind};
+use seedfast_core::paxos::{Config, FIRST_VERSION};
+use seedfast_core::{
+    Buffer, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, Process, WallTime,
+};
+use seedfast_kv::{Command, Expiry, Store};
+use seedfast_sim::CLUSTER;
+
+/// An older build. It reports a violation of I38 if it applies a command of a later version, or continues after an
+/// upgrade. Whether the upgrade was allowed is judged where it is proposed.
+pub(super) struct OldBuild {
+    audited: Audited<OldStore>,
+    me: NodeId,
+}
+
+impl OldBuild {
+    pub(super) fn new(version: u8, config: Config, store: Store) -> Self {
+        let clock_drift = if version == FIRST_VERSION { 0 } else { config.clock_drift };
+        let config = Config { newest_version: version, clock_drift, ..config };
+        let store = OldStore { store, version, has_applied_newer: false };
+        OldBuild { audited: Audited::new(config, store), me: NodeId(0) }
+    }
+
+    /// Whether a request fails because this build lacks it. A follower redirects a command without decoding it.
+    fn refuses(&self, frame: &[u8]) -> bool {
+        let replica = &self.audited.replica;
+        let leads = replica.status().is_some_and(|status| status.leads.is_some());
+        Request::decode(frame).is_ok_and(|Request { verb, payload, .. }| {
+            (leads || verb == Verb::QueryAnywhere) && lacks_request(replica.machine().version, verb, payload)
+        })
+    }
+
+    /// Returns what has reached the state although this build cannot represent it.
+    fn unsupported(&self, ends_burst: bool) -> Option<&'static str> {
+        let (replica, old) = (&self.audited.replica, self.audited.replica.machine());
+        // A replica that finds the upgrade in its journal halts at its next input.
+        let is_running = ends_burst && replica.members().is_some();
+        let findings = [
+            (is_running && replica.version() > old.version, "an upgrade"),
+            (is_running && old.version == FIRST_VERSION && old.store.volatile() > 0, "a key that expires"),
+            (old.has_applied_newer, "a newer command"),
+        ];
+        findings.into_iter().find_map(|(is_found, what)| is_found.then_some(what))
+    }
+}
+
+/// Whether the release of `version` lacks the verb or the command of a request.
+pub(crate) fn lacks_request(version: u8, verb: Verb, command: &[u8]) -> bool {
+    use Command::{Revision, Take, Transaction, Type};
+    // Release 0.1.1 added these without a new version of the group, because it never runs beside 0.1.0.
+    let is_added = verb == Verb::QueryAnywhere
+        || matches!(Command::decode(command), Ok(Take { .. } | Type { .. } | Revision | Transaction { .. }));
+    first_version_with(command) > version || (version == FIRST_VERSION && is_added)
+}
+
+/// Removes the fields that version 1 lacks from an intact frame: the sender's version, and the size of a catch-up.
+fn to_first_version(group: GroupId, sender: NodeId, kind: Kind, frame: &mut Buffer, out: &mut Outbox) {
+    let address = Address { cluster: CLUSTER, group, epoch: 0 };
+    let Ok(mut message) = Message::decode(&address, sender, kind, frame) else { return };
+    if let Message::CatchUp(request) = &mut message {
+        request.messages = 1;
+    }
+    *frame = message.encode_as(&address, sender, 0, out);
+}
+
+/// Lets the oracles treat the halt at an upgrade like one after an error of the device: the replica is started again
+/// when faults end, with the current build.
+fn excuse_halt_at_upgrade(output: &mut Output) {
+    if let Output::Observe { kind, bytes } = output
+        && let Ok(Some(Observation::Halt { why, .. })) = Observation::decode(*kind, bytes)
+        && why.starts_with("the group was upgraded")
+    {
+        let mut excused = Vec::new();
+        Observation::Halt { cause: HaltCause::Device, why }.encode(&mut excused);
+        *bytes = excused.into();
+    }
+}
+
+impl Process for OldBuild {
+    fn turn(&mut self, now: Now, mut input: Input, out: &mut Outbox) {
+        let version = self.audited.replica.machine().version;
+        let last = if version == FIRST_VERSION { kind::PIECE } else { kind::REGION_BROKEN };
+        match input {
+            Input::Control(_) if version == FIRST_VERSION => return,
+            Input::Receive { kind, .. } if kind > last => return,
+            Input::Receive { from, kind: kind::CATCH_UP, group, ref mut frame }
+                if version == FIRST_VERSION =>
+            {
+                to_first_version(group, from, kind::CATCH_UP, frame, out);
+            }
+            Input::Request { connection, session, sequence, ref bytes, .. } if self.refuses(bytes) => {
+                let (status, mut response) = (Status::Unsupported, out.buffer());
+                Response { status, leader: None, session, sequence, payload: &[] }.encode(&mut response);
+                return out.respond(connection, response.freeze());
+            }
+            Input::Start(ref start) => self.me = start.node,
+            _ => {}
+        }
+        let (earlier, ends_burst) = (out.outputs().len(), matches!(input, Input::EndOfBurst));
+        self.audited.turn(now, input, out);
+        for mut output in out.outputs_mut().split_off(earlier) {
+            match output {
+                Output::Send { kind, .. } if kind > last => continue,
+                Output::Send { kind, group, ref mut frame, .. } if version == FIRST_VERSION => {
+                    to_first_version(group, self.me, kind, frame, out);
+                }
+                _ => {}
+            }
+            out.push(output);
+        }
+        if let Some(what) = self.unsupported(ends_burst) {
+            // The replica may have halted, and nothing after that would be observed.
+            out.outputs_mut().truncate(earlier);
+            out.observe(ObservationKind::CONTRACT, |text| {
+                text.extend(format!("I38 {what} reached a build of version {version}").bytes());
+            });
+        } else if let [.., reason, Output::Halt { .. }] = &mut out.outputs_mut()[earlier..] {
+            excuse_halt_at_upgrade(reason);
+        }
+    }
+
+    super::forward_queries_to!(audited);
+}
+
+/// The store of an older build. A real one would take a newer command for a malformed one, and diverge.
+struct OldStore {
+    store: Store,
+    version: u8,
+    has_applied_newer: bool,
+}
+
+/// Returns the first version whose log may contain a command. The store's own `version_of` is under test.
+pub(crate) fn first_version_with(command: &[u8]) -> u8 {
+    match Command::decode(command) {
+        Ok(Command::Transaction { commands, .. }) => {
+            commands.iter().map(first_version_with).max().unwrap_or(1)
+        }
+        Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => 3,
+        Ok(Command::Expire { .. } | Command::TimeToLive { .. }) => 2,
+        Ok(Command::Set { expiry, .. }) if expiry != Expiry::Never => 2,
+        _ => 1,
+    }
+}
+
+impl ChunkedMachine for OldStore {
+    fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        self.has_applied_newer |= first_version_with(command) > self.version;
+        self.store.apply(time, command, reply);
+    }
+
+    fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        self.store.query(query, reply);
+    }
+
+    fn advance(&mut self, time: WallTime) {
+        self.store.advance(time);
+    }
+
+    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
+        self.store.is_outdated(now, query)
+    }
+
+    fn reply_size(&self, command: &[u8]) -> usize {
+        self.store.reply_size(command)
+    }
+
+    fn settings(&self) -> Vec<u8> {
+        self.store.settings()
+    }
+
+    fn configure(&mut self, settings: &[u8]) {
+        self.store.configure(settings);
+    }
+
+    fn version_of(&self, command: &[u8]) -> u8 {
+        self.store.version_of(command)
+    }
+
+    fn digest(&self) -> u64 {
+        self.store.digest()
+    }
+
+    fn freeze(&mut self) {
+        self.store.freeze();
+    }
+
+    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
+        self.store.chunk(most, bytes)
+    }
+
+    fn thaw(&mut self) {
+        self.store.thaw();
+    }
+
+    fn restore_begin(&mut self) {
+        self.store.restore_begin();
+    }
+
+    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        self.store.restore_chunk(bytes)
+    }
+
+    fn restore_check(&self) -> Result<(), Malformed> {
+        self.store.restore_check()
+    }
+
+    fn restore_end(&mut self) -> Result<(), Malformed> {
+        self.store.restore_end()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_core::paxos::Slot;
+    use seedfast_core::paxos::wire::{CatchUp, newest_of};
+
+    #[test]
+    fn each_release_lacks_the_requests_of_later_ones() {
+        let lacking = |verb, command: Command<'_>| {
+            let mut payload = Vec::new();
+            command.encode(&mut payload);
+            [1, 2].map(|version| lacks_request(version, verb, &payload))
+        };
+        assert_eq!(lacking(Verb::Query, Command::Count), [false, false]);
+        assert_eq!(lacking(Verb::QueryAnywhere, Command::Count), [true, false]);
+        assert_eq!(lacking(Verb::Command, Command::Take { key: b"k" }), [true, false]);
+        assert_eq!(lacking(Verb::Query, Command::Keys { pattern: b"*" }), [true, true]);
+    }
+
+    #[test]
+    fn a_frame_of_version_1_states_no_version_and_requests_one_message() {
+        let (address, sender) = (Address { cluster: CLUSTER, group: GroupId(0), epoch: 0 }, NodeId(1));
+        let request = |messages| Message::CatchUp(CatchUp { from: Slot(4), stateless: false, messages });
+        let out = &mut Outbox::new(false);
+        let mut frame = request(8).encode(&address, sender, out);
+        to_first_version(address.group, sender, kind::CATCH_UP, &mut frame, out);
+        assert_eq!(newest_of(&frame), 0);
+        assert_eq!(Message::decode(&address, sender, kind::CATCH_UP, &frame), Ok(request(1)));
+    }
+}
