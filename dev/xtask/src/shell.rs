@@ -95,6 +95,8 @@ pub(crate) fn write(path: &Path, contents: impl AsRef<[u8]>) -> TaskResult {
 /// Copies a file, and creates the directory of the copy if necessary.
 pub(crate) fn copy(from: &Path, to: &Path) -> TaskResult {
     let made = to.parent().map_or(Ok(()), std::fs::create_dir_all);
+    // A program that another task is running can be replaced, but not overwritten.
+    let _ = std::fs::remove_file(to);
     made.and_then(|()| std::fs::copy(from, to).map(drop))
         .map_err(|error| TaskError::Cannot(format!("{} cannot be copied: {error}", name(from))))
 }
