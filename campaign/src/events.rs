@@ -2,12 +2,15 @@
 
 use crate::execute;
 use crate::user_error::UserError;
-use seedfast_boundary::{Kind, NodeId, Process};
+use seedfast_boundary::{Kind, NodeId, ObservationKind, Process};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
 use seedfast_sim::{Plan, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
 use std::str::FromStr;
+
+/// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
+pub const VIOLATION: ObservationKind = ObservationKind(252);
 
 /// Describes the frames of a protocol.
 pub(crate) struct Descriptions(Option<Box<dyn Process>>);
@@ -103,6 +106,14 @@ impl<'a> EventFormatter<'a> {
 
     /// Formats the event as a line.
     pub(crate) fn format_event(&self, event: &Event<'a>) -> String {
+        if let EventKind::Observe { kind, bytes } = event.what
+            && kind == VIOLATION.0
+            && let Some((invariant, what)) = str::from_utf8(bytes).ok().and_then(|text| text.split_once('\n'))
+        {
+            let line = format!("[seedfast] {invariant}: {}", what.replace('\n', " "));
+            let what = EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() };
+            return Event { what, ..*event }.to_string();
+        }
         let frame = match &event.what {
             EventKind::Send { kind, frame, .. } => Some((*kind, *frame)),
             EventKind::Turn { reason: TurnCause::Receive { message, changed: None, .. }, .. } => {

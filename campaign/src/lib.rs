@@ -131,3 +131,6 @@ pub use compat::names::root::*;
 pub use seedfast_macros::test;
 pub use shrink::{judge_bundle, replay_bundle};
 pub use testing::{Check, check};
+
+#[doc(hidden)]
+pub use {events::VIOLATION, explain::debugger::CoreFiles};

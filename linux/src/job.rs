@@ -13,6 +13,7 @@ use crate::switches;
 use crate::sys_coverage::{self, CoverageCounts};
 use crate::sys_job::JobProcess;
 use seedfast_boundary::Instant;
+use seedfast_campaign::CoreFiles;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
@@ -51,6 +52,7 @@ struct JobRequest {
 struct DiagnosisRequest {
     environment: Vec<(String, String)>,
     stop: Option<StopPoint>,
+    core_files: Option<CoreFiles>,
 }
 
 /// The results of a run. The bytes of its trace follow.
@@ -247,6 +249,7 @@ impl PlanExecutor for Cluster {
             diagnosis: Some(DiagnosisRequest {
                 environment: request.environment.to_vec(),
                 stop: request.stop,
+                core_files: CoreFiles::requested(),
             }),
             ..JobRequest::default()
         })?;

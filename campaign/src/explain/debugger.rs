@@ -1,4 +1,5 @@
-//! `replay --gdb`: starts this executable again under gdb, which stops the replay at a chosen moment.
+//! `replay --gdb`: starts this executable again under gdb, which stops the replay at a chosen moment. If an executable runs
+//! at that moment, gdb opens a core file of its process instead.
 
 use crate::events::Lane;
 use crate::options::ReplayArgs;
@@ -10,13 +11,55 @@ use seedfast_boundary::Instant;
 use seedfast_sim::explanation::{ExplanationRequest, StopPoint, debugger_stop};
 use seedfast_sim::trace::{Actor, EventKind};
 use seedfast_sim::{NoTrace, RunRequest, World};
-use std::process::Command;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus};
 
 /// The variable that is set in the process which gdb starts.
 const UNDER_GDB: &str = "SEEDFAST_UNDER_GDB";
 
 /// The key of the executable's entry point in the auxiliary vector.
 const AT_ENTRY: usize = 9;
+
+thread_local! {
+/// The files of the replay that this thread is running.
+static REQUESTED: RefCell<Option<CoreFiles>> = const { RefCell::new(None) };
+}
+
+/// The directory into which a replay that stops in an executable writes that process.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CoreFiles(PathBuf);
+
+impl CoreFiles {
+    fn create() -> Result<Self, UserError> {
+        let name = format!("seedfast-{:x}", RandomState::new().hash_one(()));
+        let path = std::env::temp_dir().join(name);
+        std::fs::create_dir(&path).map_err(|why| {
+            UserError::new(format!(
+                "cannot create {} ({why}); set TMPDIR to another directory",
+                path.display()
+            ))
+        })?;
+        Ok(CoreFiles(path))
+    }
+
+    /// Returns the files, if this thread is replaying for a debugger.
+    pub fn requested() -> Option<Self> {
+        REQUESTED.with_borrow(Clone::clone)
+    }
+
+    /// Returns the path of the core file.
+    pub fn core(&self) -> PathBuf {
+        self.0.join("core")
+    }
+
+    /// Returns the path of its program.
+    pub fn executable(&self) -> PathBuf {
+        self.0.join("executable")
+    }
+}
 
 /// Returns the commands that lead to the stop.
 fn commands() -> std::io::Result<String> {
@@ -52,20 +95,42 @@ pub(crate) fn replay(case: &ReplayTarget, options: &ReplayArgs) -> Result<u8, Us
     }
     // A moment that does not exist is reported before gdb starts.
     time_of_turn(case, stop)?;
-    let status = std::env::current_exe().and_then(|executable| {
-        Command::new("gdb")
-            .env(UNDER_GDB, "1")
-            .arg("--quiet")
-            .args(commands()?.lines().flat_map(|command| ["-ex", command.trim()]))
-            .arg("--args")
-            .arg(executable)
-            .args(std::env::args_os().skip(1))
-            .status()
-    });
-    let status = status.map_err(|why| {
+    let files = CoreFiles::create()?;
+    REQUESTED.set(Some(files.clone()));
+    let replayed = replay_programs(case, stop);
+    REQUESTED.take();
+    let status =
+        replayed.map(|_| if files.core().exists() { open_core(&files) } else { restart_under_gdb() });
+    let _ = std::fs::remove_dir_all(&files.0);
+    let status = status?.map_err(|why| {
         UserError::new(format!("gdb cannot be started ({why}); --gdb needs Linux with gdb installed"))
     })?;
     Ok(u8::from(!status.success()))
+}
+
+fn open_core(files: &CoreFiles) -> std::io::Result<ExitStatus> {
+    Command::new("gdb")
+        .args(["--quiet", "-iex", "set print thread-events off", "-ex", "backtrace 30"])
+        .args([files.executable(), files.core()])
+        .status()
+}
+
+fn restart_under_gdb() -> std::io::Result<ExitStatus> {
+    Command::new("gdb")
+        .env(UNDER_GDB, "1")
+        .arg("--quiet")
+        .args(commands()?.lines().flat_map(|command| ["-ex", command.trim()]))
+        .arg("--args")
+        .arg(std::env::current_exe()?)
+        .args(std::env::args_os().skip(1))
+        .status()
+}
+
+/// Runs the diagnostic replay with its stop. Returns false if the scenario has no programs.
+fn replay_programs(case: &ReplayTarget, stop: StopPoint) -> Result<bool, UserError> {
+    let mut request = ExplanationRequest::of(RunRequest::whole(case.seed, &case.plan));
+    request.stop = Some(stop);
+    Ok(super::explain(case.scenario, request, &mut NoTrace)?.is_some())
 }
 
 /// Returns the time of the turn in which the replay stops.
@@ -90,10 +155,8 @@ fn time_of_turn(case: &ReplayTarget, stop: StopPoint) -> Result<u64, UserError> 
 
 /// Runs the plan, and calls [`debugger_stop`] on the way. No watchdog applies, because the user may take any time.
 fn run_to(case: &ReplayTarget, stop: StopPoint) -> Result<(), UserError> {
-    let mut request = ExplanationRequest::of(RunRequest::whole(case.seed, &case.plan));
-    request.stop = Some(stop);
     // Leaving gdb kills the process of the programs, which is no error.
-    if !matches!(super::explain(case.scenario, request, &mut NoTrace), Ok(None)) {
+    if replay_programs(case, stop).unwrap_or(true) {
         return Ok(());
     }
     let (mut world, mut scene) = (World::new(), execute::scene(case.scenario, case.seed, &case.plan)?);

@@ -168,7 +168,8 @@ fn fork_here(purpose: ProcessUse) -> io::Result<ProcessTicket> {
     pin(0);
     let ticket = NEWEST.get() + 1;
     NEWEST.set(ticket);
-    let flags = CLONE_FILES | SIGCHLD | if HERE.get() == FIRST { 0 } else { CLONE_PARENT };
+    // A debugger that follows forks has to stay with the job, in which the functions run.
+    let flags = CLONE_FILES | CLONE_UNTRACED | SIGCHLD | if HERE.get() == FIRST { 0 } else { CLONE_PARENT };
     // SAFETY: the child begins on its copy of the local stack, which is unused while the simulator runs.
     let id = unsafe { clone(begin_process, LOCAL_STACK.end as _, flags, ticket as usize as _) };
     if id < 0 {

@@ -73,15 +73,15 @@ pub(crate) unsafe fn heap<'a>() -> &'a mut NodeHeap {
 }
 
 /// The real kernel's record of the pages that this process has touched. Reading it allocates nothing.
-pub(super) struct PageMap(File);
+pub(crate) struct PageMap(File);
 
 impl PageMap {
-    pub(super) fn open() -> io::Result<Self> {
+    pub(crate) fn open() -> io::Result<Self> {
         File::open("/proc/self/pagemap").map(PageMap)
     }
 
     /// Calls `visit` with each page of a range that is present or swapped out.
-    pub(super) fn for_each_touched(&self, range: Range<usize>, visit: &mut dyn FnMut(usize)) {
+    pub(crate) fn for_each_touched(&self, range: Range<usize>, visit: &mut dyn FnMut(usize)) {
         const BATCH: usize = 512;
         let mut entries = [[0; 8]; BATCH];
         for first in range.clone().step_by(BATCH * PAGE) {

@@ -101,11 +101,11 @@ impl Cluster {
         for (node, locks) in &hindsight.suspect_locks {
             kernels[*node].borrow_mut().watch_locks(locks.clone());
         }
-        if let Some(DiagnosisRequest { environment, .. }) = &request.diagnosis {
+        if let Some(DiagnosisRequest { environment, core_files, .. }) = &request.diagnosis {
             state.findings.is_tainted.set(true);
             for (kernel, node) in kernels.iter().zip(0..) {
                 let step = hindsight.stop.filter(|(stopped, _)| *stopped == node).map(|(_, step)| step);
-                kernel.borrow_mut().begin_diagnosis(step, environment);
+                kernel.borrow_mut().begin_diagnosis(step, core_files.clone(), environment);
             }
         }
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
@@ -186,6 +186,7 @@ impl Cluster {
             .iter()
             .filter_map(|kernel| kernel.try_borrow_mut().ok())
             .for_each(|mut kernel| kernel.discard_processes());
+        state.findings.core_error.take().map_or(Ok(()), Err)?;
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {

@@ -3,7 +3,8 @@
 use super::CallStop::{Errno, Refused};
 use super::arguments::Address;
 use super::calls::calls;
-use super::{CallResult, Kernel};
+use super::sockets::TYPE_MASK;
+use super::{CallResult, Kernel, SystemCall};
 use libc::*;
 
 /// The versions of `capget(2)`. The first has one word for each of the three sets, and the others have two.
@@ -25,9 +26,9 @@ calls! { |kernel, _|
     /// A program has no capabilities.
     SYS_sethostname() => Err(Errno(EPERM));
     /// An executable gets `ENOSYS`. A function is refused, with its line.
-    SYS_inotify_init() => kernel.without_inotify();
+    SYS_inotify_init() => Err(Refused("inotify"));
     /// An executable gets `ENOSYS`. A function is refused, with its line.
-    SYS_inotify_init1() => kernel.without_inotify();
+    SYS_inotify_init1() => Err(Refused("inotify"));
     /// `ENOSYS`, as in a kernel that is built without them.
     SYS_io_setup() => Err(Errno(ENOSYS));
     /// `ENOSYS`, as in a kernel that is built without them.
@@ -48,6 +49,31 @@ calls! { |kernel, _|
     SYS_name_to_handle_at() => Err(Errno(ENOSYS));
 }
 
+/// Returns the error that an executable gets instead of a refusal, if the call also fails for an unprivileged service on
+/// a Linux with few options. The user cannot take the call out, and servers are written to do without it.
+#[cold]
+#[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
+    let [first, second, third, ..] = call.arguments.map(|word| word as i32);
+    Some(match call.number {
+        SYS_chroot | SYS_pivot_root | SYS_umount2 | SYS_unshare | SYS_setns | SYS_setdomainname => EPERM,
+        SYS_ptrace | SYS_process_vm_readv | SYS_process_vm_writev | SYS_pidfd_getfd | SYS_kcmp => EPERM,
+        SYS_syslog | SYS_adjtimex | SYS_clock_adjtime | SYS_iopl | SYS_ioperm | SYS_acct => EPERM,
+        SYS_inotify_init | SYS_inotify_init1 | SYS_fanotify_init | SYS_quotactl | SYS_memfd_secret => ENOSYS,
+        SYS_add_key | SYS_request_key | SYS_move_pages | SYS_migrate_pages => ENOSYS,
+        SYS_sched_getattr | SYS_sched_setattr | SYS_futex_waitv | SYS_process_madvise => ENOSYS,
+        SYS_prctl if first == PR_SET_MM => EPERM,
+        SYS_prctl => EINVAL,
+        SYS_socket if first == AF_NETLINK => EPROTONOSUPPORT,
+        SYS_socket if second & TYPE_MASK as i32 == SOCK_RAW => EPERM,
+        SYS_socket if matches!(third, IPPROTO_ICMP | IPPROTO_ICMPV6) => EACCES,
+        SYS_socket => EPROTONOSUPPORT,
+        SYS_ioctl => ENOTTY,
+        SYS_getsockopt | SYS_setsockopt => ENOPROTOOPT,
+        _ => return None,
+    })
+}
+
 impl Kernel {
     /// Returns the length of the sets of capabilities. An unknown version is replaced with the newest.
     fn capability_bytes(&mut self, header: usize) -> CallResult<usize> {
@@ -60,10 +86,5 @@ impl Kernel {
             self.named_process(process)?;
         }
         Ok(if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 })
-    }
-
-    /// The user cannot take the call out of an executable, and most of those fall back to polling.
-    fn without_inotify(&self) -> CallResult {
-        Err(if self.runs_image() { Errno(ENOSYS) } else { Refused("inotify") })
     }
 }

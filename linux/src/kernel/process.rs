@@ -57,6 +57,8 @@ calls! { |kernel, thread|
     SYS_setregid(real: Signed, effective: Signed) => keep_ids(&[real, effective]);
     SYS_setresuid(real: Signed, effective: Signed, saved: Signed) => keep_ids(&[real, effective, saved]);
     SYS_setresgid(real: Signed, effective: Signed, saved: Signed) => keep_ids(&[real, effective, saved]);
+    SYS_setfsuid() => Ok(USER_ID.into());
+    SYS_setfsgid() => Ok(USER_ID.into());
     SYS_setgroups() => Err(Errno(EPERM));
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);

@@ -35,6 +35,10 @@ pub(crate) struct RunReadiness {
 }
 
 impl RunReadiness {
+    pub(super) fn has_sign(&self, node: u8) -> bool {
+        self.signs.get(usize::from(node)).is_some_and(Option::is_some)
+    }
+
     pub(crate) fn missing_sign(&self, node: u8) -> Option<&ReadySign> {
         self.signs.get(usize::from(node))?.as_ref().filter(|_| self.pending.get().contains(NodeId(node)))
     }

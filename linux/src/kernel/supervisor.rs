@@ -91,6 +91,7 @@ impl ClusterState {
         self.findings.executed.swap(&boot.findings.executed);
         self.findings.declared.swap(&boot.findings.declared);
         self.findings.place.swap(&boot.findings.place);
+        self.findings.core_error.swap(&boot.findings.core_error);
     }
 }
 
@@ -136,6 +137,8 @@ pub(crate) struct RunFindings {
     pub(crate) is_tainted: Cell<bool>,
     /// The locks of each node that a repetition of the run has to watch, to decide whether there is a deadlock.
     pub(crate) suspect_locks: RefCell<Vec<(usize, Vec<super::diagnosis::LockAddress>)>>,
+    /// Why the core file for a debugger could not be written.
+    pub(crate) core_error: RefCell<Option<String>>,
     /// What power losses took that ext4 would have kept.
     pub(crate) losses_beyond_ext4: RefCell<Vec<String>>,
 }
@@ -259,7 +262,7 @@ impl Kernel {
         let command = String::from_utf8_lossy(command);
         let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
         match (signal, AimedCrash::parse(&command)) {
-(_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
             _ if command == crate::crash_points::LAST_POINT => _ = self.pass_crash_point(),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
@@ -331,6 +334,7 @@ impl Kernel {
     pub(super) fn exit(&mut self, status: i32) -> CallResult {
         let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
         let was_function = !self.runs_image();
+        let has_detached = status == 0 && !was_asked && !was_preparing && self.leaves_daemon();
         self.files.is_prepared |= was_preparing && status == 0;
         if was_preparing {
             // The start goes on with the program itself.
@@ -341,6 +345,11 @@ impl Kernel {
         if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
+        } else if has_detached {
+            self.violate(
+                "ready",
+                "went into the background; give it the option that keeps it in the foreground",
+            );
         } else if was_preparing {
             // A preparation that was killed just before its end may fail from then on, although its work is done.
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.now()), true);
@@ -356,6 +365,13 @@ impl Kernel {
             self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
         }
         Err(Ended)
+    }
+
+    /// Whether the first process of a server ends during the warm-up, while its children run.
+    fn leaves_daemon(&mut self) -> bool {
+        self.cluster.supervision.readiness.has_sign(self.setup.node)
+            && self.now() < self.supervisor.warm_up_ends
+            && self.has_other_processes()
     }
 
     fn give_up(&mut self, status: i32) {

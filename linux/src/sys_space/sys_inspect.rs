@@ -106,11 +106,6 @@ impl AddressSpace {
 
     /// Reaches the debugger's breakpoint on the stack of a thread, with the statics of its program.
     pub(crate) fn stop_for_debugger(&mut self, thread: usize) {
-        if self.image.is_some() {
-            // The debugger is attached to the job.
-            crate::image::sys_process::go_home();
-            return seedfast_sim::explanation::debugger_stop();
-        }
         self.mappings.enter();
         // SAFETY: no simulated thread is running.
         unsafe { (*self.loader).statics.load(Statics::FIRST_NODE + self.node) };

@@ -133,7 +133,13 @@ impl Kernel {
         } else {
             self.release_held();
         }
-        result
+        match result {
+            Err(CallStop::Refused(_) | CallStop::Unmodelled(..)) if self.runs_image() => {
+                super::optional::error_when_restricted(call)
+                    .map_or(result, |error| Err(CallStop::Errno(error)))
+            }
+            _ => result,
+        }
     }
 
     /// Ends the program for an event of the real machine, or for a call that is in no table.

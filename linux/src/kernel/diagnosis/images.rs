@@ -51,6 +51,12 @@ impl Kernel {
         Some(CodePlace { path: self.path_of(source.inode), offset, file: source.pages.clone() })
     }
 
+    /// Whether a thread is loading libraries. Those calls would fill the report of every script.
+    pub(super) fn is_in_loader(&mut self, thread: usize) -> bool {
+        let instruction = self.runs_image().then(|| self.space.context(thread)[REG_RIP]);
+        instruction.is_some_and(|address| self.space.mappings.loader.contains(&address))
+    }
+
     /// Returns where a thread stands and, if that is in libc, the first address on its stack that follows a call elsewhere.
     pub(super) fn code_places(&mut self, thread: usize) -> Vec<CodePlace> {
         let [instruction, stack] = [REG_RIP, REG_RSP].map(|register| self.space.context(thread)[register]);

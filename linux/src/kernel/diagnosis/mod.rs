@@ -19,6 +19,7 @@ pub(crate) use locks::{LockAddress, LockWatch};
 use super::descriptors::ObjectId;
 use super::{CallResult, CallStop, Kernel, NOTICE, PROCESS_ID, SystemCall, VIOLATION, pseudo};
 use seedfast_boundary::{ObservationKind, Output};
+use seedfast_campaign::CoreFiles;
 use seedfast_sim::explanation::{ActionKind, ProgramAction, SourceFrame};
 use stacks::{StackId, StackTable};
 use std::collections::{BTreeMap, VecDeque};
@@ -91,6 +92,8 @@ pub(crate) struct NodeDiagnosis {
     first_steps: Vec<(u64, u64)>,
     /// The step after which a debugger takes over.
     stop_after: Option<u64>,
+    /// Where an executable is written at that step.
+    core_files: Option<CoreFiles>,
     /// The number of this turn's outputs that were searched for log lines.
     scanned: usize,
     /// The stack and the step of the latest panic or crash.
@@ -110,14 +113,19 @@ pub(crate) struct NodeAccount {
 
 impl Kernel {
     /// Makes this run a diagnostic replay, in which the program has further variables.
-    pub(crate) fn begin_diagnosis(&mut self, stop_after: Option<u64>, environment: &[(String, String)]) {
+    pub(crate) fn begin_diagnosis(
+        &mut self,
+        stop_after: Option<u64>,
+        core_files: Option<CoreFiles>,
+        environment: &[(String, String)],
+    ) {
         if let Some(launch) = self.setup.launch.as_mut().and_then(std::rc::Rc::get_mut) {
             for (name, value) in environment {
                 launch.environment.retain(|variable| variable.split('=').next() != Some(name));
                 launch.environment.push(format!("{name}={value}"));
             }
         }
-        self.diagnosis = Some(Box::new(NodeDiagnosis { stop_after, ..NodeDiagnosis::default() }));
+        self.diagnosis = Some(Box::new(NodeDiagnosis { stop_after, core_files, ..NodeDiagnosis::default() }));
     }
 
     /// Returns what was recorded, with the user's lines of code.
@@ -207,12 +215,25 @@ impl Kernel {
             diagnosis.first_steps.push((turn, diagnosis.steps));
         }
         if diagnosis.stop_after == Some(diagnosis.steps) {
-            self.space.stop_for_debugger(thread);
+            self.stop_for_debugger(thread);
         }
         if matches!(call.number, pseudo::PANIC | pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK) {
             self.record_failure(thread);
         }
         call
+    }
+
+    fn stop_for_debugger(&mut self, thread: usize) {
+        if !self.runs_image() {
+            self.space.stop_for_debugger(thread);
+        } else if let Some(files) = self.diagnosis().core_files.take()
+            && let Err(why) = self.dump_core(thread, &files)
+        {
+            self.cluster.findings.core_error.replace(Some(format!(
+                "cannot write {} ({why}); set TMPDIR to another directory",
+                files.core().display()
+            )));
+        }
     }
 
     fn record_failure(&mut self, thread: usize) {
@@ -245,6 +266,7 @@ impl Kernel {
         }
         if activity.fruitless < FRUITLESS_SHOWN
             && !would_block
+            && !self.is_in_loader(thread)
             && let Some(action) = self.describe_call(thread, call, result)
         {
             self.record(Some(thread), action, self.diagnosis.as_ref().map_or(0, |own| own.scanned));

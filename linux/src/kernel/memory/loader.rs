@@ -136,6 +136,7 @@ impl Kernel {
         let (mut loader_base, mut first_instruction) = (0, entry);
         if let Some((inode, loader)) = loader {
             loader_base = self.place(0, loader.end(), MapFlags::default())?.start;
+            self.space.mappings.loader = loader_base..loader_base + loader.end();
             first_instruction = loader_base + loader.header.e_entry as usize;
             self.map_segments((inode, loader), loader_base)?;
         }
@@ -185,9 +186,11 @@ impl Kernel {
             (AT_RANDOM, push(random.as_flattened())?),
             (AT_NULL, 0),
         ]);
+        let auxiliary_offset = size_of_val(&words[..]);
         words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();
         let pointer = (lowest - bytes.len()) & !15;
+        self.space.mappings.auxiliary_vector = pointer + auxiliary_offset..pointer + bytes.len();
         self.put(pointer, &bytes).map(|()| pointer)
     }
 

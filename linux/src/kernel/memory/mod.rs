@@ -3,6 +3,7 @@
 //! The table has all memory of an executable but its rings. A function's heap, stacks and statics lie elsewhere too,
 //! and stay mapped.
 
+mod core_file;
 mod limits;
 pub(super) mod loader;
 pub(super) mod paging;
@@ -33,16 +34,17 @@ flags! {
     struct MapFlags {
         modelled: [
             MAP_SHARED, MAP_PRIVATE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_LOCKED, MAP_NORESERVE,
-            MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE, MAP_STACK,
+            MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE, MAP_STACK, MAP_32BIT,
         ],
         ignored: [MAP_DENYWRITE | MAP_EXECUTABLE => "they have no visible effect on Linux either"],
-        refused: [MAP_32BIT, MAP_GROWSDOWN],
+        refused: [MAP_GROWSDOWN],
     }
     struct RemapFlags { modelled: [MREMAP_MAYMOVE, MREMAP_FIXED], refused: [MREMAP_DONTUNMAP], otherwise: EINVAL }
 }
 
 calls! { |kernel, _|
-    /// The machine has no huge pages and no persistent memory. `MAP_FIXED` needs an address that `mmap` has returned.
+    /// The machine has no huge pages and no persistent memory. In a function, `MAP_FIXED` needs an address that `mmap` has
+    /// returned, and `MAP_32BIT` is refused.
     SYS_mmap(at: Address, length: Length, protection: PageProtection, flags: MapFlags, fd: Fd, offset: Offset) =>
         kernel.map(at, length, protection, flags, (fd, offset));
     SYS_munmap(at: Address, length: Length) => kernel.unmap(at, length);
@@ -54,6 +56,8 @@ calls! { |kernel, _|
 
 /// The addresses that Linux gives to programs.
 const USER_ADDRESSES: Range<usize> = 1 << 16..1 << 47;
+/// The addresses that it chooses under `MAP_32BIT`.
+const SHORT_ADDRESSES: Range<usize> = 1 << 30..1 << 31;
 /// The length from which writable memory needs `MAP_NORESERVE`, as under the heuristic against overcommitment.
 const MOST_COMMITTED: usize = 128 << 30;
 
@@ -94,9 +98,13 @@ impl Kernel {
     /// Chooses the addresses of a new mapping.
     fn place(&mut self, at: usize, length: usize, flags: MapFlags) -> CallResult<Range<usize>> {
         if !flags.has(MAP_FIXED | MAP_FIXED_NOREPLACE) {
-            let area = self.area()?.range();
+            let area = match flags.has(MAP_32BIT) {
+                true if self.runs_image() => SHORT_ADDRESSES,
+                true => return Err(Refused("`MAP_32BIT`")),
+                false => self.area()?.range(),
+            };
             return match pages(at - at % PAGE, length, ENOMEM) {
-                Ok(hinted) if self.is_free(&hinted)? => Ok(hinted),
+                Ok(hinted) if hinted.end <= area.end && self.is_free(&hinted)? => Ok(hinted),
                 _ => self.space.mappings.find_free(area, pages(0, length, ENOMEM)?.end).ok_or(Errno(ENOMEM)),
             };
         }

@@ -108,6 +108,10 @@ pub(crate) struct MappingTable {
     pub(crate) of_kernel: Range<usize>,
     /// The memory of an executable up to its break.
     pub(super) heap: Range<usize>,
+    /// Where the first stack of an executable has its auxiliary vector.
+    pub(super) auxiliary_vector: Range<usize>,
+    /// The memory of its dynamic loader.
+    pub(in crate::kernel) loader: Range<usize>,
     pub(crate) shortcuts: super::shortcuts::CallShortcuts,
 }
 
@@ -135,6 +139,8 @@ impl MappingTable {
             is_complete: self.is_complete,
             of_kernel: self.of_kernel.clone(),
             heap: self.heap.clone(),
+            loader: self.loader.clone(),
+            auxiliary_vector: self.auxiliary_vector.clone(),
             shortcuts: self.shortcuts.clone(),
         })
     }
@@ -233,11 +239,11 @@ impl MappingTable {
     /// Returns the highest free range of a length, as Linux chooses it.
     pub(super) fn find_free(&self, area: Range<usize>, length: usize) -> Option<Range<usize>> {
         let mut end = area.end;
-        for region in self.regions.values().rev().take_while(|region| region.range.start >= area.start) {
-            if end - region.range.end >= length {
+        for region in self.regions.values().rev().take_while(|region| region.range.end > area.start) {
+            if end.saturating_sub(region.range.end) >= length {
                 break;
             }
-            end = region.range.start;
+            end = region.range.start.clamp(area.start, end);
         }
         (end - area.start >= length).then(|| end - length..end)
     }

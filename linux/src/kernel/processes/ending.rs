@@ -83,8 +83,8 @@ impl Kernel {
         if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGABRT)) = end
             && self.runs_image()
             && !self.cluster.supervision.allows_panics
-// That is how databases stop when they cannot write their log.
-&& !(signal == SIGABRT && self.program.files.has_met_disk_error)
+            // That is how databases stop when they cannot write their log.
+            && !(signal == SIGABRT && self.program.files.has_met_disk_error)
         {
             return self.crashed(signal);
         }

@@ -175,7 +175,7 @@ impl Kernel {
         self.program.threads = self.program.threads.fork(thread, self.program.process.ids.own);
         self.set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
         self.program.signals.forget_handlers();
-        self.program.timers.keep_only_alarm();
+        self.program.timers.keep_only_interval_timers();
         self.close_descriptors(true);
         if self.has_other_processes() {
             self.count_calls();

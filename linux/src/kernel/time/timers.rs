@@ -10,7 +10,7 @@ use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use std::collections::BTreeMap;
 
-/// The key of the timer of `alarm` and `setitimer`, which no POSIX timer has.
+/// The key of the timer of `alarm`. Those of the other interval timers lie below it, and those of POSIX timers above.
 const ALARM: i32 = -1;
 
 choices! {
@@ -19,7 +19,7 @@ choices! {
         refused: [CLOCK_REALTIME_ALARM, CLOCK_BOOTTIME_ALARM],
         otherwise: EINVAL,
     }
-    enum IntervalTimer { modelled: [ITIMER_REAL], refused: [ITIMER_VIRTUAL, ITIMER_PROF], otherwise: EINVAL }
+    enum IntervalTimer { modelled: [ITIMER_REAL, ITIMER_VIRTUAL, ITIMER_PROF], otherwise: EINVAL }
     enum TimerNotice { modelled: [SIGEV_SIGNAL, SIGEV_NONE, SIGEV_THREAD_ID], refused: [SIGEV_THREAD], otherwise: EINVAL }
 }
 
@@ -38,13 +38,14 @@ calls! { |kernel, _|
         kernel.put_countdown(to, NANO, countdown)
     };
     SYS_alarm(seconds: Unsigned) => Ok(kernel.set_alarm(seconds.into()) as i64);
-    SYS_setitimer(_: IntervalTimer, new: Address, old: Address) => {
+    /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
+    SYS_setitimer(which: IntervalTimer, new: Address, old: Address) => {
         let new = if new == 0 { Countdown::default() } else { kernel.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
-        let former = kernel.program.timers.alarm().replace(new);
+        let former = kernel.program.timers.interval(which).replace(new);
         if old == 0 { Ok(0) } else { kernel.put_countdown(old, MICRO, former) }
     };
-    SYS_getitimer(_: IntervalTimer, to: Address) => {
-        let countdown = kernel.program.timers.alarm().countdown;
+    SYS_getitimer(which: IntervalTimer, to: Address) => {
+        let countdown = kernel.program.timers.interval(which).countdown;
         kernel.put_countdown(to, MICRO, countdown)
     };
     /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
@@ -93,17 +94,21 @@ pub(in crate::kernel) struct SignalTimers {
 
 impl SignalTimers {
     /// Deletes the POSIX timers, as `execve` does.
-    pub(in crate::kernel) fn keep_only_alarm(&mut self) {
-        self.by_id.retain(|id, _| *id == ALARM);
+    pub(in crate::kernel) fn keep_only_interval_timers(&mut self) {
+        self.by_id.retain(|id, _| *id <= ALARM);
     }
 
-    fn alarm(&mut self) -> &mut SignalTimer {
-        let signal = Some(SentSignal { number: SIGALRM, code: SI_KERNEL, ..SentSignal::default() });
-        self.by_id.entry(ALARM).or_insert(SignalTimer { signal, ..SignalTimer::default() })
+    fn interval(&mut self, which: IntervalTimer) -> &mut SignalTimer {
+        let signal = (which == IntervalTimer::ITIMER_REAL).then(|| SentSignal {
+            number: SIGALRM,
+            code: SI_KERNEL,
+            ..SentSignal::default()
+        });
+        self.by_id.entry(ALARM - which as i32).or_insert(SignalTimer { signal, ..SignalTimer::default() })
     }
 
     fn get(&mut self, id: i32) -> CallResult<&mut SignalTimer> {
-        self.by_id.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno(EINVAL))
+        self.by_id.get_mut(&id).filter(|_| id > ALARM).ok_or(Errno(EINVAL))
     }
 }
 
@@ -144,7 +149,7 @@ impl Kernel {
     fn set_alarm(&mut self, seconds: u64) -> u64 {
         let now = self.now();
         let new = Countdown { due: (seconds > 0).then_some(now + seconds * SECOND), ..Countdown::default() };
-        let left = self.program.timers.alarm().replace(new).left(now);
+        let left = self.program.timers.interval(IntervalTimer::ITIMER_REAL).replace(new).left(now);
         (left.saturating_add(SECOND / 2) / SECOND).max(u64::from(left > 0))
     }
 
