@@ -36,6 +36,7 @@ mod sys_threads;
 mod sys_time;
 mod sys_udp;
 mod sys_unix;
+mod sys_watches;
 
 fn main() -> std::process::ExitCode {
     sys_runner::run(&[
@@ -57,6 +58,7 @@ fn main() -> std::process::ExitCode {
         sys_memory::CASES,
         sys_metadata::CASES,
         sys_paths::CASES,
+        sys_watches::CASES,
         // The process.
         sys_children::CASES,
         sys_process::CASES,

@@ -289,3 +289,30 @@ fn only_a_certain_cycle_of_mutexes_and_joins_is_a_deadlock() {
         assert_lines(&unshrunk(cluster), &[&["thread a.out#2 waits", "a lock that thread a.out#1 holds"]]);
     }
 }
+
+#[test]
+fn what_a_server_can_do_without_is_not_refused() {
+    let source = r#"
+        #include <stdio.h>
+        #include <sys/mman.h>
+        #include <sys/msg.h>
+        #include <sys/socket.h>
+        #include <sys/time.h>
+        #include <unistd.h>
+        int main(int count, char **words) {
+            if (count > 1) return msgget(0, 0);
+            printf("%d %m\n", socket(AF_INET, SOCK_RAW, 1));
+            printf("%d %m\n", getsockopt(socket(AF_INET, SOCK_STREAM, 0), SOL_SOCKET, 999, words, (socklen_t *) &count));
+            printf("%d %m\n", chroot("/srv"));
+            setitimer(ITIMER_PROF, &(struct itimerval) { .it_value.tv_sec = 1 }, 0);
+            printf("%d\n", sleep(2));
+            for (int i = 0; i < 2; i++) printf("%p\n", mmap(0, 1, PROT_READ, MAP_PRIVATE | MAP_ANON | MAP_32BIT, -1, 0));
+        }"#;
+    let directory = tempfile::tempdir().unwrap();
+    let (cluster, denied) = (compiled(directory.path(), &[], source), "-1 Operation not permitted");
+    assert_eq!(
+        run(&cluster, 1).printed(),
+        [denied, "-1 Protocol not available", denied, "0", "0x7ffff000", "0x7fffe000"]
+    );
+    assert_lines(&unshrunk(cluster.args(["queue"])), &[&["unsupported", "msgget"]]);
+}

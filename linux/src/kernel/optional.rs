@@ -1,6 +1,6 @@
 //! What servers try and can do without: calls that need privileges, and facilities that a build of Linux may lack.
 
-use super::CallStop::{Errno, Refused};
+use super::CallStop::Errno;
 use super::arguments::Address;
 use super::calls::calls;
 use super::sockets::TYPE_MASK;
@@ -25,10 +25,6 @@ calls! { |kernel, _|
     SYS_mount() => Err(Errno(EPERM));
     /// A program has no capabilities.
     SYS_sethostname() => Err(Errno(EPERM));
-    /// An executable gets `ENOSYS`. A function is refused, with its line.
-    SYS_inotify_init() => Err(Refused("inotify"));
-    /// An executable gets `ENOSYS`. A function is refused, with its line.
-    SYS_inotify_init1() => Err(Refused("inotify"));
     /// `ENOSYS`, as in a kernel that is built without them.
     SYS_io_setup() => Err(Errno(ENOSYS));
     /// `ENOSYS`, as in a kernel that is built without them.
@@ -59,7 +55,7 @@ pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
         SYS_chroot | SYS_pivot_root | SYS_umount2 | SYS_unshare | SYS_setns | SYS_setdomainname => EPERM,
         SYS_ptrace | SYS_process_vm_readv | SYS_process_vm_writev | SYS_pidfd_getfd | SYS_kcmp => EPERM,
         SYS_syslog | SYS_adjtimex | SYS_clock_adjtime | SYS_iopl | SYS_ioperm | SYS_acct => EPERM,
-        SYS_inotify_init | SYS_inotify_init1 | SYS_fanotify_init | SYS_quotactl | SYS_memfd_secret => ENOSYS,
+        SYS_fanotify_init | SYS_quotactl | SYS_memfd_secret => ENOSYS,
         SYS_add_key | SYS_request_key | SYS_move_pages | SYS_migrate_pages => ENOSYS,
         SYS_sched_getattr | SYS_sched_setattr | SYS_futex_waitv | SYS_process_madvise => ENOSYS,
         SYS_prctl if first == PR_SET_MM => EPERM,

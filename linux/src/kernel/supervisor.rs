@@ -150,6 +150,8 @@ pub(super) struct Supervisor {
     pub(super) is_preparing: bool,
     /// Whether the preparation has just ended, so that the program itself is next.
     has_prepared: bool,
+    /// Whether an executable that should serve has ended by itself, with success.
+    pub(super) has_server_quit: bool,
     start_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
@@ -362,6 +364,9 @@ impl Kernel {
                 self.give_up(status);
             }
         } else if status == 0 && self.setup.audit.is_none() {
+            let was_awaited =
+                self.cluster.unfinished.borrow().iter().any(|(node, _)| *node == self.setup.node);
+            self.supervisor.has_server_quit = !(was_awaited || was_asked || was_function);
             self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
         }
         Err(Ended)

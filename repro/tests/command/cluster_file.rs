@@ -195,3 +195,35 @@ fn a_mistake_is_one_sentence_with_its_line() {
     }
     in_directory(&scratch, "run absent.toml").exits(2).notes("cannot read absent.toml");
 }
+
+#[test]
+fn a_server_that_detaches_or_quits_is_named() {
+    let scratch = Scratch::new("file-daemon");
+    let text = "faults = []\nclient.c.command = 'sleep 999'\n[server.s]\nready.line = 'up'\ncommand = 'echo up; sleep 0.01'";
+    scratch.put("c.toml", text);
+    let quits = in_directory(&scratch, "replay c.toml 0").exits(1);
+    assert!(!quits.prints("s-0 has exited with status 0").out.contains("ld.so.cache"));
+    scratch.put("c.toml", text.replace("0.01", "0.01; sleep 999 &"));
+    in_directory(&scratch, "run c.toml --seeds 1 --no-shrink")
+        .exits(1)
+        .prints("[seedfast] ready: went into the background");
+}
+
+#[test]
+fn gdb_shows_the_stack_of_an_executable() {
+    if std::process::Command::new("gdb").arg("--version").output().is_err() {
+        return seedfast_testkit::skip::leave_out("gdb is not installed");
+    }
+    let scratch = Scratch::new("file-gdb");
+    scratch.put("c.toml", "faults = []\nclient.c.command = ['bash', '-c', 'kill -SEGV $$']");
+    in_directory(&scratch, "replay c.toml 0 --gdb").exits(0).prints("in kill_builtin").prints("in main");
+}
+
+#[test]
+fn an_exploration_finds_the_power_loss() {
+    let scratch = lossy("file-explore");
+    scratch.put("store.sh", STORE.replace("exec", "sleep 0.2; echo late >other; exec"));
+    in_directory(&scratch, "explore c.toml --deviations power --jobs 1 --no-shrink")
+        .exits(1)
+        .prints("created once");
+}

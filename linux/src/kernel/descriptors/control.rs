@@ -198,6 +198,7 @@ impl Kernel {
                 return self.socket_ioctl(id, request, argument);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,
+            (ObjectKind::Watcher(watcher), FIONREAD) => watcher.unread() as i32,
             (ObjectKind::File(_), FIONREAD | FIOQSIZE) => self.file_ioctl(id, request)?,
             (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => self.file_ioctl(id, request)?,
             (ObjectKind::Epoll(_) | ObjectKind::Random, _) => return Err(Errno(EINVAL)),

@@ -47,6 +47,7 @@ pub(super) enum ObjectKind {
     Signals(u64),
     /// A `pidfd` for the process with this id.
     Process(i32),
+    Watcher(Box<super::files::FileWatcher>),
     Epoll(EpollObject),
     Ring(Box<RingObject>),
 }
@@ -64,6 +65,7 @@ impl ObjectKind {
                 | Self::Timer { .. }
                 | Self::Signals(_)
                 | Self::Process(_)
+                | Self::Watcher(_)
                 | Self::Epoll(_)
                 | Self::Ring(_)
         )
@@ -139,6 +141,7 @@ pub(super) struct DescriptorTable {
 
     /// The timers and rings, which make progress without a call.
     pub(super) active: Vec<ObjectId>,
+    pub(super) watchers: super::files::WatcherList,
     /// The last sequence number. They order the events that `epoll` reports.
     sequence: u64,
     /// The bytes of [`IoBuffers::Staged`].
@@ -375,11 +378,13 @@ impl Kernel {
     fn destroy(&mut self, id: ObjectId) {
         let Some(object) = self.program.descriptors.objects[id].take() else { return };
         self.program.descriptors.active.retain(|active| *active != id);
+        self.notify_close(id, object.flags);
         self.release_inode(id);
         self.turn.has_changed = true;
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),
             ObjectKind::Unix(socket) => self.close_unix(*socket),
+            ObjectKind::Watcher(_) => self.close_watcher(id),
             ObjectKind::Pipe(end) => self.close_pipe(id, &end),
             ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
             _ => {}

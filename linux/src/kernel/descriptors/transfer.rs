@@ -209,6 +209,10 @@ impl Kernel {
             }
             ObjectKind::Timer(_) => self.read_timer(id, most)?,
             &mut ObjectKind::Signals(set) => self.read_signals(set, most)?,
+            ObjectKind::Watcher(watcher) => {
+                let events = watcher.take(most)?;
+                self.scratch.extend(events);
+            }
         }
         self.scatter(buffers)
     }

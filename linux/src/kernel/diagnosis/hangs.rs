@@ -24,6 +24,12 @@ struct ConnectionSide {
 /// Returns a description of each cause. Each kernel comes with the times of its turns, and the run ended at `end`.
 pub(crate) fn hang_causes(kernels: &mut [(&mut Kernel, &[u64])], end: u64) -> Vec<String> {
     let (mut causes, mut sides) = (Vec::new(), Vec::new());
+    for (kernel, _) in kernels.iter().filter(|(kernel, _)| kernel.supervisor.has_server_quit) {
+        causes.push(format!(
+            "the server {} has exited with status 0, and so was not started again",
+            kernel.host_label()
+        ));
+    }
     for (kernel, times) in kernels.iter_mut().filter(|(kernel, _)| kernel.supervisor.is_running) {
         let lasts = |turn: u64| times[turn as usize] + LASTING <= end;
         causes.extend(kernel.explain_deadlock());

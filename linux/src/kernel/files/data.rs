@@ -81,6 +81,7 @@ impl Kernel {
         edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.scratch);
         self.refresh_mapped(inode, bytes);
         self.touch(inode);
+        self.notify_use(inode, IN_MODIFY);
         self.files.inode_mut(inode).drop_set_id_bits();
     }
 
@@ -155,6 +156,9 @@ impl Kernel {
         self.load(inode, start..end)?;
         self.read_cached(inode, start..end);
         self.note_access(inode, flags);
+        if start < end {
+            self.notify_use(inode, IN_ACCESS);
+        }
         if at.is_none() {
             self.open_inode(id)?.position = end;
         }

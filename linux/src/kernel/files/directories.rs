@@ -94,6 +94,7 @@ impl Kernel {
                 self.files.reclaim_if_unused(former);
             }
         }
+        self.notify_entries(entries);
     }
 
     /// Creates an inode for a directory, without an entry.
@@ -285,6 +286,7 @@ impl Kernel {
         }
         let (start, flags) = (self.open_inode(id)?.position, self.object(id)?.flags);
         self.note_access(directory, flags);
+        self.notify_use(directory, IN_ACCESS);
         let (mut entries, mut written) = (self.entries_from(directory, start).into_iter().peekable(), 0);
         while let Some((_, name, inode)) = entries.next() {
             let length = (offset_of!(dirent64, d_name) + name.len() + 1).next_multiple_of(8);

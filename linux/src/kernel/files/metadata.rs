@@ -64,6 +64,7 @@ impl Kernel {
     /// Returns an inode when its metadata may change.
     pub(super) fn commit_metadata(&mut self, inode: InodeId) -> CallResult<&mut Inode> {
         self.commit_point(false)?;
+        self.notify_use(inode, IN_ATTRIB);
         Ok(self.change_inode(inode))
     }
 

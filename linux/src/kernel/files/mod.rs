@@ -20,11 +20,13 @@ mod status;
 mod store;
 mod sync;
 mod system;
+mod watches;
 
 pub(super) use data::CALLS as DATA_CALLS;
 pub(super) use names::InodeId;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
+pub(super) use watches::{FileWatcher, WatcherList};
 
 use super::CallStop::Errno;
 use super::calls::CallEntry;
@@ -44,6 +46,7 @@ pub(super) const PATH_TABLES: &[&[CallEntry]] = &[
     metadata::CALLS,
     attributes::CALLS,
     locks::CALLS,
+    watches::CALLS,
 ];
 
 /// The directory in which programs start.

@@ -123,7 +123,10 @@ impl Kernel {
             InodeKind::Socket => return Err(Errno(ENXIO)),
             InodeKind::Real(ref file) if file.open().is_none() => return Err(Errno(EACCES)),
             InodeKind::File if !flags.has(O_TRUNC) => {}
-            InodeKind::File if self.files.size(id) == 0 => self.touch(id),
+            InodeKind::File if self.files.size(id) == 0 => {
+                self.touch(id);
+                self.notify_use(id, IN_MODIFY);
+            }
             InodeKind::File => self.truncate_inode(id, 0)?,
             _ if flags.has(O_DIRECT) => return Err(Errno(EINVAL)),
             _ => self.generate(id),
@@ -151,6 +154,9 @@ impl Kernel {
         };
         self.files.opened.insert(self.path_object_id(fd as i32)?, inode);
         self.files.inode_mut(inode).opens += 1;
+        if flags & O_PATH == 0 {
+            self.notify_use(inode, IN_OPEN);
+        }
         Ok(fd)
     }
 
@@ -199,6 +205,7 @@ impl Kernel {
                 self.files.mapped.remove(&inode);
             }
             self.files.reclaim_if_unused(inode);
+            self.notify_if_deleted(inode);
         }
     }
 

@@ -62,6 +62,7 @@ impl Kernel {
             ObjectKind::Unix(socket) => (with_normal(self.unix_readiness(id, socket)), 0),
             ObjectKind::Netlink(socket) => (with_normal(socket.readiness()), 0),
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
+            ObjectKind::Watcher(watcher) => (with_normal(when(watcher.has_events(), READABLE)), 0),
             ObjectKind::Timer(countdown) => passive(countdown.has_expired(now)),
             ObjectKind::Signals(set) => passive(self.pending_signals() & set != 0),
             ObjectKind::Process(id) => passive(self.has_process_ended(*id)),
