@@ -84,7 +84,10 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
             format!("16 TiB of addresses cannot be reserved for the nodes ({why}): remove any limit of `ulimit -v`, and {}", sys_traps::NEEDS_A_KERNEL)
         })?;
         // glibc returns the block that was freed last.
-        let first = std::hint::black_box(Box::into_raw(Box::new([0u8; 200])));
+        // That needs room in glibc's cache, so the block has to come from there: an earlier one fills the cache, and it is
+        // not zeroed, because the optimiser would then call `calloc`, which bypasses the cache.
+        __libc_free(__libc_malloc(200));
+        let first = std::hint::black_box(Box::into_raw(Box::<[u8; 200]>::new_uninit()));
         drop(Box::from_raw(first));
         let second = __libc_malloc(200);
         __libc_free(second);
