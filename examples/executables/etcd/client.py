@@ -1,11 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/python3 -S
 """Writes and reads registers of the etcd members in its arguments, and prints the history."""
 
 import base64
-import http.client
 import json
 import os
 import random
+import socket
 import sys
 import time
 from typing import Any
@@ -14,15 +14,16 @@ from typing import Any
 def call(method: str, **fields: str) -> dict[str, Any] | None:
     """Returns the response of any member, or None if the outcome is unknown."""
     body = {name: base64.b64encode(text.encode()).decode() for name, text in fields.items()}
-    connection = http.client.HTTPConnection(random.choice(sys.argv[1:]), 2379, timeout=1)
+    text = json.dumps(body)
+    request = f"POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {len(text)}\r\n\r\n{text}"
+    # Importing `http.client` would take longer than all requests of a seed.
     try:
-        connection.request("POST", f"/v3/kv/{method}", json.dumps(body))
-        response = connection.getresponse()
-        return json.load(response) if response.status == 200 else None
-    except (OSError, http.client.HTTPException):
+        with socket.create_connection((random.choice(sys.argv[1:]), 2379), timeout=1) as connection:
+            connection.sendall(request.encode())
+            head, _, response = connection.makefile("rb").read().partition(b"\r\n\r\n")
+        return json.loads(response) if head.startswith(b"HTTP/1.0 200") else None
+    except (OSError, json.JSONDecodeError):
         return None
-    finally:
-        connection.close()
 
 
 def write(operation: int, key: str, value: int) -> None:
