@@ -8,7 +8,7 @@
 
 use crate::paxos_scene::GROUP;
 use seedfast_core::paxos::wire::{
-    Accept, Address, CatchUp, Entry, Heartbeat, Learn, Message, PreVote, Prepare,
+    Accept, Accepted, Address, CatchUp, Entry, Heartbeat, Learn, Message, PreVote, Prepare,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::random::Random;
@@ -81,8 +81,9 @@ impl Straying {
         };
         // A batch without commands: its time and their number.
         let nothing = [0; 12];
+        let mut sender = self.me;
         let (address, message) = match self.random.below(8) {
-            // Another group decides another value in this group's next slot.
+            // Another group, cluster or sender decides another value in this group's next slot.
             0..=2 => {
                 let decided = match message {
                     Message::Heartbeat(Heartbeat { commit, .. }) | Message::Accept(Accept { commit, .. }) => {
@@ -91,7 +92,12 @@ impl Straying {
                     Message::Learn(Learn { decided, .. }) => decided,
                     _ => return,
                 };
-                let other = Address { group: GroupId(GROUP.0 + 1), ..own };
+                let mut other = own;
+                match slot.0 % 4 {
+                    0 => other.cluster.0 ^= 1,
+                    1 => sender.0 ^= 1,
+                    _ => other.group.0 += 1,
+                }
                 (
                     other,
                     Message::Learn(Learn {
@@ -104,10 +110,22 @@ impl Straying {
             4 => (own, Message::Prepare(Prepare { ballot, from: Slot(0) })),
             5 => (own, Message::Heartbeat(Heartbeat { ballot, round: 1, commit: Slot(0) })),
             6 => (own, Message::Learn(Learn { decided: slot, entries: vec![entry(slot, &nothing)] })),
-            _ => (own, Message::CatchUp(CatchUp { from: slot, stateless: false, messages: 1 })),
+            _ => (own, with_slot(message, slot)),
         };
-        let frame = message.encode(&address, self.me, out);
+        let frame = message.encode(&address, sender, out);
         out.send(to, message.kind(), address.group, frame);
+    }
+}
+
+/// Returns `message` with `slot` in place of its own, or else a request for that slot.
+fn with_slot(message: Message, slot: Slot) -> Message {
+    match message {
+        Message::PreVote(pre_vote) => Message::PreVote(PreVote { decided: slot, ..pre_vote }),
+        Message::Prepare(prepare) => Message::Prepare(Prepare { from: slot, ..prepare }),
+        Message::Accept(accept) => Message::Accept(Accept { commit: slot, ..accept }),
+        Message::Accepted(accepted) => Message::Accepted(Accepted { first: slot, ..accepted }),
+        Message::Heartbeat(heartbeat) => Message::Heartbeat(Heartbeat { commit: slot, ..heartbeat }),
+        _ => Message::CatchUp(CatchUp { from: slot, stateless: false, messages: 1 }),
     }
 }
 

@@ -5,7 +5,7 @@
 //! detected: a node whose journal was damaged below its idle mark refuses to serve, and a node whose device was
 //! replaced is only a learner and never votes. The atlas selects at most a minority of the nodes for damage, and spares
 //! data whose damage no journal could detect (`docs/internals/journal.md` describes it). `no-good-copy` damages the devices of
-//! all nodes; then no node needs to serve, and no node may serve wrong data.
+//! all nodes; then the group has to serve only if a quorum is left, and no node may serve wrong data.
 
 use super::Mix;
 use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media};
