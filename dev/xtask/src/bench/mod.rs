@@ -13,6 +13,8 @@ mod security;
 mod service;
 mod start;
 
+pub(crate) use page::origin;
+
 use crate::campaign::{Flavour, build};
 use crate::newcomer::ExpectedVerdict;
 use crate::{TaskError, TaskResult, cannot, shell};

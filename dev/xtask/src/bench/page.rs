@@ -39,7 +39,7 @@ fn published() -> Vec<FigureGroup> {
 
 /// Replaces the tables of the groups that `figures` belong to. `flags` follow `--only` in their commands.
 pub(super) fn write(figures: &Figures, flags: &str) -> TaskResult {
-    let (path, origin) = (shell::root().join(PAGE), format!("{}; {}", commit()?, machine()));
+    let (path, origin) = (shell::root().join(PAGE), origin()?);
     shell::write(&path, rewritten(&shell::read(&path)?, &published(), figures, flags, &origin)?)?;
     eprintln!("wrote {PAGE}");
     Ok(())
@@ -89,6 +89,11 @@ fn rounded(value: f64) -> String {
         (first..text.len().saturating_sub(2)).rev().step_by(3).for_each(|at| text.insert(at, ','));
     }
     text
+}
+
+/// Names the commit and the machine of a measurement.
+pub(crate) fn origin() -> TaskResult<String> {
+    Ok(format!("{}; {}", commit()?, machine()))
 }
 
 /// Names the commit that was measured.

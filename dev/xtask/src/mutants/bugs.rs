@@ -81,14 +81,16 @@ fn measure(bug: &PlantedBug<'_>, args: &BugsArgs, search: &mut MutantSearch<'_>)
         json!({ "bug": bug.name, "source": bug.source, "expect": bug.invariants, "limit": args.seeds });
     let mut ok = true;
     for (flavour, contracts) in FLAVOURS {
-        if args.contracts.as_ref().is_some_and(|chosen| chosen != contracts) {
+        if args.contracts.as_ref().is_some_and(|chosen| chosen != contracts)
+            || bug.is_early && !flavour.contracts
+        {
             continue;
         }
         let found = search.ranges(bug.mutant, flavour, bug.scenario, args.ranges)?;
         let (label, caught_by) = (format!("contracts_{contracts}"), found.caught_by());
-        // With contracts any failure counts, because a contract that fails hides the judge behind it.
-        let is_expected =
-            flavour.contracts || bug.invariants.iter().any(|name| caught_by.contains_key(name.as_str()));
+        // With contracts any failure counts for an oracle, because a contract or an early judge hides it.
+        let is_expected = flavour.contracts && !bug.is_early
+            || bug.invariants.iter().any(|name| caught_by.contains_key(name.as_str()));
         ok &= found.median().is_some() && is_expected;
         if !args.json {
             let expected = format!(", expected {}", bug.invariants.join(" or "));
@@ -130,7 +132,7 @@ fn shrink_all(bugs: &[PlantedBug<'_>], args: &BugsArgs, search: &mut MutantSearc
     // A bug that a contract detects at once does not show what campaigns detect, so contracts are off unless chosen.
     let flavour = if args.contracts.as_deref() == Some("on") { Flavour::USUAL } else { Flavour::PRODUCTION };
     let (mut small, mut not) = (Vec::new(), Vec::new());
-    for bug in bugs.iter().filter(|bug| bug.scenario != EXPLORER) {
+    for bug in bugs.iter().filter(|bug| bug.scenario != EXPLORER && (flavour.contracts || !bug.is_early)) {
         let shrunk = match search.ranges(bug.mutant, flavour, bug.scenario, 1)?.0.remove(0).by {
             Some(CaughtBy { seed: Some(seed), invariant, .. }) => {
                 let binary = search.builder.binary(bug.mutant.program(), Some(bug.mutant), flavour)?;

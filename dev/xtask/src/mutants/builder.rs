@@ -3,7 +3,7 @@
 //! All mutants are planted in one copy of the tree (`plant.rs`), which is built once for each flavour. An environment
 //! variable enables one of them. Only a `standalone` mutant needs a build of its own, in the same directories.
 
-use super::list::{Mutant, SourceEdit};
+use super::list::{self, Mutant, SourceEdit};
 use super::plant::{self, Change, SourceFile};
 use crate::campaign::{Flavour, SimulatorProgram};
 use crate::copies::{ChangedFiles, Copies};
@@ -67,18 +67,33 @@ impl MutantBuilder {
         mutant: Option<&Mutant>,
         flavour: Flavour,
     ) -> TaskResult<MutantBinary> {
+        let judges = if flavour.contracts { ChangedFiles::new() } else { without_early_judges()? };
+        let with_judges = |files: ChangedFiles| files.into_iter().chain(judges).collect::<ChangedFiles>();
         if let Some(mutant) = mutant.filter(|mutant| mutant.standalone) {
-            let built = self.copies.build(&mutant.id, program, flavour, &apply(mutant)?);
+            let built = self.copies.build(&mutant.id, program, flavour, &with_judges(apply(mutant)?));
             let built = built.map_err(|why| TaskError::Cannot(format!("{}: {why}", mutant.id)))?;
             return Ok(MutantBinary { path: built.path, enabled: None });
         }
-        match self.copies.build(program.with_mutants, program, flavour, &self.planted) {
+        match self.copies.build(program.with_mutants, program, flavour, &with_judges(self.planted.clone())) {
             Ok(built) => {
                 Ok(MutantBinary { path: built.path, enabled: mutant.map(|mutant| mutant.id.clone()) })
             }
             Err(TaskError::Failed(errors)) => cannot(blame(&self.planted, &errors)),
             Err(other) => Err(other),
         }
+    }
+}
+
+/// Returns the files in which the judges are disabled that fire before an oracle can.
+pub(super) fn without_early_judges() -> TaskResult<ChangedFiles> {
+    apply_file("dev/xtask/early-judges.toml")
+}
+
+/// Returns the files that the only mutant of a list changes.
+pub(super) fn apply_file(file: &str) -> TaskResult<ChangedFiles> {
+    match list::read_file(&shell::root().join(file))?.as_slice() {
+        [mutant] => apply(mutant),
+        _ => cannot(format!("{file} has to contain exactly one mutant")),
     }
 }
 

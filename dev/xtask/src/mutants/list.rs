@@ -70,6 +70,9 @@ pub(crate) struct ExpectedDetection {
     scenario: Option<String>,
     /// One of these has to be violated with contracts off.
     invariants: Vec<String>,
+    /// Whether they are those of an early judge, such as the audit. Then they have to be violated with contracts on.
+    #[serde(default)]
+    early: bool,
 }
 
 /// A mutant with one of its expectations, whose defaults are filled in.
@@ -79,6 +82,7 @@ pub(crate) struct PlantedBug<'a> {
     pub(crate) source: &'a str,
     pub(crate) scenario: &'a str,
     pub(crate) invariants: &'a [String],
+    pub(crate) is_early: bool,
 }
 
 impl Mutant {
@@ -110,6 +114,7 @@ impl Mutant {
             source: expected.source.as_deref().unwrap_or("own"),
             scenario: expected.scenario.as_deref().unwrap_or(self.own_scenario()),
             invariants: &expected.invariants,
+            is_early: expected.early,
         })
     }
 }

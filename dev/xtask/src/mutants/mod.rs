@@ -10,6 +10,7 @@ mod list;
 mod plant;
 mod report;
 mod sample;
+mod score;
 mod search;
 mod shrink;
 
@@ -37,20 +38,20 @@ pub(crate) struct MutantsArgs {
     /// Workers of each campaign
     #[arg(long, value_name = "J")]
     jobs: Option<String>,
-    /// Only check that every mutant can be planted
+    /// Only check that every mutant can be planted, and list those of a sample
     #[arg(long)]
     check: bool,
     /// Make the edits of one mutant in the working tree instead, to debug it or to run tests with it
     #[arg(long, conflicts_with = "check")]
     apply: bool,
-    /// Write the score and the survivors to docs/internals/mutants.md
+    /// Write the survivors to docs/internals/mutants.md; with --sample also the rates, and the median to benchmarks.md
     #[arg(long)]
     write_docs: bool,
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
     #[arg(long, value_name = "N", value_parser = crate::positive())]
     ranges: Option<u64>,
     /// Draw N mutants at random from the sources of the protocol and the store, and score these
-    #[arg(long, value_name = "N", value_parser = crate::positive(), conflicts_with = "write_docs")]
+    #[arg(long, value_name = "N", value_parser = crate::positive())]
     sample: Option<u64>,
     /// The number that determines the sample [default: a random one]
     #[arg(long, value_name = "N", requires = "sample")]
@@ -60,8 +61,12 @@ pub(crate) struct MutantsArgs {
 /// Runs campaigns against the named mutants, or against all, and reports which survive.
 pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let (mut all, mut names) = (list::read()?, args.names.clone());
+    if args.write_docs && !names.is_empty() {
+        return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
+    }
+    let draw = args.draw.unwrap_or_else(|| RandomState::new().hash_one(0) >> 32);
     if let Some(count) = args.sample {
-        all.extend(sample::draw(count, args.draw.unwrap_or_else(|| RandomState::new().hash_one(0) >> 32))?);
+        all.extend(sample::draw(count, draw)?);
         if names.is_empty() {
             names.push(sample::LIST.to_owned());
         }
@@ -70,6 +75,10 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     if args.check {
         builder::plant(&all)?;
         power_controls()?;
+        builder::without_early_judges()?;
+        for mutant in chosen.iter().filter(|mutant| mutant.list == sample::LIST) {
+            println!("{}  {}", mutant.id, mutant.bug);
+        }
         println!("{} mutants can be planted", all.len());
         return Ok(());
     }
@@ -79,9 +88,6 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let mut search = MutantSearch::new(&all, args.seeds, args.jobs.as_deref())?;
     if let Some(ranges) = args.ranges {
         return medians(&chosen, &mut search, args.seeds, ranges);
-    }
-    if args.write_docs && chosen.len() < all.len() {
-        return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
     }
     let program = chosen.last().map_or(SimulatorProgram::SEEDFAST, Mutant::program);
     let binary = search.builder.binary(program, None, Flavour::USUAL)?;
@@ -96,25 +102,23 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
         }
         results.push((mutant, found));
     }
+    if args.sample.is_some() {
+        let score = score::SampleScore { results: &results, seeds: args.seeds, draw };
+        score.check_labels()?;
+        if !args.json {
+            println!("\n{}", score.summary());
+        }
+        return if args.write_docs { score.publish() } else { Ok(()) };
+    }
     if args.write_docs {
         report::write(&results, args.seeds)?;
-    }
-    // A sample has no verdict, because only reading its survivors shows which of them are equivalent.
-    if args.sample.is_some() {
-        if !args.json {
-            println!("\n{}", sample::summary(&results, args.seeds));
-        }
-        return Ok(());
     }
     report::judge(&results, args.seeds, args.json)
 }
 
 /// Returns the files with which the server omits syncs, for the controls of `cargo xtask power`.
 pub(crate) fn power_controls() -> TaskResult<ChangedFiles> {
-    match list::read_file(&shell::root().join("dev/guest/controls.toml"))?.as_slice() {
-        [mutant] => builder::apply(mutant),
-        _ => cannot("dev/guest/controls.toml has to contain exactly one mutant"),
-    }
+    builder::apply_file("dev/guest/controls.toml")
 }
 
 /// Makes the edits of one mutant in the working tree.

@@ -10,8 +10,9 @@ use std::fmt::Write;
 const SHARE: usize = 95;
 /// First letter of sources whose mutants must all be caught: they reproduce bugs that earlier campaigns missed.
 const BLIND: char = 'M';
-/// The comments that enclose the generated part of docs/internals/mutants.md.
-const MARKS: [&str; 2] = ["<!-- written by `cargo xtask mutants --write-docs` -->\n", "<!-- end -->"];
+/// The comment before the survivors of the lists in docs/internals/mutants.md, and the one after every generated part.
+const MARK: &str = "<!-- written by `cargo xtask mutants --write-docs` -->\n";
+const END: &str = "<!-- end -->";
 
 /// Formats a mutant's result as a row of the table.
 pub(super) fn row(mutant: &Mutant, found: &MutantResult) -> String {
@@ -26,6 +27,9 @@ pub(super) fn row(mutant: &Mutant, found: &MutantResult) -> String {
             let scenario = if scenario.is_empty() { "the default mix" } else { scenario };
             format!("{seeds:>6}  {invariant} in {scenario}{seed}")
         }
+        None if found.changes_traces == Some(false) => {
+            format!("{:>6}  SURVIVES, with the same traces", found.mix.seeds)
+        }
         None => format!("{:>6}  SURVIVES", found.mix.seeds),
     };
     format!("{:44} {:4} {words}", mutant.id, mutant.source.as_deref().unwrap_or_default())
@@ -35,7 +39,7 @@ pub(super) fn row(mutant: &Mutant, found: &MutantResult) -> String {
 pub(super) fn json(mutant: &Mutant, found: &MutantResult) -> Value {
     json!({
         "mutant": mutant.id, "bug": mutant.bug, "file": mutant.file, "source": mutant.source,
-        "default_mix": found.mix, "own_scenario": found.own,
+        "default_mix": found.mix, "own_scenario": found.own, "changes_traces": found.changes_traces,
         "caught": found.by().is_some(), "equivalent": mutant.equivalent, "survives": mutant.survives,
     })
 }
@@ -73,37 +77,30 @@ pub(super) fn judge(results: &[(Mutant, MutantResult)], seeds: u64, has_json: bo
     }
 }
 
-/// Writes the figures and the survivors into docs/internals/mutants.md.
+/// Writes the survivors of the lists into docs/internals/mutants.md.
 pub(super) fn write(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult {
-    let path = shell::root().join("docs/internals/mutants.md");
-    let text = shell::read(&path)?;
-    let parts = text.split_once(MARKS[0]).and_then(|(head, rest)| Some((head, rest.split_once(MARKS[1])?.1)));
-    let Some((head, tail)) = parts else {
-        return cannot(format!(
-            "{} lacks the markers of the generated part, {:?} and {:?}",
-            shell::name(&path),
-            MARKS[0],
-            MARKS[1]
-        ));
-    };
-    let list = list(results, seeds)?;
-    shell::write(&path, [head, MARKS[0], &list, MARKS[1], tail].concat())
+    replace_generated("docs/internals/mutants.md", MARK, &list(results, seeds)?)
 }
 
-/// Generates the figures and the tables.
+/// Replaces the generated part of a page that begins with the comment `mark`.
+pub(super) fn replace_generated(page: &str, mark: &str, generated: &str) -> TaskResult {
+    let path = shell::root().join(page);
+    let text = shell::read(&path)?;
+    let parts = text.split_once(mark).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
+    let Some((head, tail)) = parts else {
+        return cannot(format!("{page} lacks the markers of the generated part, {mark:?} and {END:?}"));
+    };
+    shell::write(&path, [head, mark, generated, END, tail].concat())
+}
+
+/// Generates the tables.
 fn list(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult<String> {
     let equal: Vec<_> = results.iter().filter(|(mutant, _)| mutant.equivalent.is_some()).collect();
     let scored = results.iter().filter(|(mutant, _)| is_scored(mutant));
-    let (caught, missed): (Vec<_>, Vec<_>) = scored.partition(|(_, found)| found.mix.by.is_some());
-    let soon = |limit| caught.iter().filter(|(_, found)| found.mix.seeds <= limit).count();
+    let missed = scored.filter(|(_, found)| found.mix.by.is_none());
     let mut text = format!(
-        "\nRelease {}: {} mutants, {seeds} seeds of the default mix for each: {} caught ({} within 10 seeds, {} within 100), {} not.\n",
-        env!("CARGO_PKG_VERSION"),
-        caught.len() + missed.len(),
-        caught.len(),
-        soon(10),
-        soon(100),
-        missed.len(),
+        "\nRelease {}, with {seeds} seeds of the default mix for each mutant.\n",
+        env!("CARGO_PKG_VERSION")
     );
     let mut section = |title: &str, head: &str, rows: Vec<String>| {
         if !rows.is_empty() {
@@ -111,7 +108,7 @@ fn list(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult<String> {
         }
     };
     let mut unexplained = Vec::new();
-    let survivors = missed.iter().map(|(mutant, found)| {
+    let survivors = missed.map(|(mutant, found)| {
         let why = match (&found.own, &mutant.survives) {
             (Some(CampaignResult { by: Some(CaughtBy { scenario, invariant, .. }), .. }), _) => {
                 format!("only `{scenario}` shows it: {invariant}")
@@ -151,8 +148,9 @@ mod tests {
         (
             mutant,
             MutantResult {
-                mix: CampaignResult { cpu_seconds: None, seeds: 3, by: caught.then_some(by) },
+                mix: CampaignResult { cpu_seconds: None, traces: None, seeds: 3, by: caught.then_some(by) },
                 own: None,
+                changes_traces: None,
             },
         )
     }

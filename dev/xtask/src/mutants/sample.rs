@@ -1,12 +1,12 @@
-//! Draws a random sample of all small changes of the protocol and of the store, and reports how many campaigns catch.
+//! Draws a random sample of all small changes of the protocol and of the store.
 //!
 //! All mutants share one build, so every change has to compile. Code is therefore disabled by a constant condition
 //! instead of being deleted, which could leave a type undetermined.
 
 use super::list::Mutant;
 use super::plant::SourceFile;
-use super::search::MutantResult;
 use crate::{TaskError, TaskResult, cannot, shell};
+use std::collections::BTreeMap;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{BinOp, Expr, Stmt};
@@ -14,6 +14,8 @@ use twox_hash::XxHash3_64;
 
 /// The name of the list that drawn mutants belong to.
 pub(super) const LIST: &str = "sample";
+/// The file that says which of them are equivalent, and why.
+pub(super) const LABELS: &str = "dev/xtask/equivalent.toml";
 /// The sources of the protocol and of the store, as patterns of git.
 const SOURCES: [&str; 8] = [
     "core/src/paxos",
@@ -46,7 +48,20 @@ pub(super) fn draw(count: u64, draw: u64) -> TaskResult<Vec<Mutant>> {
     eprintln!("{count} of {} mutants; --draw {draw} selects the same ones again", all.len());
     all.sort_by_cached_key(|mutant| XxHash3_64::oneshot_with_seed(draw, mutant.id.as_bytes()));
     all.truncate(count as usize);
+    let mut labels = labels(&shell::read(&shell::root().join(LABELS))?)?;
+    all.iter_mut().for_each(|mutant| mutant.equivalent = labels.remove(&mutant.id));
     Ok(all)
+}
+
+/// Parses the reasons why mutants are equivalent, by id.
+fn labels(text: &str) -> TaskResult<BTreeMap<String, String>> {
+    let labels: BTreeMap<String, String> = toml::from_str(text).map_err(|error| {
+        TaskError::Cannot(format!("{LABELS} must have lines like `id = \"reason\"`: {error}"))
+    })?;
+    match labels.iter().find(|(_, reason)| reason.trim().is_empty()) {
+        Some((id, _)) => cannot(format!("{LABELS} gives no reason for {id}: add one, or remove the line")),
+        None => Ok(labels),
+    }
 }
 
 /// Returns the mutants of a file, except for those whose text occurs several times in its function.
@@ -185,33 +200,20 @@ impl Visit<'_> for MutantFinder<'_> {
     }
 }
 
-/// Describes the survivors, the score, and the median processor time until a mutant is caught.
-pub(super) fn summary(results: &[(Mutant, MutantResult)], seeds: u64) -> String {
-    let (caught, missed): (Vec<_>, Vec<_>) = results.iter().partition(|(_, found)| found.mix.by.is_some());
-    let mut lines: Vec<String> =
-        missed.iter().map(|(mutant, _)| format!("{}  {}", mutant.id, mutant.bug)).collect();
-    lines.sort();
-    lines.push(format!(
-        "{} of {} caught by the default mix within {seeds} seeds each",
-        caught.len(),
-        results.len()
-    ));
-    let mut times: Vec<f64> = caught.iter().filter_map(|(_, found)| found.mix.cpu_seconds).collect();
-    times.sort_by(f64::total_cmp);
-    // Survivors count as the slowest.
-    let median = times.get(results.len() / 2);
-    lines.extend(
-        median.map(|seconds| format!("median processor time until a mutant is caught: {seconds:.2} s")),
-    );
-    lines.join("\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn changes(text: &str) -> Vec<String> {
         of_file("a.rs", text).expect("it is Rust").into_iter().map(|mutant| mutant.new).collect()
+    }
+
+    #[test]
+    fn a_label_needs_a_reason() {
+        assert!(labels(include_str!("../../equivalent.toml")).is_ok());
+        for wrong in ["a = ' '", "a = true", "a", "a = 'x'\na = 'y'"] {
+            assert!(labels(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]

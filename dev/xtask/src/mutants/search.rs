@@ -30,7 +30,7 @@ const LONGEST: &str = "10m";
 const HANGS: Duration = Duration::from_secs(660);
 
 /// The result of one campaign.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CampaignResult {
     /// Number of seeds that were run, up to and including the one that failed.
     pub(super) seeds: u64,
@@ -38,6 +38,8 @@ pub(super) struct CampaignResult {
     pub(super) by: Option<CaughtBy>,
     /// The processor time of the campaign, including the replay of its failure.
     pub(super) cpu_seconds: Option<f64>,
+    /// The sum of the hashes of all traces, if no seed failed.
+    pub(super) traces: Option<String>,
 }
 
 /// What caught a mutant.
@@ -56,6 +58,9 @@ pub(super) struct MutantResult {
     pub(super) mix: CampaignResult,
     /// In its own scenario, if it has one and the default mix did not catch it.
     pub(super) own: Option<CampaignResult>,
+    /// Whether a survivor changed any trace of the default mix. If so, a judge is missing or the change is harmless. If
+    /// not, it is equivalent or no schedule reaches it.
+    pub(super) changes_traces: Option<bool>,
 }
 
 impl MutantResult {
@@ -134,7 +139,14 @@ impl<'a> MutantSearch<'a> {
             }
             None => None,
         };
-        Ok(MutantResult { mix, own })
+        let original = match mix.by {
+            None => self.cached(None, campaign)?.traces,
+            Some(_) => None,
+        };
+        // A mutant that slows runs down may not have finished its seeds.
+        let changes_traces =
+            original.filter(|_| mix.seeds == self.seeds).map(|original| mix.traces != Some(original));
+        Ok(MutantResult { mix, own, changes_traces })
     }
 
     /// Runs `count` ranges of one scenario with a mutant.
@@ -178,7 +190,8 @@ impl<'a> MutantSearch<'a> {
         if let Some(found) = self.kept.found.get(&key) {
             match found.by {
                 Some(_) if found.seeds <= campaign.limit => return Ok(found.clone()),
-                None if found.seeds >= campaign.limit => return Ok(found.clone()),
+                // The sum of the traces is comparable only for the same seeds.
+                None if found.seeds == campaign.limit => return Ok(found.clone()),
                 _ => {}
             }
         }
@@ -211,6 +224,7 @@ impl<'a> MutantSearch<'a> {
         let caught = |invariant: &str| CampaignResult {
             cpu_seconds,
             seeds: 1,
+            traces: None,
             by: Some(CaughtBy { scenario: scenario.to_owned(), seed: None, invariant: invariant.to_owned() }),
         };
         match ended.map(|status| status.code()) {
@@ -245,13 +259,14 @@ fn read(summary: &Value, scenario: &str, first: u64, limit: u64) -> TaskResult<C
         return Ok(CampaignResult {
             cpu_seconds: None,
             seeds: summary["seeds"].as_u64().unwrap_or(limit),
+            traces: summary["trace_hash_sum"].as_str().map(str::to_owned),
             by: None,
         });
     };
     let rows = summary["failed"].as_array().into_iter().flatten().chain([&summary["stuck"]]);
     let name = rows.filter(|row| row["seed"] == seed).find_map(|row| row["scenario"].as_str());
     let by = CaughtBy { scenario: name.unwrap_or(scenario).to_owned(), seed: Some(seed), invariant };
-    Ok(CampaignResult { cpu_seconds: None, seeds: seed - first + 1, by: Some(by) })
+    Ok(CampaignResult { cpu_seconds: None, seeds: seed - first + 1, by: Some(by), traces: None })
 }
 
 /// Runs a command until it exits; `None` if it exceeded `limit` and was killed.
@@ -304,7 +319,7 @@ impl ResultCache {
 
     fn key(mutant: Option<&Mutant>, campaign: MutantCampaign<'_>) -> String {
         let code = mutant.map_or_else(
-            || format!("original of {}", campaign.program.main),
+            || format!("{} seeds of the original of {}", campaign.limit, campaign.program.main),
             |mutant| {
                 let edits = format!("{:?}", mutant.edits());
                 format!("{} {:016x}", mutant.id, twox_hash::XxHash3_64::oneshot(edits.as_bytes()))
@@ -339,16 +354,19 @@ mod tests {
     #[test]
     fn a_mutant_is_caught_by_the_default_mix_or_by_its_own_scenario() {
         let by = || Some(CaughtBy { scenario: "a".into(), seed: None, invariant: "I1".into() });
-        let found = |by| CampaignResult { cpu_seconds: None, seeds: 1, by };
-        assert!(MutantResult { mix: found(by()), own: None }.by().is_some());
-        assert!(MutantResult { mix: found(None), own: Some(found(by())) }.by().is_some());
-        assert!(MutantResult { mix: found(None), own: None }.by().is_none());
+        let found = |by| CampaignResult { cpu_seconds: None, seeds: 1, by, traces: None };
+        assert!(MutantResult { mix: found(by()), own: None, changes_traces: None }.by().is_some());
+        assert!(
+            MutantResult { mix: found(None), own: Some(found(by())), changes_traces: None }.by().is_some()
+        );
+        assert!(MutantResult { mix: found(None), own: None, changes_traces: None }.by().is_none());
     }
 
     #[test]
     fn a_range_without_a_failure_counts_as_the_slowest() {
         let range = |seeds, invariant: Option<&str>| CampaignResult {
             cpu_seconds: None,
+            traces: None,
             seeds,
             by: invariant.map(|name| CaughtBy { scenario: "a".into(), seed: None, invariant: name.into() }),
         };
