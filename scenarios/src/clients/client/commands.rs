@@ -105,7 +105,7 @@ impl CommandScope<'_> {
     }
 
     /// Draws a short command that is not a transaction.
-    pub(super) fn small(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
+    pub(crate) fn small(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
         let value = Decimal::new(fresh as i64);
         let value = value.as_bytes();
         let (text, number, list) = (self.key(random, 0), self.key(random, 1), self.key(random, 2));

@@ -48,7 +48,7 @@ pub const STORE: Component = Component {
     name: "store",
     about: "the key-value store alone: commands against a model, snapshots during changes",
     numbers: store::numbers,
-    optional: &["all-keys-percent"],
+    optional: &["all-keys-percent", "edge-percent", "legacy", "value"],
     test: store::test,
 };
 

@@ -2,19 +2,25 @@
 //! pieces while commands continue holds the state at its beginning, and a store that is restored from it, with any
 //! division into pieces, equals the one that wrote it.
 
+mod relations;
+
 use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::client::commands::CommandScope;
 use crate::oracles::model::StoreModel;
 use seedfast_core::WallTime;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::random::{Random, mix};
-use seedfast_kv::{Command, Limits, Store};
+use seedfast_kv::command::watched;
+use seedfast_kv::{Command, Condition, Expiry, Limits, Store};
 use seedfast_sim::{Violation, WALL_EPOCH};
 
 /// The name of the invariant in a verdict.
 const STORE: &str = "store";
 /// The longest suffix of an append. Digests of strings are computed in blocks of 1 KiB.
 const SUFFIX: u64 = 1_500;
+
+/// The limit of keys in plans with low limits.
+const EDGE_KEY: usize = 8;
 
 pub(super) fn numbers(seed: u64) -> Numbers {
     let bits = mix(seed ^ u64::from_le_bytes(*b"a store."));
@@ -24,6 +30,9 @@ pub(super) fn numbers(seed: u64) -> Numbers {
     [
         ("all-keys-percent", [0, 3, 10, 25][(bits >> 3 & 3) as usize]),
         ("commands", 300 + (bits >> 8) % 700),
+        ("edge-percent", [5, 30][(bits >> 5 & 1) as usize]),
+        ("legacy", u64::from(bits >> 60 < 5)),
+        ("value", [0, 24 + (bits >> 48) % 40][(bits >> 6 & 1) as usize]),
         ("keys", [3, 12, 60][(bits >> 24) as usize % 3]),
         ("longest", 200 + (bits >> 32) % 5_000),
         ("revision", revision),
@@ -43,6 +52,9 @@ struct OpenSnapshot {
 
 struct Test {
     random: Random,
+    /// The draws of the [`relations`], which leave the commands of a seed as they are.
+    probing: Random,
+    legacy: Option<relations::LegacyPair>,
     time: WallTime,
     limits: Limits,
     store: Store,
@@ -55,12 +67,19 @@ struct Test {
 pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     let mut entropy = [0; 32];
     entropy[..8].copy_from_slice(&seed.to_le_bytes());
-    let limits = Limits { total: numbers["total"] as usize, ..Limits::DEFAULT };
+    let mut limits = Limits { total: numbers["total"] as usize, ..Limits::DEFAULT };
+    if numbers["value"] > 0 {
+        // Every integer has to fit.
+        let value = numbers["value"].clamp(20, 1 << 16) as usize;
+        limits = Limits { key: EDGE_KEY, value, list: 3 * value, reply: 2 * value, ..limits };
+    }
     let longest = (numbers["longest"] as usize).max(100);
     let scope =
         CommandScope { prefix: "k", keys: numbers["keys"].max(1), longest, large_percent: 5, wild: true };
     let mut test = Test {
         random: Random::new(&entropy),
+        probing: Random::new(&entropy.map(|byte| !byte)),
+        legacy: (numbers["legacy"] > 0).then(relations::LegacyPair::new),
         time: WallTime(WALL_EPOCH),
         limits,
         store: Store::with_limits(limits),
@@ -71,10 +90,12 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     };
     test.store.set_revision(numbers["revision"]);
     test.model.revision = numbers["revision"];
-    let on_all_keys = numbers["all-keys-percent"];
+    let (on_all_keys, edges) = (numbers["all-keys-percent"], numbers["edge-percent"]);
     for fresh in 0..numbers["commands"] {
         let command = if on_all_keys > 0 && test.random.below(100) < on_all_keys {
             scope.on_all_keys(&mut test.random, fresh, true).payload
+        } else if edges > 0 && test.random.below(100) < edges {
+            test.edge(&scope, fresh)
         } else if test.random.below(8) == 0 {
             test.append(scope.keys)
         } else {
@@ -103,6 +124,42 @@ impl Test {
         payload
     }
 
+    /// Draws a command whose key or value is about as long as the limit, or that watches keys since a recent revision.
+    fn edge(&mut self, scope: &CommandScope<'_>, fresh: u64) -> Vec<u8> {
+        let random = &mut self.random;
+        let key = vec![b'e'; EDGE_KEY + 1 - random.below(4) as usize];
+        let value =
+            vec![b'1'; (self.limits.value.min(300) + 1 - random.below(3) as usize) >> random.below(2)];
+        let (key, value) = (key.as_slice(), value.as_slice());
+        let watches = [(); 2].map(|()| {
+            let (mut block, since) = (Vec::new(), self.model.revision.saturating_sub(random.below(12)));
+            watched(since, format!("k{}", random.below(scope.keys)).as_bytes(), &mut block);
+            block
+        });
+        let (mut payload, part) = (Vec::new(), scope.small(random, fresh).payload);
+        let (pair, keys, watches, parts) =
+            ([key, value], [key; 2], watches.each_ref().map(Vec::as_slice), [part.as_slice()]);
+        let command = match random.below(12) {
+            0 => Command::Set {
+                key,
+                value,
+                condition: Condition::Always,
+                return_old: false,
+                expiry: Expiry::Never,
+            },
+            1 => Command::Append { key, suffix: value },
+            2..=3 => Command::PushRight { key, elements: pair[1..].into() },
+            4 => Command::MultiSet { pairs: pair[..].into() },
+            5 => Command::IncrementBy { key, by: i64::MAX },
+            6 => Command::MultiGet { keys: keys[..].into() },
+            7 => Command::ListRange { key, start: 0, stop: -1 },
+            8 => Command::Delete { keys: keys[..].into() },
+            _ => Command::Transaction { watched: watches[..].into(), commands: parts[..].into() },
+        };
+        command.encode(&mut payload);
+        payload
+    }
+
     fn execute(&mut self, command: &[u8]) -> std::result::Result<(), Violation> {
         let (before, mut reply) = (self.store.bytes(), Vec::new());
         // Commands of one slot have the same timestamp.
@@ -128,7 +185,10 @@ impl Test {
             );
             return Err(broken(STORE, what));
         }
-        Ok(())
+        relations::judge_limits(&self.store, self.time, command, &reply)?;
+        let later = WallTime(self.time.0 + 1_000_000 * self.probing.below(40) as i64);
+        relations::judge_query(&self.store, &self.model, later, command, &reply)?;
+        self.legacy.as_mut().map_or(Ok(()), |pair| pair.execute(self.time, command, &mut self.probing))
     }
 
     /// Sometimes begins a snapshot, and continues the one in progress.
@@ -176,6 +236,7 @@ impl Test {
         if other.digest() != frozen.digest || !other.audit() {
             return Err(broken(STORE, "a store restored from a snapshot has a different state"));
         }
+        relations::judge_damage(&mut other, &frozen.written, &mut self.probing)?;
         self.restored += 1;
         if other.digest() == self.store.digest() {
             self.store = other;

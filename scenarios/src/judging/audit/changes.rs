@@ -35,6 +35,7 @@ pub(super) struct ChangeAudit {
 }
 
 impl ChangeAudit {
+    #[inline(always)]
     pub(super) fn see<M: ChunkedMachine>(
         &mut self,
         turn: &AuditedTurn<'_, M>,

@@ -29,6 +29,7 @@ pub(super) struct FollowerAudit {
 }
 
 impl FollowerAudit {
+    #[inline(always)]
     pub(super) fn see(
         &mut self,
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
@@ -163,7 +164,15 @@ mod tests {
             Now { monotonic: Instant::ZERO, wall: WallTime(0) },
             &Members::initial(ClusterId(1), config.voters),
         );
-        let turn = AuditedTurn { now, me: NodeId(0), input: &Input::EndOfBurst, config, members, replica };
+        let turn = AuditedTurn {
+            now,
+            me: NodeId(0),
+            input: &Input::EndOfBurst,
+            config,
+            frame_limit: 0,
+            members,
+            replica,
+        };
         let redirect = |to| {
             let (status, leader, session) = (Status::NotLeader, Some(NodeId(to)), SessionId::NONE);
             let response = Response { status, leader, session, sequence: 1, payload: &[] };

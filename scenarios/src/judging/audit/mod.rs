@@ -7,6 +7,9 @@
 //!
 //! - [`voter`]: promises, votes and grants; [`follower`]: hints, elections and reads at followers
 //! - [`term`]: a leader's reads, leases, transfers and one-sided writes; [`changes`]: its stop-signs and upgrades
+//! - [`proposals`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
+//! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
+//! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
 
 /// Returns a violation of `$invariant` unless the condition holds.
 macro_rules! require {
@@ -18,22 +21,41 @@ macro_rules! require {
     };
 }
 
+mod catch_up;
 mod changes;
+mod election;
+mod exchange;
+mod excuses;
 mod follower;
+mod proposals;
+mod replies;
+mod ring;
+mod room;
+mod stored;
+mod tenure;
 mod term;
+#[cfg(test)]
+mod tests;
+mod timers;
+mod timestamps;
 mod voter;
 
-use crate::oracles::Verdict;
+use crate::oracles::{Verdict, broken};
+use exchange::{ExchangeAudits, TurnMessages};
+use excuses::ExcuseAudit;
 use follower::FollowerAudit;
+use room::RoomAudit;
 use seedfast_core::client::Response;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
-use seedfast_core::paxos::wire::{Address, Message, kind, newest_of};
+use seedfast_core::paxos::timer::Timer;
+use seedfast_core::paxos::wire::{Address, HEADER, Message, kind, newest_of};
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus};
 use seedfast_core::process::Room;
 use seedfast_core::{
     Buffer, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
 };
+use stored::StorageAudit;
 use term::TermAudit;
 use voter::VoterAudit;
 
@@ -64,6 +86,7 @@ struct AuditedTurn<'a, M> {
     me: NodeId,
     input: &'a Input,
     config: &'a Config,
+    frame_limit: u32,
     /// The configuration before the turn.
     members: &'a Members,
     /// The replica after the turn.
@@ -73,6 +96,18 @@ struct AuditedTurn<'a, M> {
 impl<M: ChunkedMachine> AuditedTurn<'_, M> {
     fn status(&self) -> ReplicaStatus {
         self.replica.status().expect("only running replicas are audited")
+    }
+
+    fn has_state(&self) -> bool {
+        self.replica.progress(self.now.monotonic).is_some_and(|progress| progress.applied.is_some())
+    }
+
+    fn is_timer(&self, timer: Timer) -> bool {
+        matches!(self.input, Input::Timer { id } if *id == timer.id())
+    }
+
+    fn ends_configuration(&self) -> bool {
+        self.replica.members().is_some_and(|current| current.epoch != self.members.epoch)
     }
 
     /// Whether less than the shortest election timeout has passed since `at`.
@@ -91,47 +126,84 @@ impl<M: ChunkedMachine> AuditedTurn<'_, M> {
         (1_000_000 - drift, 1_000_000 + drift)
     }
 
+    /// Decodes a frame of any configuration.
     fn decode(&self, sender: NodeId, kind: Kind, frame: &Buffer) -> Option<Message> {
-        // Long frames would cost a second checksum, and the oracles judge the values in them.
-        if matches!(kind, kind::ACCEPT | kind::LEARN | kind::PIECE | kind::FETCH) {
-            return None;
-        }
-        let Members { cluster, epoch, .. } = *self.members;
-        Message::decode(&Address { cluster, group: self.config.group, epoch }, sender, kind, frame).ok()
+        let address =
+            Address { cluster: self.members.cluster, group: self.config.group, epoch: epoch_of(frame)? };
+        Message::decode(&address, sender, kind, frame).ok()
     }
+
+    /// Whether a frame counts in the configuration of this turn. Decided values and snapshots do in all.
+    fn is_current(&self, kind: Kind, frame: &[u8]) -> bool {
+        (kind::CATCH_UP..=kind::PIECE).contains(&kind) || epoch_of(frame) == Some(self.members.epoch)
+    }
+}
+
+fn epoch_of(frame: &[u8]) -> Option<u32> {
+    frame.get(..HEADER)?.last_chunk().copied().map(u32::from_le_bytes)
 }
 
 /// The audits of all roles.
 #[derive(Default)]
 struct RoleAudits {
     voter: VoterAudit,
+    stored: StorageAudit,
+    excuses: ExcuseAudit,
     follower: FollowerAudit,
     term: Option<TermAudit>,
 }
 
 impl RoleAudits {
-    fn judge(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, outputs: &[Output]) -> Verdict {
-        match turn.input {
-            Input::Receive { from, kind, frame, .. } => {
-                if let Some(message) = &turn.decode(*from, *kind, frame) {
-                    self.see(turn, &AuditEvent::Received { from: *from, newest: newest_of(frame), message })?;
+    /// Judges the events of a turn in their order, and collects its `messages`.
+    fn judge(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        outputs: &[Output],
+        messages: &mut TurnMessages,
+    ) -> Verdict {
+        match *turn.input {
+            Input::Receive { kind: kind::PIECE, .. } => {}
+            Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
+                Some(message) if turn.is_current(kind, frame) => {
+                    self.see(
+                        turn,
+                        &AuditEvent::Received { from, newest: newest_of(frame), message: &message },
+                    )?;
+                    messages.received = Some((from, message));
                 }
-            }
-            input => self.see(turn, &AuditEvent::Input(input))?,
+                Some(_) => messages.other_epoch = epoch_of(frame).map(|epoch| (from, epoch)),
+                None => {}
+            },
+            ref input => self.see(turn, &AuditEvent::Input(input))?,
         }
         for output in outputs {
             match output {
+                // These long frames would cost a second checksum, and the oracles judge the values in them.
+                Output::Send { kind: kind::PIECE, .. } => {}
+                Output::Send { kind: kind::ACCEPT, .. } if matches!(turn.input, Input::EndOfBurst) => {}
                 Output::Send { to, kind, frame, .. } => {
-                    if let Some(message) = &turn.decode(turn.me, *kind, frame) {
-                        self.see(turn, &AuditEvent::Sent { to: *to, message })?;
+                    let Some(message) = turn.decode(turn.me, *kind, frame) else {
+                        return broken(
+                            "I43",
+                            format!("a frame of kind {} is sent that its receiver has to refuse", kind.0),
+                        );
+                    };
+                    if turn.is_current(*kind, frame) {
+                        self.see(turn, &AuditEvent::Sent { to: *to, message: &message })?;
+                        messages.sent.push((*to, message));
                     }
                 }
                 Output::Observe { kind: ObservationKind::PROBE, bytes } => {
-                    self.see(turn, &AuditEvent::Probe(bytes))?
+                    self.see(turn, &AuditEvent::Probe(bytes))?;
+                    messages.abstains |= matches!(
+                        &bytes[..],
+                        b"leader-with-narrow-links" | b"leader-without-votes" | b"leader-with-slow-device"
+                    );
                 }
                 Output::Observe { kind, bytes } => {
                     if let Ok(Some(observed)) = &Observation::decode(*kind, bytes) {
                         self.see(turn, &AuditEvent::Observed(observed))?;
+                        messages.note(observed);
                     }
                 }
                 Output::Respond { bytes, .. } => {
@@ -139,22 +211,28 @@ impl RoleAudits {
                         self.see(turn, &AuditEvent::Responded(response))?;
                     }
                 }
-                Output::Timer { .. } | Output::Submit { .. } | Output::Read { .. } => {}
+                Output::Timer { .. } => {}
                 output => self.see(turn, &AuditEvent::Output(output))?,
             }
         }
         self.see(turn, &AuditEvent::End)
     }
 
+    // Each caller passes one kind of event, so that most arms of the audits disappear when they are inlined.
+    #[inline(always)]
     fn see(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, event: &AuditEvent<'_>) -> Verdict {
         match event {
             AuditEvent::Observed(Observation::Leader { ballot } | Observation::Propose { ballot, .. }) => {
                 self.term.get_or_insert_with(|| TermAudit::new(*ballot, turn.now.monotonic));
             }
-            AuditEvent::Observed(Observation::StepDown { .. }) => self.term = None,
+            AuditEvent::Observed(Observation::StepDown { .. }) => {
+                self.term.take().map_or(Ok(()), |term| term.judge_end(turn))?;
+            }
             _ => {}
         }
+        self.stored.see(turn, event)?;
         self.voter.see(turn, event)?;
+        self.excuses.see(turn, event)?;
         match &mut self.term {
             Some(term) => term.see(turn, event),
             None => self.follower.see(turn, event),
@@ -168,14 +246,46 @@ pub(crate) struct Audited<M> {
     config: Config,
     /// The replica's number and configuration, from its start on.
     identity: Option<(NodeId, Members)>,
+    frame_limit: u32,
     audits: RoleAudits,
+    exchanges: ExchangeAudits,
+    room: RoomAudit,
+    /// Empty between turns.
+    messages: TurnMessages,
 }
 
 impl<M: ChunkedMachine> Audited<M> {
     /// Creates a replica with a configuration that was checked.
     pub(crate) fn new(config: Config, machine: M) -> Self {
         let replica = Replica::new(config.clone(), machine).expect("the configuration was checked");
-        Audited { replica, config, identity: None, audits: RoleAudits::default() }
+        Audited {
+            replica,
+            config,
+            identity: None,
+            frame_limit: 0,
+            audits: RoleAudits::default(),
+            exchanges: ExchangeAudits::default(),
+            room: RoomAudit::default(),
+            messages: TurnMessages::default(),
+        }
+    }
+
+    fn judge(&mut self, now: Now, input: &Input, outputs: &[Output]) -> Verdict {
+        let Audited { replica, config, audits, exchanges, messages, .. } = self;
+        let (Some((me, members)), Some(current)) = (&mut self.identity, replica.members()) else {
+            return audits.excuses.judge_halt(input, outputs);
+        };
+        let turn =
+            AuditedTurn { now, me: *me, input, config, frame_limit: self.frame_limit, members, replica };
+        exchanges.timers.update(input, outputs);
+        let verdict =
+            audits.judge(&turn, outputs, messages).and_then(|()| exchanges.judge(&turn, messages, audits));
+        messages.clear();
+        if current.epoch == members.epoch {
+            return verdict;
+        }
+        members.clone_from(current);
+        verdict.and_then(|()| changes::judge_connections(current, outputs))
     }
 }
 
@@ -186,32 +296,24 @@ impl<M: ChunkedMachine> Process for Audited<M> {
         }
         if let Input::Start(start) = &input {
             self.identity = Some((start.node, Members::initial(start.cluster, self.config.voters)));
+            self.frame_limit = start.frame_limit;
             self.audits.voter.started = now.monotonic;
             self.audits.follower.has_region = start.devices.len() > 1;
         }
+        let is_admitted = self.room.admits(&self.replica, &self.config, &input);
         let earlier = out.outputs().len();
         self.replica.turn(now, input.clone(), out);
         let outputs = &out.outputs()[earlier..];
         if outputs.is_empty() && matches!(input, Input::EndOfBurst) {
             return;
         }
-        let (Some((me, members)), Some(current)) = (&mut self.identity, self.replica.members()) else {
-            return;
-        };
-        let turn = AuditedTurn {
-            now,
-            me: *me,
-            input: &input,
-            config: &self.config,
-            members,
-            replica: &self.replica,
-        };
-        let mut verdict = self.audits.judge(&turn, outputs);
-        if current.epoch != members.epoch {
-            verdict = verdict.and_then(|()| changes::judge_connections(current, outputs));
-            members.clone_from(current);
+        let mut verdict = self.judge(now, &input, outputs);
+        if is_admitted {
+            verdict = verdict.and_then(|()| room::judge_admitted(&self.replica, &input, outputs));
         }
         if let Err(violation) = verdict {
+            // Nothing after a halt would be observed.
+            out.outputs_mut().pop_if(|last| matches!(last, Output::Halt { .. }));
             out.observe(ObservationKind::CONTRACT, |text| {
                 text.extend(format!("{} {}", violation.invariant, violation.what).bytes());
             });
@@ -219,7 +321,9 @@ impl<M: ChunkedMachine> Process for Audited<M> {
     }
 
     fn room(&self, group: GroupId) -> Room {
-        self.replica.room(group)
+        let room = self.replica.room(group);
+        self.room.reported.set(Some(room));
+        room
     }
 
     fn response_size(&self, group: GroupId, request: &[u8]) -> usize {

@@ -2,11 +2,15 @@
 //! voters have really sent under its ballot. It lets expired keys be removed (I41), and refuses no supported command (I38).
 
 use super::changes::ChangeAudit;
+use super::proposals::ProposalAudit;
+use super::ring::header_of;
+use super::tenure::TenureAudit;
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;
 use seedfast_core::client::{Request, Status};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{HeartbeatReply, LeaseGrant, Message, RegionOffer};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Completion, Duration, Input, Instant, NodeId, Now, OperationId, Output, PeerSet};
@@ -16,6 +20,9 @@ use std::collections::BTreeMap;
 const IDLE_HEARTBEATS: u32 = 3;
 /// A limit of the log in memory that no simulated workload reaches, in bytes.
 const AMPLE_LOG: u64 = 32 << 20;
+
+/// Two readings of a clock that are this many nanoseconds apart, 13 days, are those of different incarnations.
+const OTHER_ORIGIN: u64 = 1 << 50;
 
 /// What one peer has sent under the ballot.
 #[derive(Default)]
@@ -30,6 +37,8 @@ pub(super) struct PeerReplies {
     pub(super) voted: Slot,
     /// The earliest time on the leader's clock at which its grant may end.
     bound_until: Instant,
+    /// The clock reading in each of its grants, and when the round of that grant began.
+    clocks: Vec<(u64, Instant)>,
     has_volunteered: bool,
     offers: Vec<RegionOffer>,
 }
@@ -44,10 +53,18 @@ pub(super) struct TermRecord {
     pub(super) next: Slot,
     /// The last round that was sent.
     pub(super) round: u64,
-    peers: BTreeMap<NodeId, PeerReplies>,
+    peers: Vec<(NodeId, PeerReplies)>,
 }
 
 impl TermRecord {
+    fn peer(&mut self, node: NodeId) -> &mut PeerReplies {
+        let index = self.peers.iter().position(|(other, _)| *other == node).unwrap_or_else(|| {
+            self.peers.push((node, PeerReplies::default()));
+            self.peers.len() - 1
+        });
+        &mut self.peers[index].1
+    }
+
     pub(super) fn peers_with(&self, holds: impl Fn(&PeerReplies) -> bool) -> PeerSet {
         self.peers.iter().filter(|(_, peer)| holds(peer)).map(|(node, _)| *node).collect()
     }
@@ -59,6 +76,8 @@ pub(super) struct TermAudit {
     ballot: Ballot,
     record: TermRecord,
     changes: ChangeAudit,
+    proposals: ProposalAudit,
+    tenure: TenureAudit,
     /// The rounds whose grants are not released, and when each was sent.
     unreleased: Vec<(u64, Instant)>,
     /// For the round that reads name, the last one that had been sent when they arrived.
@@ -69,6 +88,8 @@ pub(super) struct TermAudit {
     /// The one-sided writes of this term, and their receivers.
     writes: Vec<(OperationId, NodeId)>,
     idle_heartbeats: u32,
+    /// Whether the leader has found a clock that breaks the bound of the drift.
+    is_suspended: bool,
 }
 
 impl TermAudit {
@@ -76,6 +97,7 @@ impl TermAudit {
         TermAudit { ballot, record: TermRecord { begun, ..TermRecord::default() }, ..TermAudit::default() }
     }
 
+    #[inline(always)]
     pub(super) fn see(
         &mut self,
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
@@ -89,21 +111,60 @@ impl TermAudit {
                 self.judge_refusal(turn)?
             }
             AuditEvent::Output(Output::RemoteWrite { op, to, region, at, buffer, .. }) => {
-                let end = at + buffer.len() as u64;
-                let is_offered =
-                    self.has_offer(*to, |offer| offer.region == *region && end <= offer.ring.into());
+                let ([_, _, position, _], length) = (header_of(buffer), buffer.len() as u64);
+                let is_offered = self.has_offer(*to, |offer| {
+                    offer.region == *region
+                        && at + length <= offer.ring.into()
+                        && position + length <= offer.until
+                });
                 require!("I39", is_offered, "{to} has not offered the memory that {} writes to", self.ballot);
                 self.writes.push((*op, *to));
             }
             // The leader is not idle: its open batch waits for further commands, possibly for many heartbeats.
             AuditEvent::Probe(b"batch-waited") => self.idle_heartbeats = 0,
+            AuditEvent::Probe(b"leases-suspended") => self.judge_suspension(turn)?,
             AuditEvent::End => {
                 self.record.inherited.get_or_insert(self.record.next);
                 self.judge_end_of_lease(turn)?;
             }
             _ => {}
         }
+        self.proposals.see(turn, self.ballot, &self.record, event)?;
+        self.tenure.see(turn, &self.record, event)?;
         self.changes.see(turn, &self.record, event)
+    }
+
+    pub(super) fn judge_end(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        let is_needless = turn.is_timer(Timer::Heartbeat) && !self.tenure.may_resign(turn, &self.record);
+        require!(
+            "I29",
+            !is_needless,
+            "{} resigns although its quorum, its links and its device work",
+            self.ballot
+        );
+        let is_released = self.unreleased.is_empty() || turn.members.voters.len() == 1;
+        require!("I42", is_released, "{} ends without releasing its grants", self.ballot);
+        Ok(())
+    }
+
+    fn judge_suspension(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        let (slowest, fastest) = turn.clock_rates();
+        let is_fast = |peer: &PeerReplies| {
+            let Some(((latest, _), earlier)) = peer.clocks.split_last() else { return false };
+            earlier.iter().any(|(clock, sent)| {
+                let (theirs, ours) =
+                    (latest.wrapping_sub(*clock), turn.now.monotonic.since(*sent).as_nanos());
+                theirs < OTHER_ORIGIN && u128::from(theirs) * slowest > u128::from(ours) * fastest
+            })
+        };
+        require!(
+            "I42",
+            !self.record.peers_with(is_fast).is_empty(),
+            "leases are suspended although no clock is too fast"
+        );
+        require!("I36", !turn.replica.has_lease(turn.now), "the lease is kept although a clock is too fast");
+        self.is_suspended = true;
+        Ok(())
     }
 
     fn received<M: ChunkedMachine>(
@@ -113,7 +174,7 @@ impl TermAudit {
         newest: u8,
         message: &Message,
     ) {
-        let peer = self.record.peers.entry(from).or_default();
+        let peer = self.record.peer(from);
         match *message {
             Message::Accepted(accepted) if accepted.ballot == self.ballot => {
                 peer.at = Some(turn.now.monotonic);
@@ -133,6 +194,7 @@ impl TermAudit {
                     let (slowest, fastest) = turn.clock_rates();
                     let lasts = Duration::from_nanos((u128::from(grant.nanos) * slowest / fastest) as u64);
                     peer.bound_until = peer.bound_until.max(*sent + lasts);
+                    peer.clocks.push((grant.clock, *sent));
                 }
             }
             Message::Volunteer(volunteer) if volunteer.ballot == self.ballot => peer.has_volunteered = true,
@@ -149,6 +211,12 @@ impl TermAudit {
     ) -> Verdict {
         match message {
             Message::Heartbeat(heartbeat) => {
+                require!(
+                    "I42",
+                    heartbeat.commit >= self.applied,
+                    "a heartbeat does not report slot {} as decided",
+                    heartbeat.commit
+                );
                 self.record.round = heartbeat.round;
                 self.unreleased.push((heartbeat.round, turn.now.monotonic));
                 let mut audience = turn.members.all().iter().chain(turn.members.leaving);
@@ -169,7 +237,7 @@ impl TermAudit {
                     "a future round is released"
                 );
                 self.unreleased.clear();
-                self.record.peers.values_mut().for_each(|peer| peer.bound_until = Instant::ZERO);
+                self.record.peers.iter_mut().for_each(|(_, peer)| peer.bound_until = Instant::ZERO);
             }
             Message::ReadIndex(index) => {
                 require!(
@@ -212,6 +280,12 @@ impl TermAudit {
                 self.judge_index(index)?;
                 let is_safe = round > 0 || self.is_leased(turn, turn.now.monotonic);
                 require!("I36", is_safe, "a read relies on a lease that binds no majority");
+                // A leader may count a round as begun with the one before it.
+                let is_needless = round > 0
+                    && turn.config.clock_drift > 0
+                    && !self.is_suspended
+                    && self.is_leased(turn, turn.now.monotonic + turn.config.heartbeat);
+                require!("I43", !is_needless, "a read waits for a round although grants bind a majority");
                 self.reads.insert(round, self.record.round);
             }
             Observation::Read { index, round, .. } => {
@@ -243,7 +317,7 @@ impl TermAudit {
     }
 
     fn has_offer(&self, from: NodeId, fits: impl Fn(&RegionOffer) -> bool) -> bool {
-        self.record.peers.get(&from).is_some_and(|peer| peer.offers.iter().rev().any(fits))
+        self.record.peers.iter().any(|(node, peer)| *node == from && peer.offers.iter().rev().any(&fits))
     }
 
     /// Whether grants keep a majority from electing another leader at `at`.
@@ -259,7 +333,7 @@ impl TermAudit {
             return Ok(());
         }
         let now = turn.now.monotonic;
-        let ends = self.record.peers.values().map(|peer| peer.bound_until.max(now)).chain([now]);
+        let ends = self.record.peers.iter().map(|(_, peer)| peer.bound_until.max(now)).chain([now]);
         if let Some(monotonic) = ends.filter(|at| !self.is_leased(turn, *at)).min() {
             let outlasts = turn.replica.has_lease(Now { monotonic, ..turn.now });
             require!(

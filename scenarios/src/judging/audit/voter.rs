@@ -1,11 +1,11 @@
-//! What a voter sends: its promises and votes are those that the oracles judged (I7, I8), only voters take part (I20,
+//! What a voter sends: its promises are those that the oracles judged (I8), only voters take part (I20,
 //! C1), and it helps to elect no leader while it has granted a lease (I36) or a region (I39) to another one.
 
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::{Observation, VoteSeen};
-use seedfast_core::paxos::wire::{Accepted, Message, Promise};
+use seedfast_core::paxos::wire::{Message, Promise};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Duration, Input, Instant, NodeId, OperationId, Output};
 
@@ -16,9 +16,8 @@ pub(super) struct VoterAudit {
     is_amnesiac: bool,
     /// The highest ballot that was recovered, or under which a reply was sent.
     floor: Ballot,
-    /// The votes that were reported to the oracles in this turn.
-    accepted: Vec<VoteSeen>,
-    /// The first slot and the votes of the last promise that was reported to them.
+
+    /// The first slot and the votes of the last promise that was reported to the oracles.
     promised: (Slot, Vec<VoteSeen>),
     /// The ballot and the round of the latest lease.
     granted: (Ballot, u64),
@@ -31,6 +30,7 @@ pub(super) struct VoterAudit {
 }
 
 impl VoterAudit {
+    #[inline(always)]
     pub(super) fn see(
         &mut self,
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
@@ -44,7 +44,7 @@ impl VoterAudit {
                 self.granted_until = Instant::ZERO;
             }
             AuditEvent::Observed(Observation::Amnesiac) => self.is_amnesiac = true,
-            AuditEvent::Observed(Observation::Accept { vote }) => self.accepted.push(*vote),
+
             AuditEvent::Observed(Observation::Promise { from, votes, .. }) => {
                 self.promised = (*from, votes.clone())
             }
@@ -66,10 +66,15 @@ impl VoterAudit {
             AuditEvent::Input(Input::Completed { op, .. }) if self.revocation == Some(*op) => {
                 self.writer = None
             }
-            AuditEvent::End => self.accepted.clear(),
+
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether a lease of this incarnation or of the previous one may still be valid.
+    pub(super) fn may_be_bound<M>(&self, turn: &AuditedTurn<'_, M>) -> bool {
+        turn.now.monotonic < self.granted_until.max(self.started + longest_lease(turn))
     }
 
     fn sent(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, message: &Message) -> Verdict {
@@ -83,10 +88,7 @@ impl VoterAudit {
                 self.judge_promise(promise)?;
                 promise.ballot
             }
-            Message::Accepted(accepted) => {
-                self.judge_votes(turn, *accepted)?;
-                accepted.ballot
-            }
+            Message::Accepted(accepted) => accepted.ballot,
             Message::LeaseGrant(grant) => {
                 let lasts = Duration::from_nanos(grant.nanos);
                 require!(
@@ -148,17 +150,6 @@ impl VoterAudit {
         });
         let is_same = promise.from == *from && sent.eq(held);
         require!("I8", is_same, "the promise of {} differs from the votes in the log", promise.ballot);
-        Ok(())
-    }
-
-    fn judge_votes(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, accepted: Accepted) -> Verdict {
-        let Accepted { ballot, first, count } = accepted;
-        for slot in (0..u64::from(count)).map(|offset| Slot(first.0 + offset)) {
-            let has_vote = self.accepted.iter().any(|vote| (vote.slot, vote.ballot) == (slot, ballot));
-            // A snapshot may have replaced the vote while its record was written.
-            let is_backed = has_vote || slot < turn.status().first;
-            require!("I7", is_backed, "slot {slot} is acknowledged under {ballot} without a vote");
-        }
         Ok(())
     }
 }

@@ -179,7 +179,7 @@ impl StoreModel {
     }
 
     /// The times at which keys expire.
-    pub(super) fn expiries(&self) -> impl Iterator<Item = WallTime> {
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = WallTime> {
         self.deadlines.values().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
     }
 

@@ -1,0 +1,258 @@
+//! Catching up takes few round trips (I44). A replica that lags asks soon, asks again as soon as a response is complete,
+//! and asks for twice as much while responses are prompt. Its peer sends all that was requested, in full frames.
+//!
+//! The deadline of I30 has to allow for the slowest link and device, so it misses a replica that is ten times too slow.
+
+use super::AuditedTurn;
+use super::exchange::TurnExchange;
+use super::timers::TimerAudit;
+use crate::oracles::Verdict;
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::Slot;
+use seedfast_core::paxos::timer::Timer;
+use seedfast_core::paxos::wire::{CatchUp, Learn, Message, kind};
+use seedfast_core::{Duration, Input, Instant, NodeId, PeerSet};
+use std::collections::BTreeMap;
+
+/// Number of messages up to which a response grows.
+const MOST_MESSAGES: u8 = 8;
+/// A message with this many slots or bytes counts as full, whatever the transport allows.
+const FULL_SLOTS: usize = 256;
+const FULL_BYTES: usize = 128 << 10;
+/// Upper bound of the bytes that a message needs for each value, in addition to the value.
+const ENTRY_OVERHEAD: usize = 96;
+
+/// Number of repeated requests to the source of a snapshot after which the other peers must have been asked.
+const MOST_LATE_FETCHES: u32 = 4;
+
+/// A request for values whose response is not complete.
+struct OpenCatchUp {
+    peer: NodeId,
+    at: Instant,
+    messages: u8,
+    arrived: u8,
+}
+
+/// What one incarnation lacks, and has requested.
+#[derive(Default)]
+pub(super) struct CatchUpAudit {
+    /// The longest decided prefix that a peer has reported.
+    reported: Slot,
+    open: Option<OpenCatchUp>,
+    /// Until when the replica may wait for responses instead of asking.
+    may_wait_until: Instant,
+    /// When the timer may next ask each peer that has not responded, and the delay until then.
+    silent: BTreeMap<NodeId, (Instant, Duration)>,
+    /// Number of requests for bytes of a snapshot that were repeated without a response.
+    late_fetches: u32,
+    has_learned: bool,
+}
+
+impl CatchUpAudit {
+    /// Assumes that a request of any size has just been sent.
+    pub(super) fn forget_requests<M>(&mut self, turn: &AuditedTurn<'_, M>) {
+        self.open = None;
+        self.may_wait_until =
+            turn.now.monotonic + turn.config.election_max.times(4).max(turn.config.retransmit);
+    }
+
+    pub(super) fn forget_silence(&mut self) {
+        self.silent.clear();
+        (self.late_fetches, self.has_learned) = (0, true);
+    }
+
+    /// Checks that a silent peer is asked less and less often, and the others instead.
+    fn judge_retries(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+    ) -> Verdict {
+        let (now, config, after) = (turn.now.monotonic, turn.config, exchange.after);
+        if matches!(turn.input, Input::Receive { kind: kind::LEARN | kind::SNAPSHOT | kind::PIECE, .. }) {
+            self.forget_silence();
+        } else if after.promised != exchange.before.promised {
+            self.silent.clear();
+        } else if turn.is_timer(Timer::Snapshot) {
+            let fetches = exchange.messages.sent.iter().any(|(_, sent)| matches!(sent, Message::Fetch(_)));
+            let asks_all =
+                requests(exchange).next().is_some() || turn.members.voters == PeerSet::one(turn.me);
+            self.late_fetches = if asks_all { 0 } else { self.late_fetches + u32::from(fetches) };
+            require!(
+                "I44",
+                self.late_fetches <= MOST_LATE_FETCHES,
+                "only a silent peer is asked for the snapshot"
+            );
+        } else if turn.is_timer(Timer::Repair)
+            && let Some((peer, _)) = requests(exchange).next()
+        {
+            let is_first = !self.has_learned && self.may_wait_until <= now;
+            let is_leader = after.leader.is_none_or(|leader| leader == peer || leader == turn.me);
+            require!(
+                "I44",
+                is_leader || !is_first,
+                "{peer} is asked before the leader, which has all values"
+            );
+            let (until, delay) = self.silent.entry(peer).or_insert((now, config.retransmit.over(2)));
+            require!("I43", *until <= now, "the silent {peer} is asked again within {delay}");
+            *delay = delay.times(2).min(config.election_max);
+            *until = now + *delay;
+        }
+        Ok(())
+    }
+
+    pub(super) fn judge(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+        timers: &TimerAudit,
+    ) -> Verdict {
+        let TurnExchange { messages, before, after, .. } = *exchange;
+        let now = turn.now.monotonic;
+        self.reported = self.reported.max(reported_prefix(turn, exchange).unwrap_or_default());
+        self.judge_retries(turn, exchange)?;
+        match &messages.received {
+            Some((from, Message::CatchUp(request))) => judge_response(turn, exchange, *from, *request)?,
+            Some((from, Message::Learn(learn))) if after.decided > before.decided => {
+                self.learned(turn, exchange, *from, learn)?
+            }
+            Some((_, Message::Learn(_))) => {
+                let asks = requests(exchange).any(|(_, request)| !request.stateless);
+                require!("I43", !asks, "values that brought no progress cause another request");
+            }
+            Some((_, Message::Snapshot(_))) => self.forget_requests(turn),
+            _ => {}
+        }
+        if let Some((from, epoch)) = messages.other_epoch.filter(|(_, epoch)| *epoch < turn.members.epoch) {
+            let informs = messages.sent_to(from).any(|sent| matches!(sent, Message::Learn(_)));
+            require!("I44", informs, "{from} is not informed that configuration {epoch} has ended");
+        }
+        for (peer, request) in requests(exchange) {
+            self.forget_requests(turn);
+            // The others look for a snapshot.
+            if !request.stateless && !turn.is_timer(Timer::Snapshot) {
+                require!(
+                    "I43",
+                    request.from == after.decided,
+                    "slot {} is requested at slot {}",
+                    request.from,
+                    after.decided
+                );
+                self.open = Some(OpenCatchUp { peer, at: now, messages: request.messages, arrived: 0 });
+            }
+        }
+        if after.decided < self.reported && !turn.members.retired.contains(turn.me) {
+            let will_ask = timers.is_due_by(Timer::Repair, now + turn.config.retransmit);
+            let is_idle = turn.is_timer(Timer::Repair) && self.may_wait_until <= now;
+            require!(
+                "I44",
+                will_ask && !is_idle,
+                "the slots from {} to {} are not requested",
+                after.decided,
+                self.reported
+            );
+        } else if turn.is_timer(Timer::Repair) && requests(exchange).next().is_some() {
+            let reported = turn.replica.progress(now).and_then(|progress| progress.reported);
+            require!(
+                "I43",
+                reported.is_none_or(|(_, slot)| slot > after.decided),
+                "a replica that lacks nothing requests values"
+            );
+        }
+        Ok(())
+    }
+
+    fn learned(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+        from: NodeId,
+        learn: &Learn,
+    ) -> Verdict {
+        let open = self.open.take().filter(|open| open.peer == from);
+        self.forget_requests(turn);
+        let next = requests(exchange).next().map(|(_, request)| request);
+        if exchange.after.decided >= learn.decided {
+            require!("I43", next.is_none_or(|next| next.stateless), "{from} is asked for more than it has");
+            self.may_wait_until = Instant::ZERO;
+            return Ok(());
+        }
+        let Some(open) = open else { return Ok(()) };
+        if open.arrived + 1 < open.messages {
+            self.open = Some(OpenCatchUp { arrived: open.arrived + 1, ..open });
+            return Ok(());
+        }
+        require!("I44", next.is_some(), "a complete response of {from} is not followed by the next request");
+        let took = turn.now.monotonic.since(open.at);
+        let is_prompt = took < turn.config.heartbeat.over(MOST_MESSAGES.into()).min(turn.config.retransmit);
+        let grows =
+            next.is_some_and(|next| next.stateless || next.messages >= MOST_MESSAGES.min(2 * open.messages));
+        require!(
+            "I44",
+            grows || !is_prompt,
+            "{} messages took {took}, and the next request does not grow",
+            open.messages
+        );
+        Ok(())
+    }
+}
+
+/// The requests that were sent in a turn, each with its first receiver.
+fn requests<'a>(exchange: &TurnExchange<'a>) -> impl Iterator<Item = (NodeId, CatchUp)> + 'a {
+    exchange.messages.sent.iter().filter_map(|(to, message)| match message {
+        Message::CatchUp(request) => Some((to.iter().next()?, *request)),
+        _ => None,
+    })
+}
+
+/// The prefix that the message of a turn shows to be decided.
+fn reported_prefix<M>(turn: &AuditedTurn<'_, M>, exchange: &TurnExchange<'_>) -> Option<Slot> {
+    let TurnExchange { messages, before, .. } = *exchange;
+    if let Some((_, epoch)) = messages.other_epoch {
+        return (epoch > turn.members.epoch).then(|| before.decided.next());
+    }
+    match &messages.received.as_ref()?.1 {
+        Message::Learn(learn) => Some(learn.decided),
+        Message::Snapshot(offer) => Some(offer.decided),
+        Message::PreVoteReply(reply) if exchange.is_voter => Some(reply.decided),
+        _ => {
+            messages.commit_index().filter(|(ballot, _)| *ballot >= before.promised).map(|(_, commit)| commit)
+        }
+    }
+}
+
+fn judge_response(
+    turn: &AuditedTurn<'_, impl ChunkedMachine>,
+    exchange: &TurnExchange<'_>,
+    to: NodeId,
+    request: CatchUp,
+) -> Verdict {
+    let (own, full) = (exchange.before, FULL_BYTES.min(turn.frame_limit as usize));
+    if request.stateless || request.from < own.first || !turn.has_state() {
+        return Ok(());
+    }
+    let (mut next, mut count) = (request.from, 0);
+    // The size of the previous message, unless it was full.
+    let mut partial = None;
+    for message in exchange.messages.sent_to(to) {
+        let Message::Learn(Learn { entries, .. }) = message else { continue };
+        require!(
+            "I43",
+            entries.first().is_some_and(|entry| entry.slot == next),
+            "a response does not continue at slot {next}"
+        );
+        let would_fit = partial.is_some_and(|bytes| bytes + entries[0].value.len() + ENTRY_OVERHEAD <= full);
+        require!("I44", !would_fit, "a message ends before slot {next}, which would fit");
+        let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_OVERHEAD).sum();
+        partial = (entries.len() < FULL_SLOTS).then_some(bytes);
+        (next, count) = (next.plus(entries.len() as u64), count + 1);
+    }
+    require!("I43", count <= request.messages, "{to} gets {count} messages instead of {}", request.messages);
+    let is_complete = next >= own.decided || count >= request.messages.min(MOST_MESSAGES);
+    require!(
+        "I44",
+        is_complete,
+        "the response to {to} ends at slot {next} of {} after {count} messages",
+        own.decided
+    );
+    Ok(())
+}

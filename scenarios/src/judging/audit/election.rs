@@ -1,0 +1,267 @@
+//! Elections are neither needless nor held up (I29): a replica campaigns only if it could lead and a quorum or the leader
+//! agrees, and it refuses a pre-vote exactly if it has a reason to.
+
+use super::AuditedTurn;
+use super::exchange::TurnExchange;
+use crate::oracles::{Verdict, broken};
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::Ballot;
+use seedfast_core::paxos::timer::Timer;
+use seedfast_core::paxos::wire::{Accept, Heartbeat, Message, PreVote, Prepare};
+use seedfast_core::{Input, Instant, NodeId, PeerSet};
+use std::collections::BTreeMap;
+
+/// What one incarnation has seen of the elections of one configuration.
+#[derive(Default)]
+pub(super) struct ElectionAudit {
+    /// The last sign of any leader or candidate that has a chance, this replica included.
+    contact: Option<Instant>,
+    /// The last message of the leader or the candidate that has this replica's promise.
+    supported: Option<Instant>,
+    /// The highest promise that a peer has reported.
+    highest: Ballot,
+    grants: BTreeMap<Ballot, PeerSet>,
+    /// When each peer last replied to a pre-vote.
+    replied: BTreeMap<NodeId, Instant>,
+    /// Whether the next campaign needs no pre-vote, because the term of the leader has ended as planned.
+    is_successor: bool,
+    drained_since: Option<Instant>,
+    abstains_since: Option<Instant>,
+    /// The ballot of the last pre-vote, unless it has won or a higher one may have been seen.
+    reusable: Option<Ballot>,
+}
+
+impl ElectionAudit {
+    pub(super) fn of_next_configuration() -> Self {
+        ElectionAudit { is_successor: true, ..Self::default() }
+    }
+
+    pub(super) fn judge(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+    ) -> Verdict {
+        let TurnExchange { messages, before, after, .. } = *exchange;
+        let now = turn.now.monotonic;
+        if messages.has_stepped_down {
+            self.supported = None;
+        }
+        if messages.abstains {
+            self.abstains_since = Some(now);
+        }
+        self.reusable.take_if(|ballot| after.leads.is_some() || may_outbid(turn, exchange, *ballot));
+        // The replica enters the configuration of a snapshot anew.
+        if messages.has_installed {
+            self.highest = Ballot::ZERO;
+        }
+        if after.steering.is_drained != before.steering.is_drained {
+            self.drained_since = after.steering.is_drained.then_some(now);
+        }
+        if let Some((from, message)) = messages.received.as_ref().filter(|_| exchange.is_voter) {
+            self.received(turn, exchange, *from, message)?;
+        }
+        for (_, message) in &messages.sent {
+            match message {
+                Message::Prepare(_) => self.contact = Some(now),
+                Message::PreVote(pre_vote) => {
+                    self.judge_pre_vote(turn, exchange, pre_vote.ballot)?;
+                    self.reusable = Some(pre_vote.ballot);
+                }
+                Message::Volunteer(_) => self.judge_volunteer(turn, exchange)?,
+                _ => {}
+            }
+        }
+        if after.promised > before.promised {
+            let (ballot, granted) = (after.promised, self.grants.remove(&after.promised).unwrap_or_default());
+
+            let is_agreed =
+                std::mem::take(&mut self.is_successor) || turn.is_quorum(granted, turn.members.voters);
+            require!(
+                "I29",
+                ballot.node() != turn.me || is_agreed,
+                "a campaign for {ballot} begins with the pre-votes of only {granted:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn received(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+        from: NodeId,
+        message: &Message,
+    ) -> Verdict {
+        let (now, after) = (turn.now.monotonic, exchange.after);
+        match *message {
+            // A late prepare does not show that the leader is still alive.
+            Message::Prepare(_) if after.leader.is_some() => {}
+            Message::Prepare(Prepare { ballot, .. })
+            | Message::Accept(Accept { ballot, .. })
+            | Message::Heartbeat(Heartbeat { ballot, .. })
+                if ballot == after.promised =>
+            {
+                (self.contact, self.supported) = (Some(now), Some(now));
+            }
+            Message::Promise(_) => self.contact = Some(now),
+            Message::Reject(reject) => self.highest = self.highest.max(reject.promised),
+            Message::PreVote(pre_vote) => return self.judge_reply(turn, exchange, from, pre_vote),
+            Message::PreVoteReply(reply) => {
+                self.highest = self.highest.max(reply.promised);
+                self.replied.insert(from, now);
+                if reply.granted {
+                    let granted = self.grants.entry(reply.ballot).or_default();
+                    *granted = granted.with(from);
+                }
+            }
+            Message::TakeOver(take_over) => {
+                let is_current =
+                    take_over.ballot == exchange.before.promised && now.as_nanos() < take_over.expires;
+                self.is_successor |= is_current && !after.steering.is_drained;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn judge_reply(
+        &self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+        from: NodeId,
+        pre_vote: PreVote,
+    ) -> Verdict {
+        let (PreVote { ballot, decided }, own) = (pre_vote, exchange.before);
+        let Some(Message::PreVoteReply(reply)) = exchange.messages.sent_to(from).next() else {
+            return broken("I42", format!("the pre-vote for {ballot} gets no reply"));
+        };
+        let lags = decided.plus(turn.config.window.into()) < own.decided;
+        let is_retry = ballot == own.promised && own.leader.is_none();
+        let is_open = |last: Option<Instant>| {
+            is_retry || ballot > own.promised && !last.is_some_and(|at| turn.is_recent(at))
+        };
+        if reply.granted {
+            require!(
+                "I29",
+                is_open(self.supported),
+                "a pre-vote for {ballot} is granted against {}",
+                own.promised
+            );
+            // Without a state, this replica may have votes that the sender can get only in phase 1.
+            let is_behind = decided < own.first || lags && turn.has_state();
+            require!(
+                "I29",
+                !is_behind,
+                "{from} gets a pre-vote at slot {decided}, far behind {}",
+                own.decided
+            );
+        } else {
+            let has_reason = own.leads.is_some() || lags || decided < own.first || !is_open(self.contact);
+            require!(
+                "I42",
+                has_reason || exchange.has_region,
+                "the pre-vote for {ballot} is refused without a reason"
+            );
+        }
+        Ok(())
+    }
+
+    fn judge_pre_vote(
+        &self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+        ballot: Ballot,
+    ) -> Verdict {
+        let (before, timeout) = (exchange.before, turn.config.election_max);
+        let could_lead = exchange.is_voter && turn.has_state() && !turn.replica.is_stalled(turn.now, timeout);
+        require!(
+            "I29",
+            could_lead,
+            "a replica without a vote, a state or a working device asks for {ballot}"
+        );
+        require!(
+            "I29",
+            ballot >= self.highest,
+            "a pre-vote asks for {ballot}, below the known {}",
+            self.highest
+        );
+        if turn.is_timer(Timer::Election) && before.steering.priority == 0 {
+            let is_early = self.supported.is_some_and(|at| turn.is_recent(at));
+            require!("I29", !is_early, "a pre-vote begins although {} is alive", before.promised);
+            require!("I40", exchange.after.leader.is_none(), "a leader is still named after its timeout");
+        }
+        if let Some(since) = self.abstains_since {
+            let waited = turn.now.monotonic.since(since);
+            require!(
+                "I29",
+                waited >= timeout.times(4),
+                "a leader that gave way campaigns again after {waited}"
+            );
+        }
+        if let Some(failed) = self.reusable.filter(|asked| *asked == before.promised) {
+            require!("I43", ballot == failed, "{ballot} costs new promises although {failed} is not outbid");
+        }
+        if let Some(since) = self.drained_since {
+            let waited = turn.now.monotonic.since(self.supported.map_or(since, |at| at.max(since)));
+            require!(
+                "I34",
+                waited >= timeout.times(4),
+                "a drained replica campaigns after only {waited} without a leader"
+            );
+        }
+        Ok(())
+    }
+
+    fn judge_volunteer(
+        &self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        exchange: &TurnExchange<'_>,
+    ) -> Verdict {
+        let is_recent = |at: Instant| turn.now.monotonic < at + turn.config.election_max.times(2);
+        let reached: PeerSet =
+            self.replied.iter().filter(|(_, at)| is_recent(**at)).map(|(peer, _)| *peer).collect();
+        require!(
+            "I34",
+            turn.is_quorum(reached, turn.members.voters),
+            "a replica that reaches only {reached:?} offers to lead"
+        );
+        if let Some((_, Message::PreVoteReply(reply))) = exchange.messages.received {
+            let is_close = reply.decided <= exchange.after.decided.plus(turn.config.window.into());
+            require!("I34", is_close, "a replica far behind slot {} offers to lead", reply.decided);
+        }
+        Ok(())
+    }
+}
+
+/// Whether the input of a turn may have shown a ballot above `own`. Even a refused frame can.
+fn may_outbid<M>(turn: &AuditedTurn<'_, M>, exchange: &TurnExchange<'_>, own: Ballot) -> bool {
+    match &exchange.messages.received {
+        Some((_, Message::PreVoteReply(reply))) => reply.promised > own,
+        Some((_, Message::PreVote(_) | Message::Promise(_))) => false,
+        _ => matches!(turn.input, Input::Receive { .. }),
+    }
+}
+
+/// Checks that a leader which has decided its stop-sign lets the next configuration begin without a timeout (C2).
+pub(super) fn judge_succession(
+    turn: &AuditedTurn<'_, impl ChunkedMachine>,
+    exchange: &TurnExchange<'_>,
+) -> Verdict {
+    let TurnExchange { messages, before, after, .. } = *exchange;
+    let (Some(next), Some((_, Message::Accepted(_)))) = (turn.replica.members(), &messages.received) else {
+        return Ok(());
+    };
+    for peer in next.all().without(turn.me).iter().chain(next.leaving.filter(|node| *node != turn.me)) {
+        let is_informed = messages.sent_to(peer).any(|sent| matches!(sent, Message::Learn(_)));
+        require!("C2", is_informed, "{peer} is not sent the decided stop-sign");
+    }
+    let has_room =
+        4 * after.log_used < after.log_bytes && !turn.replica.is_stalled(turn.now, turn.config.election_max);
+    let can_lead = next.voters.contains(turn.me) && has_room && !after.steering.is_drained;
+    require!(
+        "C2",
+        after.promised > before.promised || !can_lead,
+        "the leader does not campaign in the next configuration"
+    );
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! A leader gives up its office only for one of the documented reasons (I29, I34), and without a quorum it does (I42).
+
+use super::term::TermRecord;
+use super::{AuditEvent, AuditedTurn};
+use crate::oracles::Verdict;
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::timer::Timer;
+use seedfast_core::paxos::wire::Message;
+use seedfast_core::{Duration, Instant, PeerSet};
+use std::collections::VecDeque;
+
+/// The evidence of one term that another node should lead.
+#[derive(Default)]
+pub(super) struct TenureAudit {
+    /// The rounds that no quorum has confirmed, and when each began.
+    rounds: VecDeque<(u64, Instant)>,
+    slowest_round: Duration,
+    /// When each proposal was made for which the leader's own vote is not durable.
+    own_votes: VecDeque<Instant>,
+    slowest_vote: Duration,
+    last_decision: Instant,
+    /// Whether the leader had room for only a part of the open slots.
+    is_partial: bool,
+    /// The peers that were nominated, or have a higher priority or a faster device.
+    successors: PeerSet,
+}
+
+impl TenureAudit {
+    #[inline(always)]
+    pub(super) fn see(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        term: &TermRecord,
+        event: &AuditEvent<'_>,
+    ) -> Verdict {
+        let (now, voters) = (turn.now.monotonic, turn.members.voters);
+        match *event {
+            AuditEvent::Sent { message: Message::Heartbeat(heartbeat), .. } if voters.len() > 1 => {
+                self.rounds.push_back((heartbeat.round, now));
+                if turn.is_timer(Timer::Heartbeat) {
+                    let reached = responsive(turn, term);
+                    require!(
+                        "I42",
+                        turn.is_quorum(reached, voters),
+                        "a leader stays although only {reached:?} respond"
+                    );
+                }
+            }
+            AuditEvent::Received { message: Message::HeartbeatReply(_) | Message::LeaseGrant(_), .. } => {
+                while let Some(&(round, begun)) = self.rounds.front()
+                    && turn.is_quorum(term.peers_with(|peer| peer.round >= round), voters)
+                {
+                    self.slowest_round = self.slowest_round.max(now.since(begun));
+                    self.rounds.pop_front();
+                }
+            }
+            AuditEvent::Observed(Observation::Propose { .. }) => self.own_votes.push_back(now),
+            AuditEvent::Observed(Observation::Accept { .. }) => {
+                self.slowest_vote =
+                    self.slowest_vote.max(now.since(self.own_votes.pop_front().unwrap_or(now)));
+            }
+            AuditEvent::Observed(Observation::Apply { .. }) => self.last_decision = now,
+
+            AuditEvent::Probe(b"leader-for-a-part") => self.is_partial = true,
+            AuditEvent::Probe(b"leader-with-slow-snapshot") => self.successors = voters,
+            AuditEvent::Sent { to, message: Message::Nominate(_) } => self.successors.0 |= to.0,
+            AuditEvent::Received { from, message: Message::Volunteer(volunteer), .. }
+                if volunteer.priority > turn.status().steering.priority =>
+            {
+                self.successors = self.successors.with(from);
+            }
+            AuditEvent::Sent { to, message: Message::TakeOver(_) } => {
+                require!(
+                    "I34",
+                    to.and(self.successors) == to,
+                    "{to:?} is to take over, but is neither nominated nor preferred"
+                );
+            }
+            AuditEvent::Sent { message: Message::SlowSnapshot(slow), .. } => {
+                let taken = Duration::from_nanos(slow.nanos);
+                require!(
+                    "I29",
+                    taken >= turn.config.election_max.times(3),
+                    "a snapshot counts as slow after {taken}"
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn may_resign(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, term: &TermRecord) -> bool {
+        let (now, config, voters) = (turn.now.monotonic, turn.config, turn.members.voters);
+        let has_lasted =
+            |since: Instant, timeouts| since.max(term.begun) + config.election_max.times(timeouts) <= now;
+        let (reached, has_open_slots) = (responsive(turn, term), turn.status().decided < term.next);
+        let round = self.slowest_round.max(now.since(self.rounds.front().map_or(now, |(_, begun)| *begun)));
+        let vote = self.slowest_vote.max(now.since(self.own_votes.front().copied().unwrap_or(now)));
+
+        let has_slow_links = round > config.election_min.over(2) && has_lasted(term.begun, 4);
+        let lacks_votes =
+            has_open_slots && reached.with(turn.me) != voters && has_lasted(self.last_decision, 4);
+        let has_slow_device = vote >= config.heartbeat && has_lasted(term.begun, 2)
+            || turn.replica.is_stalled(turn.now, config.election_max.times(2));
+        let has_rival = voters.len() > 1 && (has_slow_links || lacks_votes || has_slow_device);
+        has_rival || !turn.is_quorum(reached, voters) || self.is_partial && !has_open_slots
+    }
+}
+
+/// The voters that have replied within the longest election timeout, or have not had that much time.
+fn responsive<M>(turn: &AuditedTurn<'_, M>, term: &TermRecord) -> PeerSet {
+    let is_recent = |at: Instant| turn.now.monotonic < at + turn.config.election_max;
+    if is_recent(term.begun) {
+        return turn.members.voters;
+    }
+    term.peers_with(|peer| peer.at.is_some_and(is_recent)).and(turn.members.voters)
+}
