@@ -26,6 +26,7 @@ pub mod full_store;
 pub mod limits;
 pub mod oversized;
 pub mod patient;
+mod paused;
 pub mod pipelines;
 pub mod resp;
 pub mod scene;
@@ -82,6 +83,10 @@ fn scene(plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
 }
 
 fn with_faults(seed: u64) -> Plan {
+    let mut draw = Draws::new("full-stack", seed).of("paused");
+    if draw.percent(10) {
+        return paused::plan(&mut draw);
+    }
     // The simulated runtime has no one-sided operations, so no plan has regions.
     let mut plan = everything::sketch(seed, 0).plan();
     // The last client is the probe, whose command has to have a name.

@@ -13,7 +13,7 @@ use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::wire::{Accept, Heartbeat, Message};
 use seedfast_core::paxos::{Ballot, ReplicaStatus, Slot};
-use seedfast_core::{NodeId, PeerSet};
+use seedfast_core::{Input, NodeId, PeerSet};
 
 /// The messages of one turn, and the events that the rules depend on.
 #[derive(Default)]
@@ -25,6 +25,7 @@ pub(super) struct TurnMessages {
     pub(super) sent: Vec<(PeerSet, Message)>,
     pub(super) has_stepped_down: bool,
     pub(super) has_installed: bool,
+    has_trimmed: bool,
     /// Whether a leader resigned so that another node can do better.
     pub(super) abstains: bool,
 }
@@ -32,6 +33,7 @@ pub(super) struct TurnMessages {
 impl TurnMessages {
     pub(super) fn clear(&mut self) {
         self.sent.clear();
+        self.has_trimmed = false;
         (self.received, self.other_epoch) = (None, None);
         (self.has_stepped_down, self.has_installed, self.abstains) = (false, false, false);
     }
@@ -40,6 +42,7 @@ impl TurnMessages {
         match observed {
             Observation::Refused { .. } => (self.received, self.other_epoch) = (None, None),
             Observation::StepDown { .. } => self.has_stepped_down = true,
+            Observation::Trim { .. } => self.has_trimmed = true,
             Observation::Install { .. } => self.has_installed = true,
             _ => {}
         }
@@ -90,6 +93,15 @@ impl ExchangeAudits {
         messages: &TurnMessages,
         roles: &RoleAudits,
     ) -> Verdict {
+        // These frequent turns change nothing that the rules depend on.
+        let is_plain = match turn.input {
+            Input::Request { .. } => true,
+            Input::EndOfBurst => !roles.follower.has_region,
+            _ => false,
+        };
+        if is_plain && !messages.has_trimmed {
+            return Ok(());
+        }
         let after = &turn.status();
         let before = &self.before.replace(*after).unwrap_or(*after);
         let is_voter = turn.members.voters.contains(turn.me) && !after.amnesiac;

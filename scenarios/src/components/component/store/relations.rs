@@ -55,6 +55,7 @@ pub(super) fn judge_limits(store: &Store, time: WallTime, command: &[u8], reply:
             store.bytes() + command.len() + REPLY_HEADER * pairs.len() > limits.total
         }
 
+        Command::PushRight { elements, .. } => elements.iter().any(|element| element.len() > limits.value),
         Command::MultiGet { keys } => length + REPLY_HEADER * keys.len() > limits.reply,
         _ => is_list && length > limits.reply + REPLY_HEADER,
     };
