@@ -4,6 +4,7 @@
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
+use seedfast_core::paxos::Slot;
 use seedfast_core::{Instant, PeerSet};
 
 /// Records since when each node has not voted.
@@ -13,6 +14,8 @@ pub struct Voting {
     served: u64,
     /// For each node, the time of the first decision after its last vote, and the number of commands executed by then.
     silent: Vec<Option<(Instant, u64)>>,
+    /// For each node, the slot of its last vote.
+    voted: Vec<Option<Slot>>,
     /// The node that became leader last.
     leader: PeerSet,
 }
@@ -20,7 +23,13 @@ pub struct Voting {
 impl Voting {
     /// Creates the oracle for a group of `nodes` replicas.
     pub fn new(nodes: usize, deadlines: Deadlines) -> Self {
-        Voting { deadlines, served: 0, silent: vec![None; nodes], leader: PeerSet::EMPTY }
+        Voting {
+            deadlines,
+            served: 0,
+            silent: vec![None; nodes],
+            voted: vec![None; nodes],
+            leader: PeerSet::EMPTY,
+        }
     }
 
     /// Restarts the bound, because a fault or an impairment began or ended.
@@ -59,11 +68,17 @@ impl Voting {
 impl Oracle for Voting {
     fn see(&mut self, by: By, step: &ProtocolStep<'_>) -> Verdict {
         match step {
-            ProtocolStep::Accept { .. } | ProtocolStep::Restart { .. } => self.silent[by.index()] = None,
+            ProtocolStep::Accept { vote } => {
+                (self.silent[by.index()], self.voted[by.index()]) = (None, Some(vote.slot))
+            }
+            ProtocolStep::Restart { .. } => self.silent[by.index()] = None,
             ProtocolStep::Leader { .. } => self.leader = PeerSet::one(by.node),
-            ProtocolStep::Decide { .. } => {
-                for silent in self.silent.iter_mut().filter(|silent| silent.is_none()) {
-                    *silent = Some((by.at, self.served));
+            ProtocolStep::Decide { slot, .. } => {
+                // The decision of a slot follows its votes. If no later one does, the group is idle.
+                for (silent, _) in
+                    self.silent.iter_mut().zip(&self.voted).filter(|(_, voted)| **voted < Some(*slot))
+                {
+                    silent.get_or_insert((by.at, self.served));
                 }
             }
             _ => {}
@@ -80,6 +95,13 @@ mod tests {
     use seedfast_core::paxos::Ballot;
 
     const BALLOT: Ballot = Ballot::new(1, NodeId(0));
+
+    #[test]
+    fn a_node_that_voted_in_the_last_slot_owes_no_vote() {
+        let mut voting = Voting::new(1, DEADLINES);
+        assert_holds(&mut voting, &[at(0).accept(5, BALLOT, 7), at(0).decide(5, 7)]);
+        assert_eq!(voting.look(second(60), PeerSet::EMPTY, |_| false), Ok(()));
+    }
 
     #[test]
     fn a_node_that_only_learns_is_caught_unless_it_is_excused() {
