@@ -19,6 +19,8 @@ pub(super) fn plan(draw: &mut Draw) -> Plan {
         segment_kib: 128,
         // The linearizability search takes too long if one register has this many operations.
         registers: 0,
+        // Each list is read in the end, over a stream that may carry little in a round trip.
+        lists: 16,
         ..sketch.workload
     };
     for earliest in [600, 1_100] {

@@ -11,6 +11,9 @@ use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Buffer, Input, Instant, SessionId};
 use std::collections::BTreeMap;
 
+/// A limit of waiting reads that no simulated workload reaches.
+const AMPLE_READS: u32 = 1024;
+
 /// What one incarnation has exchanged with its leaders.
 #[derive(Default)]
 pub(super) struct FollowerAudit {
@@ -53,6 +56,11 @@ impl FollowerAudit {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Ends a term. The reads that it redirects may be repetitions of earlier ones.
+    pub(super) fn forget_reads(&mut self) {
+        self.reads.clear();
     }
 
     /// The ballot of the leader that this replica has every reason to follow.
@@ -125,6 +133,18 @@ impl FollowerAudit {
         if let Some(ballot) = self.live_leader(turn) {
             let is_right = hint == Some(ballot.node()) || turn.status().promised > ballot;
             require!("I40", is_right, "a follower of {ballot} redirects a client to {hint:?}");
+            if let Some((arrived, query)) = self.reads.get(&(response.session, response.sequence)) {
+                let may_wait = hint.is_some()
+                    && turn.config.clock_drift > 0
+                    && turn.config.waiting >= AMPLE_READS
+                    && turn.is_recent(*arrived);
+                let needs_leader = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
+                require!(
+                    "I42",
+                    needs_leader || !may_wait,
+                    "a follower of {ballot} redirects a read that could wait"
+                );
+            }
         }
         Ok(())
     }

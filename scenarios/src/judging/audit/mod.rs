@@ -7,7 +7,7 @@
 //!
 //! - [`voter`]: promises, votes and grants; [`follower`]: hints, elections and reads at followers
 //! - [`term`]: a leader's reads, leases, transfers and one-sided writes; [`changes`]: its stop-signs and upgrades
-//! - [`proposals`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
+//! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
 //! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
 //! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
 
@@ -28,6 +28,7 @@ mod exchange;
 mod excuses;
 mod follower;
 mod proposals;
+mod remote;
 mod replies;
 mod ring;
 mod room;
@@ -135,8 +136,12 @@ impl<M: ChunkedMachine> AuditedTurn<'_, M> {
 
     /// Whether a frame counts in the configuration of this turn. Decided values and snapshots do in all.
     fn is_current(&self, kind: Kind, frame: &[u8]) -> bool {
-        (kind::CATCH_UP..=kind::PIECE).contains(&kind) || epoch_of(frame) == Some(self.members.epoch)
+        is_about_decisions(kind) || epoch_of(frame) == Some(self.members.epoch)
     }
+}
+
+fn is_about_decisions(kind: Kind) -> bool {
+    (kind::CATCH_UP..=kind::PIECE).contains(&kind)
 }
 
 fn epoch_of(frame: &[u8]) -> Option<u32> {
@@ -227,6 +232,7 @@ impl RoleAudits {
             }
             AuditEvent::Observed(Observation::StepDown { .. }) => {
                 self.term.take().map_or(Ok(()), |term| term.judge_end(turn))?;
+                self.follower.forget_reads();
             }
             _ => {}
         }
@@ -304,7 +310,7 @@ impl<M: ChunkedMachine> Process for Audited<M> {
         let earlier = out.outputs().len();
         self.replica.turn(now, input.clone(), out);
         let outputs = &out.outputs()[earlier..];
-        if outputs.is_empty() && matches!(input, Input::EndOfBurst) {
+        if outputs.is_empty() && matches!(input, Input::EndOfBurst) && !self.audits.stored.ring.owes_offer {
             return;
         }
         let mut verdict = self.judge(now, &input, outputs);

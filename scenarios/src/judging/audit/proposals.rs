@@ -1,7 +1,7 @@
 //! A leader decides a slot with the vote that completes its quorum (I42), and sends nothing without a cause (I43): no
 //! proposal that no request needs, no round that no read needs, and no copy of a proposal that cannot be lost.
 
-use super::ring::header_of;
+use super::remote::RemoteAudit;
 use super::term::TermRecord;
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::{Verdict, broken};
@@ -10,8 +10,7 @@ use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Accept, Message};
 use seedfast_core::paxos::{Ballot, Slot};
-use seedfast_core::{Completion, Input, Instant, NodeId, OperationId, Output, PeerSet};
-use std::collections::BTreeMap;
+use seedfast_core::{Input, Instant, NodeId, PeerSet};
 
 /// A proposal that is not decided.
 struct OpenProposal {
@@ -33,14 +32,9 @@ pub(super) struct ProposalAudit {
     causes: u64,
     needs_round: bool,
     waiting_reads: u64,
-    /// The one-sided writes in flight, each with its last slot.
-    writes: Vec<(OperationId, Slot)>,
-    /// A slot whose one-sided write failed in this turn, until it is sent as a message.
-    unsent: Option<Slot>,
     /// Whether an operator has sent a command. Upgrades and removals need rounds and empty batches.
     is_steered: bool,
-    /// The grant and the position after the last one-sided write to each peer.
-    ring_ends: BTreeMap<NodeId, (u64, u64)>,
+    remote: RemoteAudit,
 }
 
 impl ProposalAudit {
@@ -71,14 +65,6 @@ impl ProposalAudit {
                     "a term is ended on purpose while requests wait"
                 );
                 self.causes += 1;
-            }
-            AuditEvent::Input(Input::Completed { op, result }) => {
-                if let Some(index) = self.writes.iter().position(|(write, _)| write == op) {
-                    let (_, slot) = self.writes.swap_remove(index);
-                    let has_failed = matches!(result, Completion::Failed(_) | Completion::Unknown);
-                    self.unsent =
-                        (has_failed && self.open.iter().any(|open| open.slot == slot)).then_some(slot);
-                }
             }
             AuditEvent::Sent { message: Message::Heartbeat(_), .. } => {
                 let is_needed = std::mem::take(&mut self.needs_round) || turn.is_timer(Timer::Heartbeat);
@@ -117,15 +103,7 @@ impl ProposalAudit {
             AuditEvent::Sent { to, message: Message::Accept(accept) } if turn.is_timer(Timer::Retransmit) => {
                 self.judge_copy(turn, term, to, accept)?;
             }
-            AuditEvent::Sent { message: Message::Accept(_), .. } => self.unsent = None,
-            AuditEvent::Output(Output::RemoteWrite { to, op, buffer, .. }) => {
-                let [_, grant, position, length] = header_of(buffer);
-                self.writes.extend((length > 0).then(|| (*op, Slot(term.next.0 - 1))));
-                let previous = self.ring_ends.insert(*to, (grant, position + buffer.len() as u64));
-                require!("I39", previous <= Some((grant, position)), "a write goes back in the ring of {to}");
-            }
             AuditEvent::End => {
-                require!("I42", self.unsent.is_none(), "no message replaces a one-sided write that failed");
                 if let Some(slot) = self.complete {
                     return broken(
                         "I42",
@@ -135,7 +113,7 @@ impl ProposalAudit {
             }
             _ => {}
         }
-        Ok(())
+        self.remote.see(turn, ballot, term, event)
     }
 
     fn count(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, voter: NodeId, first: Slot, count: u32) {
@@ -173,7 +151,7 @@ impl ProposalAudit {
             );
             // A one-sided write does not travel with the heartbeats.
             let is_lost =
-                term.peers_with(|peer| peer.round > open.round).and(to) == to || !self.ring_ends.is_empty();
+                term.peers_with(|peer| peer.round > open.round).and(to) == to || self.remote.has_rings();
             require!(
                 "I43",
                 is_lost,

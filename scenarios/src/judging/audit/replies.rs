@@ -2,8 +2,9 @@
 //! heartbeats and applies commit indexes (I42).
 
 use super::exchange::TurnExchange;
-use super::{AuditedTurn, RoleAudits};
+use super::{AuditedTurn, RoleAudits, epoch_of, is_about_decisions};
 use crate::oracles::Verdict;
+use seedfast_core::NodeId;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Ballot;
 use seedfast_core::paxos::wire::{Accept, Heartbeat, HeartbeatReply, Message, Prepare, Reject};
@@ -24,9 +25,13 @@ impl ReplyAudit {
         roles: &RoleAudits,
     ) -> Verdict {
         let TurnExchange { messages, before, after, .. } = *exchange;
-        let Some((from, message)) = messages.received.as_ref().filter(|_| exchange.is_voter) else {
+        let Some((from, message)) = &messages.received else { return Ok(()) };
+        if !turn.members.voters.contains(*from) {
+            judge_sender(turn, *from, message)?;
+        }
+        if !exchange.is_voter {
             return Ok(());
-        };
+        }
         match *message {
             Message::Prepare(Prepare { ballot, .. })
             | Message::Accept(Accept { ballot, .. })
@@ -118,4 +123,18 @@ impl ReplyAudit {
         self.has_granted |= grants;
         Ok(())
     }
+}
+
+/// Judges a message that was not refused although its sender is no voter.
+fn judge_sender<M>(turn: &AuditedTurn<'_, M>, from: NodeId, message: &Message) -> Verdict {
+    let (members, is_learner) = (turn.members, turn.members.learner == Some(from));
+    let is_known =
+        is_learner || members.retired.contains(from) || epoch_of(&turn.input.bytes()) > Some(members.epoch);
+    let is_progress = is_learner && matches!(message, Message::HeartbeatReply(_));
+    require!(
+        "C1",
+        is_progress || is_known && is_about_decisions(message.kind()),
+        "a message of {from}, which is no voter, is not refused"
+    );
+    Ok(())
 }

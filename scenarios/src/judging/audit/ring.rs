@@ -26,6 +26,9 @@ pub(super) fn header_of(record: &[u8]) -> [u64; 4] {
 pub(super) struct RingAudit {
     offer: Option<RegionOffer>,
     read: Option<OperationId>,
+    grant: Option<OperationId>,
+    /// Whether a grant has completed in this burst, and is neither offered nor revoked yet (I42).
+    pub(super) owes_offer: bool,
     /// The grant and the position of the record with each proposal.
     proposals: BTreeMap<(Slot, Ballot), (u64, u64)>,
     /// The records before this grant and position are given up.
@@ -34,10 +37,14 @@ pub(super) struct RingAudit {
 
 impl RingAudit {
     #[inline(always)]
-    pub(super) fn see(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, event: &AuditEvent<'_>) {
+    pub(super) fn see(
+        &mut self,
+        turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        event: &AuditEvent<'_>,
+    ) -> Verdict {
         match *event {
             AuditEvent::Sent { message: &Message::RegionOffer(offer), .. } => {
-                self.offer = Some(offer);
+                (self.offer, self.owes_offer) = (Some(offer), false);
                 self.released = (offer.number, offer.until.saturating_sub(offer.ring.into()));
             }
             AuditEvent::Observed(Observation::RegionClosed { .. }) => self.released.1 = u64::MAX,
@@ -47,8 +54,24 @@ impl RingAudit {
             {
                 self.find_proposals(turn, bytes);
             }
+            AuditEvent::Output(Output::Grant { op, .. }) => self.grant = Some(*op),
+            AuditEvent::Input(Input::Completed { op, result: Completion::Done })
+                if self.grant == Some(*op) =>
+            {
+                self.owes_offer = true
+            }
+            AuditEvent::Output(Output::Revoke { .. }) => self.owes_offer = false,
+            AuditEvent::End if matches!(turn.input, Input::EndOfBurst) => {
+                require!("I42", !self.owes_offer, "a region is granted and not offered");
+            }
             _ => {}
         }
+        Ok(())
+    }
+
+    /// Whether the replica has a ring, from which it may have taken votes.
+    pub(super) fn was_read(&self) -> bool {
+        self.read.is_some()
     }
 
     fn find_proposals(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, bytes: &Buffer) {

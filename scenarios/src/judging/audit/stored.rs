@@ -36,7 +36,7 @@ pub(super) struct StorageAudit {
     promised: Ballot,
     /// The last durable vote of each slot that is not trimmed, in the order of the slots.
     votes: VecDeque<StoredVote>,
-    ring: RingAudit,
+    pub(super) ring: RingAudit,
     timestamps: TimestampAudit,
 }
 
@@ -76,6 +76,7 @@ impl StorageAudit {
                         self.written(*op, buffer)?;
                     }
                 }
+                self.judge_distance(turn)?;
             }
             AuditEvent::Input(Input::Completed { op, result }) => self.completed(*op, result)?,
             AuditEvent::Observed(Observation::Restart { promised, votes, .. }) => {
@@ -97,7 +98,7 @@ impl StorageAudit {
             AuditEvent::Sent { message, .. } => self.sent(turn, message)?,
             _ => {}
         }
-        self.ring.see(turn, event);
+        self.ring.see(turn, event)?;
         self.timestamps.see(turn, event);
         Ok(())
     }
@@ -116,6 +117,23 @@ impl StorageAudit {
                 _ => {}
             }
             bytes = bytes.get(header.padded() as usize..).unwrap_or_default();
+        }
+        Ok(())
+    }
+
+    /// Checks that a follower's latest vote is at most four windows ahead, because its log has a cell for each slot.
+    fn judge_distance(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        if let Some((_, WrittenRecord::Vote(StoredVote { vote, .. }))) = self.in_flight.last()
+            && vote.ballot.node() != turn.me
+            && !self.ring.was_read()
+        {
+            let limit = turn.status().decided.plus(4 * u64::from(turn.config.window));
+            require!(
+                "I18",
+                vote.slot < limit,
+                "the vote in slot {} is more than four windows ahead",
+                vote.slot
+            );
         }
         Ok(())
     }

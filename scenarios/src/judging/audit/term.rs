@@ -54,6 +54,8 @@ pub(super) struct TermRecord {
     /// The last round that was sent.
     pub(super) round: u64,
     peers: Vec<(NodeId, PeerReplies)>,
+    /// Whether a grant for the last round arrived in this turn, and has no reply yet.
+    has_new_grant: bool,
 }
 
 impl TermRecord {
@@ -195,6 +197,7 @@ impl TermAudit {
                     let lasts = Duration::from_nanos((u128::from(grant.nanos) * slowest / fastest) as u64);
                     peer.bound_until = peer.bound_until.max(*sent + lasts);
                     peer.clocks.push((grant.clock, *sent));
+                    self.record.has_new_grant = round == self.record.round;
                 }
             }
             Message::Volunteer(volunteer) if volunteer.ballot == self.ballot => peer.has_volunteered = true,
@@ -246,6 +249,7 @@ impl TermAudit {
                     "a read index is sent without a lease"
                 );
                 self.judge_index(index.commit)?;
+                self.record.has_new_grant = false;
             }
             Message::TakeOver(take_over) => {
                 let volunteers = self.record.peers_with(|peer| peer.has_volunteered);
@@ -328,10 +332,18 @@ impl TermAudit {
 
     /// Checks that the replica would not rely on its lease at the first moment at which it binds no majority. A read
     /// hardly ever arrives just then. The wall clock stands still meanwhile, as it may.
-    fn judge_end_of_lease(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+    fn judge_end_of_lease(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
+        let owes_index =
+            std::mem::take(&mut self.record.has_new_grant) && Some(self.applied) >= self.record.inherited;
         if !turn.replica.has_lease(turn.now) {
             return Ok(());
         }
+        require!(
+            "I36",
+            turn.config.clock_drift > 0,
+            "a leader relies on a lease without a bound of the drift"
+        );
+        require!("I42", !owes_index, "a leader with a lease replies to a grant without a read index");
         let now = turn.now.monotonic;
         let ends = self.record.peers.iter().map(|(_, peer)| peer.bound_until.max(now)).chain([now]);
         if let Some(monotonic) = ends.filter(|at| !self.is_leased(turn, *at)).min() {
