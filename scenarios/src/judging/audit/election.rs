@@ -32,8 +32,12 @@ pub(super) struct ElectionAudit {
 }
 
 impl ElectionAudit {
-    pub(super) fn of_next_configuration() -> Self {
-        ElectionAudit { is_successor: true, ..Self::default() }
+    pub(super) fn enter_configuration(&mut self) {
+        *self = ElectionAudit {
+            is_successor: true,
+            replied: std::mem::take(&mut self.replied),
+            ..Self::default()
+        };
     }
 
     pub(super) fn judge(
@@ -220,9 +224,10 @@ impl ElectionAudit {
         let is_recent = |at: Instant| turn.now.monotonic < at + turn.config.election_max.times(2);
         let reached: PeerSet =
             self.replied.iter().filter(|(_, at)| is_recent(**at)).map(|(peer, _)| *peer).collect();
+        // The check may have begun in the previous configuration, whose voters count then.
         require!(
             "I34",
-            turn.is_quorum(reached, turn.members.voters),
+            reached.len() + 1 >= turn.members.voters.majority(),
             "a replica that reaches only {reached:?} offers to lead"
         );
         if let Some((_, Message::PreVoteReply(reply))) = exchange.messages.received {
@@ -256,7 +261,7 @@ pub(super) fn judge_succession(
         require!("C2", is_informed, "{peer} is not sent the decided stop-sign");
     }
     let has_room =
-        4 * after.log_used < after.log_bytes && !turn.replica.is_stalled(turn.now, turn.config.election_max);
+        !messages.lacks_room_to_lead && !turn.replica.is_stalled(turn.now, turn.config.election_max);
     let can_lead = next.voters.contains(turn.me) && has_room && !after.steering.is_drained;
     require!(
         "C2",

@@ -28,22 +28,32 @@ pub(super) struct TurnMessages {
     has_trimmed: bool,
     /// Whether a leader resigned so that another node can do better.
     pub(super) abstains: bool,
+    pub(super) lacks_room_to_lead: bool,
 }
 
 impl TurnMessages {
     pub(super) fn clear(&mut self) {
         self.sent.clear();
-        self.has_trimmed = false;
+        (self.has_trimmed, self.lacks_room_to_lead) = (false, false);
         (self.received, self.other_epoch) = (None, None);
         (self.has_stepped_down, self.has_installed, self.abstains) = (false, false, false);
     }
 
     pub(super) fn note(&mut self, observed: &Observation) {
         match observed {
-            Observation::Refused { .. } => (self.received, self.other_epoch) = (None, None),
             Observation::StepDown { .. } => self.has_stepped_down = true,
             Observation::Trim { .. } => self.has_trimmed = true,
             Observation::Install { .. } => self.has_installed = true,
+            _ => {}
+        }
+    }
+
+    pub(super) fn note_probe(&mut self, probe: &[u8]) {
+        match probe {
+            b"leader-with-narrow-links" | b"leader-without-votes" | b"leader-with-slow-device" => {
+                self.abstains = true
+            }
+            b"no-room-to-lead" => self.lacks_room_to_lead = true,
             _ => {}
         }
     }
@@ -109,7 +119,7 @@ impl ExchangeAudits {
             &TurnExchange { messages, before, after, is_voter, has_region: roles.follower.has_region };
         self.timers.judge(turn, exchange)?;
         if turn.ends_configuration() {
-            self.election = ElectionAudit::of_next_configuration();
+            self.election.enter_configuration();
             self.catch_up.forget_requests(turn);
             self.catch_up.forget_silence();
             return judge_succession(turn, exchange);

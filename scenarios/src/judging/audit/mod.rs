@@ -140,6 +140,11 @@ impl<M: ChunkedMachine> AuditedTurn<'_, M> {
     }
 }
 
+/// Whether these are the outputs for a frame that was refused, and so justifies nothing.
+fn is_refusal(outputs: &[Output]) -> bool {
+    matches!(outputs.first(), Some(Output::Observe { kind: ObservationKind::PROBE, bytes }) if bytes[..] == *b"frame-refused")
+}
+
 fn is_about_decisions(kind: Kind) -> bool {
     (kind::CATCH_UP..=kind::PIECE).contains(&kind)
 }
@@ -168,6 +173,7 @@ impl RoleAudits {
     ) -> Verdict {
         match *turn.input {
             Input::Receive { kind: kind::PIECE, .. } => {}
+            Input::Receive { .. } if is_refusal(outputs) => {}
             Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
                 Some(message) if turn.is_current(kind, frame) => {
                     self.see(
@@ -200,10 +206,7 @@ impl RoleAudits {
                 }
                 Output::Observe { kind: ObservationKind::PROBE, bytes } => {
                     self.see(turn, &AuditEvent::Probe(bytes))?;
-                    messages.abstains |= matches!(
-                        &bytes[..],
-                        b"leader-with-narrow-links" | b"leader-without-votes" | b"leader-with-slow-device"
-                    );
+                    messages.note_probe(bytes);
                 }
                 Output::Observe { kind, bytes } => {
                     if let Ok(Some(observed)) = &Observation::decode(*kind, bytes) {

@@ -31,6 +31,8 @@ pub(super) struct ProposalAudit {
     /// Number of requests, stop-signs and expiries that have not led to a proposal.
     causes: u64,
     needs_round: bool,
+    /// The proposals of earlier bursts are below this slot. In a long burst, the timer may be the first to send a later one.
+    sent_below: Slot,
     waiting_reads: u64,
     /// Whether an operator has sent a command. Upgrades and removals need rounds and empty batches.
     is_steered: bool,
@@ -49,6 +51,10 @@ impl ProposalAudit {
         let is_excused = self.is_steered || term.inherited.is_none();
         match *event {
             AuditEvent::Input(Input::Request { .. }) => self.causes += 1,
+            AuditEvent::Input(_) if turn.is_timer(Timer::Heartbeat) => {
+                self.causes += u64::from(turn.replica.machine().is_outdated(turn.now.wall, None));
+            }
+            AuditEvent::Input(Input::EndOfBurst) => self.sent_below = term.next,
             AuditEvent::Input(Input::Control(_)) => self.is_steered = true,
             AuditEvent::Observed(Observation::Ask { round, .. }) => {
                 self.needs_round |= *round > 0;
@@ -69,7 +75,6 @@ impl ProposalAudit {
             AuditEvent::Sent { message: Message::Heartbeat(_), .. } => {
                 let is_needed = std::mem::take(&mut self.needs_round) || turn.is_timer(Timer::Heartbeat);
                 require!("I43", is_needed || is_excused, "a round begins for which no read waits");
-                self.causes += u64::from(turn.replica.machine().is_outdated(turn.now.wall, None));
             }
             AuditEvent::Observed(&Observation::Propose { slot, ref commands, .. }) => {
                 require!("I43", self.causes > 0 || is_excused, "slot {slot} is proposed without a request");
@@ -154,7 +159,7 @@ impl ProposalAudit {
                 term.peers_with(|peer| peer.round > open.round).and(to) == to || self.remote.has_rings();
             require!(
                 "I43",
-                is_lost,
+                is_lost || slot >= self.sent_below,
                 "slot {slot} is sent again to {to:?}, which has confirmed no later round"
             );
         }
