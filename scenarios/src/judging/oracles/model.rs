@@ -203,7 +203,7 @@ impl StoreModel {
     }
 
     /// The times at which keys expire.
-    pub(super) fn expiries(&self) -> impl Iterator<Item = WallTime> {
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = WallTime> {
         let distinct: BTreeSet<i64> = self.deadlines.values().copied().collect();
         distinct.into_iter().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
     }
