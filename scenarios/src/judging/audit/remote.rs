@@ -24,7 +24,7 @@ struct OfferedRing {
 }
 
 /// A one-sided write in flight.
-struct OpenWrite {
+struct RingWrite {
     op: OperationId,
     to: NodeId,
     grant: u64,
@@ -36,7 +36,7 @@ struct OpenWrite {
 #[derive(Default)]
 pub(super) struct RemoteAudit {
     rings: BTreeMap<NodeId, OfferedRing>,
-    writes: Vec<OpenWrite>,
+    writes: Vec<RingWrite>,
     owes_accept: bool,
     owes_report: bool,
 }
@@ -89,7 +89,7 @@ impl RemoteAudit {
                 );
                 require!("I43", !ring.has_failed, "a write goes to the broken ring of {to}");
                 (ring.end, ring.is_owed) = (position + buffer.len() as u64, false);
-                self.writes.push(OpenWrite {
+                self.writes.push(RingWrite {
                     op,
                     to,
                     grant,
