@@ -59,6 +59,8 @@ pub(crate) struct Leader {
     needs_timestamp: bool,
     /// The slots that were proposed in this burst and not sent yet.
     unsent: Vec<Slot>,
+    /// The decided prefix when the timer for retransmissions last fired.
+    decided_at_retransmit: Slot,
     /// The latest heartbeat round that was started.
     round: u64,
     /// Whether reads wait for a round that has not started.
@@ -163,6 +165,7 @@ impl Leader {
             open: BatchBuilder::new(),
             needs_timestamp: false,
             unsent: Vec::new(),
+            decided_at_retransmit: Slot(0),
             round: FIRST_ROUND,
             needs_round: false,
             peers: config.peers(acceptor.me).iter().map(fresh).collect(),

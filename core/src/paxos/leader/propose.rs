@@ -323,6 +323,15 @@ impl Leader {
         // proposal was lost. The others usually vote within this time.
         let usual = self.device.usual().times(2).min(config.election_min);
         let mut slot = acceptor.log.decided();
+        // Progress ends long waits. Acceptors that are short of room refuse the slots above a gap, so after an outage they
+        // would otherwise vote for only a few in each period of the longest wait (I31).
+        if core::mem::replace(&mut self.decided_at_retransmit, slot) < slot {
+            for open in (slot.0..self.next.0).map(Slot) {
+                if let Some(cell) = acceptor.log.get_mut(open) {
+                    cell.timeout = cell.timeout.min(config.election_min.max(config.retransmit));
+                }
+            }
+        }
         while slot < self.next && due.len() < RESEND {
             let cell = acceptor.log.get_mut(slot).filter(|cell| cell.chosen.is_none());
             if let Some(cell) = cell.filter(|cell| cell.sent + cell.timeout.max(usual) <= now) {
