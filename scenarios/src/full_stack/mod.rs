@@ -84,7 +84,7 @@ fn scene(plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
 
 fn with_faults(seed: u64) -> Plan {
     let mut draw = Draws::new("full-stack", seed).of("paused");
-    if draw.percent(10) {
+    if !draw.percent(90) {
         return paused::plan(&mut draw);
     }
     // The simulated runtime has no one-sided operations, so no plan has regions.
