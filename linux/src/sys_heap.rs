@@ -92,14 +92,14 @@ impl NodeHeap {
         unsafe { call(current(), SystemCall::new(pseudo::HEAP_GREW, &[growth])) };
     }
 
-    #[inline]
+    #[inline(always)]
     unsafe fn allocate(&mut self, size: usize, alignment: usize) -> *mut c_void {
         // SAFETY: the contract is the same.
         unsafe { self.allocate_instead(size, alignment, 0) }
     }
 
     /// Allocates for a caller that then frees `replaced` bytes. glibc would not need both at once.
-    #[inline]
+    #[inline(always)]
     unsafe fn allocate_instead(&mut self, size: usize, alignment: usize, replaced: usize) -> *mut c_void {
         let needed = size.saturating_add(alignment.max(HEADER));
         if needed > 1 << 35 || self.least_requested() + size - replaced > self.limit {

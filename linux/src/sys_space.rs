@@ -337,7 +337,7 @@ impl AddressSpace {
     }
 
     /// Returns memory that the program passed to a call.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn bytes(&mut self, address: usize, length: usize) -> Result<&mut [u8], CallStop> {
         if length == 0 {
             return Ok(&mut []);
@@ -404,7 +404,7 @@ impl AddressSpace {
     }
 
     /// Like [`Self::bytes`], for memory that the call writes to.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn writable(&mut self, address: usize, length: usize) -> Result<&mut [u8], CallStop> {
         self.mappings.check_access(address, length, libc::PROT_WRITE)?;
         self.bytes(address, length)

@@ -192,6 +192,10 @@ impl Kernel {
     /// Sends the signals of the timers that have expired, which may end the program.
     #[inline]
     pub(in crate::kernel) fn expire_timers(&mut self) -> CallResult<()> {
+        if self.program.timers.by_id.is_empty() { Ok(()) } else { self.signal_expired_timers() }
+    }
+
+    fn signal_expired_timers(&mut self) -> CallResult<()> {
         let now = self.now();
         while let Some((id, timer)) =
             self.program.timers.by_id.iter_mut().find(|(_, timer)| timer.countdown.has_expired(now))

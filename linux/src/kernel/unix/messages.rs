@@ -223,7 +223,7 @@ impl Kernel {
                 self.wake(message.sender, WRITABLE);
             }
         }
-        message.rights.into_iter().for_each(|id| self.release(id));
+        message.rights.iter().for_each(|id| self.release(*id));
     }
 
     pub(super) fn receive_unix(
@@ -265,12 +265,12 @@ impl Kernel {
         most: usize,
         only_peeks: bool,
     ) -> CallResult<Vec<ObjectId>> {
-        let (mut bytes, mut rights, mut finished) =
-            (std::mem::take(&mut self.scratch), Vec::new(), Vec::new());
+        let (mut bytes, mut rights) = (std::mem::take(&mut self.scratch), Vec::new());
         let socket = self.unix(id)?;
         let is_stream = socket.options.kind == SOCK_STREAM;
         let reported = socket.passes_credentials().then(|| socket.received[index].credentials());
-        while let Some(message) = socket.received.get_mut(index) {
+        let mut finished = 0;
+        while let Some(message) = socket.received.get_mut(index + finished) {
             // The credentials that a read reports hold for all its bytes.
             if reported.is_some_and(|reported| reported != message.credentials()) {
                 break;
@@ -284,9 +284,7 @@ impl Kernel {
             } else {
                 rights = std::mem::take(&mut message.rights);
                 message.read += count;
-                if message.read == message.bytes.len() {
-                    finished.extend(socket.received.pop_front());
-                }
+                finished += usize::from(message.read == message.bytes.len());
             }
             if !is_stream || !rights.is_empty() || bytes.len() == most {
                 break;
@@ -295,12 +293,15 @@ impl Kernel {
         socket.move_peek_offset(if only_peeks { bytes.len().min(most) } else { bytes.len() }, only_peeks);
         if only_peeks {
             rights.iter().for_each(|id| self.retain(*id));
-        } else {
+        } else if !socket.blocked_senders.is_empty() {
             std::mem::take(&mut socket.blocked_senders)
                 .into_iter()
                 .for_each(|sender| self.wake(sender, WRITABLE));
         }
-        finished.into_iter().for_each(|message| self.free_message(message));
+        for _ in 0..finished {
+            let message = self.unix(id)?.received.pop_front().expect("it has just been read");
+            self.free_message(message);
+        }
         self.scratch = bytes;
         Ok(rights)
     }
