@@ -320,7 +320,7 @@ impl Paxos {
     pub(crate) fn on_learn(&mut self, turn: &mut Turn<'_>, from: NodeId, learn: &Learn) {
         let Learn { decided, ref entries } = *learn;
         let before = self.acceptor.log.decided();
-        let mut is_full = false;
+        let (mut is_full, mut has_learned) = (false, false);
         let for_gaps = self.acceptor.room_for_gaps(self.repair.reported.max(decided), turn);
         let most =
             before.plus(self.acceptor.config.votes_ahead() + u64::from(MAX_MESSAGES) * LEARN_SLOTS as u64);
@@ -363,10 +363,16 @@ impl Paxos {
             };
             acceptor.note_time(&value.bytes);
             turn.out.sometimes(true, "value-learned");
+            has_learned = true;
             acceptor.decide(slot, value, turn.out);
         }
         self.note_commit(turn, from, decided);
         let reached = self.acceptor.log.decided();
+        // This message has overtaken an earlier one of its response, which then completes it. Otherwise the next request
+        // would wait for a timeout, and this node might learn more slowly than clients write (I33).
+        if has_learned && reached == before && self.repair.awaited > 1 {
+            self.repair.awaited -= 1;
+        }
         let is_complete = reached > before && self.repair.arrived(turn.now, from, &self.acceptor.config);
         // The journal is full of votes for slots whose values this node has to learn first. Installing a snapshot of
         // a later slot frees that space.
