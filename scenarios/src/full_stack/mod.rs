@@ -197,10 +197,10 @@ mod tests {
             let plan = FULL_STACK.plan(seed);
             (plan.workload["resp"], u64::from(plan.schedule.clients))
         };
-        assert!((0..50).map(clients).all(|(resp, clients)| resp < clients));
-        let all = (0..50).map(clients).filter(|(resp, clients)| resp + 1 == *clients).count();
-        let none = (0..50).map(clients).filter(|(resp, _)| *resp == 0).count();
-        assert!(all > 2 && none > 2 && all + none < 40, "{all} {none}");
+        assert!((0..500).map(clients).all(|(resp, clients)| resp < clients));
+        let all = (0..500).map(clients).filter(|(resp, clients)| resp + 1 == *clients).count();
+        let none = (0..500).map(clients).filter(|(resp, _)| *resp == 0).count();
+        assert!(all > 20 && none > 20 && all + none < 400, "{all} {none}");
     }
 
     #[test]
