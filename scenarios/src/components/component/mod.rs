@@ -48,7 +48,15 @@ pub const STORE: Component = Component {
     name: "store",
     about: "the key-value store alone: commands against a model, snapshots during changes",
     numbers: store::numbers,
-    optional: &["all-keys-percent", "edge-percent", "legacy", "value"],
+    optional: &[
+        "all-keys-percent",
+        "edge-percent",
+        "exact-percent",
+        "large-case",
+        "legacy",
+        "small-cases",
+        "value",
+    ],
     test: store::test,
 };
 

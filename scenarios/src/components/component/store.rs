@@ -1,17 +1,29 @@
 //! Tests the key-value store against a model, and the contract of [`ChunkedMachine`]: a snapshot that is written in
 //! pieces while commands continue holds the state at its beginning, and a store that is restored from it, with any
 //! division into pieces, equals the one that wrote it.
+//!
+//! Random commands on a few keys reach neither the bounds on a store's work nor invalid snapshots. A run therefore ends
+//! with cases that each draw a state for one rule.
 
+mod chunks;
+mod driver;
+mod format;
+mod freeing;
+mod history;
+mod limits;
+mod listing;
 mod relations;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::client::commands::CommandScope;
+use crate::oracles::Verdict;
 use crate::oracles::model::StoreModel;
+use driver::{MILLISECOND, StoreDriver, encoded, pick};
 use seedfast_core::WallTime;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::random::{Random, mix};
 use seedfast_kv::command::watched;
-use seedfast_kv::{Command, Condition, Expiry, Limits, Store};
+use seedfast_kv::{Command, Condition, ExpireIf, Expiry, Limits, Store};
 use seedfast_sim::{Violation, WALL_EPOCH};
 
 /// The name of the invariant in a verdict.
@@ -22,6 +34,32 @@ const SUFFIX: u64 = 1_500;
 /// The limit of keys in plans with low limits.
 const EDGE_KEY: usize = 8;
 
+/// The cases that all run if the plan has `small-cases`.
+const SMALL_CASES: [fn(&mut Random) -> Verdict; 13] = [
+    chunks::changes_between_chunks,
+    chunks::skipped_keys,
+    format::versions,
+    freeing::flush_during_a_snapshot,
+    freeing::mass_expiry,
+    history::digests,
+    history::migration,
+    history::reads_near_a_deadline,
+    history::shrinking_string,
+    history::watches,
+    limits::estimates,
+    listing::page_of_a_count,
+    listing::shared_position,
+];
+/// The cases that take as long as the rest of a run. `large-case` selects one, counting from 1, so new ones go last.
+const LARGE_CASES: [fn(&mut Random) -> Verdict; 6] = [
+    freeing::flush_of_large_values,
+    freeing::flush_of_many_keys,
+    listing::budget_of_a_transaction,
+    listing::page_of_a_long_pattern,
+    listing::page_of_long_keys,
+    listing::page_of_many_keys,
+];
+
 pub(super) fn numbers(seed: u64) -> Numbers {
     let bits = mix(seed ^ u64::from_le_bytes(*b"a store."));
     let total = [1 << 30, 1 << 30, 4_000, 20_000][(bits & 3) as usize];
@@ -31,6 +69,9 @@ pub(super) fn numbers(seed: u64) -> Numbers {
         ("all-keys-percent", [0, 3, 10, 25][(bits >> 3 & 3) as usize]),
         ("commands", 300 + (bits >> 8) % 700),
         ("edge-percent", [5, 30][(bits >> 5 & 1) as usize]),
+        ("exact-percent", 8),
+        ("small-cases", 1),
+        ("large-case", (mix(bits) % (LARGE_CASES.len() as u64 + 2)).saturating_sub(1)),
         ("legacy", u64::from(bits >> 60 < 5)),
         ("value", [0, 24 + (bits >> 48) % 40][(bits >> 6 & 1) as usize]),
         ("keys", [3, 12, 60][(bits >> 24) as usize % 3]),
@@ -91,6 +132,7 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     test.store.set_revision(numbers["revision"]);
     test.model.revision = numbers["revision"];
     let (on_all_keys, edges) = (numbers["all-keys-percent"], numbers["edge-percent"]);
+    let exact = numbers["exact-percent"];
     for fresh in 0..numbers["commands"] {
         let command = if on_all_keys > 0 && test.random.below(100) < on_all_keys {
             scope.on_all_keys(&mut test.random, fresh, true).payload
@@ -101,12 +143,23 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
         } else {
             scope.draw(&mut test.random, fresh).payload
         };
+        if exact > 0 && test.probing.below(100) < exact {
+            let tie = test.tie(scope.keys);
+            test.execute(&tie)?;
+            let driver = StoreDriver { store: test.store.clone(), time: test.time };
+            limits::judge_edges(&driver, &command)?;
+            limits::judge_edges(&driver, &test.tie(scope.keys))?;
+        }
         test.execute(&command)?;
         test.write_snapshot()?;
     }
     if !test.store.audit() {
         return Err(broken(STORE, "the incremental digest differs from the digest of the contents"));
     }
+    let small = SMALL_CASES.iter().filter(|_| numbers["small-cases"] > 0);
+    let large = numbers["large-case"].checked_sub(1).and_then(|index| LARGE_CASES.get(index as usize));
+    // Each has its own draws, so that a failure remains when a plan is shrunk to fewer commands.
+    small.chain(large).try_for_each(|case| case(&mut Random::new(&entropy)))?;
     Ok(EffectCounts::from([
         ("store.commands", numbers["commands"]),
         ("store.refused", test.refused),
@@ -158,6 +211,17 @@ impl Test {
         };
         command.encode(&mut payload);
         payload
+    }
+
+    /// Draws a command whose indexes are near the ends of a list, or whose deadline equals the time or the old one.
+    fn tie(&mut self, keys: u64) -> Vec<u8> {
+        let (random, now) = (&mut self.probing, self.time.0 / MILLISECOND);
+        let key = format!("k{}", random.below(keys));
+        let (key, [start, stop]) = (key.as_bytes(), [(); 2].map(|()| random.below(11) as i64 - 5));
+        let next_second = Expiry::At((now / 1_000 + 1) * 1_000);
+        let expiry = pick(random, &[Expiry::After(0), Expiry::Keep, next_second]);
+        let expire = Command::Expire { key, expiry, condition: pick(random, &ExpireIf::ALL) };
+        encoded(pick(random, &[expire, Command::ListRange { key, start, stop }]))
     }
 
     fn execute(&mut self, command: &[u8]) -> std::result::Result<(), Violation> {
