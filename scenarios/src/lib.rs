@@ -36,6 +36,7 @@ pub fn all() -> Vec<&'static dyn Scenario> {
     let mut all = library::ALL.to_vec();
     all.extend([&full_stack::FULL_STACK as &dyn Scenario, &component::JOURNAL, &component::STORE]);
     all.extend([&full_stack::CONNECTIONS as &dyn Scenario, &transport::TRANSPORT, &groups::GROUPS]);
+    all.push(&component::REPLICA);
     all.extend([&toy::TOY as &dyn Scenario, &toy::TOY_DOUBLE_VOTE]);
     all
 }

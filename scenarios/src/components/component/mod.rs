@@ -1,13 +1,15 @@
-//! Scenarios that test one component alone, without a cluster, messages or time.
+//! Scenarios that test one component alone, without a cluster or a simulated network.
 //!
 //! A run is one call of a function with the numbers of its plan: thousands of operations on the component, judged by a
 //! model. Campaigns run them in addition to whole clusters, because a cluster reaches few of a component's states
 //! during a run.
 //!
 //! - `journal`: the images that crashes leave of a journal, and damage at rest
+//! - `replica`: one replica whose peers, clients and operator send valid and invalid inputs
 //! - `store`: commands, snapshots and restores of the key-value store
 
 mod journal;
+mod replica;
 mod store;
 
 use seedfast_core::{Input, NodeId, Now, ObservationKind, Outbox, Process};
@@ -41,6 +43,15 @@ pub const JOURNAL: Component = Component {
     numbers: journal::numbers,
     optional: &[],
     test: journal::test,
+};
+
+/// See `replica`.
+pub(crate) const REPLICA: Component = Component {
+    name: "replica",
+    about: "a replica alone: sessions, frames, snapshots and settings at and beyond their limits",
+    numbers: replica::numbers,
+    optional: &[],
+    test: replica::test,
 };
 
 /// See `store`.
@@ -152,7 +163,7 @@ mod tests {
 
     #[test]
     fn components_pass_and_are_deterministic() {
-        for component in [&JOURNAL, &STORE] {
+        for component in [&JOURNAL, &REPLICA, &STORE] {
             for seed in 0..20 {
                 let outcome = run(component, seed);
                 assert_eq!(outcome.broken, None, "{} {seed}", component.name);

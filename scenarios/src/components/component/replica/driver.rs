@@ -1,0 +1,200 @@
+//! Drives one replica on a device in memory. Operations complete and timers expire only when a case asks for it.
+
+use super::machine::HashMachine;
+use super::values::{DrawnCommand, entry};
+use seedfast_core::blocking::BlockingDevice;
+use seedfast_core::client::{Request, Response, Status};
+use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
+use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::timer::Timer;
+use seedfast_core::paxos::wire::{Address, HEADER, Learn, Message};
+use seedfast_core::paxos::{Config, Replica, ReplicaStatus, Slot, founding};
+use seedfast_core::{
+    Buffer, ClusterId, ConnectionId, ControlCommand, Duration, Geometry, GroupId, Incarnation, Input,
+    Instant, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start, TimerId, codec,
+};
+use std::collections::BTreeMap;
+
+pub(super) const HOME: Address = Address { cluster: ClusterId(7 << 64 | 9), group: GroupId(5), epoch: 0 };
+pub(super) const OTHER_CLUSTER: ClusterId = ClusterId(8 << 64 | 9);
+pub(super) const ME: NodeId = NodeId(2);
+/// The voter that sends values and snapshots.
+pub(super) const PEER: NodeId = NodeId(1);
+/// A journal for a few slots, which is cheap to recover.
+pub(super) const SMALL: Options = Options { copy: 512, area: 1 << 10, segment: 2 << 10, segments: 4 };
+/// A journal that no case fills.
+pub(super) const LARGE: Options = Options { copy: 512, area: 192 << 10, segment: 16 << 10, segments: 8 };
+/// No case needs this many bursts without a new input.
+const MAX_BURSTS: usize = 20_000;
+
+/// Returns a configuration with which the requests of one burst make up one batch.
+pub(super) fn config(voters: PeerSet) -> Config {
+    Config { batch_bytes: 1 << 10, gather: Duration::ZERO, ..Config::new(HOME.group, voters) }
+}
+
+/// Returns the first input of a process with this device.
+pub(super) fn first_start(device: Geometry) -> Start {
+    let (incarnation, cluster, devices) = (Incarnation(1), HOME.cluster, vec![device]);
+    Start { incarnation, entropy: [1; 32], cluster, node: ME, devices, queue_depth: 8, frame_limit: 1 << 20 }
+}
+
+/// The outputs of a replica that cases judge.
+#[derive(Default)]
+pub(super) struct ReplicaOutputs {
+    pub(super) sent: Vec<Message>,
+    pub(super) responses: Vec<(ConnectionId, Buffer)>,
+    pub(super) observed: Vec<Observation>,
+    pub(super) probes: Vec<Buffer>,
+    pub(super) is_halted: bool,
+}
+
+pub(super) struct LoneReplica {
+    pub(super) replica: Replica<HashMachine>,
+    pub(super) config: Config,
+    /// The machine with which each incarnation starts.
+    pub(super) initial: HashMachine,
+    pub(super) start: Start,
+    pub(super) now: Now,
+    pub(super) outputs: ReplicaOutputs,
+    device: Vec<u8>,
+    /// Between turns it holds only the operations in flight.
+    out: Outbox,
+    timers: BTreeMap<TimerId, Instant>,
+}
+
+impl LoneReplica {
+    /// Formats the device of a replica that has not started.
+    pub(super) fn new(config: Config, initial: HashMachine, layout: Options, origin: DeviceOrigin) -> Self {
+        let geometry =
+            Geometry::nvm(3 * layout.copy + 2 * layout.area + layout.segment * u64::from(layout.segments));
+        let identity = Identity { origin, ..founding(HOME.cluster, HOME.group, ME) };
+        let mut device = vec![0; geometry.capacity as usize];
+        for (at, bytes) in format(&identity, &geometry, &layout).expect("the journal fits its device") {
+            device[at as usize..][..bytes.len()].copy_from_slice(&bytes);
+        }
+        let replica = Replica::new(config.clone(), initial.clone()).expect("the configuration is valid");
+        let (start, out, (now, outputs, timers)) =
+            (first_start(geometry), Outbox::new(true), Default::default());
+        LoneReplica { replica, config, initial, start, now, outputs, device, out, timers }
+    }
+
+    /// Starts the only voter of a group, and lets it elect itself.
+    pub(super) fn leading(config: Config, initial: HashMachine) -> Self {
+        let mut lone = LoneReplica::new(config, initial, LARGE, DeviceOrigin::Founding);
+        lone.restart();
+        lone.wait(lone.config.election_max);
+        lone
+    }
+
+    /// Starts a new incarnation, and lets it read its journal.
+    pub(super) fn restart(&mut self) {
+        self.replica = Replica::new(self.config.clone(), self.initial.clone()).expect("it was valid before");
+        self.out.outputs_mut().clear();
+        (self.timers, self.outputs) = Default::default();
+        self.start.incarnation.0 += 1;
+        self.turn(Input::Start(self.start.clone()));
+        self.settle();
+    }
+
+    pub(super) fn status(&self) -> ReplicaStatus {
+        self.replica.status().expect("the replica has no reason to halt")
+    }
+
+    pub(super) fn turn(&mut self, input: Input) {
+        self.replica.turn(self.now, input, &mut self.out);
+        let stays = |output: &Output| matches!(output, Output::Submit { .. } | Output::Read { .. });
+        for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
+            match output {
+                Output::Send { kind, frame, .. } => {
+                    assert!(frame.len() <= self.start.frame_limit as usize, "a frame exceeds the limit");
+                    let address = Address { epoch: codec::word(&frame, HEADER - 4), ..HOME };
+                    let message = Message::decode(&address, ME, kind, &frame);
+                    self.outputs.sent.push(message.expect("a replica sends valid frames"));
+                }
+                Output::Timer { id, at } => _ = self.timers.insert(id, at.unwrap_or(Instant::FAR_FUTURE)),
+                Output::Respond { connection, bytes } => self.outputs.responses.push((connection, bytes)),
+                Output::Observe { kind: ObservationKind::PROBE, bytes } => self.outputs.probes.push(bytes),
+                Output::Observe { kind, bytes } => {
+                    self.outputs.observed.extend(Observation::decode(kind, &bytes).ok().flatten());
+                }
+                Output::Halt { .. } => self.outputs.is_halted = true,
+                _ => {}
+            }
+        }
+    }
+
+    /// Ends the burst. Then completes the oldest operation or continues unfinished work, and returns whether there was either.
+    pub(super) fn step(&mut self) -> bool {
+        self.turn(Input::EndOfBurst);
+        let Some((op, result)) = self.device.complete_next(&mut self.out) else {
+            return self.continue_work();
+        };
+        self.turn(Input::Completed { op, result });
+        true
+    }
+
+    /// Gives the replica the turn that it requested for a snapshot or for reads, and returns whether it did request one.
+    pub(super) fn continue_work(&mut self) -> bool {
+        self.expire(Timer::Snapshot.id(), self.now.monotonic + Duration::from_millis(1))
+    }
+
+    /// Lets a timer expire if it is due by `limit`, and returns whether it was.
+    fn expire(&mut self, id: TimerId, limit: Instant) -> bool {
+        let Some(&at) = self.timers.get(&id).filter(|at| **at <= limit) else { return false };
+        self.timers.remove(&id);
+        self.now.monotonic = self.now.monotonic.max(at);
+        self.turn(Input::Timer { id });
+        true
+    }
+
+    /// Runs until the replica waits for a peer, a client or a timeout.
+    pub(super) fn settle(&mut self) {
+        assert!((0..MAX_BURSTS).any(|_| !self.step()), "the replica never becomes idle");
+    }
+
+    /// Lets all timers expire that are due within `time`.
+    pub(super) fn wait(&mut self, time: Duration) {
+        let limit = self.now.monotonic + time;
+        let has_passed = (0..MAX_BURSTS).any(|_| {
+            self.settle();
+            let next = self.timers.iter().min_by_key(|(_, at)| **at).map(|(id, _)| *id);
+            !next.is_some_and(|id| self.expire(id, limit))
+        });
+        assert!(has_passed, "the replica's timers let no time pass");
+    }
+
+    /// Delivers a message of [`PEER`] in the current configuration.
+    pub(super) fn receive(&mut self, message: &Message) {
+        let epoch = self.replica.members().map_or(0, |members| members.epoch);
+        let frame = message.encode(&Address { epoch, ..HOME }, PEER, &mut self.out);
+        self.turn(Input::Receive { from: PEER, kind: message.kind(), group: HOME.group, frame });
+    }
+
+    /// Delivers the decided values of the next slots.
+    pub(super) fn learn(&mut self, values: &[Vec<u8>]) {
+        let first = self.status().decided;
+        let entries = (first.0..).zip(values).map(|(slot, value)| entry(Slot(slot), value)).collect();
+        self.receive(&Message::Learn(Learn { decided: first.plus(values.len() as u64), entries }));
+    }
+
+    pub(super) fn request(&mut self, group: GroupId, connection: u64, command: &DrawnCommand) {
+        let DrawnCommand { verb, session, sequence, acknowledged_below, ref payload } = *command;
+        let (connection, mut bytes) = (ConnectionId(connection), Vec::new());
+        Request { verb, acknowledged_below, payload }.encode(&mut bytes);
+        self.turn(Input::Request { group, connection, session, sequence, bytes: bytes.into() });
+    }
+
+    /// Delivers an operator's command, and returns the status of its response.
+    pub(super) fn control(&mut self, text: &str) -> Option<Status> {
+        let bytes = Buffer::copy_from(text.as_bytes());
+        self.turn(Input::Control(ControlCommand { connection: ConnectionId(0), bytes }));
+        self.take_responses(|response| response.status).pop()
+    }
+
+    /// Removes the responses so far, and returns a part of each, in the order of their connections.
+    pub(super) fn take_responses<T>(&mut self, part: impl Fn(Response<'_>) -> T) -> Vec<T> {
+        self.outputs.responses.sort_by_key(|(connection, _)| *connection);
+        let responses = self.outputs.responses.drain(..);
+        responses.map(|(_, bytes)| part(Response::decode(&bytes).expect("responses are valid"))).collect()
+    }
+}
