@@ -1,7 +1,7 @@
 //! Drives one replica on a device in memory. Operations complete and timers expire only when a case asks for it.
 
 use super::machine::HashMachine;
-use super::values::{DrawnCommand, entry};
+use super::values::{DrawnRequest, entry};
 use seedfast_core::blocking::BlockingDevice;
 use seedfast_core::client::{Request, Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
@@ -123,7 +123,7 @@ impl LoneReplica {
         }
     }
 
-    /// Ends the burst. Then completes the oldest operation or continues unfinished work, and returns whether there was either.
+    /// Ends the burst, and completes the oldest operation or continues unfinished work. Returns whether there was any.
     pub(super) fn step(&mut self) -> bool {
         self.turn(Input::EndOfBurst);
         let Some((op, result)) = self.device.complete_next(&mut self.out) else {
@@ -177,8 +177,8 @@ impl LoneReplica {
         self.receive(&Message::Learn(Learn { decided: first.plus(values.len() as u64), entries }));
     }
 
-    pub(super) fn request(&mut self, group: GroupId, connection: u64, command: &DrawnCommand) {
-        let DrawnCommand { verb, session, sequence, acknowledged_below, ref payload } = *command;
+    pub(super) fn request(&mut self, group: GroupId, connection: u64, command: &DrawnRequest) {
+        let DrawnRequest { verb, session, sequence, acknowledged_below, ref payload } = *command;
         let (connection, mut bytes) = (ConnectionId(connection), Vec::new());
         Request { verb, acknowledged_below, payload }.encode(&mut bytes);
         self.turn(Input::Request { group, connection, session, sequence, bytes: bytes.into() });

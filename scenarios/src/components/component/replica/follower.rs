@@ -3,8 +3,8 @@
 
 use super::driver::{HOME, LARGE, LoneReplica, OTHER_CLUSTER};
 use super::model::{ModelReply, ModelSession, ServiceModel};
-use super::values::{DrawnCommand, DrawnSettings, batch, stop_sign};
-use super::{CaseResult, EdgeDraws, same};
+use super::values::{DrawnRequest, DrawnSettings, batch, stop_sign};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::journal::DeviceOrigin;
@@ -23,7 +23,7 @@ struct FollowerCase<'a> {
     model: ServiceModel,
 }
 
-pub(super) fn test(random: &mut Random) -> CaseResult {
+pub(super) fn test(random: &mut Random) -> CaseVerdict {
     let model = ServiceModel::draw(random);
     // The area holds the longest table even in the shortest pieces.
     let shortest = 8 + random.below(60) as u32;
@@ -95,7 +95,7 @@ impl FollowerCase<'_> {
         value
     }
 
-    fn learn(&mut self) -> CaseResult {
+    fn learn(&mut self) -> CaseVerdict {
         let (changes, value) = (self.model.table_changes, self.decide());
         self.lone.outputs.observed.clear();
         self.lone.learn(&[value]);
@@ -110,7 +110,7 @@ impl FollowerCase<'_> {
         same("whether the table's digest changed", difference != 0, self.model.table_changes > changes)
     }
 
-    fn compare(&self) -> CaseResult {
+    fn compare(&self) -> CaseVerdict {
         let (replica, status, model) = (&self.lone.replica, self.lone.status(), &self.model);
         same("the applied slots", status.applied.0, model.slot)?;
         same("the machine's state", replica.machine().encode(), model.machine.encode())?;
@@ -122,7 +122,7 @@ impl FollowerCase<'_> {
     }
 
     /// Requests a snapshot, and changes the state between its pieces.
-    fn write_snapshot(&mut self) -> CaseResult {
+    fn write_snapshot(&mut self) -> CaseVerdict {
         let frozen = self.model.clone();
         same("the response to `snapshot`", self.lone.control("snapshot"), Some(Status::Done))?;
         for _ in 0..self.random.below(6) {
@@ -131,6 +131,9 @@ impl FollowerCase<'_> {
             (0..self.random.below(8)).for_each(|_| _ = self.lone.step());
         }
         self.lone.settle();
+        if self.random.one_in(4) {
+            self.lone.restart();
+        }
         self.fetch(&frozen)
     }
 
@@ -139,7 +142,7 @@ impl FollowerCase<'_> {
     }
 
     /// Fetches the replica's snapshot, which has to be that of `state`.
-    fn fetch(&mut self, state: &ServiceModel) -> CaseResult {
+    fn fetch(&mut self, state: &ServiceModel) -> CaseVerdict {
         let (lone, expected) = (&mut self.lone, state.snapshot());
         let offer = SnapshotOffer { decided: Slot(self.model.slot), ..offer_of(state, &expected) };
         lone.outputs.sent.clear();
@@ -161,6 +164,8 @@ impl FollowerCase<'_> {
     fn supply(&mut self, offer: SnapshotOffer, bytes: &[u8]) {
         self.lone.outputs.sent.clear();
         self.lone.receive(&Message::Snapshot(offer));
+        let is_frozen = self.lone.replica.machine().frozen.is_some();
+        assert!(!is_frozen, "the machine stays frozen for a snapshot that an offer has cancelled");
         self.lone.settle();
         // Without losses, no byte is requested twice.
         for _ in 0..bytes.len() {
@@ -178,7 +183,7 @@ impl FollowerCase<'_> {
     }
 
     /// Lets the group get ahead of the replica, and supplies forged snapshots and then the real one.
-    fn install(&mut self) -> CaseResult {
+    fn install(&mut self) -> CaseVerdict {
         let before = self.lone.status();
         (0..=self.random.below(6)).for_each(|_| _ = self.decide());
         // The first offer then cancels a snapshot of the replica's own.
@@ -188,9 +193,9 @@ impl FollowerCase<'_> {
         for _ in 0..self.random.below(5) {
             let (flaw, offer, bytes) = self.forge();
             self.supply(offer, &bytes);
-            let (after, is_frozen) = (self.lone.status(), self.lone.replica.machine().frozen.is_some());
+            let after = self.lone.status();
             let is_changed = (after.applied, after.digest) != (before.applied, before.digest);
-            let has_effect = is_changed || after.snapshot > before.applied || is_frozen || self.is_fetching();
+            let has_effect = is_changed || after.snapshot > before.applied || self.is_fetching();
             same(format_args!("whether a snapshot with {flaw} had an effect"), has_effect, false)?;
         }
         if self.random.one_in(4) {
@@ -256,9 +261,9 @@ impl FollowerCase<'_> {
     }
 
     /// Confronts the replica with something that only another build can read.
-    fn halt(mut self) -> CaseResult {
+    fn halt(mut self) -> CaseVerdict {
         let newer = DrawnSettings::new(NEWEST_VERSION + 1, self.model.limits);
-        let command = [DrawnCommand::plain(Verb::Once, 0)];
+        let command = [DrawnRequest::plain(Verb::Once, 0)];
         let cause = match self.random.below(3) {
             0 => {
                 self.model.adopt(&newer);

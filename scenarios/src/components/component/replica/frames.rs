@@ -1,11 +1,14 @@
 //! A replica in a drawn situation receives one frame whose fields lie at their limits. It has to refuse the frame if
 //! and only if something is wrong with it, and for a reason that applies.
 
-use super::driver::{HOME, LoneReplica, ME, OTHER_CLUSTER, PEER, ReplicaOutputs, SMALL, config};
+use super::driver::{HOME, LARGE, LoneReplica, ME, OTHER_CLUSTER, PEER, ReplicaOutputs, SMALL, config};
 use super::machine::HashMachine;
-use super::values::{DrawnSettings, batch, draw_commands, draw_members, entry, stop_sign};
-use super::{CaseResult, EdgeDraws, same};
+use super::values::{
+    BATCH_OVERHEAD, DrawnRequest, DrawnSettings, batch, draw_commands, draw_members, entry, stop_sign,
+};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::checksum::xxh3_64;
+use seedfast_core::client::Verb;
 use seedfast_core::journal::DeviceOrigin;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::wire::{self, Address, Entry, FrameError, Message, SnapshotName, kind};
@@ -34,8 +37,9 @@ struct FrameCase<'a> {
     is_consistent: bool,
 }
 
-pub(super) fn test(random: &mut Random) -> CaseResult {
-    let mut members = Members::initial(HOME.cluster, PeerSet::first(3));
+pub(super) fn test(random: &mut Random) -> CaseVerdict {
+    // Ballot zero names node 0, and has to be plausible in a group without that node too.
+    let mut members = Members::initial(HOME.cluster, PeerSet(random.pick(&[0b111, 0b10_0110])));
     let origin = if random.one_in(8) { DeviceOrigin::Replacement } else { DeviceOrigin::Founding };
     let mut lone = LoneReplica::new(config(members.voters), HashMachine::default(), SMALL, origin);
     lone.restart();
@@ -54,6 +58,28 @@ pub(super) fn test(random: &mut Random) -> CaseResult {
     FrameCase { random, lone, members, round, is_plausible: true, is_consistent: true }.judge()
 }
 
+/// Checks that a promise reports two votes at once if and only if the transport takes a frame of that length.
+pub(super) fn fill(random: &mut Random) -> CaseVerdict {
+    let config = config(PeerSet::first(3));
+    let mut command = DrawnRequest::plain(Verb::Once, 0);
+    command.payload.resize(config.batch_bytes as usize - BATCH_OVERHEAD - random.below(100) as usize, 0);
+    let (value, voted, ballot) = (batch(0, &[command], None), Ballot::new(1, PEER), Ballot::new(2, PEER));
+    let entries = [0, 1].map(|slot| Entry { ballot: voted, ..entry(Slot(slot), &value) }).to_vec();
+    let mut promise = wire::Promise { ballot, from: Slot(0), to: Slot::END, votes: entries.clone() };
+    let mut lone = LoneReplica::new(config, HashMachine::default(), LARGE, DeviceOrigin::Founding);
+    let whole = Message::Promise(promise.clone()).encode(&HOME, ME, &mut Outbox::new(false));
+    lone.start.frame_limit = whole.len() as u32;
+    if random.one_in(2) {
+        lone.start.frame_limit -= 1;
+        promise.to = promise.votes.remove(1).slot;
+    }
+    lone.restart();
+    lone.receive(&Message::Accept(wire::Accept { ballot: voted, commit: Slot(0), entries }));
+    lone.receive(&Message::Prepare(wire::Prepare { ballot, from: Slot(0) }));
+    lone.settle();
+    same("the reply to a prepare", lone.outputs.sent.pop(), Some(Message::Promise(promise)))
+}
+
 /// Returns the number of the reason why a frame was not processed.
 fn refusal(outputs: &ReplicaOutputs) -> Option<u8> {
     let is_other_epoch = outputs.probes.iter().any(|probe| probe[..] == *b"message-of-other-configuration");
@@ -65,7 +91,7 @@ fn refusal(outputs: &ReplicaOutputs) -> Option<u8> {
 }
 
 impl FrameCase<'_> {
-    fn judge(mut self) -> CaseResult {
+    fn judge(mut self) -> CaseVerdict {
         let (mut from, mut address) = (PEER, Address { epoch: self.members.epoch, ..HOME });
         if self.random.one_in(4) {
             from = NodeId(self.random.pick(&[0, ME.0, 3, 3, 4, STRANGER.0, 64]));
@@ -178,7 +204,7 @@ impl FrameCase<'_> {
     }
 
     /// Checks the highest round seen, which shows only in the rounds that the replica refuses.
-    fn probe_last_round(&mut self) -> CaseResult {
+    fn probe_last_round(&mut self) -> CaseVerdict {
         for (round, is_refused) in
             [(self.last_round() + 1, self.members.voters.contains(ME)), (self.last_round(), false)]
         {

@@ -2,7 +2,7 @@
 //! concerns and no other, and the groups have to share the device as `docs/internals/boundary.md` states.
 
 use super::driver::{PEER, first_start};
-use super::{CaseResult, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::groups::{Groups, MAX_GROUPS, addressed};
 use seedfast_core::process::Room;
 use seedfast_core::random::Random;
@@ -65,7 +65,7 @@ fn only_writes(chain: &[Step]) -> bool {
     chain.iter().all(|step| matches!(step, Step::Write { .. }))
 }
 
-pub(super) fn test(random: &mut Random) -> CaseResult {
+pub(super) fn test(random: &mut Random) -> CaseVerdict {
     let count = random.pick(&[2, 3, 4, MAX_GROUPS]);
     let (mut case, mut removers) = (GroupsCase::new(count), BTreeSet::new());
     case.start(random, count)?;
@@ -134,7 +134,7 @@ impl GroupsCase {
     }
 
     /// Checks that `input` causes the expected inputs of groups, and no output.
-    fn deliver(&mut self, input: Input, expected: impl IntoIterator<Item = (usize, Input)>) -> CaseResult {
+    fn deliver(&mut self, input: Input, expected: impl IntoIterator<Item = (usize, Input)>) -> CaseVerdict {
         let found = self.turn(input.clone());
         same(format_args!("the effects of {input:?}"), found, (expected.into_iter().collect(), Vec::new()))
     }
@@ -145,7 +145,7 @@ impl GroupsCase {
         self.turn(control(&addressed(GroupId(FIRST + index as u32), "emit"))).1
     }
 
-    fn start(&mut self, random: &mut Random, count: usize) -> CaseResult {
+    fn start(&mut self, random: &mut Random, count: usize) -> CaseVerdict {
         let (atomic, alignment, unit) = random.pick(&[(8, 8, 64), (512, 4096, 4096), (4096, 512, 4096)]);
         self.share = unit * (1 + random.below(9));
         let capacity = self.share * count as u64 + random.below(unit * count as u64);
@@ -163,7 +163,7 @@ impl GroupsCase {
     }
 
     /// Sends inputs for a group that may not exist. The first group receives those, so that it refuses them.
-    fn route(&mut self, id: u32, count: usize) -> CaseResult {
+    fn route(&mut self, id: u32, count: usize) -> CaseVerdict {
         let (group, index) = (GroupId(id), (FIRST..).take(count).position(|known| known == id));
         same("the room of a group", self.groups.room(group).requests, index.unwrap_or(usize::MAX))?;
         let frame = Input::Receive { from: PEER, kind: Kind(1), group, frame: Buffer::new() };
@@ -172,7 +172,7 @@ impl GroupsCase {
         self.deliver(command.clone(), [index.map_or((0, command), |index| (index, control("priority 1")))])
     }
 
-    fn submit(&mut self, random: &mut Random, owner: StubOperation) -> CaseResult {
+    fn submit(&mut self, random: &mut Random, owner: StubOperation) -> CaseVerdict {
         let ((index, op), device) = (owner, DeviceId(0));
         let at = random.pick(&[0, self.share - 8]);
         let (own, shared) =
@@ -202,7 +202,7 @@ impl GroupsCase {
         outputs: Vec<Output>,
         owners: Vec<StubOperation>,
         expected: impl FnOnce(OperationId) -> Output,
-    ) -> CaseResult {
+    ) -> CaseVerdict {
         let number = match outputs[..] {
             [Output::Submit { op, .. } | Output::Read { op, .. }] => op.number,
             _ => 0,
@@ -212,7 +212,7 @@ impl GroupsCase {
         same("the operations in flight under the same id", self.in_flight.insert(op, owners), None)
     }
 
-    fn end_burst(&mut self) -> CaseResult {
+    fn end_burst(&mut self) -> CaseVerdict {
         let expected = self.active.iter().map(|index| (*index, Input::EndOfBurst)).collect();
         let (inputs, outputs) = self.turn(Input::EndOfBurst);
         self.active.clear();
@@ -234,7 +234,7 @@ impl GroupsCase {
     }
 
     /// Completes any operation. All groups with a part in it receive its result.
-    fn complete(&mut self, random: &mut Random) -> CaseResult {
+    fn complete(&mut self, random: &mut Random) -> CaseVerdict {
         let Some(&op) = self.in_flight.keys().nth(random.below(self.in_flight.len() as u64) as usize) else {
             return Ok(());
         };

@@ -3,15 +3,15 @@
 use super::driver::{HOME, LoneReplica, ME, config};
 use super::machine::{HashMachine, payload};
 use super::model::{ModelResponse, ServiceModel};
-use super::values::{BATCH_OVERHEAD, DrawnCommand, DrawnSettings};
-use super::{CaseResult, EdgeDraws, same};
+use super::values::{BATCH_OVERHEAD, DrawnRequest, DrawnSettings};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::{Config, NEWEST_VERSION};
 use seedfast_core::random::Random;
 use seedfast_core::{GroupId, Input, PeerSet, Process};
 
-pub(super) fn test(random: &mut Random) -> CaseResult {
+pub(super) fn test(random: &mut Random) -> CaseVerdict {
     let mut model = ServiceModel::draw(random);
     let (least_version, waiting) = (random.pick(&[1, 2, NEWEST_VERSION]), 6 + random.below(4) as u32);
     let config = Config { least_version, waiting, ..model.config(PeerSet::one(ME)) };
@@ -34,7 +34,7 @@ pub(super) fn test(random: &mut Random) -> CaseResult {
             2 => _ = lone.control("snapshot"),
             3..8 => {
                 let verb = random.pick(&[Verb::Once, Verb::Query, Verb::QueryAnywhere, Verb::QueryInLog]);
-                let mut long = DrawnCommand::plain(verb, 1);
+                let mut long = DrawnRequest::plain(verb, 1);
                 long.payload.resize(longest_payload(lone) + random.below(2) as usize, 0);
                 serve(lone, &mut model, &[(HOME.group, long)])?;
             }
@@ -51,7 +51,7 @@ fn longest_payload(lone: &LoneReplica) -> usize {
     lone.config.batch_bytes as usize - BATCH_OVERHEAD
 }
 
-fn draw_request(random: &mut Random, model: &ServiceModel) -> (GroupId, DrawnCommand) {
+fn draw_request(random: &mut Random, model: &ServiceModel) -> (GroupId, DrawnRequest) {
     let mut command = model.draw_command(random);
     if random.one_in(8) {
         command.payload = payload(1, random.pick(&[2, NEWEST_VERSION]));
@@ -63,8 +63,8 @@ fn draw_request(random: &mut Random, model: &ServiceModel) -> (GroupId, DrawnCom
 fn serve(
     lone: &mut LoneReplica,
     model: &mut ServiceModel,
-    requests: &[(GroupId, DrawnCommand)],
-) -> CaseResult {
+    requests: &[(GroupId, DrawnRequest)],
+) -> CaseVerdict {
     model.slot = lone.status().applied.0;
     let mut immediate: Vec<Option<ModelResponse>> = Vec::new();
     for (connection, (group, command)) in (0..).zip(requests) {
@@ -92,12 +92,12 @@ fn serve(
 }
 
 /// Sends one read more than may wait, each for `length` bytes. One burst serves a mebibyte of them.
-fn many_reads(lone: &mut LoneReplica, length: u32) -> CaseResult {
+fn many_reads(lone: &mut LoneReplica, length: u32) -> CaseVerdict {
     lone.settle();
     let most = lone.config.waiting as usize;
     for sent in 0..=most {
         same("the room for requests", lone.replica.room(HOME.group).requests, most - sent)?;
-        lone.request(HOME.group, 0, &DrawnCommand::plain(Verb::Query, length));
+        lone.request(HOME.group, 0, &DrawnRequest::plain(Verb::Query, length));
     }
     let statuses = |lone: &mut LoneReplica| lone.take_responses(|response| response.status);
     same("the responses to too many reads", statuses(lone), vec![Status::Overloaded])?;
@@ -110,7 +110,7 @@ fn many_reads(lone: &mut LoneReplica, length: u32) -> CaseResult {
 }
 
 /// Fills one batch with requests for 64 MiB. Of the requests after them, only commands with short replies get one.
-pub(super) fn long_replies(random: &mut Random) -> CaseResult {
+pub(super) fn long_replies(random: &mut Random) -> CaseVerdict {
     let config = Config { batch_bytes: 4 << 10, ..config(PeerSet::one(ME)) };
     let mut lone = LoneReplica::leading(config, HashMachine::default());
     let mut requests: Vec<_> =
@@ -119,7 +119,7 @@ pub(super) fn long_replies(random: &mut Random) -> CaseResult {
     requests.push((Verb::Once, (1 << 10) + 1, Status::InDoubt));
     requests.push((Verb::QueryInLog, 1, Status::Overloaded));
     for (verb, length, _) in &requests {
-        lone.request(HOME.group, 0, &DrawnCommand::plain(*verb, *length));
+        lone.request(HOME.group, 0, &DrawnRequest::plain(*verb, *length));
     }
     lone.settle();
     let expected = requests.iter().map(|(.., status)| *status).collect();

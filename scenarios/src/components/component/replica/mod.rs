@@ -22,16 +22,17 @@ use std::fmt::{Debug, Display};
 /// The name of the invariant in a verdict.
 const REPLICA: &str = "replica";
 
-type CaseResult = Result<(), Violation>;
-type CaseTest = fn(&mut Random) -> CaseResult;
+type CaseVerdict = Result<(), Violation>;
+type CaseTest = fn(&mut Random) -> CaseVerdict;
 
 /// The kinds of case: the number in the plan that counts them, how many there are in ten runs, and the test.
-const CASES: [(&str, u64, CaseTest); 10] = [
+const CASES: [(&str, u64, CaseTest); 11] = [
     ("configs", 600, operator::validate),
     ("controls", 600, operator::parse),
     ("values", 1_000, values::decode),
     ("starts", 60, operator::start),
     ("frames", 2_500, frames::test),
+    ("full-frames", 10, frames::fill),
     ("followers", 60, follower::test),
     ("leaders", 40, leader::test),
     ("member-changes", 20, operator::change_members),
@@ -58,7 +59,7 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
 }
 
 /// Fails unless the value that `what` describes is the expected one.
-fn same<T: Debug + PartialEq>(what: impl Display, found: T, expected: T) -> CaseResult {
+fn same<T: Debug + PartialEq>(what: impl Display, found: T, expected: T) -> CaseVerdict {
     if found == expected {
         return Ok(());
     }

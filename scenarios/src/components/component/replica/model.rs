@@ -3,7 +3,7 @@
 use super::EdgeDraws;
 use super::driver::{HOME, config};
 use super::machine::{HashMachine, payload};
-use super::values::{DrawnCommand, DrawnSettings};
+use super::values::{DrawnRequest, DrawnSettings};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::codec::Write;
 use seedfast_core::machine::ChunkedMachine;
@@ -85,11 +85,11 @@ impl ServiceModel {
     }
 
     /// Draws a request for the log. Most fill their session's window, because only then replies are evicted.
-    pub(super) fn draw_command(&self, random: &mut Random) -> DrawnCommand {
+    pub(super) fn draw_command(&self, random: &mut Random) -> DrawnRequest {
         let (window, longest) = (u64::from(self.limits[1]), self.limits[2] / 16);
         let has_room = self.sessions.len() < self.limits[0] as usize;
         if self.sessions.is_empty() || random.one_in(if has_room { 3 } else { 3 * self.care }) {
-            return DrawnCommand::plain(Verb::OpenSession, 0);
+            return DrawnRequest::plain(Verb::OpenSession, 0);
         }
         let place = random.below(self.sessions.len() as u64) as usize;
         let (mut session, below) = (self.id(place).0, self.sessions[place].acknowledged_below);
@@ -109,7 +109,7 @@ impl ServiceModel {
             if random.one_in(10) { random.pick(&[Verb::Once, Verb::QueryInLog]) } else { Verb::Command };
         let length = if random.one_in(4) { random.pick(&[0, 1, longest + 1, 65]) } else { longest };
         let (session, payload) = (SessionId(session), payload(length, 1));
-        DrawnCommand { verb, session, sequence, acknowledged_below, payload }
+        DrawnRequest { verb, session, sequence, acknowledged_below, payload }
     }
 
     fn id(&self, place: usize) -> SessionId {
@@ -121,12 +121,12 @@ impl ServiceModel {
     }
 
     /// Returns the record of a command that took effect and is not acknowledged.
-    pub(super) fn reply(&self, command: &DrawnCommand) -> Option<&ModelReply> {
+    pub(super) fn reply(&self, command: &DrawnRequest) -> Option<&ModelReply> {
         let session = &self.sessions[self.place(command.session)?];
         session.replies.iter().find(|reply| reply.sequence == command.sequence)
     }
 
-    pub(super) fn execute(&mut self, command: &DrawnCommand) -> ModelResponse {
+    pub(super) fn execute(&mut self, command: &DrawnRequest) -> ModelResponse {
         let (mut session, mut reply) = (command.session, Vec::new());
         match command.verb {
             Verb::OpenSession => session = self.open(),
@@ -144,8 +144,8 @@ impl ServiceModel {
         (Status::Done, session, reply)
     }
 
-    fn take_effect(&mut self, command: &DrawnCommand) -> Vec<u8> {
-        let (DrawnCommand { session, sequence, .. }, mut reply) = (command, Vec::new());
+    fn take_effect(&mut self, command: &DrawnRequest) -> Vec<u8> {
+        let (DrawnRequest { session, sequence, .. }, mut reply) = (command, Vec::new());
         self.machine.apply(self.machine.time, &command.payload, &mut reply);
         if *session != SessionId::NONE {
             self.executed.push(CommandSeen { session: *session, sequence: *sequence });
@@ -166,7 +166,7 @@ impl ServiceModel {
         self.id(place)
     }
 
-    fn execute_in_session(&mut self, command: &DrawnCommand) -> Result<Vec<u8>, Status> {
+    fn execute_in_session(&mut self, command: &DrawnRequest) -> Result<Vec<u8>, Status> {
         let (place, sequence) =
             (self.place(command.session).ok_or(Status::SessionUnknown)?, command.sequence);
         let session = &mut self.sessions[place];

@@ -2,8 +2,8 @@
 
 use super::driver::{HOME, LoneReplica, ME, SMALL, config};
 use super::machine::HashMachine;
-use super::values::{BATCH_OVERHEAD, DrawnCommand, MAX_MACHINE_SETTINGS, SETTINGS_OVERHEAD};
-use super::{CaseResult, EdgeDraws, same};
+use super::values::{BATCH_OVERHEAD, DrawnRequest, MAX_MACHINE_SETTINGS, SETTINGS_OVERHEAD};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::journal::{DeviceOrigin, Options, frame};
 use seedfast_core::paxos::control::Control;
@@ -13,7 +13,7 @@ use seedfast_core::random::Random;
 use seedfast_core::{Duration, GroupId, Input, NodeId, PeerSet};
 
 /// Sets one setting to its lowest or highest value, or to one beyond these.
-pub(super) fn validate(random: &mut Random) -> CaseResult {
+pub(super) fn validate(random: &mut Random) -> CaseVerdict {
     use ConfigError::{Election, Heartbeat, Limit, NoVoters};
     type ConfigEdit = fn(&mut Config, u64);
     let mut config = Config { least_version: 1, ..config(PeerSet::one(ME)) };
@@ -47,7 +47,7 @@ pub(super) fn validate(random: &mut Random) -> CaseResult {
 }
 
 /// Checks that the text of a command is parsed to that command if its arguments are valid, and to nothing otherwise.
-pub(super) fn parse(random: &mut Random) -> CaseResult {
+pub(super) fn parse(random: &mut Random) -> CaseVerdict {
     let is_valid = &mut true;
     let suffix = random.edge(is_valid, &[""], &[" ", " x", " 256"]);
     let mut node = |random: &mut Random| NodeId(random.edge(is_valid, &[0, 9, 63], &[64, 255]));
@@ -81,7 +81,7 @@ pub(super) fn parse(random: &mut Random) -> CaseResult {
 }
 
 /// Starts a replica whose batches and settings just fit, or are one byte too long.
-pub(super) fn start(random: &mut Random) -> CaseResult {
+pub(super) fn start(random: &mut Random) -> CaseVerdict {
     let (fits, segment) = (&mut true, random.pick(&[2 << 10, 8 << 10]));
     // A record holds the id of its value too.
     let batch_bytes = segment - frame::HEADER - size_of::<u64>() + random.edge(fits, &[0], &[1]);
@@ -95,7 +95,7 @@ pub(super) fn start(random: &mut Random) -> CaseResult {
     lone.turn(Input::Start(lone.start.clone()));
 
     let (group, status) = random.pick(&[(HOME.group, Status::NotLeader), (GroupId(0), Status::Malformed)]);
-    lone.request(group, 0, &DrawnCommand::plain(Verb::Once, 0));
+    lone.request(group, 0, &DrawnRequest::plain(Verb::Once, 0));
     same("the response during recovery", lone.take_responses(|response| response.status), vec![status])?;
     same("the response to `drain` during recovery", lone.control("drain"), Some(Status::NotLeader))?;
     lone.settle();
@@ -107,12 +107,16 @@ pub(super) fn start(random: &mut Random) -> CaseResult {
     ] {
         let text = random.pick(&texts);
         same(format_args!("a follower's response to `{text}`"), lone.control(text), fits.then_some(status))?;
+        let steering =
+            lone.replica.status().map(|status| (status.steering.is_drained, status.steering.priority));
+        let expected = (text == "drain", if text == "priority 3" { 3 } else { 0 });
+        same(format_args!("the steering after `{text}`"), steering, fits.then_some(expected))?;
     }
     Ok(())
 }
 
 /// Asks the only voter of a group to add and remove nodes. None of them runs, so none is promoted.
-pub(super) fn change_members(random: &mut Random) -> CaseResult {
+pub(super) fn change_members(random: &mut Random) -> CaseVerdict {
     let least_version = random.pick(&[1, 2, 2, NEWEST_VERSION]);
     let config = Config { least_version, ..config(PeerSet::one(ME)) };
     let mut model = Members::initial(HOME.cluster, config.voters);

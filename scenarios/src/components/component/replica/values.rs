@@ -2,7 +2,7 @@
 
 use super::driver::HOME;
 use super::machine::payload;
-use super::{CaseResult, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::Verb;
 use seedfast_core::codec::Write;
@@ -19,7 +19,7 @@ pub(super) const SETTINGS_OVERHEAD: usize = 33;
 pub(super) const MAX_MACHINE_SETTINGS: usize = (4 << 10) - SETTINGS_OVERHEAD;
 
 #[derive(Clone, Debug)]
-pub(super) struct DrawnCommand {
+pub(super) struct DrawnRequest {
     pub(super) verb: Verb,
     pub(super) session: SessionId,
     pub(super) sequence: u64,
@@ -27,11 +27,11 @@ pub(super) struct DrawnCommand {
     pub(super) payload: Vec<u8>,
 }
 
-impl DrawnCommand {
+impl DrawnRequest {
     /// Returns a request without a session whose reply has `length` bytes.
     pub(super) fn plain(verb: Verb, length: u32) -> Self {
         let (session, payload) = (SessionId::NONE, payload(length, 1));
-        DrawnCommand { verb, session, sequence: 0, acknowledged_below: 0, payload }
+        DrawnRequest { verb, session, sequence: 0, acknowledged_below: 0, payload }
     }
 }
 
@@ -58,7 +58,7 @@ impl DrawnSettings {
     }
 }
 
-pub(super) fn batch(time: i64, commands: &[DrawnCommand], settings: Option<&DrawnSettings>) -> Vec<u8> {
+pub(super) fn batch(time: i64, commands: &[DrawnRequest], settings: Option<&DrawnSettings>) -> Vec<u8> {
     let mut bytes = Vec::from(time.to_le_bytes());
     bytes.u32(commands.len() as u32);
     for command in commands {
@@ -93,15 +93,15 @@ pub(super) fn draw_members(random: &mut Random, is_valid: &mut bool, first: Slot
 }
 
 /// Draws the commands of a batch, and clears `is_valid` if one of them does not belong into a log.
-pub(super) fn draw_commands(random: &mut Random, is_valid: &mut bool) -> Vec<DrawnCommand> {
+pub(super) fn draw_commands(random: &mut Random, is_valid: &mut bool) -> Vec<DrawnRequest> {
     let logged = [Verb::OpenSession, Verb::Command, Verb::QueryInLog, Verb::Once];
     let count = random.below(3) as u32;
     let mut verb = || random.edge(is_valid, &logged, &[Verb::Query, Verb::QueryAnywhere]);
-    (0..count).map(|length| DrawnCommand::plain(verb(), length)).collect()
+    (0..count).map(|length| DrawnRequest::plain(verb(), length)).collect()
 }
 
 /// Checks that a value is decoded if and only if all of its parts are valid.
-pub(super) fn decode(random: &mut Random) -> CaseResult {
+pub(super) fn decode(random: &mut Random) -> CaseVerdict {
     let is_valid = &mut true;
     if random.one_in(3) {
         let members = draw_members(random, is_valid, Slot(1));
