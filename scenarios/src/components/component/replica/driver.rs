@@ -22,6 +22,8 @@ pub(super) const ME: NodeId = NodeId(2);
 pub(super) const PEER: NodeId = NodeId(1);
 /// A journal for a few slots, which is cheap to recover.
 pub(super) const SMALL: Options = Options { copy: 512, area: 1 << 10, segment: 2 << 10, segments: 4 };
+/// A journal for some dozens of short values.
+pub(super) const MEDIUM: Options = Options { copy: 512, area: 4 << 10, segment: 10 << 10, segments: 4 };
 /// A journal that no case fills.
 pub(super) const LARGE: Options = Options { copy: 512, area: 192 << 10, segment: 16 << 10, segments: 8 };
 /// No case needs this many bursts without a new input.
@@ -56,7 +58,9 @@ pub(super) struct LoneReplica {
     pub(super) start: Start,
     pub(super) now: Now,
     pub(super) outputs: ReplicaOutputs,
-    device: Vec<u8>,
+    /// Whether the device completes no operation.
+    pub(super) is_stalled: bool,
+    pub(super) device: Vec<u8>,
     /// Between turns it holds only the operations in flight.
     out: Outbox,
     timers: BTreeMap<TimerId, Instant>,
@@ -75,7 +79,7 @@ impl LoneReplica {
         let replica = Replica::new(config.clone(), initial.clone()).expect("the configuration is valid");
         let (start, out, (now, outputs, timers)) =
             (first_start(geometry), Outbox::new(true), Default::default());
-        LoneReplica { replica, config, initial, start, now, outputs, device, out, timers }
+        LoneReplica { replica, config, initial, start, now, outputs, is_stalled: false, device, out, timers }
     }
 
     /// Starts the only voter of a group, and lets it elect itself.
@@ -126,7 +130,8 @@ impl LoneReplica {
     /// Ends the burst, and completes the oldest operation or continues unfinished work. Returns whether there was any.
     pub(super) fn step(&mut self) -> bool {
         self.turn(Input::EndOfBurst);
-        let Some((op, result)) = self.device.complete_next(&mut self.out) else {
+        let completed = if self.is_stalled { None } else { self.device.complete_next(&mut self.out) };
+        let Some((op, result)) = completed else {
             return self.continue_work();
         };
         self.turn(Input::Completed { op, result });
@@ -152,7 +157,7 @@ impl LoneReplica {
         assert!((0..MAX_BURSTS).any(|_| !self.step()), "the replica never becomes idle");
     }
 
-    /// Lets all timers expire that are due within `time`.
+    /// Lets `time` pass, and all timers expire that are due by then.
     pub(super) fn wait(&mut self, time: Duration) {
         let limit = self.now.monotonic + time;
         let has_passed = (0..MAX_BURSTS).any(|_| {
@@ -161,13 +166,18 @@ impl LoneReplica {
             !next.is_some_and(|id| self.expire(id, limit))
         });
         assert!(has_passed, "the replica's timers let no time pass");
+        self.now.monotonic = self.now.monotonic.max(limit);
     }
 
     /// Delivers a message of [`PEER`] in the current configuration.
     pub(super) fn receive(&mut self, message: &Message) {
+        self.receive_from(PEER, message);
+    }
+
+    pub(super) fn receive_from(&mut self, from: NodeId, message: &Message) {
         let epoch = self.replica.members().map_or(0, |members| members.epoch);
-        let frame = message.encode(&Address { epoch, ..HOME }, PEER, &mut self.out);
-        self.turn(Input::Receive { from: PEER, kind: message.kind(), group: HOME.group, frame });
+        let frame = message.encode(&Address { epoch, ..HOME }, from, &mut self.out);
+        self.turn(Input::Receive { from, kind: message.kind(), group: HOME.group, frame });
     }
 
     /// Delivers the decided values of the next slots.

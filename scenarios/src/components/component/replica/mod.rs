@@ -5,13 +5,20 @@
 //! therefore stated again, and not imported from the code that is judged.
 
 mod driver;
+mod elections;
 mod follower;
 mod frames;
 mod groups;
 mod leader;
+mod leases;
 mod machine;
 mod model;
+mod offers;
 mod operator;
+mod peers;
+mod promises;
+mod room;
+mod terms;
 mod values;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
@@ -26,7 +33,7 @@ type CaseVerdict = Result<(), Violation>;
 type CaseTest = fn(&mut Random) -> CaseVerdict;
 
 /// The kinds of case: the number in the plan that counts them, how many there are in ten runs, and the test.
-const CASES: [(&str, u64, CaseTest); 11] = [
+const CASES: [(&str, u64, CaseTest); 41] = [
     ("configs", 600, operator::validate),
     ("controls", 600, operator::parse),
     ("values", 1_000, values::decode),
@@ -38,6 +45,36 @@ const CASES: [(&str, u64, CaseTest); 11] = [
     ("member-changes", 20, operator::change_members),
     ("long-replies", 1, leader::long_replies),
     ("shared-processes", 40, groups::test),
+    ("reports", 100, elections::adopt),
+    ("holes", 10, elections::holes),
+    ("second-terms", 10, elections::second_term),
+    ("pending-promises", 10, promises::pending),
+    ("long-reports", 5, promises::long_report),
+    ("damaged-snapshots", 30, promises::below_damaged_snapshot),
+    ("gaps", 20, room::gaps),
+    ("full-logs", 20, room::full_log),
+    ("partial-terms", 10, room::partial_term),
+    ("stuck-changes", 10, terms::stuck_change),
+    ("upgrades", 30, terms::upgrade),
+    ("missing-votes", 10, terms::missing_votes),
+    ("slow-devices", 20, terms::slow_device),
+    ("failed-transfers", 5, terms::failed_transfers),
+    ("takeovers", 40, elections::take_over),
+    ("granted-leases", 20, leases::grant),
+    ("held-leases", 20, leases::hold),
+    ("silent-sources", 5, offers::silent_source),
+    ("slow-sources", 20, offers::slow_source),
+    ("resumed-fetches", 20, offers::resume),
+    ("offers-to-leaders", 10, offers::to_leader),
+    ("full-journals", 10, room::full_journal),
+    ("kept-snapshots", 10, room::kept_snapshot),
+    ("late-votes", 15, terms::late_votes),
+    ("claims", 3, elections::claim),
+    ("learners", 20, elections::learner),
+    ("slow-snapshots", 10, terms::slow_snapshot),
+    ("returning-peers", 10, terms::returning_peer),
+    ("stopped-sources", 20, offers::stopped_source),
+    ("served-peers", 20, room::served_peer),
 ];
 
 pub(super) fn numbers(seed: u64) -> Numbers {

@@ -1,0 +1,161 @@
+//! A replica whose journal or log is nearly full.
+
+use super::driver::{LoneReplica, MEDIUM, PEER, SMALL};
+use super::peers::{BEAT, BOTH, proposal, sent, three_voters};
+use super::values::batch;
+use super::{CaseVerdict, EdgeDraws, same};
+use seedfast_core::Duration;
+use seedfast_core::client::Status;
+use seedfast_core::journal::Options;
+use seedfast_core::paxos::wire::{CatchUp, Fetch, Message};
+use seedfast_core::paxos::{Config, Slot};
+use seedfast_core::random::Random;
+
+/// A vote has to leave room for the slots below it that may still need one (I27). Eight full batches do not fit.
+pub(super) fn gaps(random: &mut Random) -> CaseVerdict {
+    let (mut lone, slot) = (LoneReplica::started(three_voters(), SMALL), 9 + random.below(3));
+    let (mut commit, kind) = (0, random.below(5));
+    for below in 1..slot {
+        match kind {
+            0 => {}
+            1 | 2 => _ = lone.propose(&proposal(below, kind, 50), 0),
+            3 => lone.decide(&proposal(below, 1, 50)),
+            _ => commit = below,
+        }
+    }
+    same("whether a slot above others gets a vote", lone.propose(&proposal(slot, 2, 50), commit), kind >= 2)?;
+    let is_full = (slot + 1..100).any(|next| !lone.propose(&proposal(next, 2, 130), next));
+    same("whether votes fill the journal", is_full, true)?;
+    same("whether the first open slot gets a vote", lone.propose(&proposal(0, 2, 130), 0), true)
+}
+
+/// A leader accepts commands up to exactly `log_bytes`. Each value that it holds counts once.
+pub(super) fn full_log(random: &mut Random) -> CaseVerdict {
+    let mut lone = LoneReplica::started(Config { log_bytes: 2 << 10, ..three_voters() }, MEDIUM);
+    let mut held = 0;
+    for slot in 1..4 {
+        let values = [0, 1].map(|nth| proposal(slot, 2 * slot + nth, 50 + random.below(70)));
+        let (votes, decided) = (&values[..random.below(3) as usize], random.pick(&values));
+        votes.iter().for_each(|vote| _ = lone.propose(vote, 0));
+        lone.decide(&decided);
+        held += decided.value.len()
+            + votes.last().filter(|vote| **vote != decided).map_or(0, |vote| vote.value.len());
+    }
+    lone.elect(&[proposal(4, 8, 1_000)]);
+    held += lone.proposals().iter().map(|proposal| proposal.value.len()).sum::<usize>();
+    [(1, vec![Status::Overloaded]), (0, vec![])].into_iter().try_for_each(|(excess, expected)| {
+        lone.write(lone.config.log_bytes - held as u64 + excess);
+        same(
+            "the response at the limit of the log",
+            lone.take_responses(|response| response.status),
+            expected,
+        )
+    })
+}
+
+/// A candidate without room for the reported values leaves four election timeouts to the others. Then it decides as many
+/// as fit, and resigns.
+pub(super) fn partial_term(random: &mut Random) -> CaseVerdict {
+    let mut lone = LoneReplica::started(three_voters(), SMALL);
+    let votes: Vec<_> = (0..12).map(|slot| proposal(slot, 1, 700 + random.below(300))).collect();
+    lone.elect(&votes);
+    same("whether a candidate without room leads", lone.leads(), false)?;
+    if random.one_in(3) {
+        lone.decide(&votes[0]);
+        return same("whether it campaigns after a decision", lone.await_pre_vote(5).is_some(), true);
+    }
+    same("its next pre-vote", lone.await_pre_vote(15), None)?;
+    lone.elect(&votes);
+    let part = lone.proposals();
+    let is_prefix = part.iter().zip(&votes).all(|(found, vote)| found.id == vote.id);
+    same("whether it proposes a part", is_prefix && (1..votes.len()).contains(&part.len()), true)?;
+    lone.follow(2, BOTH, &[]);
+    same("whether it leads while the part is open", lone.leads(), true)?;
+    lone.acknowledge(BOTH, &part);
+    lone.follow(1, BOTH, &[]);
+    same(
+        "its role and prefix afterwards",
+        (lone.leads(), lone.status().decided.0),
+        (false, part.len() as u64),
+    )
+}
+
+/// A leader whose state fits no snapshot fills its journal. It then refuses commands and proposes no long stop-sign.
+pub(super) fn full_journal(random: &mut Random) -> CaseVerdict {
+    let mut lone = LoneReplica::started(three_voters(), Options { segments: 2, ..SMALL });
+    lone.initial.padding = SMALL.area as usize;
+    lone.restart();
+    lone.elect(&[]);
+    for bytes in [300 + random.below(500), 50] {
+        let is_refused = (0..30).any(|_| {
+            lone.write(bytes);
+            lone.follow(1, BOTH, BOTH);
+            lone.take_responses(|response| response.status).contains(&Status::Overloaded)
+        });
+        same("whether a full journal refuses commands", is_refused, true)?;
+    }
+    lone.follow(2, BOTH, BOTH);
+    same(
+        "the response to a change",
+        lone.control(&format!("add 5 {}", "a".repeat(255))),
+        Some(Status::Done),
+    )?;
+    lone.settle();
+    same("the proposals without room", lone.proposals(), vec![])
+}
+
+/// Returns a follower with a log of 2 KiB and a snapshot of its first slot.
+fn with_snapshot() -> LoneReplica {
+    let config = Config { log_bytes: 2 << 10, tail_slots: 0, ..three_voters() };
+    let mut lone = LoneReplica::started(config, MEDIUM);
+    lone.decide(&proposal(0, 1, 50));
+    lone.control("snapshot");
+    lone.settle();
+    lone
+}
+
+/// Begins to fetch the replica's snapshot, and returns the request.
+fn begin_fetch(lone: &mut LoneReplica) -> Fetch {
+    lone.deliver(PEER, Message::CatchUp(CatchUp { from: Slot(0), stateless: true, messages: 1 }));
+    let name = sent!(lone, Snapshot).pop().expect("a peer without a state gets an offer").name;
+    let fetch = Fetch { name, offset: 0, until: 1 };
+    lone.deliver(PEER, Message::Fetch(fetch));
+    fetch
+}
+
+/// A snapshot that a peer fetches is kept while the log has room, and for two seconds once three quarters are in use.
+/// After such a wait there is none for a minute.
+pub(super) fn kept_snapshot(random: &mut Random) -> CaseVerdict {
+    let mut lone = with_snapshot();
+    for (slot, (pause, beats)) in [(1, (0, 14)), (3, random.pick(&[(58, 0), (60, 14)]))] {
+        lone.now.monotonic += Duration::from_secs(pause);
+        let fetch = begin_fetch(&mut lone);
+        lone.decide(&proposal(slot, 1, 1 << 10));
+        lone.wait(BEAT.times(random.below(7)));
+        lone.decide(&proposal(slot + 1, 1, 1 << 9));
+        let waited = (0..20).find(|_| {
+            lone.deliver(PEER, Message::Fetch(fetch));
+            lone.now.monotonic += BEAT;
+            lone.status().snapshot > fetch.name.slot
+        });
+        same("the heartbeat intervals for which a full log waits", waited, Some(beats))?;
+    }
+    Ok(())
+}
+
+/// A full log waits neither for a peer that was sent all of it (I31), nor for one that was silent for eight intervals.
+pub(super) fn served_peer(random: &mut Random) -> CaseVerdict {
+    let mut lone = with_snapshot();
+    begin_fetch(&mut lone);
+    let (is_supplied, silence) = (random.one_in(3), 7 + random.below(2));
+    // The peer is more than a window behind, so that only the response shows that it needs nothing more.
+    lone.learn(&vec![batch(1, &[], None); 40]);
+    lone.wait(BEAT.times(silence));
+    lone.deliver(PEER, Message::CatchUp(CatchUp { from: Slot(1), stateless: !is_supplied, messages: 1 }));
+    for (slot, is_full) in [(41, false), (42, true)] {
+        lone.decide(&proposal(slot, 1, 600));
+        let is_replaced = silence == 8 || (is_supplied && is_full);
+        same("whether a fetched snapshot is replaced", lone.status().snapshot > Slot(1), is_replaced)?;
+    }
+    Ok(())
+}
