@@ -206,7 +206,7 @@ fn receive(
         // role, and also by a replica that must not vote (I20).
         Ok(&Message::Snapshot(offer)) => snapshots.on_offer(paxos, turn, from, offer),
         Ok(&Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
-        Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, piece.clone()),
+        Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, from, piece.clone()),
         Ok(message) => {
             // A peer that fetched this node's snapshot now needs the slots after it, so they must not be trimmed yet.
             if let Message::CatchUp(request) = *message {

@@ -314,12 +314,16 @@ impl Snapshots {
 /// The transfer.
 impl Snapshots {
     /// Processes received bytes of a snapshot.
-    pub(crate) fn on_piece(&mut self, now: Now, piece: SnapshotPiece) {
+    pub(crate) fn on_piece(&mut self, now: Now, from: NodeId, piece: SnapshotPiece) {
         let SnapshotPiece { name, offset, ref bytes } = piece;
         let SnapshotTask::Fetching(fetching) = &mut self.work else { return };
         // A correct peer sends nothing beyond what was requested, and that is bounded by the memory for it (I18).
         let within = offset + bytes.len() as u64 <= name.bytes.min(fetching.received + WINDOW);
         if fetching.name == name && fetching.begun && within {
+            // Each peer with an offer was asked since the silence began, and the last one's device may hang (I30).
+            if fetching.silent > 0 {
+                fetching.source = from;
+            }
             let before = fetching.arrived();
             fetching.take(offset, bytes);
             fetching.note_response(now.monotonic);
