@@ -18,6 +18,7 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
+use seedfast_sim::schedule::{Fault, Impairment, Schedule, Target};
 use seedfast_sim::{ClientId, ClientInput, ClientOutput};
 
 /// The oracles, and the command that liveness is measured with.
@@ -68,6 +69,27 @@ impl Judge {
     pub fn plan_changes(&mut self, nodes: usize, voters: PeerSet, planned: u32) {
         (self.configurations, self.planned) = (Configurations::new(nodes, voters), planned);
         self.liveness.set_members(voters, voters);
+    }
+
+    /// Requires of the nodes whose impairments in `schedule` only cut single links that they keep up all the same (I30).
+    /// The members must not change, because the voters could shrink to those behind these links.
+    pub(crate) fn plan_impairments(&mut self, schedule: &Schedule) {
+        let (mut connected, mut cuts) = (PeerSet::first(schedule.nodes.into()), 0);
+        for timed in &schedule.faults {
+            match timed.fault {
+                Fault::Impair {
+                    how: Impairment::CannotReceiveFrom(_) | Impairment::CutOffFrom(_), ..
+                } => cuts += 1,
+                Fault::Impair { target: Target::Node(node), .. } => {
+                    connected = connected.without(NodeId(node))
+                }
+                Fault::Impair { .. } => connected = PeerSet::EMPTY,
+                _ => {}
+            }
+        }
+        if cuts < self.configurations.latest().voters.majority() {
+            self.service.connected = connected;
+        }
     }
 
     /// Whether a change of the members is outstanding although nothing stands in its way (C2).
@@ -222,7 +244,11 @@ impl Judge {
         }
         let is_excused = |node| self.liveness.is_excused(node, &self.amnesia);
         let voters = self.configurations.latest().voters;
-        let may_vote = |node| !self.amnesia.is_amnesiac(node) && voters.contains(NodeId(node as u8));
+        let may_vote = |node| {
+            !self.amnesia.is_amnesiac(node)
+                && voters.contains(NodeId(node as u8))
+                && !self.liveness.refuses(NodeId(node as u8))
+        };
         self.service.look(at, (waiting, served > 0), &self.prefix, is_excused, may_vote)
     }
 

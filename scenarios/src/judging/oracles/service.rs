@@ -16,6 +16,8 @@ use seedfast_core::{Instant, NodeId, PeerSet};
 pub struct ServiceOracles {
     healed: bool,
     impaired: PeerSet,
+    /// The nodes that lose at most single links, and so can learn from other peers while they are impaired.
+    pub(super) connected: PeerSet,
     serving: Availability,
     handover: Handover,
     elections: Elections,
@@ -32,6 +34,7 @@ impl ServiceOracles {
         ServiceOracles {
             healed: false,
             impaired: PeerSet::EMPTY,
+            connected: PeerSet::EMPTY,
             serving: Availability::new(deadlines.election),
             handover: Handover::new(nodes, deadlines.election),
             elections: Elections::new(deadlines.election),
@@ -52,7 +55,7 @@ impl ServiceOracles {
     /// Records that the impairment of a node began, or ended if `is` is false.
     pub fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
         self.impaired = if is { self.impaired.with(node) } else { self.impaired.without(node) };
-        self.lag.impaired(at, usize::from(node.0), is);
+        self.lag.impaired(at, usize::from(node.0), is && !self.connected.contains(node));
         self.disturbed(at);
     }
 
@@ -61,7 +64,7 @@ impl ServiceOracles {
         self.lag.impaired(at, usize::from(node.0), self.impaired.contains(node));
     }
 
-    /// Whether the node that became leader last is impaired.
+    /// Whether the leader with the highest ballot is impaired.
     pub(super) fn has_impaired_leader(&self) -> bool {
         !self.voting.leader.and(self.impaired).is_empty()
     }
@@ -90,7 +93,7 @@ impl ServiceOracles {
 
     /// Judges at time `at`, whenever a client takes a turn. `waiting` is whether any command is in flight, `served` is
     /// whether one was executed, `is_excused` returns whether a node need not keep up, and `may_vote` whether it is a
-    /// voter that has not lost its votes.
+    /// voter that has not lost its votes or its device.
     ///
     /// # Errors
     /// The first invariant that is violated.
@@ -105,7 +108,9 @@ impl ServiceOracles {
         self.handover.look(at)?;
         self.serving.look(at, waiting, served)?;
         self.voting.look(at, self.impaired, |node| is_excused(node) || !may_vote(node))?;
-        self.lag.look(at, applied, is_excused)?;
+        self.lag.look(at, applied, |node| {
+            is_excused(node) && !(may_vote(node) && self.connected.contains(NodeId(node as u8)))
+        })?;
         self.answers.as_ref().map_or(Ok(()), |answers| answers.look(at))
     }
 }

@@ -4,7 +4,7 @@
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
-use seedfast_core::paxos::Slot;
+use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Instant, PeerSet};
 
 /// Records since when each node has not voted.
@@ -16,8 +16,9 @@ pub struct Voting {
     silent: Vec<Option<(Instant, u64)>>,
     /// For each node, the slot of its last vote.
     voted: Vec<Option<Slot>>,
-    /// The node that became leader last.
+    /// The leader with the highest ballot. Late promises can elect one with a lower ballot afterwards.
     pub(super) leader: PeerSet,
+    ballot: Ballot,
 }
 
 impl Voting {
@@ -29,6 +30,7 @@ impl Voting {
             silent: vec![None; nodes],
             voted: vec![None; nodes],
             leader: PeerSet::EMPTY,
+            ballot: Ballot::ZERO,
         }
     }
 
@@ -72,7 +74,9 @@ impl Oracle for Voting {
                 (self.silent[by.index()], self.voted[by.index()]) = (None, Some(vote.slot))
             }
             ProtocolStep::Restart { .. } => self.silent[by.index()] = None,
-            ProtocolStep::Leader { .. } => self.leader = PeerSet::one(by.node),
+            ProtocolStep::Leader { ballot } if *ballot > self.ballot => {
+                (self.leader, self.ballot) = (PeerSet::one(by.node), *ballot)
+            }
             ProtocolStep::Decide { slot, .. } => {
                 // The decision of a slot follows its votes. If no later one does, the group is idle.
                 for (silent, _) in

@@ -164,6 +164,9 @@ impl PaxosScene {
         let nodes = usize::from(nodes);
         let mut judge = Judge::new(nodes, Deadlines::of(&config, schedule, &workload), workload.commands);
         judge.plan_changes(nodes, PeerSet::first(config.voters.len()), workload.configurations as u32);
+        if workload.spares == 0 {
+            judge.plan_impairments(schedule);
+        }
         judge.busy_until(Instant::from_nanos(until));
         if schedule.disk.atlas == Atlas::Off {
             judge.damage_may_affect_every_node();
