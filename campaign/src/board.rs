@@ -47,6 +47,8 @@ pub(crate) enum WorkerTask {
 
 /// The board that workers share.
 pub(crate) struct Board {
+    /// The scenarios of one block of seeds, by their indices.
+    block: Vec<usize>,
     scenarios: Vec<&'static dyn Scenario>,
     span: SeedRange,
     /// For each scenario, the index of its first seed.
@@ -71,14 +73,20 @@ struct BoardState {
     closed: bool,
 }
 
+/// Returns the indices of the scenarios that one block of seeds runs: each of `count`, and the `primary` one so often that
+/// it has about a third.
+fn block_of(count: usize, primary: Option<usize>) -> Vec<usize> {
+    (0..count).chain(primary.into_iter().cycle().take(count.saturating_sub(3) / 2)).collect()
+}
+
 /// Returns, for each of `count` scenarios, the index of its first seed in `span`. A shard may have to search several
 /// blocks for one. A scenario without a seed in the first thousand blocks has none.
-fn firsts(span: SeedRange, count: usize) -> Vec<Option<u64>> {
+fn firsts(span: SeedRange, count: usize, block: &[usize]) -> Vec<Option<u64>> {
     let mut firsts = vec![None; count];
     let mut missing = count;
-    for index in 0..1000 * count as u64 {
+    for index in 0..1000 * block.len() as u64 {
         let Some(seed) = span.get(index).filter(|_| missing > 0) else { break };
-        let first = &mut firsts[deal(seed, count)];
+        let first = &mut firsts[block[deal(seed, block.len())]];
         if first.is_none() {
             *first = Some(index);
             missing -= 1;
@@ -98,8 +106,10 @@ impl Board {
     ) -> Self {
         let state = BoardState { next, last: u64::MAX, settled: next, ..BoardState::default() };
         let slots = (0..jobs).map(|_| Mutex::new(None)).collect();
-        let firsts = firsts(span, scenarios.len());
+        let block = block_of(scenarios.len(), scenarios.iter().position(|scenario| scenario.is_primary()));
+        let firsts = firsts(span, scenarios.len(), &block);
         Board {
+            block,
             scenarios,
             span,
             firsts,
@@ -118,7 +128,7 @@ impl Board {
 
     fn item(&self, index: u64) -> Option<SeedItem> {
         let seed = self.span.get(index)?;
-        let place = deal(seed, self.scenarios.len());
+        let place = self.block[deal(seed, self.block.len())];
         let is_first = self.firsts[place] == Some(index);
         Some(SeedItem { index, place, scenario: self.scenarios[place], seed, is_first })
     }
@@ -245,7 +255,7 @@ mod tests {
     fn every_scenario_has_one_first_seed_in_every_shard() {
         for index in 0..6 {
             let span = SeedRange { first: 100, end: 5_000, shard: Shard { index, count: 6 } };
-            for (place, first) in firsts(span, 6).into_iter().enumerate() {
+            for (place, first) in firsts(span, 6, &block_of(6, None)).into_iter().enumerate() {
                 let first = first.expect("a first seed");
                 let of = |index| span.get(index).map(|seed| deal(seed, 6));
                 assert_eq!(of(first), Some(place));
@@ -253,6 +263,13 @@ mod tests {
             }
         }
         let short = SeedRange { first: 3, end: 4, shard: Shard::WHOLE };
-        assert_eq!(firsts(short, 2).into_iter().flatten().collect::<Vec<_>>(), [0]);
+        assert_eq!(firsts(short, 2, &[0, 1]).into_iter().flatten().collect::<Vec<_>>(), [0]);
+    }
+
+    #[test]
+    fn the_primary_scenario_gets_a_third_of_a_large_mix() {
+        assert_eq!(block_of(2, Some(1)), [0, 1]);
+        assert_eq!(block_of(7, Some(2)), [0, 1, 2, 3, 4, 5, 6, 2, 2]);
+        assert_eq!(block_of(7, None).len(), 7);
     }
 }

@@ -371,6 +371,12 @@ pub trait Scenario: Sync {
         None
     }
 
+    /// Whether the scenario combines what the others test one by one. It then gets about a third of the seeds of a
+    /// campaign with many scenarios, instead of an equal share.
+    fn is_primary(&self) -> bool {
+        false
+    }
+
     /// Probes that a campaign should reach eventually; its report lists those that it did not reach.
     fn probes(&self) -> Vec<Probe> {
         Vec::new()

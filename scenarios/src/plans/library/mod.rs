@@ -74,6 +74,10 @@ impl Scenario for Mix {
         self.about
     }
 
+    fn is_primary(&self) -> bool {
+        self.name == EVERYTHING.name
+    }
+
     fn plan(&self, seed: u64) -> Plan {
         (self.plan)(seed)
     }
