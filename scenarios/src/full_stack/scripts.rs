@@ -219,6 +219,12 @@ impl<R: Runtime> Script<'_, R> {
                 self.command(&[b"SET", key.as_bytes(), b""], ok());
             }
             self.command(&[b"WATCH", key.as_bytes()], ok());
+        } else if self.runtime.choose(2) == 0 {
+            // However a watch ends, it must not affect the next transaction or the next watch of its key.
+            self.command(&[b"WATCH", key.as_bytes()], ok());
+            if kind == 2 {
+                self.command(&[b"UNWATCH"], ok());
+            }
         }
         if kind == 4 {
             let value = self.value();

@@ -8,10 +8,11 @@ use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Address, HEADER, Learn, Message};
-use seedfast_core::paxos::{Config, Replica, ReplicaStatus, Slot, founding};
+use seedfast_core::paxos::{Config, NEWEST_VERSION, Replica, ReplicaStatus, Slot, founding};
 use seedfast_core::{
-    Buffer, ClusterId, ConnectionId, ControlCommand, Duration, Geometry, GroupId, Incarnation, Input,
-    Instant, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start, TimerId, codec,
+    Buffer, ClusterId, Completion, ConnectionId, ControlCommand, DeviceId, Duration, Geometry, GroupId,
+    Incarnation, Input, Instant, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
+    TimerId, codec,
 };
 use std::collections::BTreeMap;
 
@@ -61,6 +62,11 @@ pub(super) struct LoneReplica {
     /// Whether the device completes no operation.
     pub(super) is_stalled: bool,
     pub(super) device: Vec<u8>,
+    /// The contents of the second device, and the completions of its operations.
+    pub(super) ring: Vec<u8>,
+    ring_completions: Vec<Input>,
+    /// The newest version that the frames of peers state.
+    pub(super) peer_version: u8,
     /// Between turns it holds only the operations in flight.
     out: Outbox,
     timers: BTreeMap<TimerId, Instant>,
@@ -79,7 +85,21 @@ impl LoneReplica {
         let replica = Replica::new(config.clone(), initial.clone()).expect("the configuration is valid");
         let (start, out, (now, outputs, timers)) =
             (first_start(geometry), Outbox::new(true), Default::default());
-        LoneReplica { replica, config, initial, start, now, outputs, is_stalled: false, device, out, timers }
+        LoneReplica {
+            replica,
+            config,
+            initial,
+            start,
+            now,
+            outputs,
+            is_stalled: false,
+            device,
+            ring: Vec::new(),
+            ring_completions: Vec::new(),
+            peer_version: NEWEST_VERSION,
+            out,
+            timers,
+        }
     }
 
     /// Starts the only voter of a group, and lets it elect itself.
@@ -94,10 +114,17 @@ impl LoneReplica {
     pub(super) fn restart(&mut self) {
         self.replica = Replica::new(self.config.clone(), self.initial.clone()).expect("it was valid before");
         self.out.outputs_mut().clear();
-        (self.timers, self.outputs) = Default::default();
+        (self.timers, self.outputs, self.ring_completions) = Default::default();
         self.start.incarnation.0 += 1;
         self.turn(Input::Start(self.start.clone()));
         self.settle();
+    }
+
+    /// Flips a bit in the snapshot of the current state.
+    pub(super) fn damage_snapshot(&mut self) {
+        let state = self.replica.machine().encode();
+        let at = self.device.windows(state.len()).position(|bytes| bytes == state);
+        self.device[at.expect("the snapshot is on the device")] ^= 1;
     }
 
     pub(super) fn status(&self) -> ReplicaStatus {
@@ -106,7 +133,9 @@ impl LoneReplica {
 
     pub(super) fn turn(&mut self, input: Input) {
         self.replica.turn(self.now, input, &mut self.out);
-        let stays = |output: &Output| matches!(output, Output::Submit { .. } | Output::Read { .. });
+        let stays = |output: &Output| {
+            matches!(output, Output::Submit { .. } | Output::Read { device: DeviceId(0), .. })
+        };
         for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
             match output {
                 Output::Send { kind, frame, .. } => {
@@ -121,6 +150,13 @@ impl LoneReplica {
                 Output::Observe { kind, bytes } => {
                     self.outputs.observed.extend(Observation::decode(kind, &bytes).ok().flatten());
                 }
+                Output::Grant { op, .. } | Output::Revoke { op, .. } => {
+                    self.ring_completions.push(Input::Completed { op, result: Completion::Done })
+                }
+                Output::Read { op, range, .. } => {
+                    let bytes = Buffer::copy_from(&self.ring[range.at as usize..][..range.length as usize]);
+                    self.ring_completions.push(Input::Completed { op, result: Completion::Data(bytes) });
+                }
                 Output::Halt { .. } => self.outputs.is_halted = true,
                 _ => {}
             }
@@ -130,6 +166,10 @@ impl LoneReplica {
     /// Ends the burst, and completes the oldest operation or continues unfinished work. Returns whether there was any.
     pub(super) fn step(&mut self) -> bool {
         self.turn(Input::EndOfBurst);
+        if let Some(completion) = self.ring_completions.pop() {
+            self.turn(completion);
+            return true;
+        }
         let completed = if self.is_stalled { None } else { self.device.complete_next(&mut self.out) };
         let Some((op, result)) = completed else {
             return self.continue_work();
@@ -176,7 +216,7 @@ impl LoneReplica {
 
     pub(super) fn receive_from(&mut self, from: NodeId, message: &Message) {
         let epoch = self.replica.members().map_or(0, |members| members.epoch);
-        let frame = message.encode(&Address { epoch, ..HOME }, from, &mut self.out);
+        let frame = message.encode_as(&Address { epoch, ..HOME }, from, self.peer_version, &mut self.out);
         self.turn(Input::Receive { from, kind: message.kind(), group: HOME.group, frame });
     }
 

@@ -8,8 +8,8 @@ use seedfast_core::process::Room;
 use seedfast_core::random::Random;
 use seedfast_core::{
     Buffer, Completion, ConnectionId, ControlCommand, DeviceId, Durability, Failure, Geometry, GroupId,
-    Incarnation, Input, Kind, Now, ObservationKind, OperationId, Outbox, Output, Process, Range, Start, Step,
-    TimerId,
+    Incarnation, Input, Kind, NodeId, Now, ObservationKind, OperationId, Outbox, Output, Process, Range,
+    Start, Step, TimerId,
 };
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,8 +85,12 @@ pub(super) fn test(random: &mut Random) -> CaseVerdict {
                     return same("the outputs for a timer", Some(outputs), None);
                 };
                 case.deliver(Input::Timer { id }, [(index, Input::Timer { id: own })])?;
+                let outputs = case.emit(index, Output::Timer { id: own, at: None });
+                same("the outputs for a cancelled timer", outputs, vec![Output::Timer { id, at: None }])?;
             }
             3 => {
+                let addition = Output::Peer { node: NodeId(9), address: Some(vec![number as u8].into()) };
+                same("the outputs for an added peer", case.emit(index, addition.clone()), vec![addition])?;
                 let removal = Output::Peer { node: PEER, address: None };
                 removers.insert(index);
                 let expected = Vec::from_iter((removers.len() == count).then(|| removal.clone()));

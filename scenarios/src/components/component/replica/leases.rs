@@ -1,11 +1,13 @@
 //! Both sides of a lease (I36), with late messages and clocks at the bound of their drift.
 
-use super::driver::{LoneReplica, PEER, SMALL};
-use super::peers::{BEAT, BOTH, sent, three_voters, up_to};
+use super::driver::{HOME, LoneReplica, PEER, SMALL};
+use super::peers::{BEAT, BOTH, proposal, sent, three_voters, up_to};
+use super::values::DrawnRequest;
 use super::{CaseVerdict, EdgeDraws, same};
 use seedfast_core::Duration;
-use seedfast_core::paxos::wire::{LeaseGrant, LeaseRelease, Message, Volunteer};
-use seedfast_core::paxos::{Ballot, Config};
+use seedfast_core::client::{Status, Verb};
+use seedfast_core::paxos::wire::{LeaseGrant, LeaseRelease, Message, ReadIndex, Volunteer};
+use seedfast_core::paxos::{Ballot, Config, Slot};
 use seedfast_core::random::Random;
 
 /// Returns a configuration in which one clock may be one and a half times as fast as another.
@@ -62,4 +64,34 @@ pub(super) fn hold(random: &mut Random) -> CaseVerdict {
     same("whether a released grant counts", lone.replica.has_lease(lone.now), false)?;
     renew(&mut lone, clock);
     same("whether a new grant counts", lone.replica.has_lease(lone.now), !is_fast)
+}
+
+/// A read index counts once its slots are applied, which they are not while the snapshot is damaged (I37).
+pub(super) fn read_index(random: &mut Random) -> CaseVerdict {
+    let (mut lone, ballot, is_current) =
+        (LoneReplica::started(with_leases(), SMALL), Ballot::new(3, PEER), &mut true);
+    lone.decide(&proposal(0, 1, 50));
+    lone.control("snapshot");
+    lone.wait(BEAT);
+    if random.edge(is_current, &[false], &[true]) {
+        lone.damage_snapshot();
+    }
+    lone.restart();
+    lone.heartbeat(ballot, 1);
+    lone.request(
+        HOME.group,
+        0,
+        &DrawnRequest { acknowledged_below: 0, ..DrawnRequest::plain(Verb::QueryAnywhere, 1) },
+    );
+    lone.now.monotonic += Duration::from_nanos(random.edge(is_current, &[1, 1_000], &[0]));
+    lone.heartbeat(ballot, 2);
+    let grant = sent!(lone, LeaseGrant).pop().expect("a follower with a durable promise grants leases");
+    let index = ReadIndex {
+        ballot: random.edge(is_current, &[ballot], &[Ballot::new(2, PEER), Ballot::new(4, PEER)]),
+        commit: Slot(random.edge(is_current, &[1], &[2])),
+        clock: grant.clock.wrapping_add(random.edge(is_current, &[0], &[1 << 20, 1 << 63])),
+    };
+    lone.deliver(PEER, Message::ReadIndex(index));
+    let is_served = lone.take_responses(|response| response.status).contains(&Status::Done);
+    same("whether a follower serves a read", is_served, *is_current)
 }

@@ -17,6 +17,7 @@ mod offers;
 mod operator;
 mod peers;
 mod promises;
+mod rings;
 mod room;
 mod terms;
 mod values;
@@ -33,7 +34,7 @@ type CaseVerdict = Result<(), Violation>;
 type CaseTest = fn(&mut Random) -> CaseVerdict;
 
 /// The kinds of case: the number in the plan that counts them, how many there are in ten runs, and the test.
-const CASES: [(&str, u64, CaseTest); 41] = [
+const CASES: [(&str, u64, CaseTest); 43] = [
     ("configs", 600, operator::validate),
     ("controls", 600, operator::parse),
     ("values", 1_000, values::decode),
@@ -75,6 +76,8 @@ const CASES: [(&str, u64, CaseTest); 41] = [
     ("returning-peers", 10, terms::returning_peer),
     ("stopped-sources", 20, offers::stopped_source),
     ("served-peers", 20, room::served_peer),
+    ("rings", 30, rings::report),
+    ("read-indexes", 40, leases::read_index),
 ];
 
 pub(super) fn numbers(seed: u64) -> Numbers {

@@ -72,10 +72,9 @@ pub(super) fn below_damaged_snapshot(random: &mut Random) -> CaseVerdict {
     }
     lone.control("snapshot");
     lone.wait(BEAT);
-    let (state, is_damaged) = (lone.replica.machine().encode(), !random.one_in(4));
+    let is_damaged = !random.one_in(4);
     if is_damaged {
-        let at = lone.device.windows(state.len()).position(|bytes| bytes == state);
-        lone.device[at.expect("the snapshot is on the device")] ^= 1;
+        lone.damage_snapshot();
     } else {
         votes.retain(|vote| vote.slot.0 == slots);
     }

@@ -38,6 +38,7 @@ pub(super) fn upgrade(random: &mut Random) -> CaseVerdict {
     lone.now.monotonic += up_to(BEAT.times(8), random.edge(is_confirmed, &[false], &[true]));
     let ballot = random.edge(is_confirmed, &[ballot], &[Ballot::new(1, ME)]);
     let round = random.edge(is_confirmed, &[round], &[round - 1]);
+    lone.peer_version = random.edge(is_confirmed, &[NEWEST_VERSION], &[NEWEST_VERSION - 1]);
     lone.receive_from(THIRD, &Message::HeartbeatReply(HeartbeatReply { ballot, round }));
     lone.write(u64::from(lone.config.batch_bytes) - random.below(66));
     lone.settle();
