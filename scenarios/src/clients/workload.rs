@@ -119,7 +119,7 @@ settings! {
     stray = 0, "stray", 0..=3, before 0, "The stray messages that replicas send: 1 copies of old ones, 2 ones that must be refused, 3 both.";
     after_heal_millis = 0, "after-heal-millis", 0..=3_600_000, before 0, "The time for which clients continue after faults have ended.";
     whole = 0, "whole", 0..=1, "1: the run continues to its end even if there is nothing left to check.";
-    audited = 1, "audited", 0..=1, before 1, "1: each turn of a replica is also judged by its inputs and outputs.";
+    audited = 1, "audited", 0..=2, before 1, "1: each turn of a replica is also judged by its inputs and outputs; 2: and by whether it does what is due.";
     spares = 0, "spares", 0..=14, before 0, "The number of nodes, the last ones, that are not members until they are added.";
     configurations = 0, "configurations", 0..=64, before 0, "The number of stop-signs that must be decided in the run.";
     anywhere_percent = 0, "anywhere-percent", 0..=100, before 0, "The percentage of reads outside the log that are sent to any node, and that a follower may serve.";

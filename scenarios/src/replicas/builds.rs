@@ -66,5 +66,9 @@ fn current_build(
     workload: &Workload,
 ) -> Box<dyn Process> {
     let audited = Audited::new(config, machine);
-    if workload.audited == 1 { Box::new(audited) } else { Box::new(audited.replica) }
+    match workload.audited {
+        0 => Box::new(audited.replica),
+        1 => Box::new(audited),
+        _ => Box::new(audited.with_duties()),
+    }
 }

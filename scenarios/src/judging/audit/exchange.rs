@@ -23,6 +23,11 @@ pub(super) struct TurnMessages {
     /// The sender and the epoch of a message that counts only in another configuration.
     pub(super) other_epoch: Option<(NodeId, u32)>,
     pub(super) sent: Vec<(PeerSet, Message)>,
+    /// The messages of the configuration that began in this turn.
+    pub(super) sent_in_next: Vec<(PeerSet, Message)>,
+    /// Whether pieces of snapshots are decoded, and observations are kept.
+    pub(super) is_detailed: bool,
+    pub(super) observed: Vec<Observation>,
     pub(super) has_stepped_down: bool,
     pub(super) has_installed: bool,
     has_trimmed: bool,
@@ -34,17 +39,22 @@ pub(super) struct TurnMessages {
 impl TurnMessages {
     pub(super) fn clear(&mut self) {
         self.sent.clear();
+        self.sent_in_next.clear();
+        self.observed.clear();
         (self.has_trimmed, self.lacks_room_to_lead) = (false, false);
         (self.received, self.other_epoch) = (None, None);
         (self.has_stepped_down, self.has_installed, self.abstains) = (false, false, false);
     }
 
-    pub(super) fn note(&mut self, observed: &Observation) {
+    pub(super) fn note(&mut self, observed: Observation) {
         match observed {
             Observation::StepDown { .. } => self.has_stepped_down = true,
             Observation::Trim { .. } => self.has_trimmed = true,
             Observation::Install { .. } => self.has_installed = true,
             _ => {}
+        }
+        if self.is_detailed {
+            self.observed.push(observed);
         }
     }
 

@@ -10,19 +10,21 @@
 //! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
 //! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
 //! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
+//! - [`duties`]: that every feature does its work, and how soon
 
 /// Returns a violation of `$invariant` unless the condition holds.
 macro_rules! require {
     ($invariant:literal, $holds:expr, $($what:tt)+) => {
         let holds: bool = $holds;
         if !holds {
-            return $crate::oracles::broken($invariant, format!($($what)+));
+            $crate::oracles::broken($invariant, format!($($what)+))?;
         }
     };
 }
 
 mod catch_up;
 mod changes;
+mod duties;
 mod election;
 mod exchange;
 mod excuses;
@@ -42,6 +44,7 @@ mod timestamps;
 mod voter;
 
 use crate::oracles::{Verdict, broken};
+use duties::DutyAudit;
 use exchange::{ExchangeAudits, TurnMessages};
 use excuses::ExcuseAudit;
 use follower::FollowerAudit;
@@ -172,7 +175,7 @@ impl RoleAudits {
         messages: &mut TurnMessages,
     ) -> Verdict {
         match *turn.input {
-            Input::Receive { kind: kind::PIECE, .. } => {}
+            Input::Receive { kind: kind::PIECE, .. } if !messages.is_detailed => {}
             Input::Receive { .. } if is_refusal(outputs) => {}
             Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
                 Some(message) if turn.is_current(kind, frame) => {
@@ -183,7 +186,14 @@ impl RoleAudits {
                     messages.received = Some((from, message));
                 }
                 Some(_) => messages.other_epoch = epoch_of(frame).map(|epoch| (from, epoch)),
-                None => {}
+                None => {
+                    return broken(
+                        "I17",
+                        format!(
+                            "a frame of {from} is not refused, although it is damaged or of another group"
+                        ),
+                    );
+                }
             },
             ref input => self.see(turn, &AuditEvent::Input(input))?,
         }
@@ -191,7 +201,9 @@ impl RoleAudits {
             match output {
                 // These long frames would cost a second checksum, and the oracles judge the values in them.
                 Output::Send { kind: kind::PIECE, .. } => {}
-                Output::Send { kind: kind::ACCEPT, .. } if matches!(turn.input, Input::EndOfBurst) => {}
+                Output::Send { kind: kind::ACCEPT, .. } if matches!(turn.input, Input::EndOfBurst) => {
+                    self.see(turn, &AuditEvent::Output(output))?
+                }
                 Output::Send { to, kind, frame, .. } => {
                     let Some(message) = turn.decode(turn.me, *kind, frame) else {
                         return broken(
@@ -202,6 +214,8 @@ impl RoleAudits {
                     if turn.is_current(*kind, frame) {
                         self.see(turn, &AuditEvent::Sent { to: *to, message: &message })?;
                         messages.sent.push((*to, message));
+                    } else {
+                        messages.sent_in_next.push((*to, message));
                     }
                 }
                 Output::Observe { kind: ObservationKind::PROBE, bytes } => {
@@ -209,8 +223,8 @@ impl RoleAudits {
                     messages.note_probe(bytes);
                 }
                 Output::Observe { kind, bytes } => {
-                    if let Ok(Some(observed)) = &Observation::decode(*kind, bytes) {
-                        self.see(turn, &AuditEvent::Observed(observed))?;
+                    if let Ok(Some(observed)) = Observation::decode(*kind, bytes) {
+                        self.see(turn, &AuditEvent::Observed(&observed))?;
                         messages.note(observed);
                     }
                 }
@@ -259,6 +273,8 @@ pub(crate) struct Audited<M> {
     audits: RoleAudits,
     exchanges: ExchangeAudits,
     room: RoomAudit,
+    duties: Option<Box<DutyAudit>>,
+    has_halted: bool,
     /// Empty between turns.
     messages: TurnMessages,
 }
@@ -275,20 +291,37 @@ impl<M: ChunkedMachine> Audited<M> {
             audits: RoleAudits::default(),
             exchanges: ExchangeAudits::default(),
             room: RoomAudit::default(),
+            duties: None,
+            has_halted: false,
             messages: TurnMessages::default(),
         }
+    }
+
+    /// Judges its [`duties`] too.
+    pub(crate) fn with_duties(mut self) -> Self {
+        (self.duties, self.messages.is_detailed) = (Some(Box::default()), true);
+        self
     }
 
     fn judge(&mut self, now: Now, input: &Input, outputs: &[Output]) -> Verdict {
         let Audited { replica, config, audits, exchanges, messages, .. } = self;
         let (Some((me, members)), Some(current)) = (&mut self.identity, replica.members()) else {
+            require!("I19", !self.has_halted || outputs.is_empty(), "a replica goes on after it has halted");
+            self.has_halted |= matches!(outputs.last(), Some(Output::Halt { .. }));
+            if !self.has_halted {
+                DutyAudit::judge_startup(input, outputs)?;
+            }
             return audits.excuses.judge_halt(input, outputs);
         };
         let turn =
             AuditedTurn { now, me: *me, input, config, frame_limit: self.frame_limit, members, replica };
         exchanges.timers.update(input, outputs);
-        let verdict =
+        let mut verdict =
             audits.judge(&turn, outputs, messages).and_then(|()| exchanges.judge(&turn, messages, audits));
+        if let Some(duties) = &mut self.duties {
+            verdict =
+                verdict.and_then(|()| duties.judge(&turn, outputs, messages, &exchanges.timers, audits));
+        }
         messages.clear();
         if current.epoch == members.epoch {
             return verdict;
@@ -313,10 +346,12 @@ impl<M: ChunkedMachine> Process for Audited<M> {
         let earlier = out.outputs().len();
         self.replica.turn(now, input.clone(), out);
         let outputs = &out.outputs()[earlier..];
-        if outputs.is_empty() && matches!(input, Input::EndOfBurst) && !self.audits.stored.ring.owes_offer {
+        let may_owe = self.duties.is_some() || self.audits.stored.ring.owes_offer;
+        if outputs.is_empty() && matches!(input, Input::EndOfBurst) && !may_owe {
             return;
         }
         let mut verdict = self.judge(now, &input, outputs);
+        verdict = verdict.and_then(|()| self.room.judge_order(&input));
         if is_admitted {
             verdict = verdict.and_then(|()| room::judge_admitted(&self.replica, &input, outputs));
         }
@@ -332,6 +367,7 @@ impl<M: ChunkedMachine> Process for Audited<M> {
     fn room(&self, group: GroupId) -> Room {
         let room = self.replica.room(group);
         self.room.reported.set(Some(room));
+        self.room.is_outdated.set(false);
         room
     }
 

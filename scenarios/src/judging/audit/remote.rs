@@ -1,7 +1,7 @@
 //! A leader uses each ring that it was offered, and only forwards (I39). It replaces a failed write by a message (I42).
 //! Messages alone would serve clients correctly, so no oracle notices a ring that is never used.
 
-use super::ring::header_of;
+use super::ring::{ALIGNMENT, HEADER, header_of};
 use super::term::TermRecord;
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;
@@ -16,11 +16,24 @@ use std::collections::BTreeMap;
 struct OfferedRing {
     grant: u64,
     below: Slot,
+    until: u64,
+    size: u64,
+    /// Bytes of the accepts that the peer got as messages at the end of this burst.
+    bypassed: u64,
     /// The position after the last write.
     end: u64,
     has_failed: bool,
     /// Whether the proposals of this burst have yet to be written.
     is_owed: bool,
+}
+
+impl OfferedRing {
+    /// Whether the offered space holds the record of a frame in one piece.
+    fn has_room(&self, frame: u64) -> bool {
+        let record = (HEADER as u64 + frame).next_multiple_of(ALIGNMENT as u64);
+        let left = self.size - self.end % self.size;
+        record <= self.size && self.end + record + if record <= left { 0 } else { left } <= self.until
+    }
 }
 
 /// A one-sided write in flight.
@@ -39,6 +52,9 @@ pub(super) struct RemoteAudit {
     writes: Vec<RingWrite>,
     owes_accept: bool,
     owes_report: bool,
+    owes_vote: bool,
+    /// Bytes at the end of a ring that the last write has left unused.
+    skipped: u64,
 }
 
 impl RemoteAudit {
@@ -63,6 +79,7 @@ impl RemoteAudit {
                     *ring = OfferedRing { grant: offer.number, ..OfferedRing::default() };
                 }
                 if offer.number == ring.grant {
+                    (ring.until, ring.size) = (ring.until.max(offer.until), offer.ring.into());
                     (ring.below, self.owes_report) = (ring.below.max(offer.below), ring.has_failed);
                 }
             }
@@ -70,9 +87,13 @@ impl RemoteAudit {
             AuditEvent::Observed(Observation::Propose { .. }) => {
                 self.rings.values_mut().for_each(|ring| ring.is_owed = true)
             }
-            AuditEvent::Probe(b"region-full") => {
-                self.rings.values_mut().for_each(|ring| ring.is_owed = false)
+            AuditEvent::Output(Output::Send { to, frame, .. }) => {
+                self.rings
+                    .iter_mut()
+                    .filter(|(peer, _)| to.contains(**peer))
+                    .for_each(|(_, ring)| ring.bypassed += frame.len() as u64);
             }
+            AuditEvent::Observed(Observation::RemoteVote { .. }) => self.owes_vote = false,
             AuditEvent::Observed(&Observation::Decide { slot, .. }) => {
                 self.writes
                     .iter_mut()
@@ -84,11 +105,20 @@ impl RemoteAudit {
                     (header_of(buffer), self.rings.entry(to).or_default());
                 require!(
                     "I39",
-                    grant == ring.grant && position >= ring.end,
-                    "a write goes back in the ring of {to}"
+                    grant == ring.grant && position == ring.end,
+                    "a write does not continue the ring of {to}"
                 );
                 require!("I43", !ring.has_failed, "a write goes to the broken ring of {to}");
-                (ring.end, ring.is_owed) = (position + buffer.len() as u64, false);
+                let skipped = std::mem::take(&mut self.skipped);
+                require!(
+                    "I43",
+                    skipped < buffer.len() as u64,
+                    "a record is not written to the end of the ring, where it fits"
+                );
+                if length == 0 {
+                    self.skipped = ring.size - position % ring.size;
+                }
+                (ring.end, ring.is_owed) = (position + self.skipped.max(buffer.len() as u64), false);
                 self.writes.push(RingWrite {
                     op,
                     to,
@@ -107,13 +137,17 @@ impl RemoteAudit {
             }
             AuditEvent::End if matches!(turn.input, Input::EndOfBurst) => {
                 for (peer, ring) in &mut self.rings {
-                    let is_unused =
-                        std::mem::take(&mut ring.is_owed) && !ring.has_failed && term.next <= ring.below;
+                    let bypassed = std::mem::take(&mut ring.bypassed);
+                    let is_unused = std::mem::take(&mut ring.is_owed)
+                        && !ring.has_failed
+                        && term.next <= ring.below
+                        && ring.has_room(bypassed);
                     require!("I42", !is_unused, "a proposal is not written to the ring of {peer}");
                 }
             }
             AuditEvent::End => {
                 require!("I42", !self.owes_accept, "no message replaces a one-sided write that failed");
+                require!("I42", !self.owes_vote, "a durable one-sided write does not count as a vote");
                 require!("I42", !self.owes_report, "a broken ring is not reported to its owner");
             }
             _ => {}
@@ -124,6 +158,7 @@ impl RemoteAudit {
     fn completed(&mut self, op: OperationId, result: &Completion) {
         let Some(index) = self.writes.iter().position(|write| write.op == op) else { return };
         let write = self.writes.swap_remove(index);
+        self.owes_vote = matches!(result, Completion::Done) && write.slot.is_some();
         if matches!(result, Completion::Failed(_) | Completion::Unknown) {
             self.owes_accept = write.slot.is_some();
             if let Some(ring) = self.rings.get_mut(&write.to).filter(|ring| ring.grant == write.grant) {

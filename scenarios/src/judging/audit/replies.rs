@@ -48,7 +48,8 @@ impl ReplyAudit {
                 return Ok(());
             }
             Message::Prepare(Prepare { ballot, .. }) if ballot > after.promised => {
-                let may_wait = exchange.has_region || roles.voter.may_be_bound(turn);
+                let may_wait =
+                    exchange.has_region || turn.now.monotonic < roles.voter.bound_until(turn.config);
                 require!("I42", may_wait, "{ballot} is not promised although no lease prevents it");
             }
             Message::Prepare(Prepare { ballot, .. }) if ballot > before.promised => {

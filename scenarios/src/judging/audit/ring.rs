@@ -12,9 +12,9 @@ use seedfast_core::{Buffer, Completion, DeviceId, Input, OperationId, Output};
 use std::collections::BTreeMap;
 
 /// Records begin at multiples of this many bytes.
-const ALIGNMENT: usize = 64;
+pub(super) const ALIGNMENT: usize = 64;
 /// Length of a record's header in bytes.
-const HEADER: usize = 32;
+pub(super) const HEADER: usize = 32;
 
 /// Returns the header of a record: its checksum, its grant, its position and the length of its frame.
 pub(super) fn header_of(record: &[u8]) -> [u64; 4] {

@@ -17,11 +17,23 @@ const MARGIN: usize = 256;
 pub(super) struct RoomAudit {
     /// The room that a driver has asked for. It has to last until the end of the burst.
     pub(super) reported: Cell<Option<Room>>,
+    /// Whether a frame has arrived since, which may have lowered the room.
+    pub(super) is_outdated: Cell<bool>,
     /// The number of requests and of bytes that may follow without another input in between.
     left: Option<(usize, usize)>,
 }
 
 impl RoomAudit {
+    /// Checks that the driver has asked for the room after the frames of the burst.
+    pub(super) fn judge_order(&self, input: &Input) -> Verdict {
+        require!(
+            "I45",
+            !self.is_outdated.get() || !matches!(input, Input::Request { .. }),
+            "a request is admitted by a room that is out of date"
+        );
+        Ok(())
+    }
+
     /// Returns whether `input`, which the replica has yet to process, is a request within its room.
     #[inline]
     pub(super) fn admits(
@@ -32,8 +44,12 @@ impl RoomAudit {
     ) -> bool {
         let Input::Request { bytes, .. } = input else {
             self.left = None;
+            if matches!(input, Input::Receive { .. }) {
+                self.is_outdated.set(self.reported.get().is_some());
+            }
             if matches!(input, Input::EndOfBurst) {
                 self.reported.set(None);
+                self.is_outdated.set(false);
             }
             return false;
         };

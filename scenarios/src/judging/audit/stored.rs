@@ -50,7 +50,12 @@ impl StorageAudit {
         }
     }
 
-    fn vote(&self, slot: Slot) -> Option<VoteSeen> {
+    /// The slot after the last durable vote.
+    pub(super) fn end(&self) -> Slot {
+        self.votes.back().map_or(Slot(0), |last| last.vote.slot.next())
+    }
+
+    pub(super) fn vote(&self, slot: Slot) -> Option<VoteSeen> {
         self.votes.get(self.index(slot)).map(|stored| stored.vote).filter(|vote| vote.slot == slot)
     }
 

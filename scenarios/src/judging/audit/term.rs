@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// Number of heartbeat timers after which an idle leader has proposed the time that removes expired keys.
 const IDLE_HEARTBEATS: u32 = 3;
 /// A limit of the log in memory that no simulated workload reaches, in bytes.
-const AMPLE_LOG: u64 = 32 << 20;
+pub(super) const AMPLE_LOG: u64 = 32 << 20;
 
 /// Two readings of a clock that are this many nanoseconds apart, 13 days, are those of different incarnations.
 const OTHER_ORIGIN: u64 = 1 << 50;
@@ -67,6 +67,15 @@ impl TermRecord {
         &mut self.peers[index].1
     }
 
+    /// When the last reply of `node` arrived, or else when the term began.
+    pub(super) fn last_reply(&self, node: NodeId) -> Instant {
+        self.peers
+            .iter()
+            .find(|(other, _)| *other == node)
+            .and_then(|(_, peer)| peer.at)
+            .unwrap_or(self.begun)
+    }
+
     pub(super) fn peers_with(&self, holds: impl Fn(&PeerReplies) -> bool) -> PeerSet {
         self.peers.iter().filter(|(_, peer)| holds(peer)).map(|(node, _)| *node).collect()
     }
@@ -76,7 +85,7 @@ impl TermRecord {
 #[derive(Default)]
 pub(super) struct TermAudit {
     ballot: Ballot,
-    record: TermRecord,
+    pub(super) record: TermRecord,
     changes: ChangeAudit,
     proposals: ProposalAudit,
     tenure: TenureAudit,

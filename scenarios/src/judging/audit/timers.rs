@@ -9,7 +9,7 @@ use seedfast_core::paxos::timer::Timer;
 use seedfast_core::{Input, Instant, Output, Process};
 
 /// When each timer is due.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct TimerAudit([Option<Instant>; Timer::ALL.len()]);
 
 impl TimerAudit {
@@ -24,7 +24,11 @@ impl TimerAudit {
         }
     }
 
-    fn is_set(&self, timer: Timer) -> bool {
+    pub(super) fn due(&self, timer: Timer) -> Option<Instant> {
+        self.0[timer as usize]
+    }
+
+    pub(super) fn is_set(&self, timer: Timer) -> bool {
         self.0[timer as usize].is_some()
     }
 

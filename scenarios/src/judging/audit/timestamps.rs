@@ -12,9 +12,11 @@ use std::collections::VecDeque;
 pub(super) struct TimestampAudit {
     /// Whether a term began in this turn. Its first proposals may be values of earlier leaders.
     is_elected: bool,
-    /// The ballot, the slot and the wall clock of each new batch that is not written yet.
+    /// The ballot, the slot and the least timestamp of each new batch that is not written yet.
     proposed: VecDeque<((u64, u64), WallTime)>,
     latest: Option<WallTime>,
+    /// The time after that of the last applied slot, which an earlier incarnation or a snapshot may have stored.
+    after_applied: WallTime,
 }
 
 impl TimestampAudit {
@@ -23,7 +25,10 @@ impl TimestampAudit {
         match event {
             AuditEvent::Observed(Observation::Leader { .. }) => self.is_elected = true,
             AuditEvent::Observed(Observation::Propose { ballot, slot, .. }) if !self.is_elected => {
-                self.proposed.push_back(((ballot.0, slot.0), turn.now.wall));
+                self.proposed.push_back(((ballot.0, slot.0), turn.now.wall.max(self.after_applied)));
+            }
+            AuditEvent::Observed(Observation::Apply { time, .. }) => {
+                self.after_applied = WallTime(time.0 + 1)
             }
             AuditEvent::End => self.is_elected = false,
             _ => {}
@@ -39,7 +44,11 @@ impl TimestampAudit {
         let (time, slot) = (WallTime(i64::from_le_bytes(*time)), header.slot);
         if let Some(&(_, wall)) = self.proposed.front().filter(|(vote, _)| *vote == (header.ballot, slot)) {
             self.proposed.pop_front();
-            require!("I25", time >= wall, "the timestamp of slot {slot} is behind the leader's clock");
+            require!(
+                "I25",
+                time >= wall,
+                "the timestamp of slot {slot} is behind the leader's clock or state"
+            );
             require!(
                 "I25",
                 Some(time) > self.latest,

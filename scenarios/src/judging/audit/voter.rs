@@ -6,7 +6,7 @@ use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::{Observation, VoteSeen};
 use seedfast_core::paxos::wire::{Message, Promise};
-use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::paxos::{Ballot, Config, Slot};
 use seedfast_core::{Duration, Input, Instant, NodeId, OperationId, Output};
 
 /// What one incarnation has committed itself to.
@@ -51,7 +51,7 @@ impl VoterAudit {
             AuditEvent::Observed(Observation::Restart { promised, .. }) => {
                 self.floor = *promised;
                 if *promised > Ballot::ZERO && turn.config.voters.len() > 1 {
-                    self.inherited_until = self.started + longest_lease(turn);
+                    self.inherited_until = self.started + longest_lease(turn.config);
                 }
             }
             // A leader gives up its lease when it proposes a stop-sign, and a single voter grants none.
@@ -72,9 +72,9 @@ impl VoterAudit {
         Ok(())
     }
 
-    /// Whether a lease of this incarnation or of the previous one may still be valid.
-    pub(super) fn may_be_bound<M>(&self, turn: &AuditedTurn<'_, M>) -> bool {
-        turn.now.monotonic < self.granted_until.max(self.started + longest_lease(turn))
+    /// Until when a lease of this incarnation or of the previous one may be valid.
+    pub(super) fn bound_until(&self, config: &Config) -> Instant {
+        self.granted_until.max(self.started + longest_lease(config))
     }
 
     fn sent(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, message: &Message) -> Verdict {
@@ -93,7 +93,7 @@ impl VoterAudit {
                 let lasts = Duration::from_nanos(grant.nanos);
                 require!(
                     "I36",
-                    lasts <= longest_lease(turn),
+                    lasts <= longest_lease(turn.config),
                     "a lease of {lasts} outlasts the wait after a restart"
                 );
                 self.granted = self.granted.max((grant.ballot, grant.round));
@@ -155,6 +155,6 @@ impl VoterAudit {
 }
 
 /// The time for which every build stays out of elections after its start, and so the limit of a lease.
-fn longest_lease<M>(turn: &AuditedTurn<'_, M>) -> Duration {
-    turn.config.election_min.over(4).times(3)
+fn longest_lease(config: &Config) -> Duration {
+    config.election_min.over(4).times(3)
 }

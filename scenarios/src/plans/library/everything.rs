@@ -76,6 +76,7 @@ fn cluster(draws: &Draws, longest: u64) -> Sketch {
     let mut draw = draws.of("cluster");
     let (nodes, workers) = (size(&mut draw), draw.between(5, 6) as u8);
     let mut sketch = Sketch::calm(nodes, workers, draw.between(130, 200), draw.between(6_600, 8_000) * MILLI);
+    sketch.workload.audited = 1;
     environment(&mut sketch, draws);
     limits(&mut sketch, &mut draws.of("limits"));
     sketch.workload.padding = sketch.workload.padding.max(longest);

@@ -43,7 +43,7 @@ fn sketch(seed: u64) -> Sketch {
     (workload.attempt_millis, workload.stray) = (60, draw.one_of(&[0, stray::OLD]));
     workload.election_max_millis = draw.one_of(&[400, 600]);
     // A leader can detect this excess. Without a second leader no read is stale in the meantime.
-    if bound == 1_000 && draw.percent(5) {
+    if bound == 1_000 && draw.percent(15) {
         (sketch.network, sketch.workload.staleness_millis) = (environment::calm_network(), 0);
         sketch.clocks[usize::from(draw.node(nodes))].drift = 50 * most;
         return sketch;

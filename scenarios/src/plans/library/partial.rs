@@ -37,18 +37,18 @@ fn plan(seed: u64) -> Plan {
     }
     let strikes = sketch.heal..sketch.heal + SECOND;
     match draw.between(0, 99) {
-        0..=39 => slow_syncs(&mut sketch, &mut draw, &strikes),
-        40..=42 => _ = return_under_load(&mut sketch, &mut draw, &strikes),
-        43..=46 if nodes > 3 => leader_without_votes(&mut sketch, &mut draw, &strikes),
-        47..=50 => narrow_links(&mut sketch, &mut draw, &strikes),
-        51..=53 => leader_without_replies(&mut sketch, &strikes),
-        54..=68 if nodes > 4 => impaired::one_connected_node(&mut sketch, &mut draw, &strikes),
-        69..=72 => impaired::unheard_follower(&mut sketch, &mut draw, &strikes),
-        73..=76 => return_over_slow_link(&mut sketch, &mut draw, &strikes),
-        77..=82 if nodes > 4 => {
+        0..=24 => slow_syncs(&mut sketch, &mut draw, &strikes),
+        25..=27 => _ = return_under_load(&mut sketch, &mut draw, &strikes),
+        28..=38 if nodes > 3 => leader_without_votes(&mut sketch, &mut draw, &strikes),
+        39..=42 => narrow_links(&mut sketch, &mut draw, &strikes),
+        43..=46 => leader_without_replies(&mut sketch, &strikes),
+        47..=58 if nodes > 4 => impaired::one_connected_node(&mut sketch, &mut draw, &strikes),
+        59..=63 => impaired::unheard_follower(&mut sketch, &mut draw, &strikes),
+        64..=68 => return_over_slow_link(&mut sketch, &mut draw, &strikes),
+        69..=76 if nodes > 4 => {
             impaired::one_connected_node_with_an_old_ballot(&mut sketch, &mut draw, &strikes)
         }
-        83..=85 => leader_with_slow_snapshots(&mut sketch, &mut draw, &strikes),
+        77..=83 => leader_with_slow_snapshots(&mut sketch, &mut draw, &strikes),
         _ => impaired::minority(&mut sketch, &mut draws.of("impaired"), &strikes),
     }
     sketch.go_on();

@@ -13,6 +13,8 @@ pub(crate) fn enlarge(sketch: &mut Sketch, draws: &Draws, has_regions: bool) {
     if draws.of("feature: groups").percent(10) && !has_regions {
         // Forged frames claim to be of the next group, which exists here.
         (workload.groups, workload.stray) = (2, workload.stray & stray::OLD);
+        // The groups share the load of one.
+        (workload.commands, workload.think_micros) = (workload.commands / 2, 2 * workload.think_micros);
     }
     let mut draw = draws.of("feature: expiring keys");
     if draw.percent(2) {
@@ -32,6 +34,10 @@ pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
         let mut draw = draws.of(name);
         draw.percent(percent).then_some(draw)
     };
+    // Duties fall due many times in each run, so a part of the runs finds a neglected one at a part of the cost.
+    if drawn("duties", 10).is_some() {
+        sketch.workload.audited = 2;
+    }
     if let Some(draw) = &mut drawn("feature: leases", 25) {
         // A clock that stops breaks every bound of its drift.
         sketch.faults.retain(|timed| !matches!(timed.fault, Fault::Freeze { .. }));

@@ -137,7 +137,8 @@ pub fn journal(sketch: &mut Sketch, draw: &mut Draw) {
         _ => draw.between(1, ALL_NVM - 1),
     };
     sketch.disk.caches = draw.one_of(&[Caches::Relaxed8, Caches::Relaxed8, Caches::Px86, Caches::Eadr]);
-    sketch.workload.journal_kib = draw.one_of(&[128, 256, 512, 1_024]);
+    // Every restart reads the whole journal, and few runs fill a large one.
+    sketch.workload.journal_kib = draw.one_of(&[128, 128, 128, 256, 256, 256, 256, 256, 512, 1_024]);
     // A group commit takes eight times as much space where sectors have 4 KiB.
     if draw.percent(15) {
         sketch.workload.sector = draw.one_of(&[1, 1, 1, 2]);

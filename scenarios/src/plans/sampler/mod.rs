@@ -68,6 +68,7 @@ impl Sketch {
             read_percent: 20,
             in_log_percent: 20,
             once_percent: 20,
+            audited: 2,
             think_micros: (2 * cycle).saturating_sub(16_000).min(10_000_000),
             ..workload::calm()
         };
