@@ -19,6 +19,8 @@ pub(crate) type ChangedFiles = BTreeMap<String, String>;
 pub(crate) struct Copies {
     files: BTreeSet<PathBuf>,
     state: XxHash3_64,
+    /// The options of cargo that change the release profile.
+    profile: &'static [&'static str],
 }
 
 impl Copies {
@@ -37,7 +39,13 @@ impl Copies {
             state.write(&bytes.len().to_le_bytes());
             state.write(&bytes);
         }
-        Ok(Copies { files, state })
+        Ok(Copies { files, state, profile: &BUILD_FAST })
+    }
+
+    /// Builds like the shipped command, which takes minutes longer and runs campaigns much faster.
+    pub(crate) fn optimised(mut self) -> Self {
+        self.state.write(b"optimised");
+        Copies { profile: &[], ..self }
     }
 
     /// The hash of the tree with the `changed` files.
@@ -64,7 +72,7 @@ impl Copies {
         }
         let (tree, target) = (shell::target().join("bugs/tree"), shell::target().join("bugs/target"));
         self.sync(&tree, changed)?;
-        let built = flavour.build(program, &tree, &target, &BUILD_FAST)?;
+        let built = flavour.build(program, &tree, &target, self.profile)?;
         let moved = std::fs::create_dir_all(&kept).and_then(|()| {
             for old in std::fs::read_dir(&kept)? {
                 let old = old?;

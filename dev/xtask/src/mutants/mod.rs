@@ -44,8 +44,8 @@ pub(crate) struct MutantsArgs {
     /// Make the edits of one mutant in the working tree instead, to debug it or to run tests with it
     #[arg(long, conflicts_with = "check")]
     apply: bool,
-    /// Write the survivors to docs/internals/mutants.md; with --sample also the rates, and the median to benchmarks.md
-    #[arg(long)]
+    /// Write the rates and the survivors of a sample to docs/internals/mutants.md, and the median to benchmarks.md
+    #[arg(long, requires = "sample")]
     write_docs: bool,
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
     #[arg(long, value_name = "N", value_parser = crate::positive())]
@@ -62,7 +62,9 @@ pub(crate) struct MutantsArgs {
 pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let (mut all, mut names) = (list::read()?, args.names.clone());
     if args.write_docs && !names.is_empty() {
-        return cannot("docs/internals/mutants.md lists all mutants; --write-docs takes no names");
+        return cannot(
+            "docs/internals/mutants.md has the rate of a whole sample; --write-docs takes no names",
+        );
     }
     let draw = args.draw.unwrap_or_else(|| RandomState::new().hash_one(0) >> 32);
     if let Some(count) = args.sample {
@@ -110,9 +112,7 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
         }
         return if args.write_docs { score.publish() } else { Ok(()) };
     }
-    if args.write_docs {
-        report::write(&results, args.seeds)?;
-    }
+
     report::judge(&results, args.seeds, args.json)
 }
 

@@ -1,7 +1,7 @@
-//! Reports the results of a search for mutants: table rows, JSON, the published list of survivors, and the verdict.
+//! Reports the results of a search for mutants: table rows, JSON, generated parts of pages, and the verdict.
 
 use super::list::Mutant;
-use super::search::{CampaignResult, CaughtBy, MutantResult};
+use super::search::{CaughtBy, MutantResult};
 use crate::{TaskResult, cannot, failed, shell};
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -10,8 +10,7 @@ use std::fmt::Write;
 const SHARE: usize = 95;
 /// First letter of sources whose mutants must all be caught: they reproduce bugs that earlier campaigns missed.
 const BLIND: char = 'M';
-/// The comment before the survivors of the lists in docs/internals/mutants.md, and the one after every generated part.
-const MARK: &str = "<!-- written by `cargo xtask mutants --write-docs` -->\n";
+/// The comment after a generated part of a page.
 const END: &str = "<!-- end -->";
 
 /// Formats a mutant's result as a row of the table.
@@ -77,11 +76,6 @@ pub(super) fn judge(results: &[(Mutant, MutantResult)], seeds: u64, has_json: bo
     }
 }
 
-/// Writes the survivors of the lists into docs/internals/mutants.md.
-pub(super) fn write(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult {
-    replace_generated("docs/internals/mutants.md", MARK, &list(results, seeds)?)
-}
-
 /// Replaces the generated part of a page that begins with the comment `mark`.
 pub(super) fn replace_generated(page: &str, mark: &str, generated: &str) -> TaskResult {
     let path = shell::root().join(page);
@@ -93,51 +87,9 @@ pub(super) fn replace_generated(page: &str, mark: &str, generated: &str) -> Task
     shell::write(&path, [head, mark, generated, END, tail].concat())
 }
 
-/// Generates the tables.
-fn list(results: &[(Mutant, MutantResult)], seeds: u64) -> TaskResult<String> {
-    let equal: Vec<_> = results.iter().filter(|(mutant, _)| mutant.equivalent.is_some()).collect();
-    let scored = results.iter().filter(|(mutant, _)| is_scored(mutant));
-    let missed = scored.filter(|(_, found)| found.mix.by.is_none());
-    let mut text = format!(
-        "\nRelease {}, with {seeds} seeds of the default mix for each mutant.\n",
-        env!("CARGO_PKG_VERSION")
-    );
-    let mut section = |title: &str, head: &str, rows: Vec<String>| {
-        if !rows.is_empty() {
-            let _ = write!(text, "\n### {title}\n\n{head}\n{}\n", rows.join("\n"));
-        }
-    };
-    let mut unexplained = Vec::new();
-    let survivors = missed.map(|(mutant, found)| {
-        let why = match (&found.own, &mutant.survives) {
-            (Some(CampaignResult { by: Some(CaughtBy { scenario, invariant, .. }), .. }), _) => {
-                format!("only `{scenario}` shows it: {invariant}")
-            }
-            (_, Some(why)) => why.trim().to_owned(),
-            (_, None) => {
-                unexplained.push(mutant.id.as_str());
-                String::new()
-            }
-        };
-        format!("| `{}` | {} | {why} |", mutant.id, mutant.bug)
-    });
-    section("Survivors", "| mutant | bug | why |\n|---|---|---|", survivors.collect());
-    let equal = equal.iter().map(|(mutant, _)| {
-        format!("| `{}` | {} |", mutant.id, mutant.equivalent.as_deref().unwrap_or_default().trim())
-    });
-    section("Equivalent", "| mutant | why no run can differ |\n|---|---|", equal.collect());
-    if unexplained.is_empty() {
-        Ok(text + "\n")
-    } else {
-        cannot(format!(
-            "these mutants were not caught; give the reason in their field `survives`: {}",
-            unexplained.join(", ")
-        ))
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::search::CampaignResult;
     use super::*;
 
     fn result(id: &str, source: Option<&str>, caught: bool) -> (Mutant, MutantResult) {
@@ -162,17 +114,5 @@ mod tests {
         assert!(judge(&results, 10, true).is_ok());
         results.push(result("blind", Some("M2"), false));
         assert!(judge(&results, 10, true).is_err());
-    }
-
-    #[test]
-    fn survivors_are_published_with_a_reason() {
-        let mut results = vec![result("caught", None, true), result("lost", None, false)];
-        assert!(list(&results, 10).is_err());
-        results[1].0.survives = Some("Nothing reads it.".to_owned());
-        let text = list(&results, 10).expect("there is a reason");
-        assert!(
-            text.contains("\n| `lost` | A bug. | Nothing reads it. |\n") && !text.contains("`caught`"),
-            "{text}"
-        );
     }
 }
