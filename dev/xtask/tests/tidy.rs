@@ -302,7 +302,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
     (
-        "Judge Kernel PaxosScene Machine MeshState ServiceState",
+        "DutyTurn Judge Kernel LoneReplica PaxosScene Machine MeshState ServiceState",
         "owns parts that have their own types and methods",
     ),
     (

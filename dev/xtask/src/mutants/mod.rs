@@ -45,13 +45,13 @@ pub(crate) struct MutantsArgs {
     #[arg(long, conflicts_with = "check")]
     apply: bool,
     /// Write the rates and the survivors of a sample to docs/internals/mutants.md, and the median to benchmarks.md
-    #[arg(long, requires = "sample")]
+    #[arg(long)]
     write_docs: bool,
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
     #[arg(long, value_name = "N", value_parser = crate::positive())]
     ranges: Option<u64>,
-    /// Draw N mutants at random from the sources of the protocol and the store, and score these
-    #[arg(long, value_name = "N", value_parser = crate::positive())]
+    /// Draw N mutants at random from the sources of the protocol and the store, and score these [with --write-docs: 150]
+    #[arg(long, default_value_if("write_docs", "true", "150"), value_name = "N", value_parser = crate::positive())]
     sample: Option<u64>,
     /// The number that determines the sample [default: a random one]
     #[arg(long, value_name = "N", requires = "sample")]

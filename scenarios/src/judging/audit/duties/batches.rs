@@ -33,6 +33,16 @@ struct ExpectedCommands {
     is_waiting: bool,
 }
 
+/// What the wait of the open batch depends on.
+#[derive(Default)]
+struct ExpectedWait {
+    proposed: Instant,
+    answered: u32,
+    expected: Option<ExpectedCommands>,
+    skips_left: u32,
+    backoff: u32,
+}
+
 /// The batches of one term.
 #[derive(Default)]
 pub(super) struct BatchDuties {
@@ -47,11 +57,7 @@ pub(super) struct BatchDuties {
     in_flight: VecDeque<(Slot, u32, Option<usize>)>,
     /// Number of empty slots in a row that have left expired keys in memory.
     futile_slots: u32,
-    proposed: Instant,
-    answered: u32,
-    expected: Option<ExpectedCommands>,
-    skips_left: u32,
-    backoff: u32,
+    gathering: ExpectedWait,
     is_unsent: bool,
     may_need_time: bool,
 }
@@ -68,7 +74,7 @@ impl BatchDuties {
             || BATCH_HEADER + self.bytes + command.unwrap_or(COMMAND_HEADER) > most_bytes as usize;
         if turn.ends_burst() {
             let is_eager = open < config.eager.into();
-            let until = if is_eager && !is_full { self.wait(turn) } else { None };
+            let until = if is_eager && !is_full { self.gathering.wait(turn, self.held) } else { None };
             let due = turn.timers.due(Timer::Gather);
             require!(
                 "I42",
@@ -142,9 +148,9 @@ impl BatchDuties {
                 turn.before.leads.is_some() && !turn.has_probe("upgrade-proposed") && !turn.holds_requests();
             let bytes = if is_plain { Some(BATCH_HEADER + self.bytes) } else { sent_bytes(turn, slot) };
             self.in_flight.push_back((slot, std::mem::take(&mut self.held), bytes));
-            (self.bytes, self.owes_slot, self.may_need_time, self.proposed, self.is_unsent) =
+            (self.bytes, self.owes_slot, self.may_need_time, self.gathering.proposed, self.is_unsent) =
                 (0, false, false, turn.now, true);
-            self.end_wait(true);
+            self.gathering.end_wait(true);
         }
         if let (Some(bytes), None) = (command, turn.status()) {
             (self.held, self.bytes) = (self.held + 1, self.bytes + bytes);
@@ -153,7 +159,7 @@ impl BatchDuties {
             let Observation::Apply { slot, time, .. } = *observed else { continue };
             let (_, commands, bytes) =
                 self.in_flight.pop_front_if(|(first, ..)| *first == slot).unwrap_or_default();
-            self.answered += commands;
+            self.gathering.answered += commands;
             self.futile_slots = if bytes == Some(BATCH_HEADER) && turn.replica.has_expired(time) {
                 self.futile_slots + 1
             } else {
@@ -191,10 +197,12 @@ impl BatchDuties {
         }
         Ok(())
     }
+}
 
-    /// Returns until when the open batch has to wait for the clients that were answered.
-    fn wait(&mut self, turn: &DutyTurn<'_>) -> Option<Instant> {
-        let (answered, held) = (std::mem::take(&mut self.answered), self.held);
+impl ExpectedWait {
+    /// Returns until when a batch of `held` commands has to wait for the clients that were answered.
+    fn wait(&mut self, turn: &DutyTurn<'_>, held: u32) -> Option<Instant> {
+        let answered = std::mem::take(&mut self.answered);
         match &mut self.expected {
             Some(expected) if expected.is_waiting => expected.all += answered,
             _ if answered == 0 => {}

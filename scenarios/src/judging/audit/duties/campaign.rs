@@ -53,7 +53,7 @@ impl CampaignDuties {
         if turn.messages.has_stepped_down || !is_candidate(after) {
             self.reports = None;
         }
-        if after.leads.is_some() || turn.hears_leader() && turn.is_voter() {
+        if after.leads.is_some() || turn.is_from_leader() && turn.is_voter() {
             self.failures = 0;
         }
         self.has_given_way |= turn.messages.abstains;
@@ -142,7 +142,7 @@ impl CampaignDuties {
             Some((_, Message::Prepare(prepare))) if turn.is_voter() => {
                 self.spent = self.spent.max(prepare.ballot)
             }
-            _ if turn.hears_leader()
+            _ if turn.is_from_leader()
                 && after.promised == before.promised
                 && !turn.ends_configuration
                 && turn.is_voter()
@@ -162,7 +162,7 @@ impl CampaignDuties {
             turn.is_timer(Timer::Election) && (turn.sends(kind::CATCH_UP) || turn.sends(kind::PRE_VOTE));
         if is_reset
             || has_timed_out
-            || turn.hears_leader()
+            || turn.is_from_leader()
             || after.promised > before.promised
             || turn.command() == Some(Control::Drain)
         {
@@ -246,7 +246,7 @@ impl CampaignDuties {
     }
 }
 
-/// After a restart of the whole cluster nobody would end a full timeout early, but a running leader must get its chance.
+/// After a restart of the whole cluster no leader would end a full timeout early, but a running leader must get its chance.
 fn judge_first_timeout(turn: &DutyTurn<'_>) -> Verdict {
     let (config, started) = (turn.config, turn.roles.voter.started);
     let third = |timeout: Duration| timeout.over(3).max(config.heartbeat.times(2));

@@ -11,7 +11,7 @@ use seedfast_core::{Duration, Instant, NodeId};
 /// Number of messages up to which a response grows.
 const MOST_MESSAGES: u8 = 8;
 
-/// What one incarnation has heard about decisions, and has requested.
+/// What one incarnation has received about decisions, and has requested.
 #[derive(Default)]
 pub(super) struct LearningDuties {
     commit: (Slot, Ballot),
@@ -33,7 +33,7 @@ pub(super) struct LearningDuties {
     responder: Option<NodeId>,
     /// The highest ballot of a leader, for a replica that does not vote; unknown after a frame that was refused.
     highest: Option<Ballot>,
-    leader_heard: Instant,
+    leader_contact: Instant,
     /// The prefix that a learner has to reach, and by when.
     goal: (Slot, Instant),
 }
@@ -79,7 +79,7 @@ impl LearningDuties {
                 (take_over.commit, take_over.ballot)
             }
             _ if turn.is_timer(Timer::Repair) && !turn.has_region() => self.commit,
-            _ => match turn.messages.commit_index().filter(|_| turn.hears_leader()) {
+            _ => match turn.messages.commit_index().filter(|_| turn.is_from_leader()) {
                 Some((ballot, commit)) => (commit, ballot),
                 None => return Ok(()),
             },
@@ -101,7 +101,11 @@ impl LearningDuties {
         if turn.has_probe("frame-refused") {
             self.highest = None;
         } else if before.leader.is_some() && after.leader.is_none() {
-            require!("I40", !turn.is_recent(self.leader_heard), "a leader that is alive is no longer named");
+            require!(
+                "I40",
+                !turn.is_recent(self.leader_contact),
+                "a leader that is alive is no longer named"
+            );
         }
         let Some((ballot, commit)) = turn.messages.commit_index() else { return Ok(()) };
         if let Some(highest) = &mut self.highest {
@@ -113,7 +117,7 @@ impl LearningDuties {
                 after.leader
             );
             if ballot >= *highest {
-                (*highest, self.leader_heard) = (ballot, turn.now);
+                (*highest, self.leader_contact) = (ballot, turn.now);
             }
         }
         if let Some((_, Message::Heartbeat(_))) = turn.received() {

@@ -197,7 +197,7 @@ impl OpenRing {
             (_, Some((_, Message::ReadIndex(index)))) => {
                 (self.commit, self.may_read) = (self.commit.max(index.commit), true)
             }
-            (_, Some((_, message))) if turn.hears_leader() => {
+            (_, Some((_, message))) if turn.is_from_leader() => {
                 let (_, index) = turn.messages.commit_index().unwrap_or_default();
                 self.is_bypassed |= matches!(message, Message::Accept(_));
                 self.may_read |= index > turn.after.decided;

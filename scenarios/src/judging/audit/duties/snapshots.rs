@@ -18,6 +18,25 @@ const KEPT: u64 = 8;
 /// Bytes of a record in front of its value.
 const BEFORE_VALUE: u32 = HEADER as u32 + 8;
 
+/// A lower bound of what was applied since the last snapshot began.
+#[derive(Default)]
+struct LogGrowth {
+    /// The size of each value that was written since the last snapshot began, and those of them that are applied.
+    sizes: BTreeMap<Slot, u64>,
+    applied_bytes: u64,
+    /// The first slot that was applied after that, once there has been a snapshot.
+    begun_at: Option<Slot>,
+}
+
+/// Who may still need the current snapshot.
+#[derive(Default)]
+struct SnapshotReaders {
+    /// The peers that have fetched, when one of them was last active, and when one that still needs it last asked.
+    fetchers: PeerSet,
+    served: Option<Instant>,
+    fetched: Option<Instant>,
+}
+
 /// The snapshots of one incarnation.
 #[derive(Default)]
 pub(super) struct SnapshotDuties {
@@ -27,18 +46,11 @@ pub(super) struct SnapshotDuties {
     wanted: Option<Slot>,
     may_be_wanted: Option<Slot>,
     was_half_full: bool,
-    /// The size of each value that was written since the last snapshot began, and those of them that are applied.
-    sizes: BTreeMap<Slot, u64>,
-    applied_bytes: u64,
-    /// The first slot that was applied after that, once there has been a snapshot.
-    begun_at: Option<Slot>,
+    growth: LogGrowth,
     oversized: u32,
     not_before: Instant,
     is_unreadable: bool,
-    /// The peers that have fetched, when one of them was last active, and when one that still needs it last asked.
-    fetchers: PeerSet,
-    served: Option<Instant>,
-    fetched: Option<Instant>,
+    peers: SnapshotReaders,
     /// Whether the previous turn ended with no task, or with one that had nothing to wait for.
     was_free: bool,
     was_paused: bool,
@@ -77,7 +89,7 @@ impl SnapshotDuties {
             !(std::mem::replace(&mut self.was_paused, is_paused) && is_paused),
             "a snapshot is not continued"
         );
-        let is_kept = self.served.is_some_and(|at| turn.now < at + turn.config.retransmit.times(KEPT));
+        let is_kept = self.peers.served.is_some_and(|at| turn.now < at + turn.config.retransmit.times(KEPT));
         let is_free = self.writing.is_none()
             && !is_waiting
             && !is_kept
@@ -98,12 +110,12 @@ impl SnapshotDuties {
         let multiple = Slot(after.applied.0 - after.applied.0 % config.snapshot_slots);
         let is_regular = multiple > turn.before.applied || multiple == after.applied;
         let is_worth_it =
-            is_filled(turn, 2) && 8 * self.applied_bytes >= after.log_bytes.min(config.log_bytes);
+            is_filled(turn, 2) && 8 * self.growth.applied_bytes >= after.log_bytes.min(config.log_bytes);
         let has_reason = is_regular
             || self.wanted.is_some()
             || is_filled(turn, 3)
             || is_worth_it
-            || self.applied_bytes >= config.snapshot_bytes;
+            || self.growth.applied_bytes >= config.snapshot_bytes;
         self.is_unreadable || has_reason && after.applied > after.snapshot
     }
 
@@ -126,15 +138,15 @@ impl SnapshotDuties {
         {
             // The decided value may be that of a record which is still to be written, unless the ballot has lasted.
             if record.ballot == turn.after.promised.0 {
-                self.sizes.insert(Slot(record.slot), (record.length - BEFORE_VALUE).into());
+                self.growth.sizes.insert(Slot(record.slot), (record.length - BEFORE_VALUE).into());
             }
         }
         if turn.after.promised != turn.before.promised || turn.has_probe("value-learned") {
-            self.sizes.clear();
+            self.growth.sizes.clear();
         }
         for observed in &turn.messages.observed {
             if let Observation::Apply { slot, .. } = observed {
-                self.applied_bytes += self.sizes.remove(slot).unwrap_or(0);
+                self.growth.applied_bytes += self.growth.sizes.remove(slot).unwrap_or(0);
             }
         }
     }
@@ -158,9 +170,9 @@ impl SnapshotDuties {
         }
         if turn.has_probe("snapshot-too-large") {
             self.not_before = turn.now + Duration::from_secs(1 << self.oversized.min(6));
-            (self.writing, self.oversized, self.applied_bytes) = (None, self.oversized + 1, 0);
+            (self.writing, self.oversized, self.growth.applied_bytes) = (None, self.oversized + 1, 0);
         } else if is_fetching || turn.has_probe("peer-snapshot-too-large") {
-            (self.writing, self.applied_bytes) = (None, 0);
+            (self.writing, self.growth.applied_bytes) = (None, 0);
         }
         Ok(())
     }
@@ -174,23 +186,24 @@ impl SnapshotDuties {
             "the snapshot of slot {slot} is taken again"
         );
         if turn.has_ample_memory() && !self.is_unreadable {
-            let most_bytes =
-                (slot.0 - self.begun_at.unwrap_or_default().0).saturating_mul(config.batch_bytes.into());
+            let most_bytes = (slot.0 - self.growth.begun_at.unwrap_or_default().0)
+                .saturating_mul(config.batch_bytes.into());
             let has_reason = self.wanted.or(self.may_be_wanted).is_some()
                 || slot.0.is_multiple_of(config.snapshot_slots)
                 || self.was_half_full
                 || most_bytes >= config.snapshot_bytes;
             require!("I43", has_reason, "a snapshot is taken at slot {slot} without a reason");
             // With the timer set, the state may have been frozen in an earlier turn.
-            let is_needed = self.fetched.is_some_and(|at| turn.now < at + config.retransmit.times(KEPT))
-                && !turn.timers_before.is_set(Timer::Snapshot);
+            let is_needed =
+                self.peers.fetched.is_some_and(|at| turn.now < at + config.retransmit.times(KEPT))
+                    && !turn.timers_before.is_set(Timer::Snapshot);
             require!(
                 "I44",
                 !is_needed || is_filled(turn, 3),
                 "a snapshot is replaced while a peer fetches it"
             );
         }
-        (self.writing, self.begun_at, self.applied_bytes, self.was_half_full) =
+        (self.writing, self.growth.begun_at, self.growth.applied_bytes, self.was_half_full) =
             (Some(slot), Some(slot), 0, false);
         Ok(())
     }
@@ -218,7 +231,7 @@ impl SnapshotDuties {
         require!(
             "I22",
             is_right,
-            "the log begins at slot {} after {}, which is not what the oracles are told",
+            "the log begins at slot {} after {}, which is not reported so",
             after.first,
             before.first
         );
@@ -241,20 +254,24 @@ impl SnapshotDuties {
                     );
                     self.wanted = self.wanted.max((!is_useful && least <= before.applied).then_some(least));
                 }
-                if self.served.is_none_or(|at| at + config.retransmit.times(KEPT) <= turn.now) {
-                    self.fetchers = PeerSet::EMPTY;
+                if self.peers.served.is_none_or(|at| at + config.retransmit.times(KEPT) <= turn.now) {
+                    self.peers.fetchers = PeerSet::EMPTY;
                 }
-                if self.fetchers.contains(from) {
+                if self.peers.fetchers.contains(from) {
                     let is_far =
                         request.from.plus(config.tail_slots.max(config.window.into())) < before.decided;
                     if request.stateless || request.from < before.snapshot || is_far {
-                        let is_certain = self.fetchers.len() == 1
+                        let is_certain = self.peers.fetchers.len() == 1
                             && !self.is_unreadable
-                            && self.fetched.is_some_and(|at| turn.now < at + config.retransmit.times(KEPT));
-                        (self.served, self.fetched) = (Some(turn.now), is_certain.then_some(turn.now));
+                            && self
+                                .peers
+                                .fetched
+                                .is_some_and(|at| turn.now < at + config.retransmit.times(KEPT));
+                        (self.peers.served, self.peers.fetched) =
+                            (Some(turn.now), is_certain.then_some(turn.now));
                     } else {
-                        (self.fetchers, self.fetched) = (self.fetchers.without(from), None);
-                        self.served = self.served.filter(|_| !self.fetchers.is_empty());
+                        (self.peers.fetchers, self.peers.fetched) = (self.peers.fetchers.without(from), None);
+                        self.peers.served = self.peers.served.filter(|_| !self.peers.fetchers.is_empty());
                     }
                 }
             }
@@ -268,16 +285,16 @@ impl SnapshotDuties {
                 // The range of another peer may belong to a longer snapshot, which ends all transfers.
                 require!(
                     "I44",
-                    is_read || !self.fetchers.without(from).is_empty(),
+                    is_read || !self.peers.fetchers.without(from).is_empty(),
                     "the bytes that {from} requests are not read"
                 );
-                (self.fetchers, self.served, self.fetched) =
-                    (self.fetchers.with(from), Some(turn.now), Some(turn.now));
+                (self.peers.fetchers, self.peers.served, self.peers.fetched) =
+                    (self.peers.fetchers.with(from), Some(turn.now), Some(turn.now));
             }
             _ => {}
         }
         if turn.device.begun.contains(&DeviceWork::Read) {
-            self.served = Some(turn.now);
+            self.peers.served = Some(turn.now);
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ const CLAIM_DELAY: u64 = 8;
 pub(super) struct SuccessionDuties {
     /// The ballot of the pre-vote with which a follower checks its links, who has replied, and when it began.
     check: Option<(Ballot, PeerSet, Instant)>,
-    leader_heard: Option<Instant>,
+    leader_contact: Option<Instant>,
     takeovers: u32,
     claims_from: Instant,
 }
@@ -25,7 +25,7 @@ pub(super) struct SuccessionDuties {
 impl SuccessionDuties {
     pub(super) fn judge(&mut self, turn: &DutyTurn<'_>) -> Verdict {
         if turn.ends_configuration {
-            self.leader_heard = None;
+            self.leader_contact = None;
             return judge_entry(turn);
         }
         if turn.sets(Timer::Transfer) && turn.after.leader.is_none() {
@@ -35,8 +35,8 @@ impl SuccessionDuties {
         if !turn.is_voter() || turn.has_region() {
             return Ok(());
         }
-        if turn.hears_leader() {
-            self.leader_heard = Some(turn.now);
+        if turn.is_from_leader() {
+            self.leader_contact = Some(turn.now);
         } else if let Some(Control::Priority(_)) = turn.command() {
             (self.takeovers, self.claims_from) = (0, Instant::ZERO);
         } else if turn.is_timer(Timer::Election) && turn.after.leader.is_some() {
@@ -121,7 +121,7 @@ impl SuccessionDuties {
             }
             Some((_, Message::Prepare(_))) if after.promised > before.promised && before.leads.is_none() => {
                 let is_planned =
-                    before.leader.is_some() && self.leader_heard.is_some_and(|at| turn.is_recent(at));
+                    before.leader.is_some() && self.leader_contact.is_some_and(|at| turn.is_recent(at));
                 require!(
                     "I34",
                     turn.sets(Timer::Transfer) == is_planned,

@@ -106,7 +106,7 @@ impl DutyTurn<'_> {
     }
 
     /// Whether an accept or a heartbeat of the promised ballot arrived.
-    pub(super) fn hears_leader(&self) -> bool {
+    pub(super) fn is_from_leader(&self) -> bool {
         self.messages.commit_index().is_some_and(|(ballot, _)| ballot == self.after.promised)
     }
 

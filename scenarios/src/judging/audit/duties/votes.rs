@@ -106,7 +106,7 @@ impl VoteDuties {
         let promised = turn.after.promised;
         match turn.received().filter(|_| turn.is_voter() && !turn.ends_configuration) {
             Some((_, Message::Prepare(prepare))) => self.owes_promise |= prepare.ballot == promised,
-            Some((_, Message::Heartbeat(_))) if turn.hears_leader() => {
+            Some((_, Message::Heartbeat(_))) if turn.is_from_leader() => {
                 let (has_leases, grants) = (turn.config.clock_drift > 0, turn.sends(kind::LEASE_GRANT));
                 require!(
                     "I42",
