@@ -99,18 +99,23 @@ impl Candidate {
     }
 
     /// Retransmits the prepare to the peers that have not reported all of their votes. This also shows them that the
-    /// candidate is alive, so that they do not campaign themselves.
+    /// candidate is alive, so that they do not campaign themselves. The others get one for that purpose alone, because they
+    /// would otherwise time out while a slower device completes the quorum (I19).
     pub(crate) fn retransmit(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
         let (now, config) = (turn.now.monotonic, &acceptor.config);
         let decided = acceptor.log.decided();
         // A peer that receives nothing from the candidate for `election_min` may campaign itself.
         let most = config.election_min.over(2);
         let mut late = Vec::new();
-        for report in self.reports.iter_mut().filter(|report| report.to < Slot::END) {
+        for report in &mut self.reports {
             if report.asked + report.timeout <= now {
                 (report.asked, report.timeout) = (now, report.timeout.times(2).min(most));
-                // Slots that were decided here meanwhile need no votes any more.
-                late.push((report.node, report.to.max(decided)));
+                // Slots that were decided here meanwhile need no votes any more. A later slot would shorten a repeated
+                // report, but a later campaign would take its reply to mean that the slots below are trimmed.
+                late.push((
+                    report.node,
+                    if report.to < Slot::END { report.to.max(decided) } else { decided },
+                ));
             }
         }
         for (node, from) in late {

@@ -93,7 +93,8 @@ fn the_standard_schedule_matches_its_description() {
 /// one; a follower that could not close its region, and redirected clients to the previous leader; a replica that
 /// waited four seconds for a source of a snapshot whose device hung; a leader that kept its longest waits after an outage; a
 /// learner that waited for a timeout whenever the messages of a response were reordered; a transfer that kept returning to
-/// a source whose device hung; an oracle that took a leader of the past for the current one.
+/// a source whose device hung; an oracle that took a leader of the past for the current one; voters that
+/// campaigned against their candidate while it waited for a slower one.
 ///
 /// The plans are saved, because samplers change; settings added since then are missing in them.
 #[test]
@@ -118,6 +119,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 26_434_000_211_154, include_str!("../plans/everything-26434000211154.json")),
         (&EVERYTHING, 531_940_015_737, include_str!("../plans/everything-531940015737.json")),
         (&EVERYTHING, 531_940_023_673, include_str!("../plans/everything-531940023673.json")),
+        (&EVERYTHING, 21_022_946_422_756, include_str!("../plans/everything-21022946422756.json")),
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),

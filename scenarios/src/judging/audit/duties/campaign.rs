@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// Maximum number of times that the timeout of a campaign doubles.
 const MOST_DOUBLINGS: u32 = 3;
 
-/// A report of votes that is not complete.
+/// How far a peer has reported its votes, and when it is sent the next prepare.
 struct AwaitedReport {
     to: Slot,
     asked: Instant,
@@ -188,6 +188,7 @@ impl CampaignDuties {
             (turn.timers.due(Timer::Election).unwrap_or(turn.now).since(turn.now), turn.now);
         // With a region, a node may have followed a leader in another turn than that of its message.
         let least = config.election_min.times(if turn.has_region() { 1 } else { times });
+
         let is_right =
             turn.sets(Timer::Election) && (least..config.election_max.times(times)).contains(&self.timeout);
         require!("I29", is_right, "a campaign gets {} after {} that failed", self.timeout, self.failures);
@@ -221,12 +222,11 @@ impl CampaignDuties {
             && reports.get(&peer).is_some_and(|report| from <= report.to.max(decided) && to > report.to)
         {
             self.progress = now;
-            reports.remove(&peer);
+            reports.insert(peer, awaited(to));
             if to < Slot::END {
-                reports.insert(peer, awaited(to));
                 due.push((PeerSet::one(peer), to));
             }
-            let promised = turn.peers().iter().filter(|peer| !reports.contains_key(peer)).collect();
+            let promised = turn.peers().iter().filter(|peer| reports[peer].to == Slot::END).collect();
             require!(
                 "I42",
                 !turn.is_quorum(promised),
@@ -234,7 +234,12 @@ impl CampaignDuties {
             );
         }
         let sent = turn.messages.sent.iter().filter_map(|(to, message)| match message {
-            Message::Prepare(prepare) => Some((*to, prepare.from)),
+            Message::Prepare(prepare) => {
+                // A peer that has reported everything only needs a sign of life.
+                let is_complete =
+                    to.iter().all(|peer| reports.get(&peer).is_some_and(|report| report.to == Slot::END));
+                Some((*to, if is_complete { Slot::END } else { prepare.from }))
+            }
             _ => None,
         });
         require!(
