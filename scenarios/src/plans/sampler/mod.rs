@@ -150,8 +150,8 @@ impl Sketch {
         let end = self.faults.iter().map(enough).max().unwrap_or_default().max(self.heal) + SECOND;
         self.workload.after_heal_millis = (end - self.heal) / MILLI;
         self.workload.commands = self.workload.commands * end / self.heal;
-        // A group executes at most one log of commands for each snapshot. Clients that write more for good overload
-        // it, and no service can be required then (`docs/internals/paxos.md`, "Sustained overload").
+        // The log has to hold what is written during two snapshots. Clients that write more for good overload
+        // the group, and no service can be required then (`docs/internals/paxos.md`, "Sustained overload").
         let state = self.workload.commands * self.workload.padding;
         let piece = paxos_scene::config(self.nodes, &self.workload).piece_bytes;
         let snapshot = state / u64::from(piece) * self.disk.write_min.midpoint(self.disk.write_max);
@@ -161,7 +161,7 @@ impl Sketch {
         let in_flight = u64::from(self.workers) * self.workload.pipeline * self.workload.padding;
         let during_syncs =
             kib_during(16 * self.workload.groups * self.disk.sync_max).min((8 * in_flight) >> 10);
-        let needed = kib_during(snapshot).max(during_syncs).next_multiple_of(16);
+        let needed = kib_during(2 * snapshot).max(during_syncs).next_multiple_of(16);
         self.workload.journal_kib = self.workload.journal_kib.max(needed);
     }
 
