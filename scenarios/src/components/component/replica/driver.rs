@@ -65,6 +65,8 @@ pub(super) struct LoneReplica {
     /// The contents of the second device, and the completions of its operations.
     pub(super) ring: Vec<u8>,
     ring_completions: Vec<Input>,
+    /// The nodes whose addresses this incarnation has passed to its transport.
+    connected: PeerSet,
     /// The newest version that the frames of peers state.
     pub(super) peer_version: u8,
     /// Between turns it holds only the operations in flight.
@@ -95,6 +97,7 @@ impl LoneReplica {
             is_stalled: false,
             device,
             ring: Vec::new(),
+            connected: PeerSet::EMPTY,
             ring_completions: Vec::new(),
             peer_version: NEWEST_VERSION,
             out,
@@ -114,7 +117,7 @@ impl LoneReplica {
     pub(super) fn restart(&mut self) {
         self.replica = Replica::new(self.config.clone(), self.initial.clone()).expect("it was valid before");
         self.out.outputs_mut().clear();
-        (self.timers, self.outputs, self.ring_completions) = Default::default();
+        (self.timers, self.outputs, self.ring_completions, self.connected) = Default::default();
         self.start.incarnation.0 += 1;
         self.turn(Input::Start(self.start.clone()));
         self.settle();
@@ -157,10 +160,16 @@ impl LoneReplica {
                     let bytes = Buffer::copy_from(&self.ring[range.at as usize..][..range.length as usize]);
                     self.ring_completions.push(Input::Completed { op, result: Completion::Data(bytes) });
                 }
+                Output::Peer { node, address: Some(_) } => self.connected = self.connected.with(node),
                 Output::Halt { .. } => self.outputs.is_halted = true,
                 _ => {}
             }
         }
+        let mut added = self.replica.members().into_iter().flat_map(|members| members.addresses.keys());
+        assert!(
+            added.all(|node| self.connected.contains(*node)),
+            "the transport lacks the address of a member"
+        );
     }
 
     /// Ends the burst, and completes the oldest operation or continues unfinished work. Returns whether there was any.

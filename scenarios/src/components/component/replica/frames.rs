@@ -95,7 +95,8 @@ impl FrameCase<'_> {
         let (mut from, mut address) = (PEER, Address { epoch: self.members.epoch, ..HOME });
         if self.random.one_in(4) {
             from = NodeId(self.random.pick(&[0, ME.0, 3, 3, 4, STRANGER.0, 64]));
-            address.epoch = self.random.pick(&[address.epoch, address.epoch, 0, address.epoch + 1]);
+            address.epoch =
+                self.random.pick(&[address.epoch, address.epoch, 0, address.epoch + 1, address.epoch + 3]);
         }
         let ((kind, _), newest) =
             (self.random.pick(&kind::ALL), self.random.pick(&[0, 1, 2, NEWEST_VERSION]));

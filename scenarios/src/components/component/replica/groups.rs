@@ -187,10 +187,11 @@ impl GroupsCase {
         }
         let (last, durability) =
             (random.below(7) as usize, random.pick(&[Durability::Visible, Durability::Durable]));
+        let is_empty = durability == Durability::Durable && random.one_in(5);
         let [own, chain] = [own, shared].map(|range| {
             let mut chain = vec![Step::Write { at: range.at, buffer: vec![op.number as u8; 8].into() }];
             chain.extend([Step::Barrier, Step::Drain, Step::Persist(range)].get(last).cloned());
-            chain
+            if is_empty { Vec::new() } else { chain }
         });
         let outputs = self.emit(index, Output::Submit { op, device, chain: own, durability });
         if durability == Durability::Visible && only_writes(&chain) {

@@ -1,6 +1,7 @@
 //! Both sides of a lease (I36), with late messages and clocks at the bound of their drift.
 
 use super::driver::{HOME, LoneReplica, PEER, SMALL};
+use super::machine::EXPIRY;
 use super::peers::{BEAT, BOTH, proposal, sent, three_voters, up_to};
 use super::values::DrawnRequest;
 use super::{CaseVerdict, EdgeDraws, same};
@@ -21,10 +22,15 @@ pub(super) fn grant(random: &mut Random) -> CaseVerdict {
     let [first, second, round] = [(); 3].map(|()| 1 + random.below(4));
     [0, first, second].into_iter().for_each(|round| lone.heartbeat(ballot, round));
     let grant = sent!(lone, LeaseGrant).pop().expect("a follower with a durable promise grants leases");
-    lone.deliver(PEER, Message::LeaseRelease(LeaseRelease { ballot, round }));
+    let released = random.pick(&[ballot, ballot, Ballot::new(2, PEER)]);
+    lone.deliver(PEER, Message::LeaseRelease(LeaseRelease { ballot: released, round }));
     let has_expired = random.one_in(3);
     lone.now.monotonic += up_to(Duration::from_nanos(grant.nanos), has_expired);
-    same("whether a grantor promises", lone.prepare(0).is_some(), has_expired || round >= first.max(second))
+    same(
+        "whether a grantor promises",
+        lone.prepare(0).is_some(),
+        has_expired || released == ballot && round >= first.max(second),
+    )
 }
 
 /// Replies to the next heartbeat with a grant, and returns it.
@@ -78,12 +84,16 @@ pub(super) fn read_index(random: &mut Random) -> CaseVerdict {
     }
     lone.restart();
     lone.heartbeat(ballot, 1);
+    lone.now.wall = random.edge(is_current, &[lone.now.wall], &[EXPIRY]);
+    lone.now.monotonic += Duration::from_millis(1);
+    let staleness = random.pick(&[0, 1_000]);
     lone.request(
         HOME.group,
         0,
-        &DrawnRequest { acknowledged_below: 0, ..DrawnRequest::plain(Verb::QueryAnywhere, 1) },
+        &DrawnRequest { acknowledged_below: staleness, ..DrawnRequest::plain(Verb::QueryAnywhere, 1) },
     );
-    lone.now.monotonic += Duration::from_nanos(random.edge(is_current, &[1, 1_000], &[0]));
+    lone.now.monotonic +=
+        Duration::from_nanos(if staleness > 0 { 0 } else { random.edge(is_current, &[1, 1_000], &[0]) });
     lone.heartbeat(ballot, 2);
     let grant = sent!(lone, LeaseGrant).pop().expect("a follower with a durable promise grants leases");
     let index = ReadIndex {

@@ -6,6 +6,9 @@ use seedfast_core::codec::{Malformed, long, word};
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::random::mix;
 
+/// The time from which on the replies to queries need a later slot.
+pub(super) const EXPIRY: WallTime = WallTime(1 << 60);
+
 /// Returns a command or query that needs `version` and has a reply of `length` bytes.
 pub(super) fn payload(length: u32, version: u8) -> Vec<u8> {
     [&length.to_le_bytes()[..], &[version]].concat()
@@ -40,6 +43,10 @@ impl ChunkedMachine for HashMachine {
         assert_eq!(time, self.time, "a command has the time to which its slot advanced the machine");
         self.hash = mix(self.hash ^ xxh3_64(command));
         reply.resize(reply.len() + self.reply_size(command), self.hash as u8);
+    }
+
+    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
+        query.is_some() && now >= EXPIRY
     }
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
