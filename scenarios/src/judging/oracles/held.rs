@@ -10,6 +10,7 @@
 
 use super::by_slot::BySlot;
 use super::{By, ProtocolStep, Verdict, broken};
+use seedfast_core::Incarnation;
 use seedfast_core::paxos::observe::{CommandSeen, VoteSeen};
 use seedfast_core::paxos::{Slot, ValueId};
 
@@ -34,8 +35,8 @@ struct LogBounds {
     /// The slot of the node's durable snapshot.
     snapshot: Slot,
     /// Set if the log was trimmed up to this slot although earlier slots should have been kept. That is correct only if
-    /// the node's next step installs a snapshot of exactly this slot.
-    suspect: Option<Slot>,
+    /// the next step of that incarnation installs a snapshot of exactly this slot.
+    suspect: Option<(Slot, Incarnation)>,
 }
 
 /// The size of each slot's value, and the nodes whose logs contain it.
@@ -75,14 +76,15 @@ impl LogSizes {
     /// kept.
     pub fn see(&mut self, by: By, step: &ProtocolStep<'_>, length: impl Fn(CommandSeen) -> u64) -> Verdict {
         // A node enters the configuration of a fetched snapshot between trimming its log and reporting the new state.
-        // That has outputs, so the node can crash there, and restarts with the snapshot then.
+        // That has outputs, so the node can crash there.
         if matches!(step, ProtocolStep::Configure { .. }) {
             return Ok(());
         }
         let has_room = self.has_room();
         let log = &mut self.logs[by.index()];
-        if let Some(suspect) = log.suspect.take()
-            && !matches!(*step, ProtocolStep::Install { slot, .. } | ProtocolStep::Restart { first: slot, .. } if slot == suspect)
+        if let Some((suspect, incarnation)) = log.suspect.take()
+            && incarnation == by.incarnation
+            && !matches!(*step, ProtocolStep::Install { slot, .. } if slot == suspect)
         {
             let what = format!(
                 "{} trimmed slots below {suspect}, but has a snapshot of slot {} and room for {} slots",
@@ -94,7 +96,7 @@ impl LogSizes {
             ProtocolStep::Trim { below } => {
                 let keeps = below <= log.first || below.0 + self.tail <= log.snapshot.0;
                 log.first = below;
-                log.suspect = (has_room && !keeps).then_some(below);
+                log.suspect = (has_room && !keeps).then_some((below, by.incarnation));
             }
             ProtocolStep::Snapshot { slot, .. } => log.snapshot = slot,
             ProtocolStep::Install { slot, .. } | ProtocolStep::Restart { first: slot, .. } => {
