@@ -346,7 +346,9 @@ impl<M: ChunkedMachine> Process for Audited<M> {
         let earlier = out.outputs().len();
         self.replica.turn(now, input.clone(), out);
         let outputs = &out.outputs()[earlier..];
-        let may_owe = self.duties.is_some() || self.audits.stored.ring.owes_offer;
+        let may_owe = self.duties.is_some()
+            || self.audits.stored.ring.owes_offer
+            || self.audits.term.as_ref().is_some_and(|term| term.record.has_found_expired);
         if outputs.is_empty() && matches!(input, Input::EndOfBurst) && !may_owe {
             return;
         }

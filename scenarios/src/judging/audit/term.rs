@@ -16,7 +16,7 @@ use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Completion, Duration, Input, Instant, NodeId, Now, OperationId, Output, PeerSet};
 use std::collections::BTreeMap;
 
-/// Number of heartbeat timers after which an idle leader has proposed the time that removes expired keys.
+/// Number of bursts with a heartbeat timer after which an idle leader has proposed the time that removes expired keys.
 const IDLE_HEARTBEATS: u32 = 3;
 /// A limit of the log in memory that no simulated workload reaches, in bytes.
 pub(super) const AMPLE_LOG: u64 = 32 << 20;
@@ -56,6 +56,8 @@ pub(super) struct TermRecord {
     peers: Vec<(NodeId, PeerReplies)>,
     /// Whether a grant for the last round arrived in this turn, and has no reply yet.
     has_new_grant: bool,
+    /// Whether a heartbeat of this burst has found expired keys. A slow process has several in one, and proposes at its end.
+    pub(super) has_found_expired: bool,
 }
 
 impl TermRecord {
@@ -134,6 +136,7 @@ impl TermAudit {
             // The leader is not idle: its open batch waits for further commands, possibly for many heartbeats.
             AuditEvent::Probe(b"batch-waited") => self.idle_heartbeats = 0,
             AuditEvent::Probe(b"leases-suspended") => self.judge_suspension(turn)?,
+            AuditEvent::Input(Input::EndOfBurst) => self.record.has_found_expired = false,
             AuditEvent::End => {
                 self.record.inherited.get_or_insert(self.record.next);
                 self.judge_end_of_lease(turn)?;
@@ -398,7 +401,8 @@ impl TermAudit {
         };
         let is_idle = self.applied >= self.record.next;
         let is_due = is_idle && turn.replica.machine().is_outdated(turn.now.wall, None) && may_propose();
-        self.idle_heartbeats = if is_due { self.idle_heartbeats + 1 } else { 0 };
+        let is_first = !std::mem::replace(&mut self.record.has_found_expired, is_due);
+        self.idle_heartbeats = if is_due { self.idle_heartbeats + u32::from(is_first) } else { 0 };
         require!(
             "I41",
             self.idle_heartbeats <= IDLE_HEARTBEATS,
