@@ -95,7 +95,8 @@ fn the_standard_schedule_matches_its_description() {
 /// learner that waited for a timeout whenever the messages of a response were reordered; a transfer that kept returning to
 /// a source whose device hung; an oracle that took a leader of the past for the current one; voters that
 /// campaigned against their candidate while it waited for a slower one; an oracle that expected the installation of a
-/// snapshot to be reported after a crash; an audit that expected a proposal before the end of a long burst.
+/// snapshot to be reported after a crash; an audit that expected a proposal before the end of a long burst, and one
+/// that expected a new leader to act on the offer of a snapshot.
 ///
 /// The plans are saved, because samplers change; settings added since then are missing in them.
 #[test]
@@ -123,6 +124,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 21_022_946_422_756, include_str!("../plans/everything-21022946422756.json")),
         (&EVERYTHING, 44_990_819_689_790, include_str!("../plans/everything-44990819689790.json")),
         (&EVERYTHING, 44_990_819_732_416, include_str!("../plans/everything-44990819732416.json")),
+        (&EVERYTHING, 44_990_819_760_102, include_str!("../plans/everything-44990819760102.json")),
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),

@@ -53,6 +53,12 @@ fn request_of(turn: &DutyTurn<'_>) -> Option<(PeerSet, Fetch)> {
     })
 }
 
+/// The message that arrived, unless it is an offer to a new leader, which first tries to decide the slots itself.
+fn heeded<'a>(turn: &'a DutyTurn<'_>) -> Option<(NodeId, &'a Message)> {
+    let is_new_leader = turn.term().is_some_and(|term| turn.now < term.begun + turn.config.election_max);
+    turn.received().filter(|(_, message)| !is_new_leader || !matches!(message, Message::Snapshot(_)))
+}
+
 fn is_useful(turn: &DutyTurn<'_>, name: SnapshotName) -> bool {
     if turn.has_state() { name.slot > turn.after.decided } else { name.slot >= turn.after.snapshot }
 }
@@ -72,11 +78,10 @@ impl FetchDuties {
             );
             return Ok(());
         }
-        if let (Some((source, Message::Snapshot(offer))), false) = (turn.received(), was_fetching) {
+        if let (Some((source, Message::Snapshot(offer))), false) = (heeded(turn), was_fetching) {
             let is_persisting = device.has(DeviceWork::Sync) || device.has(DeviceWork::Checkpoint);
-            let is_new_leader =
-                turn.term().is_some_and(|term| turn.now < term.begun + turn.config.election_max);
-            let is_excused = is_persisting || is_new_leader || turn.has_probe("peer-snapshot-too-large");
+
+            let is_excused = is_persisting || turn.has_probe("peer-snapshot-too-large");
             require!(
                 "I44",
                 is_fetching == is_useful(turn, offer.name) || is_excused,
@@ -95,7 +100,7 @@ impl FetchDuties {
             );
             return Ok(());
         }
-        if let Some((from, Message::Snapshot(offer))) = turn.received()
+        if let Some((from, Message::Snapshot(offer))) = heeded(turn)
             && offer.name != transfer.name
             && is_useful(turn, offer.name)
             && !device.has(DeviceWork::Piece)
@@ -152,7 +157,7 @@ impl FollowedTransfer {
     }
 
     fn judge(&mut self, turn: &DutyTurn<'_>) -> Verdict {
-        match turn.received() {
+        match heeded(turn) {
             Some((from, Message::Piece(piece))) if piece.name == self.name => {
                 self.on_piece(turn.now, from, piece)
             }
