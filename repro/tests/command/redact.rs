@@ -60,7 +60,7 @@ fn holds(bytes: &[u8], word: &[u8]) -> bool {
 #[test]
 fn redaction_removes_all_client_data_and_every_turn_replays_the_same() {
     let (mut pieces, mut reads, mut requests, mut known) = (0, 0, 0, [0; WORDS.len()]);
-    // In seed 12 an incarnation reads its own writes; in seed 91 a medium error cuts a record.
+    // In seed 0 a medium error cuts a record in the middle of the log.
     for seed in [0, 12, 91] {
         let (scratch, redacted) = (Scratch::new("redact"), Scratch::new("redacted"));
         let incarnations = recordings_of(seed);

@@ -213,9 +213,16 @@ impl Learned<'_> {
                 header[..8].copy_from_slice(&own.to_le_bytes());
                 header[80..88].copy_from_slice(&previous.to_le_bytes());
                 // If the record was read to its end, it is damaged: a torn write may have left bytes of an earlier
-                // value in the header's fields. Recovery reads only the record's identity and length.
-                if Header::peek(&bytes[place..]).is_ok() {
-                    header[40..].fill(BLANK);
+                // value in the header's fields. Recovery reads the record's identity and length, and behind a medium
+                // error whether it continues the log. Fields that do continue it are no client's data.
+                if let Ok(cut) = Header::peek(&bytes[place..]) {
+                    let precedes = |(_, found): &(usize, Frame<'_>)| {
+                        (found.checksum, found.header.number.wrapping_add(1)) == (cut.previous, cut.number)
+                    };
+                    let continues =
+                        layout.offset(cut.position) == at + place as u64 && whole.iter().any(precedes);
+                    header[40..64].fill(BLANK);
+                    header[if continues { 88 } else { 64 }..].fill(BLANK);
                 }
                 // A torn write may have ended within the header. Recovery erases what is not zero where the next record
                 // can begin, so the zeros that follow must stay.
