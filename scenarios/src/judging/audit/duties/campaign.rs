@@ -235,7 +235,7 @@ impl CampaignDuties {
         }
         let sent = turn.messages.sent.iter().filter_map(|(to, message)| match message {
             Message::Prepare(prepare) => {
-                // A peer that has reported everything only needs a sign of life.
+                // A peer that has reported everything gets a prepare only so that it does not time out.
                 let is_complete =
                     to.iter().all(|peer| reports.get(&peer).is_some_and(|report| report.to == Slot::END));
                 Some((*to, if is_complete { Slot::END } else { prepare.from }))
