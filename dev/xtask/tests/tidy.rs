@@ -167,8 +167,10 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
         let belongs = [
             "runtime-real/src/sys_",
-            "linux/src/sys_",
-            "linux/src/image/sys_",
+            "linux/src/job/sys_",
+            "linux/src/platform/sys_",
+            "linux/src/platform/function/sys_",
+            "linux/src/platform/executable/sys_",
             "host/tests/programs/sys_",
             "host/tests/linux/sys_",
             "examples/crates/src/stores/sys_",

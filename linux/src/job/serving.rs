@@ -2,16 +2,17 @@
 
 use super::{DiagnosisRequest, JobRequest, JobResponse, receive, send};
 use crate::cluster::Cluster;
-use crate::file_system::FileSystem;
-use crate::image::sys_checkpoint::JobCheckpoint;
-use crate::image::sys_process::{finish_run, go_home, with_forked_home};
+use crate::cluster::explain;
+use crate::cluster::scene::ProgramScene;
+use crate::cluster::switches;
 use crate::kernel::diagnosis::LockAddress;
+use crate::kernel::file_system::FileSystem;
 use crate::kernel::{ClusterState, Kernel};
-use crate::scene::ProgramScene;
-use crate::switches;
-use crate::sys_coverage;
-use crate::sys_space::leave_nodes;
-use crate::{explain, sys_wakers};
+use crate::platform::executable::sys_checkpoint::JobCheckpoint;
+use crate::platform::executable::sys_process::{finish_run, go_home, with_forked_home};
+use crate::platform::function::sys_coverage;
+use crate::platform::function::sys_wakers;
+use crate::platform::sys_space::leave_nodes;
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_sim::trace::{Memory, TraceSink};

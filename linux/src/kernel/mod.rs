@@ -15,6 +15,7 @@ mod console;
 mod crash_points;
 mod descriptors;
 pub(crate) mod diagnosis;
+pub(crate) mod file_system;
 mod files;
 mod machine;
 mod memory;
@@ -47,7 +48,7 @@ pub(crate) use supervisor::{
 };
 pub(crate) use time::{is_in_page, read_clock};
 
-use crate::sys_space::AddressSpace;
+use crate::platform::sys_space::AddressSpace;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;

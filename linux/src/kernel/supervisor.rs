@@ -2,11 +2,11 @@
 
 use super::CallStop::{self, Ended};
 use super::{CallResult, Kernel, PortDirectory, SystemCall, pseudo};
-use crate::crashes::AimedCrash;
-use crate::file_system::{CrashRules, FileSystem};
+use crate::cluster::crashes::AimedCrash;
+use crate::kernel::file_system::{CrashRules, FileSystem};
 use std::path::PathBuf;
 
-use crate::sys_start::{Launch, PANICKED};
+use crate::platform::function::sys_start::{Launch, PANICKED};
 use seedfast_sim::{Formatted, Loss, Violation};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -68,12 +68,12 @@ pub(crate) struct ClusterState {
     pub(crate) names: Vec<String>,
     pub(crate) files: FileSettings,
     pub(crate) supervision: SupervisionRules,
-    pub(crate) calendar: crate::calendar::RunCalendar,
+    pub(crate) calendar: crate::cluster::calendar::RunCalendar,
     pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
     /// The probability that TCP cuts the data of a write in two.
     pub(crate) split_percent: u64,
-    pub(crate) switches: crate::switches::SwitchPlan,
+    pub(crate) switches: crate::cluster::switches::SwitchPlan,
     pub(crate) is_healed: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
@@ -113,14 +113,14 @@ pub(crate) struct SupervisionRules {
 #[derive(Default)]
 pub(crate) struct FileSettings {
     /// The files and directories of the machine that the test makes visible.
-    pub(crate) machine_paths: Vec<crate::executables::VisiblePath>,
+    pub(crate) machine_paths: Vec<crate::cluster::executables::VisiblePath>,
     /// The certificates that the test adds to the roots of every node, in PEM format.
     pub(crate) root_certificates: String,
     /// Whether written data can reach the disk without a sync.
     pub(crate) has_write_back: bool,
     pub(crate) file_system: FileSystem,
     pub(crate) crash_rules: Cell<CrashRules>,
-    pub(crate) crash_points: crate::crash_points::CrashPointPlan,
+    pub(crate) crash_points: crate::cluster::crash_points::CrashPointPlan,
 }
 
 /// What a run reports beside its trace.
@@ -265,7 +265,7 @@ impl Kernel {
         let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
         match (signal, AimedCrash::parse(&command)) {
             (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
-            _ if command == crate::crash_points::LAST_POINT => _ = self.pass_crash_point(),
+            _ if command == crate::cluster::crash_points::LAST_POINT => _ = self.pass_crash_point(),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {

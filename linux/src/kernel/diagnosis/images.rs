@@ -1,8 +1,8 @@
 //! Names the place at which a thread of an executable stands, by its file, its address there and its function.
 
-use crate::image::format;
 use crate::kernel::Kernel;
-use crate::sys_mappings::SharedPages;
+use crate::platform::executable::format;
+use crate::platform::sys_mappings::SharedPages;
 use libc::{PROT_EXEC, REG_RIP, REG_RSP};
 use seedfast_sim::explanation::SourceFrame;
 use std::rc::Rc;
@@ -74,7 +74,7 @@ impl Kernel {
     /// Returns the place in the program's code at which a thread is suspended.
     pub(in crate::kernel) fn place_of(&mut self, thread: usize) -> Option<String> {
         if !self.runs_image() {
-            return crate::place::in_program(&self.space.backtrace(thread));
+            return crate::kernel::diagnosis::place::in_program(&self.space.backtrace(thread));
         }
         let places: Vec<String> = self.code_places(thread).iter().map(CodePlace::describe).collect();
         (!places.is_empty()).then(|| format!("in {}", places.join(", called from ")))

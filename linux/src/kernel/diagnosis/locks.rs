@@ -8,7 +8,7 @@
 use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
-use crate::symbols::{self, KnownFunction};
+use crate::platform::function::symbols::{self, KnownFunction};
 use libc::{FUTEX_CMD_MASK, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_WAKE, SYS_futex};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -9,6 +9,7 @@ mod limits;
 mod locks;
 mod mutexes;
 mod narration;
+pub(crate) mod place;
 mod snapshot;
 mod stacks;
 

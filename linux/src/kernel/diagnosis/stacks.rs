@@ -2,8 +2,8 @@
 
 use super::images::CodePlace;
 use crate::kernel::Kernel;
-use crate::place;
-use crate::sys_space::sys_inspect::{UnwoundFrame, resolve};
+use crate::kernel::diagnosis::place;
+use crate::platform::sys_space::sys_inspect::{UnwoundFrame, resolve};
 use seedfast_sim::explanation::SourceFrame;
 use std::backtrace::Backtrace;
 use std::cell::OnceCell;

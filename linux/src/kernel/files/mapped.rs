@@ -12,7 +12,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::memory::MappingSource;
 use crate::kernel::{CallResult, Kernel};
-use crate::sys_mappings::SharedPages;
+use crate::platform::sys_mappings::SharedPages;
 use libc::*;
 use std::ops::Range;
 use std::rc::Rc;

@@ -4,7 +4,7 @@
 //! no change lacks an earlier one that it builds on.
 
 use super::store::{PowerCut, SyncRequest};
-use crate::file_system::{CrashRules, NamesOnSync};
+use crate::kernel::file_system::{CrashRules, NamesOnSync};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An inode, by number.

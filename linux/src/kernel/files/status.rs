@@ -7,7 +7,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Kernel, USER_ID};
-use crate::sys_space::PAGE;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::mem::offset_of;
 

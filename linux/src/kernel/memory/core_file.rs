@@ -3,9 +3,9 @@
 //! A debugger that attached to the real process would see one thread, and the simulator as its program.
 
 use super::MappedRegion;
-use crate::image::sys_shared::PageMap;
 use crate::kernel::Kernel;
-use crate::sys_space::PAGE;
+use crate::platform::executable::sys_shared::PageMap;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use seedfast_campaign::CoreFiles;
 use std::fs::File;

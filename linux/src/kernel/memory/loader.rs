@@ -3,18 +3,18 @@
 //! The model chooses every address, so the real kernel's randomisation does not reach a program.
 
 use super::{MapFlags, MappedRegion};
-use crate::image::format::ElfProgram;
-use crate::image::sys_context::ThreadContext;
-use crate::image::sys_scan::{ESCAPE, PATCH, emulated_instructions};
-use crate::image::sys_vdso;
 use crate::kernel::CallStop::Refused;
 use crate::kernel::arguments::Address;
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::machine::CLOCK_TICK;
 use crate::kernel::{CallResult, Kernel, USER_ID};
-use crate::sys_mappings::LOW;
-use crate::sys_space::PAGE;
+use crate::platform::executable::format::ElfProgram;
+use crate::platform::executable::sys_context::ThreadContext;
+use crate::platform::executable::sys_scan::{ESCAPE, PATCH, emulated_instructions};
+use crate::platform::executable::sys_vdso;
+use crate::platform::sys_mappings::LOW;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::ops::Range;
 use std::rc::Rc;

@@ -19,8 +19,8 @@ use super::arguments::{Address, Fd, Length, Offset, flags};
 use super::calls::calls;
 use super::descriptors::ObjectKind;
 use super::{CallResult, Kernel};
-use crate::sys_mappings::{MAPPED, MappingArea, SharedPages};
-use crate::sys_space::PAGE;
+use crate::platform::sys_mappings::{MAPPED, MappingArea, SharedPages};
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use regions::MappedRegion;
 use std::ops::Range;
@@ -86,7 +86,7 @@ impl Kernel {
         let is_mapped = match MAPPED.contains(&range.start) || self.space.mappings.is_complete {
             _ if self.space.mappings.of_kernel.contains(&range.start) => true,
             true => self.space.mappings.covers(range, |_| true),
-            false => range.is_empty() || crate::sys_mappings::is_mapped(range),
+            false => range.is_empty() || crate::platform::sys_mappings::is_mapped(range),
         };
         if is_mapped { Ok(()) } else { Err(Errno(ENOMEM)) }
     }

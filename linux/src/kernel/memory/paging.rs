@@ -5,8 +5,8 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Length, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Kernel};
-use crate::sys_mappings::MAPPED;
-use crate::sys_space::PAGE;
+use crate::platform::sys_mappings::MAPPED;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::ops::Range;
 

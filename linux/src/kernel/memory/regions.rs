@@ -1,11 +1,11 @@
 //! The table of a program's mappings.
 
-use crate::image::sys_process::{RealProcess, go_home};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
 use crate::kernel::{CallResult, CallStop};
-use crate::sys_mappings::{LOW, MAPPED, MappingArea, SharedPages};
-use crate::sys_space::{PAGE, lies_in};
+use crate::platform::executable::sys_process::{RealProcess, go_home};
+use crate::platform::sys_mappings::{LOW, MAPPED, MappingArea, SharedPages};
+use crate::platform::sys_space::{PAGE, lies_in};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;

@@ -3,9 +3,9 @@
 //! The instructions before a `syscall` move to a stub, and a jump to that takes their place. The `syscall` itself stays,
 //! so other paths to it and restarts after a signal still work. The stub leaves the registers as the trap would.
 
-use crate::image::sys_context::direct_entry;
 use crate::kernel::{CallResult, Kernel};
-use crate::sys_space::PAGE;
+use crate::platform::executable::sys_context::direct_entry;
+use crate::platform::sys_space::PAGE;
 use libc::{PROT_EXEC, PROT_READ, REG_RAX, REG_RIP};
 use std::ops::Range;
 

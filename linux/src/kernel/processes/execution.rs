@@ -1,9 +1,6 @@
 //! The calls that replace the program of a process. Sources: `execve(2)`, `arch_prctl(2)`.
 
 use super::spawning::NO_REAL_PROCESS;
-use crate::image::ProcessImage;
-use crate::image::format::{ElfProgram, ExecutableFormat};
-use crate::image::sys_process::RealProcess;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Fd, Signed, choices, flags};
 use crate::kernel::calls::calls;
@@ -11,7 +8,10 @@ use crate::kernel::files::InodeId;
 use crate::kernel::memory::loader::ProgramStart;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallResult, CallState, Kernel, MappingTable, SystemCall, pseudo};
-use crate::sys_start::{Launch, ProgramMain};
+use crate::platform::executable::ProcessImage;
+use crate::platform::executable::format::{ElfProgram, ExecutableFormat};
+use crate::platform::executable::sys_process::RealProcess;
+use crate::platform::function::sys_start::{Launch, ProgramMain};
 use libc::*;
 use std::rc::Rc;
 

@@ -22,7 +22,7 @@ use super::signals::SignalTable;
 use super::threads::ThreadTable;
 use super::time::timers::SignalTimers;
 use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram, earlier};
-use crate::image::ProcessImage;
+use crate::platform::executable::ProcessImage;
 use std::mem::swap;
 
 pub(super) const TABLES: &[&[CallEntry]] =

@@ -1,14 +1,14 @@
 //! The calls that create processes, and the threads of executables. Sources: `clone(2)`, `fork(2)`, `vfork(2)`.
 
 use super::ParkedProcess;
-use crate::image::sys_process::{ProcessUse, RealProcess};
 use crate::kernel::CallStop::{Ended, Errno, Refused};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallResult, CallStop, Kernel};
-use crate::sys_space::sys_fork::LentThread;
+use crate::platform::executable::sys_process::{ProcessUse, RealProcess};
+use crate::platform::sys_space::sys_fork::LentThread;
 use libc::*;
 
 /// Maximum number of processes of a node. Each is a real one.

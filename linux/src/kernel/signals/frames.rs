@@ -5,12 +5,12 @@
 
 use super::delivery::HandlerEntry;
 use super::{INTERRUPTED, RESTART, SentSignal, bit};
-use crate::image::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
 use crate::kernel::CallStop::Refused;
 use crate::kernel::arguments::{Address, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
+use crate::platform::executable::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
 use libc::*;
 use std::mem::offset_of;
 use std::ops::Range;

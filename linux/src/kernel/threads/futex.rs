@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Kernel};
-use crate::sys_space::PAGE;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 
 /// The bitset that matches every other.

@@ -6,9 +6,9 @@ use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, pseudo};
-use crate::sys_space::{PAGE, THREADS};
-use crate::sys_stack::StackRequest;
-use crate::sys_start::{Launch, ProgramMain, ThreadEntry};
+use crate::platform::function::sys_stack::StackRequest;
+use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
+use crate::platform::sys_space::{PAGE, THREADS};
 use libc::*;
 use std::rc::Rc;
 

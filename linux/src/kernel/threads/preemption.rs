@@ -10,8 +10,8 @@ use crate::kernel::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
 
-use crate::processor::sites::{CodeOrigin, CodeSite, SiteKind};
-use crate::switches::{SwitchTrigger, ThreadSwitch};
+use crate::cluster::switches::{SwitchTrigger, ThreadSwitch};
+use crate::platform::processor::sites::{CodeOrigin, CodeSite, SiteKind};
 use seedfast_boundary::random::{Random, mix};
 use std::cell::Cell;
 use std::collections::BTreeMap;

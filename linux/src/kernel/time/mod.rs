@@ -9,7 +9,7 @@ use super::CallStop::{Errno, Refused, Wait};
 use super::arguments::{Address, CallArgument, Dependent, Vocabulary, choices, flags};
 use super::calls::calls;
 use super::{CallResult, Kernel, SystemCall};
-use crate::sys_thread::ClockPage;
+use crate::platform::function::sys_thread::ClockPage;
 use libc::*;
 
 const SECOND: u64 = 1_000_000_000;

@@ -9,7 +9,7 @@
 use super::file::RegularFile;
 use super::image::{FileChange, FileImage, PageVersion};
 use super::{FileStore, PAGE, SECTOR};
-use crate::file_system::CrashRules;
+use crate::kernel::file_system::CrashRules;
 use crate::kernel::files::InodeId;
 use crate::kernel::files::names::{ChangeStamp, Namespace};
 use seedfast_boundary::random::{Random, mix};

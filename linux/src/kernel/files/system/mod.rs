@@ -9,10 +9,10 @@ mod process;
 use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
 use super::names::ROOT;
 use super::{InodeId, NodeFiles};
-use crate::image::format::has_magic;
 use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
 use crate::kernel::machine::RELEASE;
 use crate::kernel::{Kernel, PROCESS_ID};
+use crate::platform::executable::format::has_magic;
 use InodeKind::{Device, Directory, Generated, Link};
 use std::borrow::Cow;
 
@@ -352,7 +352,7 @@ impl Kernel {
             return Some(image.inode);
         }
         if !self.files.inodes.contains_key(&EXECUTABLE) {
-            let kind = InodeKind::Real(crate::sys_mappings::SharedPages::of_executable()?.into());
+            let kind = InodeKind::Real(crate::platform::sys_mappings::SharedPages::of_executable()?.into());
             let inode = Inode::new(kind, Mount::Disk, 0o755, self.files.formatted_at);
             self.files.inodes.insert(EXECUTABLE, Inode { owner: 0, ..inode });
         }

@@ -4,8 +4,8 @@ use crate::kernel::files::status::inode_number;
 use crate::kernel::machine::{CLOCK_TICK, RESIDENT};
 use crate::kernel::processes::ProcessIds;
 use crate::kernel::{Kernel, USER_ID};
-use crate::sys_mappings::MAPPED;
-use crate::sys_space::PAGE;
+use crate::platform::sys_mappings::MAPPED;
+use crate::platform::sys_space::PAGE;
 use libc::*;
 
 /// The names and the units of the limits, in the order of their numbers.

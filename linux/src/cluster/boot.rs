@@ -1,0 +1,83 @@
+//! A boot that all seeds of a cluster have in common, so that a job can run it once and continue it with each seed.
+//!
+//! A run then has two parts: the boot, with a fixed seed and no faults, and from the end of the warm-up on the seed's own
+//! draws and faults. Whether the first part was just run or restored makes no difference to the second.
+
+use crate::cluster::Cluster;
+use crate::cluster::plan::nanos;
+use crate::cluster::scene::ProgramScene;
+use crate::platform::function::sys_start::ProgramMain;
+use seedfast_boundary::Instant;
+use seedfast_harness::sampler::environment::calm_disk;
+use seedfast_sim::trace::TraceSink;
+use seedfast_sim::{Fault, Network, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
+
+pub(crate) const BOOT_SEED: u64 = 0;
+
+impl Cluster {
+    /// Makes the [warm-up](Self::warm_up) the same for all seeds, so that each job runs it only once and continues a copy
+    /// of the booted world with each seed. A seed still replays by itself.
+    ///
+    /// No fault strikes the boot, and servers get the lowest value of each [`number`](Self::number).
+    pub fn boot_once(mut self) -> Self {
+        self.times.boots_once = true;
+        self.changed()
+    }
+
+    /// Turns what a schedule has drawn for the whole run into faults that begin after the boot.
+    pub(crate) fn spare_boot(&self, schedule: &mut Schedule) {
+        let (at, lasts, mut faults) = (nanos(self.times.warm_up), nanos(self.times.faults), Vec::new());
+        let network = std::mem::replace(&mut schedule.network, Network::lan());
+        let disk = std::mem::replace(&mut schedule.disk, calm_disk());
+        if network != schedule.network {
+            faults.push(Fault::Degrade { from: None, to: None, network, lasts });
+        }
+        let targets = (0..schedule.nodes).map(Target::Node);
+        if disk != schedule.disk {
+            faults.extend(targets.clone().map(|target| Fault::DiskDegrade { target, disk, lasts }));
+        }
+        for (clock, target) in std::mem::take(&mut schedule.clocks).into_iter().zip(targets) {
+            faults.extend([
+                Fault::Drift { target, drift: clock.drift },
+                Fault::Step { target, by: clock.wall_offset },
+            ]);
+        }
+        schedule.faults.retain(|timed| timed.at >= at);
+        schedule.faults.splice(0..0, faults.into_iter().map(|fault| Timed { at, fault }));
+    }
+
+    /// Returns the plan of the boot with which a plan begins. All drawn plans have the same; a shrunk one may not.
+    pub(crate) fn boot_of(&self, plan: &Plan) -> Option<Plan> {
+        self.times.boots_once.then(|| self.calm_start_of(plan))
+    }
+
+    /// Returns a plan for the same instances, without faults and with the simplest numbers.
+    pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
+        let mut workload = self.calm();
+        workload.extend(plan.workload.clone().into_iter().filter(|(name, _)| name.starts_with("instances.")));
+        let end = nanos(self.times.warm_up) + nanos(self.times.faults) + self.settle_time();
+        Plan { workload, schedule: Schedule { faults: Vec::new(), end, ..plan.schedule.clone() } }
+    }
+
+    pub(crate) fn has_functions(&self) -> bool {
+        let mut mains = self.programs.iter().map(|program| &program.main).chain(self.crashes.audits.values());
+        mains.any(|main| matches!(main, ProgramMain::Function(_)))
+    }
+
+    /// Returns the last instant of the boot.
+    pub(crate) fn boot_end(&self) -> u64 {
+        nanos(self.times.warm_up).saturating_sub(1)
+    }
+
+    pub(crate) fn run_boot(
+        &self,
+        world: &mut World,
+        boot: &Plan,
+        until: u64,
+        scene: &mut ProgramScene,
+        trace: &mut dyn TraceSink,
+    ) {
+        let until = Some(Instant::from_nanos(until.min(self.boot_end())));
+        world.boot(RunRequest { until, ..RunRequest::whole(BOOT_SEED, boot) }, scene, trace);
+    }
+}

@@ -1,0 +1,280 @@
+//! The part of a cluster's description that concerns executables and the files of the machine.
+
+use crate::cluster::{Cluster, ProgramSpec, strings};
+use crate::kernel::{ProgramRole, WORKING_DIRECTORY};
+use crate::platform::executable::format::ExecutableFormat;
+use crate::platform::function::sys_start::ProgramMain;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::path::{Component, Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+/// The variable `PATH` of an executable, unless the test sets it.
+pub(crate) const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// What every executable sees of the machine.
+pub(crate) const SYSTEM_PATHS: [&str; 9] = [
+    "/bin",
+    "/etc/alternatives",
+    "/etc/ld.so.cache",
+    "/etc/protocols",
+    "/etc/services",
+    "/lib",
+    "/lib64",
+    "/sbin",
+    "/usr",
+];
+
+/// A file or a directory of the machine that nodes can read.
+pub(crate) struct VisiblePath {
+    pub(crate) on_node: PathBuf,
+    pub(crate) on_machine: PathBuf,
+}
+
+impl VisiblePath {
+    fn in_place(path: PathBuf) -> Self {
+        VisiblePath { on_node: path.clone(), on_machine: path }
+    }
+
+    /// Returns the machine's path for one of a node, if that lies within this.
+    pub(crate) fn translate(&self, path: &Path) -> Option<PathBuf> {
+        Some(self.on_machine.iter().chain(path.strip_prefix(&self.on_node).ok()?).collect())
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct ExecutableSettings {
+    machine_paths: Vec<PathBuf>,
+    /// The paths of the machine that nodes see under another.
+    moved_paths: Vec<VisiblePath>,
+    /// The files of the machine that runs have executed.
+    pub(crate) used: Mutex<BTreeSet<PathBuf>>,
+}
+
+#[track_caller]
+fn split_command(mut words: Vec<String>) -> (ProgramMain, Vec<String>) {
+    assert!(!words.is_empty(), "a command begins with its program");
+    (ProgramMain::Executable(words.remove(0)), words)
+}
+
+impl Cluster {
+    /// Adds instances of a server that is an executable or a script. Faults strike these nodes.
+    ///
+    /// `program` is a [file](Self::file) of the node, a path on the machine, or a name that is searched in the node's
+    /// `PATH`. It has to stay in the foreground: as in a container, all processes of a node end with the first.
+    pub fn executables(self, name: &'static str, instances: u8, program: impl Into<String>) -> Self {
+        self.add(name, instances, ProgramRole::Server, ProgramMain::Executable(program.into()))
+    }
+
+    /// Like [`clients`](Self::clients), for an [executable](Self::executables).
+    pub fn client_executables(self, name: &'static str, instances: u8, program: impl Into<String>) -> Self {
+        self.add(name, instances, ProgramRole::Client, ProgramMain::Executable(program.into()))
+    }
+
+    /// Like [`after_heal`](Self::after_heal), for an [executable](Self::executables).
+    pub fn after_heal_executable(self, name: &'static str, program: impl Into<String>) -> Self {
+        self.add(name, 1, ProgramRole::AfterHeal, ProgramMain::Executable(program.into()))
+    }
+
+    /// Like [`setup`](Self::setup), with another executable and its arguments. The disk is synced after its success.
+    ///
+    /// # Panics
+    /// If no program was added yet, or the command is empty.
+    #[track_caller]
+    pub fn setup_command(mut self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let (main, arguments) = split_command(strings(command));
+        self.last().setup.main = Some(main);
+        self.setup(arguments)
+    }
+
+    /// Like [`audit_disk`](Self::audit_disk), with an executable and its arguments.
+    ///
+    /// # Panics
+    /// If the program that was added last is not a server, or the command is empty.
+    #[track_caller]
+    pub fn audit_command(mut self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let (main, arguments) = split_command(strings(command));
+        self.last().audit_arguments = Some(arguments);
+        self.audit_with(main)
+    }
+
+    /// Lets all programs read a file or a directory of the machine, under the same absolute path. Executables see `/usr`,
+    /// `/bin`, `/sbin` and `/lib` without this call. Nothing of the machine is ever written.
+    pub fn machine_path(mut self, path: impl Into<PathBuf>) -> Self {
+        self.executables.machine_paths.push(path.into());
+        self.changed()
+    }
+
+    /// Like [`machine_path`](Self::machine_path), under another path on the nodes. Runs then do not depend on where the
+    /// files are, so that a seed replays in another checkout.
+    pub fn machine_path_at(mut self, on_machine: impl Into<PathBuf>, on_node: impl AsRef<Path>) -> Self {
+        let on_node = Path::new(WORKING_DIRECTORY).join(on_node);
+        self.executables.moved_paths.push(VisiblePath { on_node, on_machine: on_machine.into() });
+        self.changed()
+    }
+
+    /// Returns the files of the machine that the runs so far have executed or loaded as libraries, in any process.
+    pub fn machine_files_used(&self) -> Vec<PathBuf> {
+        self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    /// Checks that the executables, their interpreters and libraries, and the paths of the machine exist. The first run
+    /// does that too.
+    ///
+    /// # Errors
+    /// One sentence that names what is missing.
+    pub fn check_executables(&self) -> Result<(), String> {
+        self.needed_code().map(drop)
+    }
+
+    /// Returns what programs see of the machine beside [`SYSTEM_PATHS`].
+    pub(crate) fn visible_paths(&self) -> Result<Vec<VisiblePath>, String> {
+        let unreadable = |path: &Path, why| {
+            format!(
+                "the machine's path {} cannot be read ({why}): install it, or leave it out",
+                path.display()
+            )
+        };
+        let mut paths = Vec::new();
+        for VisiblePath { on_node, on_machine } in &self.executables.moved_paths {
+            let on_machine = on_machine.canonicalize().map_err(|why| unreadable(on_machine, why))?;
+            paths.push(VisiblePath { on_node: on_node.clone(), on_machine });
+        }
+        for path in &self.executables.machine_paths {
+            let absolute = path.metadata().and_then(|_| std::path::absolute(path));
+            add_with_links(&absolute.map_err(|why| unreadable(path, why))?, &mut paths);
+        }
+        for spec in &self.programs {
+            for main in [Some(&spec.main), spec.setup.main.as_ref(), self.crashes.audits.get(spec.name)] {
+                if let Some(ProgramMain::Executable(program)) = main {
+                    self.executables
+                        .add(spec, program, &mut paths)
+                        .map_err(|why| format!("the executable `{program}` of `{}` {why}", spec.name))?;
+                }
+            }
+        }
+        Ok(paths)
+    }
+}
+
+/// Adds an absolute path that exists, and the symbolic links that lead to it.
+fn add_with_links(path: &Path, paths: &mut Vec<VisiblePath>) {
+    let (mut components, mut reached) = (path.components(), PathBuf::new());
+    while let Some(component) = components.next() {
+        match component {
+            Component::ParentDir => _ = reached.pop(),
+            _ => reached.push(component),
+        }
+        if let Ok(target) = reached.read_link() {
+            paths.push(VisiblePath::in_place(reached.clone()));
+            reached.pop();
+            return add_with_links(&reached.join(target).join(components), paths);
+        }
+    }
+    paths.push(VisiblePath::in_place(reached));
+}
+
+impl ProgramSpec {
+    pub(crate) fn own_file(&self, path: &Path) -> Option<&[u8]> {
+        let file = self.files.iter().rfind(|(own, _)| Path::new(WORKING_DIRECTORY).join(own) == path);
+        file.map(|(_, contents)| &contents[..])
+    }
+
+    fn search_path(&self) -> &str {
+        self.environment.iter().rfind(|(name, _)| name == "PATH").map_or(USUAL_PATH, |(_, value)| value)
+    }
+}
+
+impl ExecutableSettings {
+    /// Returns the file of the machine that nodes see under another path.
+    fn moved_file(&self, on_node: &Path) -> Option<PathBuf> {
+        self.moved_paths.iter().find_map(|moved| moved.translate(on_node)).filter(|path| path.is_file())
+    }
+
+    pub(crate) fn on_machine(&self, on_node: &Path) -> PathBuf {
+        self.moved_paths
+            .iter()
+            .find_map(|moved| moved.translate(on_node))
+            .unwrap_or_else(|| on_node.to_owned())
+    }
+
+    /// Returns the path on a node for a canonical one of the machine.
+    pub(crate) fn on_node(&self, on_machine: &Path) -> PathBuf {
+        let moved = self.moved_paths.iter().find_map(|moved| {
+            let below = on_machine.strip_prefix(moved.on_machine.canonicalize().ok()?).ok()?;
+            Some(moved.on_node.iter().chain(below).collect())
+        });
+        moved.unwrap_or_else(|| on_machine.to_owned())
+    }
+
+    pub(crate) fn format(&self, spec: &ProgramSpec, path: &Path) -> Result<Option<ExecutableFormat>, String> {
+        let Some(contents) = spec.own_file(path) else { return format_on_machine(&self.on_machine(path)) };
+        Ok(ExecutableFormat::of(&mut |at, most| {
+            contents.iter().skip(at as usize).take(most).copied().collect()
+        }))
+    }
+
+    fn is_provided(&self, spec: &ProgramSpec, path: &Path) -> bool {
+        spec.own_file(path).is_some() || self.moved_file(path).is_some()
+    }
+
+    /// Returns the absolute path under which the nodes of a program find an executable.
+    pub(crate) fn locate(&self, spec: &ProgramSpec, program: &str) -> Option<PathBuf> {
+        let own = Path::new(WORKING_DIRECTORY).join(program);
+        if self.is_provided(spec, &own) {
+            return Some(own);
+        }
+        if program.contains('/') {
+            // The name stays, because an executable with several names acts by it.
+            let path = Some(Path::new(program)).filter(|path| path.is_file())?;
+            return Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        }
+        let mut candidates =
+            spec.search_path().split(':').map(|directory| Path::new(directory).join(program));
+        candidates.find(|path| path.is_absolute() && (self.is_provided(spec, path) || path.is_file()))
+    }
+
+    /// Checks an executable, and adds the paths of the machine that it needs in order to start.
+    fn add(&self, spec: &ProgramSpec, program: &str, paths: &mut Vec<VisiblePath>) -> Result<(), String> {
+        let path = self.locate(spec, program).ok_or_else(|| match program.contains('/') {
+            true => "does not exist: build or install it, or correct its path".to_owned(),
+            false => format!("is not in {}: install it, or give its path", spec.search_path()),
+        })?;
+        if !self.is_provided(spec, &path) {
+            add_with_links(&path, paths);
+        }
+        let format = self.format(spec, &path)?;
+        let interpreter =
+            match format.ok_or("is not built for Linux on x86-64; if it is a script, begin it with `#!`")? {
+                ExecutableFormat::Script(words) => words.into_iter().next(),
+                ExecutableFormat::Elf(program) => program.interpreter,
+            };
+        match interpreter.map(|path| Path::new(WORKING_DIRECTORY).join(&*String::from_utf8_lossy(&path))) {
+            Some(path) if path.is_file() => add_with_links(&path, paths),
+            Some(path) if path.to_string_lossy().ends_with('\r') => {
+                return Err("has the line ends of Windows: save it with those of Unix".to_owned());
+            }
+            Some(path) if !self.is_provided(spec, &path) => {
+                return Err(format!(
+                    "needs the interpreter {}, which does not exist: install it",
+                    path.display()
+                ));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn format_on_machine(path: &Path) -> Result<Option<ExecutableFormat>, String> {
+    let file = File::open(path).map_err(|why| format!("cannot be read ({why}): make it readable"))?;
+    if file.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o111 == 0) {
+        return Err("may not be executed: run `chmod +x` on it".to_owned());
+    }
+    Ok(ExecutableFormat::of(&mut |at, most| {
+        let mut bytes = vec![0; most];
+        let length = file.read_at(&mut bytes, at).unwrap_or(0);
+        bytes.truncate(length);
+        bytes
+    }))
+}

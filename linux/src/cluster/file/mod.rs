@@ -1,0 +1,182 @@
+//! Reads a cluster file (`docs/simulating/executables.md`). Each key calls a method of [`Cluster`], so that a file can
+//! describe nothing that a test cannot.
+
+mod commands;
+mod judges;
+mod programs;
+mod values;
+
+use crate::Cluster;
+use crate::FileSystem;
+use crate::kernel::ProgramRole;
+use seedfast_campaign::names::kept;
+use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::user_error::UserError;
+use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_sim::Scenario;
+use std::time::Duration;
+use toml::de::DeTable;
+use values::{Mistake, ParseResult, TomlEntry};
+
+/// The keys of the whole file, in the order in which they apply.
+const KEYS: [&str; 21] = [
+    "faults",
+    "without",
+    "faults_for",
+    "warm_up",
+    "settle",
+    "boot_once",
+    "file_system",
+    "date",
+    "machine_paths",
+    "root_certificates",
+    "strict_loopback",
+    "allow_panics",
+    "spin_limit",
+    "max_descriptors",
+    "max_threads",
+    "max_memory",
+    "numbers",
+    "server",
+    "client",
+    "after_heal",
+    "judges",
+];
+
+/// The names of the families of faults. Thread switches are no [`FaultFamily`].
+const FAMILIES: [(&str, Option<FaultFamily>); 10] = [
+    ("messages", Some(FaultFamily::Messages)),
+    ("partitions", Some(FaultFamily::Partitions)),
+    ("crashes", Some(FaultFamily::Crashes)),
+    ("power_losses", Some(FaultFamily::PowerLosses)),
+    ("pauses", Some(FaultFamily::Pauses)),
+    ("clocks", Some(FaultFamily::Clocks)),
+    ("slow_disks", Some(FaultFamily::SlowDisks)),
+    ("disk_errors", Some(FaultFamily::DiskErrors)),
+    ("disk_damage", Some(FaultFamily::DiskDamage)),
+    ("preemption", None),
+];
+
+const FILE_SYSTEMS: [(&str, FileSystem); 4] = [
+    ("posix", FileSystem::Posix),
+    ("ext4", FileSystem::Ext4),
+    ("xfs", FileSystem::Xfs),
+    ("btrfs", FileSystem::Btrfs),
+];
+
+/// Builds the cluster of a file, and checks that it can start.
+pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserError> {
+    let name = source.name();
+    let text = source.description().map_err(|why| UserError::new(format!("cannot read {name}: {why}")))?;
+    let cluster = build(&text, source).map_err(|Mistake { offset, what }| {
+        let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        UserError::new(format!("{name}, line {line}: {what}"))
+    })?;
+    let cluster = cluster.warm_up_until_ready().map_err(|why| UserError::new(format!("{name}: {why}")))?;
+    // A worker that the watchdog gave up may use it until the process ends.
+    Ok(Box::leak(Box::new(cluster)))
+}
+
+fn build(text: &str, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    let document = DeTable::parse(text).map_err(|error| Mistake {
+        offset: error.span().map_or(0, |span| span.start),
+        what: format!("this is not valid TOML: {}", error.message().replace('\n', " ")),
+    })?;
+    let mut entries = values::in_order(document.get_ref());
+    entries.sort_by_key(|entry| KEYS.iter().position(|key| *key == entry.key));
+    let empty = Cluster::new().named(source.name());
+    let cluster = entries.into_iter().try_fold(empty, |cluster, entry| apply(cluster, entry, source))?;
+    if cluster.programs.is_empty() {
+        let what = "there is no program; add a table such as [server.db] with a `command`".to_owned();
+        return Err(Mistake { offset: 0, what });
+    }
+    // A boot that differs between seeds may outlast the warm-up, and few installers survive a crash.
+    let knows_boot = cluster.programs.iter().any(|program| program.ready.is_some());
+    Ok(if knows_boot && !document.get_ref().contains_key("boot_once") {
+        cluster.boot_once()
+    } else {
+        cluster
+    })
+}
+
+fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    let mut elements = entry.elements().into_iter();
+    let limit = || entry.number(1..=u32::MAX.into()).map(|limit| limit as usize);
+    Ok(match entry.key {
+        "faults" => {
+            let named = elements.map(|family| family.choice(&FAMILIES)).collect::<ParseResult<Vec<_>>>()?;
+            let families =
+                FAMILIES.iter().filter_map(|(_, family)| family.filter(|_| named.contains(family)));
+            let cluster = cluster.faults(families);
+            if named.contains(&None) { cluster.with_preemption() } else { cluster }
+        }
+        "without" => elements.try_fold(cluster, |cluster, family| match family.choice(&FAMILIES)? {
+            Some(family) => Ok(cluster.without(family)),
+            None => Ok(cluster.without_preemption()),
+        })?,
+        "faults_for" => cluster.faults_for(entry.duration()?),
+        "warm_up" => cluster.warm_up(entry.duration()?),
+        "settle" => cluster.settle(entry.duration()?),
+        "boot_once" | "strict_loopback" | "allow_panics" if !entry.is_on()? => cluster,
+        "boot_once" => cluster.boot_once(),
+        "strict_loopback" => cluster.strict_loopback(),
+        "allow_panics" => cluster.allow_panics(),
+        "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
+        "date" => {
+            let date = entry.word()?;
+            crate::cluster::calendar::parse(&date).map_err(|why| entry.mistake(why))?;
+            cluster.date(date)
+        }
+        "machine_paths" => machine_paths(cluster, entry, source)?,
+        "root_certificates" => elements.try_fold(cluster, |cluster, path| {
+            let pem = decode(&programs::read(path, path.text()?, source)?);
+            let pem = pem.filter(|pem| pem.contains("-----BEGIN CERTIFICATE-----"));
+            Ok(cluster
+                .root_certificate(pem.ok_or_else(|| path.needs("files of certificates in PEM format"))?))
+        })?,
+        "spin_limit" if entry.duration()? < Duration::from_millis(10) => {
+            return Err(entry.needs("at least 10ms"));
+        }
+        "spin_limit" => cluster.spin_limit(entry.duration()?),
+        "max_descriptors" => cluster.max_descriptors(limit()?),
+        "max_threads" => cluster.max_threads(limit()?),
+        "max_memory" => cluster.max_memory(entry.size()?),
+        "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
+        "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
+        "client" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
+        "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
+        "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
+        _ => return Err(entry.unknown(&KEYS)),
+    })
+}
+
+fn number(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
+    let [least, most] = entry.elements()[..] else {
+        return Err(entry.needs("its least and its greatest value, such as [1, 50]"));
+    };
+    let least = least.number(0..=u64::MAX)?;
+    Ok(cluster.number(kept(programs::variable(entry)?), least..=most.number(least..=u64::MAX)?))
+}
+
+/// Adds a list of paths, or a table from the paths on a node to those of the machine.
+fn machine_paths(
+    mut cluster: Cluster,
+    entry: TomlEntry<'_>,
+    source: &ScenarioSource,
+) -> ParseResult<Cluster> {
+    let table = entry.value.as_table().map(values::in_order);
+    for path in table.clone().unwrap_or_else(|| entry.elements()) {
+        let on_node = if table.is_some() { path.key } else { path.text()? };
+        if !on_node.starts_with('/') {
+            return Err(path.mistake(format!(
+                "`{on_node}` needs an absolute path on the nodes: write machine_paths = {{ \"/opt/NAME\" = {:?} }}",
+                path.text()?
+            )));
+        }
+        let on_machine = source.directory().join(path.text()?);
+        let found = on_machine.canonicalize();
+        let found = found.map_err(|_| path.mistake(format!("{} does not exist", on_machine.display())))?;
+        cluster = cluster.machine_path_at(found, on_node);
+    }
+    Ok(cluster)
+}

@@ -1,0 +1,143 @@
+//! A run in which the programs are the nodes of another scenario, whose clients and judges apply.
+//!
+//! That scenario knows processes and their devices. Here a process is one start of a program, of which a machine may
+//! see several, and a device is a file.
+
+use crate::cluster::scene::ProgramScene;
+use crate::kernel::{NOTICE, ProgramEvent};
+use crate::platform::sys_space::leave_nodes;
+use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_sim::{
+    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
+    Violation,
+};
+use std::collections::BTreeMap;
+
+/// The scenario whose nodes the programs are.
+pub(crate) struct OuterScenario {
+    pub(crate) scenario: Box<dyn Scenario + Send>,
+    /// The path of the file that stands for a node's device.
+    pub(crate) device: &'static str,
+}
+
+/// The last start of a node's program.
+#[derive(Clone, Copy, Default)]
+struct ProgramStart {
+    incarnation: Incarnation,
+    is_running: bool,
+}
+
+pub(crate) struct ProgramsAsNodes {
+    programs: ProgramScene,
+    outer: Box<dyn Scene>,
+    device: &'static str,
+    starts: Vec<ProgramStart>,
+}
+
+impl ProgramsAsNodes {
+    pub(crate) fn new(programs: ProgramScene, outer: Box<dyn Scene>, device: &'static str) -> Self {
+        let starts = vec![ProgramStart::default(); programs.state.names.len()];
+        ProgramsAsNodes { programs, outer, device, starts }
+    }
+
+    /// Returns the other scene, with the statics loaded that its code expects.
+    fn outer(&mut self) -> &mut dyn Scene {
+        leave_nodes();
+        &mut *self.outer
+    }
+
+    fn set_running(&mut self, at: Instant, node: NodeId, is_running: bool) {
+        let start = &mut self.starts[usize::from(node.0)];
+        if std::mem::replace(&mut start.is_running, is_running) != is_running {
+            start.incarnation.0 += u32::from(is_running);
+            let incarnation = start.incarnation;
+            self.outer().lifecycle(at, node, incarnation, is_running);
+        }
+    }
+}
+
+impl Scene for ProgramsAsNodes {
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        self.programs.process(node)
+    }
+
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        self.programs.devices(node)
+    }
+
+    fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
+        // Its judges have to know of the loss. The program formats the new disk itself.
+        self.outer().replacement_devices(node, lost);
+        self.programs.replacement_devices(node, lost)
+    }
+
+    fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        if damage.kind == DamageKind::DeviceLost {
+            return self.outer.may_damage(damage);
+        }
+        let ranges = self.programs.kernel(damage.node).borrow().offsets_in_file(self.device, damage.range);
+        ranges.is_some_and(|ranges| {
+            ranges.into_iter().all(|range| self.outer.may_damage(&Damage { range, ..*damage }))
+        })
+    }
+
+    fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
+        self.outer().client(client, now, input, out);
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        self.programs.observe(seen)?;
+        let notice = seen.bytes.strip_prefix(NOTICE.as_bytes()).filter(|_| seen.kind == ObservationKind::LOG);
+        if let Some(event) = notice.and_then(ProgramEvent::of_notice) {
+            self.set_running(seen.at, seen.node, event == ProgramEvent::Started);
+        }
+        let incarnation = self.starts[usize::from(seen.node.0)].incarnation;
+        self.outer().observe(Seen { incarnation, ..seen })
+    }
+
+    fn lifecycle(&mut self, at: Instant, node: NodeId, _incarnation: Incarnation, up: bool) {
+        if !up {
+            self.set_running(at, node, false);
+        }
+    }
+
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        self.programs.redraw(node, entropy);
+        self.outer().redraw(node, entropy);
+    }
+
+    fn power_lost(&mut self, node: NodeId) {
+        self.programs.power_lost(node);
+        self.outer().power_lost(node);
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.programs.healed(at);
+        self.outer().healed(at);
+    }
+
+    fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
+        self.outer().impaired(at, node, is);
+    }
+
+    fn focus(&self) -> Option<NodeId> {
+        self.outer.focus()
+    }
+
+    fn progress(&self) -> Progress {
+        self.outer.progress()
+    }
+
+    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
+        self.outer().finish(at)?;
+        self.programs.finish(at)
+    }
+
+    fn effects(&self) -> BTreeMap<&'static str, u64> {
+        self.outer.effects()
+    }
+
+    fn history(&self) -> String {
+        self.outer.history()
+    }
+}

@@ -1,0 +1,331 @@
+//! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
+
+use crate::cluster::executables::USUAL_PATH;
+use crate::cluster::nodes_of::ProgramsAsNodes;
+use crate::cluster::scene::ProgramScene;
+use crate::cluster::switches::{PREEMPT, SwitchPlan};
+use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
+use crate::kernel::{
+    ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
+};
+use crate::platform::function::sys_start::{Launch, ProgramMain};
+use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+/// The time from the end of a program to its restart.
+const RESTART: &str = "restart-millis";
+/// The share of writes to a stream that arrive in two pieces.
+const SPLIT: &str = "split-percent";
+/// Whether written data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
+const WRITE_BACK: &str = "write-back-micros";
+const MOST_NODES: usize = 64;
+
+pub(crate) fn nanos(time: Duration) -> Nanos {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
+}
+
+fn instances_key(program: &ProgramSpec) -> String {
+    format!("instances.{}", program.name)
+}
+
+impl Cluster {
+    /// Returns the time from the heal to the end of a run.
+    pub(crate) fn settle_time(&self) -> Nanos {
+        let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
+        let usual = Duration::from_secs(if has_clients || !self.crashes.audits.is_empty() { 60 } else { 10 });
+        nanos(self.times.settle.unwrap_or(usual).max(self.judges.longest_wait() + Duration::from_millis(1)))
+    }
+
+    /// Returns every number of the workload with its range.
+    fn ranges(&self) -> BTreeMap<String, RangeInclusive<u64>> {
+        let own = [(RESTART, 1..=60_000), (SPLIT, 0..=100), (PREEMPT, 0..=100), (WRITE_BACK, 0..=60_000_000)];
+        let named =
+            own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
+        named
+            .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
+            .collect()
+    }
+
+    /// Checks the names of the programs, and the number of their instances.
+    pub(crate) fn check_names(&self) -> Result<(), String> {
+        let mut names = BTreeSet::new();
+        for ProgramSpec { name, instances, .. } in &self.programs {
+            if name.is_empty()
+                || !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
+                || name.len() > 60
+            {
+                return Err(format!(
+                    "`{name}` is not a host name: use up to 60 lower-case letters, digits and hyphens"
+                ));
+            }
+            if *instances == 0 || !names.insert(name) {
+                return Err(format!("the program `{name}` has to be added once, with at least one instance"));
+            }
+        }
+        let nodes = self.nodes().count();
+        if !(1..=MOST_NODES).contains(&nodes) {
+            return Err(format!(
+                "the cluster has {nodes} instances of programs, and needs 1 to {MOST_NODES}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn check(&self, plan: &Plan) -> Result<(), String> {
+        self.check_names()?;
+        self.check_order()?;
+        let nodes = self.nodes().count();
+        if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
+            return Err(format!(
+                "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
+            ));
+        }
+        let ranges = self.ranges();
+        if let Some(name) = plan.workload.keys().find(|name| !ranges.contains_key(*name)) {
+            return Err(format!("the cluster has no number `{name}`"));
+        }
+        match ranges.iter().find(|(name, range)| {
+            !plan.workload.get(*name).map_or(*name == PREEMPT, |value| range.contains(value))
+        }) {
+            Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
+            None => Ok(()),
+        }
+    }
+
+    fn host_name(&self, node: u8, program: &ProgramSpec, instance: u8) -> String {
+        if self.outer.is_some() { format!("n{node}") } else { format!("{}-{instance}", program.name) }
+    }
+
+    fn node_setup(&self, plan: &Plan, node: u8, program: &ProgramSpec, instance: u8) -> NodeSetup {
+        let host = self.host_name(node, program, instance);
+        let is_executable = matches!(program.main, ProgramMain::Executable(_));
+        let replace = |text: &str| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
+        let expand = |text: &String| {
+            if !is_executable {
+                return replace(text);
+            }
+            let address = crate::kernel::node_address(node).to_string();
+            Vec::from_iter(text.split("${").map(|part| replace(part).replace("{address}", &address)))
+                .join("${")
+        };
+        let contents = |path: &String, bytes: &Vec<u8>| match program.templates.contains(path) {
+            true => expand(&String::from_utf8_lossy(bytes).into_owned()).into_bytes(),
+            false => bytes.clone(),
+        };
+        let mut environment = BTreeMap::from([
+            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
+            ("HOME", WORKING_DIRECTORY.to_owned()),
+            ("HOSTNAME", host.clone()),
+            (INSTANCE, instance.to_string()),
+            ("TZ", "UTC0".to_owned()),
+        ]);
+        // Judges take the time of a line for the time of what it reports.
+        environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
+        environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
+        environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
+        let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
+            let (mut main, mut name, mut path) = (main.clone(), program.name.to_owned(), None);
+            if let ProgramMain::Executable(given) = &mut main {
+                *given = self
+                    .executables
+                    .locate(program, given)
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned();
+                name.clone_from(given);
+                path = (!environment.contains_key("PATH")).then(|| format!("PATH={USUAL_PATH}"));
+            }
+            Rc::new(Launch {
+                main,
+                arguments: [name].into_iter().chain(arguments.iter().map(expand)).collect(),
+                environment: environment
+                    .iter()
+                    .map(|(name, value)| format!("{name}={value}"))
+                    .chain(path)
+                    .collect(),
+            })
+        };
+        let setup = |arguments: &Vec<String>| match &program.setup.main {
+            // It never runs again after a success, and commands such as `mkdir` leave their work to a later sync.
+            Some(ProgramMain::Executable(command)) => {
+                let path =
+                    self.executables.locate(program, command).unwrap_or_default().display().to_string();
+                let shell = ["-c", "\"$@\" && /bin/sync", "setup", &path].map(str::to_owned);
+                launch_of(&ProgramMain::Executable("/bin/sh".to_owned()), &[&shell[..], arguments].concat())
+            }
+            _ => launch_of(&program.main, arguments),
+        };
+        let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
+        let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
+        let absolute = |path: &String| {
+            if path.starts_with('/') { path.clone() } else { format!("{WORKING_DIRECTORY}/{path}") }
+        };
+        NodeSetup {
+            node,
+            role: program.role,
+            audit: audit
+                .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
+            launch: is_present.then(|| launch_of(&program.main, &program.arguments)),
+            preparation: program.setup.arguments.as_ref().map(setup),
+            preparation_after_loss: program.setup.arguments_after_loss.as_ref().map(setup),
+            files: program
+                .files
+                .iter()
+                .map(|(path, bytes)| (absolute(path), contents(path, bytes)))
+                .collect(),
+        }
+    }
+
+    /// Returns the scene of a plan, and the state that its kernels share.
+    pub(crate) fn scene_and_state(
+        &self,
+        plan: &Plan,
+        seed: u64,
+    ) -> Result<(Box<dyn Scene>, Rc<ClusterState>), String> {
+        let Some(outer) = &self.outer else {
+            let programs = self.program_scene(plan)?;
+            let state = programs.state.clone();
+            return Ok((Box::new(programs), state));
+        };
+        if self.times.boots_once {
+            return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
+        }
+        let ranges = self.ranges();
+        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
+        let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
+        let (programs, scene) = (self.program_scene(&with(own))?, outer.scenario.scene(&with(other), seed)?);
+        let state = programs.state.clone();
+        Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
+    }
+
+    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+        self.check(plan)?;
+        let nodes = self
+            .nodes()
+            .zip(0..)
+            .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
+        let nodes = Vec::from_iter(nodes);
+        let state = ClusterState {
+            names: self.node_names(),
+            files: FileSettings {
+                machine_paths: self.visible_paths()?,
+                root_certificates: self.root_certificates.clone(),
+                has_write_back: plan.workload[WRITE_BACK] > 0,
+                file_system: self.crashes.file_system,
+                crash_rules: self.crash_rules(self.crashes.file_system).into(),
+                crash_points: crate::cluster::crash_points::CrashPointPlan::of(plan)?,
+            },
+            supervision: SupervisionRules {
+                readiness: self.readiness(&nodes),
+                warm_up: nanos(self.times.warm_up),
+                restart_delay: plan.workload[RESTART] * MILLI,
+                allows_panics: self.allows_panics,
+                allows_crash_loops: self.outer.is_some(),
+                growth: self.growth,
+            },
+            calendar: self.calendar(&plan.schedule)?,
+            network: self.network_settings(),
+            split_percent: plan.workload[SPLIT],
+            switches: SwitchPlan::of(plan)?,
+            ..ClusterState::default()
+        };
+        Ok(ProgramScene::new(self, state, nodes, plan.schedule.end))
+    }
+}
+
+impl Scenario for Cluster {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.outer
+            .as_ref()
+            .map_or("unmodified programs as the nodes of a cluster", |outer| outer.scenario.about())
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        let draws = Draws::new("cluster", seed);
+        let nodes = self.nodes().take(MOST_NODES).zip(0..);
+        let targets: Vec<u8> = nodes
+            .filter(|((program, _), _)| program.role == ProgramRole::Server)
+            .map(|(_, node)| node)
+            .collect();
+        let start = nanos(self.times.warm_up);
+        let mix = FaultMix {
+            nodes: self.nodes().take(MOST_NODES).count() as u8,
+            targets: &targets,
+            families: &self.families,
+            window: start..start + nanos(self.times.faults),
+            settle: self.settle_time(),
+        };
+        let Plan { mut workload, mut schedule } = match &self.outer {
+            Some(outer) => outer.scenario.plan(seed),
+            None => Plan { workload: BTreeMap::new(), schedule: mix.schedule(&draws) },
+        };
+        let mut draw = draws.of("programs");
+        self.add_kills(&mut schedule, &mix, &mut draw);
+        self.add_crashes_in_starts(&mut schedule, &draws);
+        if self.times.boots_once {
+            self.spare_boot(&mut schedule);
+        }
+        let splits = self.families.contains(&FaultFamily::Messages);
+        workload.extend([
+            (PREEMPT.to_owned(), self.draw_preemption(&draws)),
+            (RESTART.to_owned(), draw.one_of(&[10, 100, 1_000])),
+            (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
+            (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 1, 1])),
+        ]);
+        workload
+            .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
+        for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
+            let span = (range.end() - range.start()).min(u64::MAX - 1);
+            workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));
+        }
+        Plan { workload, schedule }
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        let mut plan = self.plan(seed);
+        let calm = [(PREEMPT, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
+        plan.workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
+        self.scope_of(plan)
+    }
+
+    fn calm(&self) -> BTreeMap<String, u64> {
+        let mut calm: BTreeMap<_, _> =
+            self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect();
+        calm.insert(RESTART.to_owned(), 100);
+        calm.extend(self.outer.iter().flat_map(|outer| outer.scenario.calm()));
+        calm
+    }
+
+    fn probes(&self) -> Vec<Probe> {
+        let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        declared
+            .iter()
+            .map(|name| Probe { name, meaning: "an assertion that has to be true in some run" })
+            .chain(self.outer.iter().flat_map(|outer| outer.scenario.probes()))
+            .collect()
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        let nodes = self.nodes().take(MOST_NODES).zip(0..);
+        nodes.map(|((program, instance), node)| self.host_name(node, program, instance)).collect()
+    }
+
+    fn executor(&self) -> Option<&dyn PlanExecutor> {
+        Some(self)
+    }
+
+    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        Ok(self.scene_and_state(plan, seed)?.0)
+    }
+}

@@ -1,0 +1,128 @@
+//! When the servers of a cluster count as ready, which programs wait for them, and how long that takes.
+
+use crate::cluster::boot::BOOT_SEED;
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::{NodeSetup, ProgramRole, ReadySign, RunReadiness};
+use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
+use seedfast_sim::trace::{Actor, EventKind, Memory, TraceReader};
+use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
+use std::time::Duration;
+
+/// The simulated time in which all servers have to become ready.
+const LONGEST_BOOT: Duration = Duration::from_secs(120);
+/// The number of lines that are shown of a server that does not.
+const LAST_LINES: usize = 15;
+
+impl Cluster {
+    /// Counts the server that was added last as ready once it has printed a line that contains `text`. Clients start
+    /// only when every instance has been ready.
+    ///
+    /// # Panics
+    /// If the program that was added last is not a server.
+    #[track_caller]
+    pub fn ready_on_line(self, text: impl Into<String>) -> Self {
+        self.ready_on(ReadySign::Line(text.into()))
+    }
+
+    /// Like [`ready_on_line`](Self::ready_on_line), once it listens on this port of TCP or has bound it for UDP.
+    #[track_caller]
+    pub fn ready_on_port(self, port: u16) -> Self {
+        self.ready_on(ReadySign::Port(port))
+    }
+
+    #[track_caller]
+    fn ready_on(mut self, sign: ReadySign) -> Self {
+        assert_eq!(self.last().role, ProgramRole::Server, "only a server can be ready");
+        self.last().ready = Some(sign);
+        self.changed()
+    }
+
+    /// Delays the first start of the program that was added last until all instances of `server` have been ready.
+    ///
+    /// # Panics
+    /// If no program was added yet.
+    #[track_caller]
+    pub fn starts_after(mut self, server: &'static str) -> Self {
+        self.last().starts_after.push(server);
+        self.changed()
+    }
+
+    /// Boots the servers once without faults, and extends the [warm-up](Self::warm_up) to the time that they need to be
+    /// ready. Call it last. It does nothing if no server has a sign of readiness.
+    ///
+    /// # Errors
+    /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the last
+    /// lines of that server.
+    pub fn warm_up_until_ready(mut self) -> Result<Self, String> {
+        self.check_order()?;
+        if self.programs.iter().all(|program| program.ready.is_none()) {
+            return Ok(self);
+        }
+        let (least, families, preempts) = (self.times.warm_up, self.families.clone(), self.preempts);
+        let boots_once = std::mem::take(&mut self.times.boots_once);
+        self.times.ends_when_ready = true;
+        self = self.faults([]).warm_up(least.max(LONGEST_BOOT));
+        let needed = self.measure_boot()?;
+        (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
+        self.times.boots_once = boots_once;
+        // The margin is for the seeds whose messages and disks are a little slower.
+        Ok(self.warm_up(least.max(Duration::from_millis(needed.as_millis() as u64 * 5 / 4 + 1))))
+    }
+
+    fn measure_boot(&self) -> Result<Duration, String> {
+        let (mut plan, mut trace) = (self.calm_start_of(&self.plan(BOOT_SEED)), Memory::default());
+        plan.schedule.end = self.times.warm_up.as_nanos() as u64;
+        let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut trace)?.outcome;
+        let Some(broken) = outcome.broken else { return Ok(Duration::from_nanos(outcome.sim_nanos)) };
+        let what = broken.violation.what;
+        let node = self.node_names().iter().position(|name| what.split(':').next() == Some(name));
+        let events = TraceReader::new(&trace.0).into_iter().flatten().map_while(Result::ok);
+        let events = events.filter(|event| node.is_none_or(|node| event.who == Actor::Node(node as u8)));
+        let lines = Vec::from_iter(events.filter_map(|event| match event.what {
+            EventKind::Observe { kind, bytes } if kind == ObservationKind::LOG.0 => {
+                Some(String::from_utf8_lossy(bytes))
+            }
+            _ => None,
+        }));
+        let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ");
+        Err(format!("the servers do not start, even without faults; {what}. Its last lines:\n    {last}"))
+    }
+
+    /// Checks that each program waits only for servers that can become ready.
+    pub(crate) fn check_order(&self) -> Result<(), String> {
+        for ProgramSpec { name, starts_after, .. } in &self.programs {
+            let (mut awaited, mut seen) = (starts_after.clone(), Vec::new());
+            while let Some(next) = awaited.pop() {
+                if next == *name {
+                    return Err(format!("`{name}` waits for itself: remove one step of the order of starts"));
+                }
+                let server =
+                    self.programs.iter().find(|server| server.name == next && server.ready.is_some());
+                let server = server
+                    .ok_or_else(|| format!("`{name}` starts after `{next}`: state when that is ready"))?;
+                if !seen.contains(&next) {
+                    seen.push(next);
+                    awaited.extend(&server.starts_after);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn readiness(&self, nodes: &[NodeSetup]) -> RunReadiness {
+        let servers = |is_wanted: &dyn Fn(&str) -> bool| -> PeerSet {
+            let present = self.nodes().zip(nodes).filter(|(_, setup)| setup.launch.is_some());
+            let wanted = present.filter(|((server, _), _)| server.ready.is_some() && is_wanted(server.name));
+            wanted.map(|(_, setup)| NodeId(setup.node)).collect()
+        };
+        let awaited_by = |program: &ProgramSpec| {
+            servers(&|server| program.role != ProgramRole::Server || program.starts_after.contains(&server))
+        };
+        RunReadiness {
+            signs: self.nodes().map(|(program, _)| program.ready.clone()).collect(),
+            awaited: self.nodes().map(|(program, _)| awaited_by(program)).collect(),
+            pending: servers(&|_| true).into(),
+            ends_the_run: self.times.ends_when_ready,
+        }
+    }
+}

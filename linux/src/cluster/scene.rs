@@ -1,0 +1,215 @@
+//! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
+
+use crate::cluster::antithesis;
+use crate::cluster::history::RecordedHistory;
+use crate::cluster::{Cluster, RunObserver};
+use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
+use crate::platform::sys_space::leave_nodes;
+use seedfast_boundary::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};
+use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// One incarnation of a node.
+struct NodeProcess(Rc<RefCell<Kernel>>);
+
+impl Process for NodeProcess {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        self.0.borrow_mut().turn(now, input, out);
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        kernel::describe(kind, frame)
+    }
+}
+
+pub(crate) struct ProgramScene {
+    pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
+    pub(crate) state: Rc<ClusterState>,
+    /// `None` if the cluster has no judges, so that no line has to be kept.
+    judge: Option<LogJudge>,
+    observers: Vec<RunObserver>,
+    history: RecordedHistory,
+    has_clients: bool,
+    /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
+    is_complete: bool,
+    healed: Option<Instant>,
+    settle: Nanos,
+    end: Instant,
+}
+
+impl ProgramScene {
+    pub(crate) fn new(cluster: &Cluster, state: ClusterState, nodes: Vec<NodeSetup>, end: Nanos) -> Self {
+        let clients = nodes.iter().filter(|node| {
+            (node.role != ProgramRole::Server && node.launch.is_some()) || node.audit.is_some()
+        });
+        state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
+        let state = Rc::new(state);
+        let has_clients = !state.unfinished.borrow().is_empty();
+        let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());
+        let kernels: Vec<_> =
+            nodes.into_iter().map(|node| Rc::new(RefCell::new(Kernel::new(node, state.clone())))).collect();
+        state.kernels.replace(kernels.iter().map(Rc::downgrade).collect());
+        ProgramScene {
+            has_clients,
+            is_complete,
+            kernels,
+            state,
+            judge: (!cluster.judges.is_empty() && !cluster.times.ends_when_ready)
+                .then(|| LogJudge::new(&cluster.judges)),
+            observers: cluster.observers.iter().map(|create| create()).collect(),
+            history: RecordedHistory::default(),
+            healed: None,
+            settle: cluster.settle_time(),
+            end: Instant::from_nanos(end),
+        }
+    }
+
+    /// Continues a boot with the settings and the clients of a scene that has not begun.
+    pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
+        of_seed.state.take_progress(&self.state);
+        for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
+            kernel.borrow_mut().adopt(&unbooted.borrow());
+        }
+        (self.state, self.end) = (of_seed.state, of_seed.end);
+    }
+
+    pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
+        &self.kernels[usize::from(node.0)]
+    }
+
+    /// Judges whether the threads of a program wait for each other, or asks for a second run that can decide it.
+    fn judge_locks(&self) -> Result<(), Violation> {
+        let mut deadlock = None;
+        for (node, kernel) in self.kernels.iter().enumerate() {
+            match kernel.borrow_mut().deadlock() {
+                Ok(found) => deadlock = deadlock.or(found),
+                Err(locks) => self.state.findings.suspect_locks.borrow_mut().push((node, locks)),
+            }
+        }
+        deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
+    }
+
+    /// Names a server that has never been ready, although it did not wait for another.
+    fn judge_readiness(&self) -> Result<(), Violation> {
+        let readiness = &self.state.supervision.readiness;
+        for (name, node) in self.state.names.iter().zip(0..) {
+            if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
+                return Err(Violation {
+                    invariant: "ready".into(),
+                    what: format!("{name}: has never {sign}"),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the judge, with the statics loaded that its closures expect.
+    fn judge(&mut self) -> Option<&mut LogJudge> {
+        self.judge.as_mut().inspect(|_| leave_nodes())
+    }
+}
+
+impl Scene for ProgramScene {
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        Box::new(NodeProcess(self.kernel(node).clone()))
+    }
+
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        self.kernel(node).borrow_mut().format()
+    }
+
+    fn replacement_devices(&mut self, node: NodeId, _lost: &[Geometry]) -> Formatted {
+        self.kernel(node).borrow_mut().lose_disk()
+    }
+
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        self.kernel(node).borrow_mut().redraw(entropy);
+    }
+
+    fn power_lost(&mut self, node: NodeId) {
+        self.kernel(node).borrow_mut().lose_power();
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.state.is_healed.set(true);
+        if self.is_complete {
+            self.healed = Some(at);
+            self.judge().into_iter().for_each(|judge| judge.healed(at));
+        }
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        for observer in &mut self.observers {
+            leave_nodes();
+            observer(seen)?;
+        }
+        let is_unjudged = self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes());
+        if is_unjudged || !matches!(seen.kind, VIOLATION | ANTITHESIS | ObservationKind::LOG) {
+            return Ok(());
+        }
+        let (text, name) = (String::from_utf8_lossy(seen.bytes), &self.state.names[usize::from(seen.node.0)]);
+        let violation = |invariant: &str, what: &str| {
+            Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}") })
+        };
+        match seen.kind {
+            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| violation(invariant, what)),
+            ANTITHESIS => {
+                let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
+                self.state
+                    .findings
+                    .declared
+                    .borrow_mut()
+                    .extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
+                assertion.failure().map_or(Ok(()), |what| violation(&assertion.message, &what))
+            }
+            _ => {
+                self.history.line(seen.at, seen.node, &text).or_else(|what| violation("history", &what))?;
+                let (Seen { at, node, incarnation, .. }, name) = (seen, name.clone());
+                self.judge().map_or(Ok(()), |judge| {
+                    judge.line(LogLine { at, node, name, incarnation, text: text.into() })
+                })
+            }
+        }
+    }
+
+    fn progress(&self) -> Progress {
+        if self.state.supervision.readiness.ends_the_run
+            && self.state.supervision.readiness.pending.get().is_empty()
+        {
+            return Progress::Done;
+        }
+        let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
+        if self.has_clients && self.state.unfinished.borrow().is_empty() && !is_waiting {
+            Progress::Done
+        } else {
+            Progress::Continue
+        }
+    }
+
+    fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
+        leave_nodes();
+        if self.state.supervision.readiness.ends_the_run {
+            return self.judge_readiness();
+        }
+        let locks = self.judge_locks();
+        self.history.judge(&self.state.names)?;
+        // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
+        if let Some((node, _)) = self.state.unfinished.borrow().first() {
+            if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
+                return locks;
+            }
+            self.judge_readiness()?;
+            let (name, waited) =
+                (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
+            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");
+            return Err(Violation { invariant: "clients finish".into(), what });
+        }
+        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+    }
+
+    fn history(&self) -> String {
+        self.history.json_lines()
+    }
+}

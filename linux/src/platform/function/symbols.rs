@@ -1,0 +1,66 @@
+//! The functions of well-known libraries that the diagnosis recognises, from the symbol table of the executable.
+
+use crate::platform::sys_space::sys_inspect::{entry_address, glibc_mutex_lock};
+use elf::ElfStream;
+use elf::endian::NativeEndian;
+use std::collections::BTreeMap;
+use std::fs::File;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KnownFunction {
+    LockMutex,
+    LockForReading,
+    LockForWriting,
+    LockParkingLot,
+    CloneWaker,
+}
+
+/// The ends of their paths, which both of Rust's manglings spell alike.
+const PATHS: [(&str, KnownFunction); 7] = [
+    ("5Mutex14lock_contended", KnownFunction::LockMutex),
+    ("6RwLock14read_contended", KnownFunction::LockForReading),
+    ("6RwLock15write_contended", KnownFunction::LockForWriting),
+    ("8RawMutex9lock_slow", KnownFunction::LockParkingLot),
+    ("11clone_waker", KnownFunction::CloneWaker),
+    ("13clone_arc_raw", KnownFunction::CloneWaker),
+    ("7runtime4park5clone", KnownFunction::CloneWaker),
+];
+
+#[derive(Default)]
+struct KnownSymbols {
+    functions: BTreeMap<usize, KnownFunction>,
+    /// The addresses of the constants that contain pointers.
+    relocated: std::ops::Range<usize>,
+}
+
+thread_local! {
+    /// Thread-local storage is not swapped with the statics.
+    static SYMBOLS: KnownSymbols = read().unwrap_or_default();
+}
+
+fn read() -> Option<KnownSymbols> {
+    let mut elf = ElfStream::<NativeEndian, _>::open_stream(File::open("/proc/self/exe").ok()?).ok()?;
+    let base = entry_address() - elf.ehdr.e_entry as usize;
+    let section = *elf.section_header_by_name(".data.rel.ro").ok()??;
+    let (symbols, names) = elf.symbol_table().ok()??;
+    let mut functions = BTreeMap::from([(glibc_mutex_lock(), KnownFunction::LockMutex)]);
+    for symbol in symbols.iter().filter(|symbol| symbol.st_symtype() == elf::abi::STT_FUNC) {
+        let name = names.get(symbol.st_name as usize).unwrap_or_default();
+        // The older mangling appends a hash, and the optimiser may append a suffix.
+        let name = name.rsplit_once("17h").or(name.split_once('.')).map_or(name, |(path, _)| path);
+        let known = PATHS.iter().find(|(path, _)| name.ends_with(path));
+        functions.extend(known.map(|(_, function)| (base + symbol.st_value as usize, *function)));
+    }
+    let start = base + section.sh_addr as usize;
+    Some(KnownSymbols { functions, relocated: start..start + section.sh_size as usize })
+}
+
+/// Identifies the function that begins at an address.
+pub(crate) fn known_function(address: usize) -> Option<KnownFunction> {
+    SYMBOLS.with(|symbols| symbols.functions.get(&address).copied())
+}
+
+/// Returns the addresses of the executable's constants that contain pointers.
+pub(crate) fn relocated_constants() -> std::ops::Range<usize> {
+    SYMBOLS.with(|symbols| symbols.relocated.clone())
+}

@@ -1,0 +1,282 @@
+//! The real mappings behind those of programs. The model chooses every address, and the real kernel provides the pages.
+#![expect(unsafe_code, reason = "memory is mapped by address")]
+
+use crate::kernel::{CallResult, CallStop};
+use crate::platform::executable::sys_process::{RealProcess, go_home};
+use crate::platform::executable::sys_shared::MEMORY_FILE_NAME;
+use crate::platform::function::sys_thread::raw_call;
+use libc::*;
+use std::cell::{Cell, OnceCell};
+use std::fs::File;
+use std::ops::Range;
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+/// The addresses that the nodes of a cluster divide among their mappings. Linux loads executables above them.
+pub(crate) const MAPPED: Range<usize> = 0x4000_0000_0000..0x5500_0000_0000;
+/// An executable has all of [`MAPPED`], and these addresses for its own code, its break and what it requests by address.
+pub(crate) const LOW: Range<usize> = 0x1_0000..0x100_0000_0000;
+const RESERVATION: i32 = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
+
+/// Makes a real call whose first two arguments are the start and the length of a range.
+///
+/// # Safety
+/// The caller must own all memory that the call changes.
+unsafe fn on_range(number: i64, range: &Range<usize>, [c, d, e, f]: [usize; 4]) -> CallResult<()> {
+    // SAFETY: this is the caller's promise.
+    let result = unsafe { raw_call(number, [range.start, range.len(), c, d, e, f]) };
+    if result < 0 { Err(CallStop::Errno(-result as i32)) } else { Ok(()) }
+}
+
+/// Whether the process has mapped all of a range.
+pub(crate) fn is_mapped(range: &Range<usize>) -> bool {
+    // SAFETY: with this flag, the call only checks the range.
+    unsafe { on_range(SYS_msync, range, [MS_ASYNC as usize, 0, 0, 0]).is_ok() }
+}
+
+/// The addresses in which one program maps memory. What it has not mapped is inaccessible.
+pub(crate) struct MappingArea {
+    range: Range<usize>,
+    /// The program's heap, in which it may protect and discard pages too.
+    heap: Range<usize>,
+    has_protected_heap: bool,
+    /// [`LOW`] for an executable, and empty for a function.
+    low: Range<usize>,
+    /// Whether it lies in the process that outlasts its program.
+    is_at_home: bool,
+}
+
+impl MappingArea {
+    /// Reserves a range, unless a part of it is in use.
+    ///
+    /// # Safety
+    /// `heap` must be mapped, and belong to the same program.
+    pub(crate) unsafe fn reserve(
+        range: Range<usize>,
+        heap: Range<usize>,
+        is_at_home: bool,
+    ) -> CallResult<Self> {
+        // SAFETY: the mapping replaces nothing.
+        unsafe { on_range(SYS_mmap, &range, [0, (RESERVATION | MAP_FIXED_NOREPLACE) as usize, 0, 0])? };
+        Ok(MappingArea { range, heap, has_protected_heap: false, low: 0..0, is_at_home })
+    }
+
+    /// Empties the addresses of an executable in its process.
+    pub(crate) fn of_executable(process: &RealProcess) -> CallResult<Self> {
+        process.enter();
+        let mut area =
+            MappingArea { range: MAPPED, heap: 0..0, has_protected_heap: false, low: LOW, is_at_home: false };
+        area.unmap(&MAPPED).and(area.unmap(&LOW)).map(|()| area)
+    }
+
+    /// Returns the copy that a fork of its process has.
+    pub(crate) fn fork(&self) -> Self {
+        MappingArea {
+            range: self.range(),
+            heap: self.heap.clone(),
+            low: self.low.clone(),
+            is_at_home: false,
+            ..*self
+        }
+    }
+
+    /// Returns the parts of a range that lie in the area.
+    pub(crate) fn parts_of(&self, range: &Range<usize>) -> [Range<usize>; 2] {
+        [&self.low, &self.range].map(|own| range.start.max(own.start)..range.end.min(own.end))
+    }
+
+    pub(crate) fn range(&self) -> Range<usize> {
+        self.range.clone()
+    }
+
+    pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
+        self.parts_of(range).contains(range)
+    }
+
+    pub(crate) fn is_heap(&self, range: &Range<usize>) -> bool {
+        self.heap.start <= range.start && range.end <= self.heap.end
+    }
+
+    fn call(&mut self, number: i64, range: &Range<usize>, arguments: [usize; 4]) -> CallResult<()> {
+        assert!(self.contains(range) || self.is_heap(range), "the memory belongs to the program");
+        // SAFETY: the range belongs to the program, and the simulator keeps no reference to it between calls.
+        unsafe { on_range(number, range, arguments) }
+    }
+
+    /// Maps zeros, or a file from an offset, in place of what was there.
+    pub(crate) fn map(
+        &mut self,
+        range: &Range<usize>,
+        protection: i32,
+        is_shared: bool,
+        file: Option<(&SharedPages, u64)>,
+    ) -> CallResult<()> {
+        let (source, fd, offset) =
+            file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file().as_raw_fd(), offset));
+        let flags = source | MAP_FIXED | MAP_NORESERVE | if is_shared { MAP_SHARED } else { MAP_PRIVATE };
+        self.call(SYS_mmap, range, [protection as usize, flags as usize, fd as usize, offset as usize])
+    }
+
+    pub(crate) fn unmap(&mut self, range: &Range<usize>) -> CallResult<()> {
+        if range.is_empty() { Ok(()) } else { self.map(range, PROT_NONE, false, None) }
+    }
+
+    pub(crate) fn protect(&mut self, range: &Range<usize>, protection: i32) -> CallResult<()> {
+        self.has_protected_heap |= self.is_heap(range);
+        self.call(SYS_mprotect, range, [protection as usize, 0, 0, 0])
+    }
+
+    /// Carries out `MADV_DONTNEED` or `MADV_REMOVE`.
+    pub(crate) fn discard(&mut self, range: &Range<usize>, advice: i32) -> CallResult<()> {
+        self.call(SYS_madvise, range, [advice as usize, 0, 0, 0])
+    }
+
+    /// Extends a mapping where it is, or moves it to a range that does not overlap it.
+    pub(crate) fn remap(&mut self, from: &Range<usize>, to: &Range<usize>) -> CallResult<()> {
+        assert!(self.contains(to), "the memory belongs to the program");
+        if from.start != to.start {
+            self.call(SYS_mremap, from, [to.len(), (MREMAP_MAYMOVE | MREMAP_FIXED) as usize, to.start, 0])?;
+            return self.unmap(from);
+        }
+        let added = from.end..to.end;
+        self.call(SYS_munmap, &added, [0; 4])?;
+        self.call(SYS_mremap, from, [to.len(), 0, 0, 0]).or_else(|stop| self.unmap(&added).and(Err(stop)))
+    }
+}
+
+impl Drop for MappingArea {
+    fn drop(&mut self) {
+        if !self.is_at_home {
+            return;
+        }
+        go_home();
+        if self.has_protected_heap {
+            self.protect(&self.heap.clone(), PROT_READ | PROT_WRITE).expect("the heap is mapped");
+        }
+        self.call(SYS_munmap, &self.range(), [0; 4]).expect("the area is mapped");
+    }
+}
+
+/// The contents of a mapped file, as a sparse file in the real machine's memory.
+///
+/// It has the length of the simulated file, so that an access beyond the end raises a real `SIGBUS`.
+/// A file of the machine is its own contents, and is opened for reading when they are first needed.
+pub(crate) struct SharedPages {
+    file: OnceCell<File>,
+    machine_path: Option<PathBuf>,
+    length: Cell<u64>,
+}
+
+/// Raises the soft limit of descriptors, because a run may map more files than it usually allows.
+pub(crate) fn raise_descriptor_limit() {
+    let mut limit = rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the limit is complete.
+    unsafe {
+        if getrlimit(RLIMIT_NOFILE, &mut limit) == 0 {
+            setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: limit.rlim_max, ..limit });
+        }
+    }
+}
+
+impl SharedPages {
+    pub(crate) fn new() -> Option<Self> {
+        // SAFETY: the name is terminated, and the descriptor has no other owner.
+        unsafe {
+            let create = || memfd_create(MEMORY_FILE_NAME.as_ptr(), MFD_CLOEXEC);
+            let mut fd = create();
+            if fd < 0 {
+                raise_descriptor_limit();
+                fd = create();
+            }
+            (fd >= 0).then(|| SharedPages {
+                file: File::from_raw_fd(fd).into(),
+                machine_path: None,
+                length: Cell::new(0),
+            })
+        }
+    }
+
+    pub(crate) fn of_machine(path: PathBuf, length: u64) -> Self {
+        SharedPages { file: OnceCell::new(), machine_path: Some(path), length: Cell::new(length) }
+    }
+
+    pub(crate) fn machine_path(&self) -> Option<&Path> {
+        self.machine_path.as_deref()
+    }
+
+    /// Returns the real file, unless the machine does not allow reading it.
+    pub(crate) fn open(&self) -> Option<&File> {
+        if self.file.get().is_none() {
+            self.file.set(File::open(self.machine_path()?).ok()?).ok()?;
+        }
+        self.file.get()
+    }
+
+    fn file(&self) -> &File {
+        self.open().expect("a file is opened before it is used")
+    }
+
+    /// Calls `read` with the whole contents, without copying them.
+    pub(crate) fn with_bytes<T>(&self, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
+        let (length, fd) = (self.length() as usize, self.open()?.as_raw_fd() as usize);
+        // SAFETY: no program runs meanwhile, and no reference outlasts the mapping.
+        unsafe {
+            let start = usize::try_from(raw_call(
+                SYS_mmap,
+                [0, length, PROT_READ as usize, MAP_PRIVATE as usize, fd, 0],
+            ))
+            .ok()?;
+            let result = read(std::slice::from_raw_parts(start as *const u8, length));
+            on_range(SYS_munmap, &(start..start + length), [0; 4]).ok().and(result)
+        }
+    }
+
+    /// Opens the test's executable, which can only be read.
+    pub(crate) fn of_executable() -> Option<Self> {
+        let file = File::open("/proc/self/exe").ok()?;
+        Some(SharedPages {
+            length: Cell::new(file.metadata().ok()?.len()),
+            file: file.into(),
+            machine_path: None,
+        })
+    }
+
+    pub(crate) fn length(&self) -> u64 {
+        self.length.get()
+    }
+
+    pub(crate) fn set_length(&self, length: u64) {
+        if self.length.replace(length) != length {
+            self.file().set_len(length).expect("a file in memory can have any length");
+        }
+    }
+
+    /// Reads a range, as far as it lies within the file.
+    pub(crate) fn read(&self, at: u64, to: &mut [u8]) {
+        let length = to.len().min(self.length().saturating_sub(at) as usize);
+        self.file().read_exact_at(&mut to[..length], at).expect("the range is within the file");
+    }
+
+    pub(crate) fn write(&self, at: u64, bytes: &[u8]) {
+        self.file().write_all_at(bytes, at).expect("the machine has memory for a mapped file");
+    }
+
+    /// Replaces a range with zeros.
+    pub(crate) fn clear(&self, range: Range<u64>) {
+        if range.is_empty() {
+            return;
+        }
+        let (mode, length) = (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.end - range.start);
+        // SAFETY: the call takes no memory.
+        unsafe { fallocate(self.file().as_raw_fd(), mode, range.start as i64, length as i64) };
+    }
+
+    /// Returns the first range from an offset that may contain other bytes than zeros.
+    pub(crate) fn next_data(&self, from: u64) -> Option<Range<u64>> {
+        // SAFETY: the call takes no memory.
+        let seek = |from: u64, what| unsafe { lseek(self.file().as_raw_fd(), from as i64, what) };
+        let start = u64::try_from(seek(from, SEEK_DATA)).ok()?;
+        Some(start..seek(start, SEEK_HOLE) as u64)
+    }
+}

@@ -1,0 +1,61 @@
+//! Lends a thread of a function to a child process, until that executes another program or ends.
+//!
+//! The child continues on the same coroutine while its parent is suspended. What it overwrites there is restored.
+#![expect(unsafe_code, reason = "a suspended thread is copied and restored")]
+
+use super::AddressSpace;
+use crate::platform::function::sys_statics::{SavedStatics, Statics};
+use crate::platform::function::sys_thread::{Fiber, NodeShared};
+use std::{ptr, slice};
+
+/// A thread of a function as it was when it created a child.
+pub(crate) struct LentThread {
+    thread: usize,
+    fiber: Fiber,
+    memory: LentMemory,
+}
+
+enum LentMemory {
+    /// After `vfork`, the frames of the trap, from which the child returns first.
+    Frames(Vec<u8>),
+    /// After `fork`, what the real fork has not copied because it lies in the simulator's memory.
+    Shared(Box<NodeShared>, SavedStatics),
+}
+
+impl AddressSpace {
+    /// Saves a thread that is suspended in the call that creates the child.
+    pub(crate) fn lend_thread(&mut self, thread: usize, shares_memory: bool) -> Box<LentThread> {
+        self.mappings.enter();
+        // SAFETY: neither value owns anything, and the frames lie on the thread's stack.
+        unsafe {
+            let fiber = self.fibers[thread].read();
+            let memory = if shares_memory {
+                let lowest = fiber.registers.stack;
+                let length = fiber.trapped_stack.min(fiber.stack.end).saturating_sub(lowest);
+                LentMemory::Frames(slice::from_raw_parts(lowest as *const u8, length).to_vec())
+            } else {
+                let statics = (*self.loader).statics.of(Statics::FIRST_NODE + self.node).clone();
+                LentMemory::Shared(Box::new(self.shared.read()), statics)
+            };
+            Box::new(LentThread { thread, fiber, memory })
+        }
+    }
+
+    /// Restores the thread in the parent.
+    pub(crate) fn return_thread(&mut self, LentThread { thread, fiber, memory }: LentThread) {
+        self.mappings.enter();
+        // SAFETY: everything returns to where it was read, and the child never runs there again.
+        unsafe {
+            match memory {
+                LentMemory::Frames(frames) => {
+                    ptr::copy_nonoverlapping(frames.as_ptr(), fiber.registers.stack as *mut u8, frames.len());
+                }
+                LentMemory::Shared(shared, statics) => {
+                    *self.shared = NodeShared { clock: *self.clock(), ..*shared };
+                    *(*self.loader).statics.of(Statics::FIRST_NODE + self.node) = statics;
+                }
+            }
+            self.fibers[thread].write(fiber);
+        }
+    }
+}
