@@ -41,7 +41,7 @@ pub(super) fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
 impl Kernel {
     /// Prints the bytes in `scratch`.
     pub(super) fn print(&mut self, console: ConsoleKind) {
-        let kind = match (console, self.scratch.split_first()) {
+        let kind = match (console, self.caller.scratch.split_first()) {
             (_, None) => return,
             (ConsoleKind::Observations, Some((kind, bytes))) => {
                 return self.out.observe(ObservationKind(*kind), |to| to.extend_from_slice(bytes));
@@ -50,7 +50,7 @@ impl Kernel {
             _ => ObservationKind::LOG,
         };
         let (line, mut is_ready) = (&mut self.program.lines[console as usize], false);
-        for piece in self.scratch.split_inclusive(|byte| *byte == b'\n') {
+        for piece in self.caller.scratch.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
                 self.out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
@@ -72,8 +72,8 @@ impl Kernel {
     pub(super) fn flush_console(&mut self) {
         for console in [ConsoleKind::Output, ConsoleKind::Errors] {
             if !self.program.lines[console as usize].is_empty() {
-                self.scratch.clear();
-                self.scratch.push(b'\n');
+                self.caller.scratch.clear();
+                self.caller.scratch.push(b'\n');
                 self.print(console);
             }
         }

@@ -41,15 +41,15 @@ calls! { |kernel, _|
     SYS_times(to: Address) => {
         let used = kernel.processor_time() / CLOCK_TICK;
         if to != 0 {
-            kernel.put_fields(to, size_of::<tms>(), &[(0, &used.to_ne_bytes())])?;
+            kernel.caller.put_fields(to, size_of::<tms>(), &[(0, &used.to_ne_bytes())])?;
         }
-        Ok((kernel.now() / CLOCK_TICK) as i64)
+        Ok((kernel.caller.now() / CLOCK_TICK) as i64)
     };
 }
 
 impl Kernel {
     pub(super) fn fill_randomly(&mut self, to: usize, length: usize) -> CallResult {
-        for chunk in self.space.bytes(to, length)?.chunks_mut(8) {
+        for chunk in self.caller.writable(to, length)?.chunks_mut(8) {
             chunk.copy_from_slice(&self.random.next().to_le_bytes()[..chunk.len()]);
         }
         Ok(length as i64)
@@ -65,11 +65,12 @@ impl Kernel {
             (offset_of!(utsname, machine), b"x86_64"),
             (offset_of!(utsname, domainname), b"(none)"),
         ];
-        self.put_fields(to, size_of::<utsname>(), &fields)
+        self.caller.put_fields(to, size_of::<utsname>(), &fields)
     }
 
     fn put_system_info(&mut self, to: usize) -> CallResult {
-        let (uptime, memory) = (self.now().div_ceil(1_000_000_000).to_ne_bytes(), MEMORY.to_ne_bytes());
+        let (uptime, memory) =
+            (self.caller.now().div_ceil(1_000_000_000).to_ne_bytes(), MEMORY.to_ne_bytes());
         let fields = [
             (offset_of!(sysinfo, uptime), &uptime[..]),
             (offset_of!(sysinfo, totalram), &memory),
@@ -77,7 +78,7 @@ impl Kernel {
             (offset_of!(sysinfo, procs), &[2]),
             (offset_of!(sysinfo, mem_unit), &[1]),
         ];
-        self.put_fields(to, size_of::<sysinfo>(), &fields)
+        self.caller.put_fields(to, size_of::<sysinfo>(), &fields)
     }
 
     fn put_usage(&mut self, scope: UsageScope, to: usize) -> CallResult {
@@ -85,11 +86,11 @@ impl Kernel {
             UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => (self.processor_time(), RESIDENT >> 10),
             UsageScope::RUSAGE_CHILDREN => (0, 0),
         };
-        self.put_fields(
+        self.caller.put_fields(
             to,
             size_of::<rusage>(),
             &[(offset_of!(rusage, ru_maxrss), &resident.to_ne_bytes())],
         )?;
-        self.put_duration(to, used, MICRO)
+        self.caller.put_duration(to, used, MICRO)
     }
 }

@@ -10,6 +10,7 @@
 //! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
 
 mod arguments;
+mod caller;
 mod calls;
 mod console;
 mod crash_points;
@@ -33,6 +34,7 @@ mod supervisor;
 mod threads;
 mod time;
 mod unix;
+mod waits;
 
 pub(crate) use calls::{call_name, pseudo};
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
@@ -49,9 +51,11 @@ pub(crate) use supervisor::{
 pub(crate) use time::{is_in_page, read_clock};
 
 use crate::platform::sys_space::AddressSpace;
+use caller::Caller;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;
+use waits::{Awaited, CallPhase, CallState};
 
 /// The id of the first process of every program. Its threads and its children have the following ones.
 pub(crate) const PROCESS_ID: i64 = 1_000;
@@ -82,8 +86,8 @@ impl SystemCall {
 pub(crate) enum CallStop {
     /// It failed with this error number.
     Errno(i32),
-    /// It has to be attempted again.
-    Wait,
+    /// It has to be attempted again after this event, at its deadline, or when a signal arrives.
+    Wait(Awaited),
     /// It asks for something that is not simulated, which the text names.
     Refused(&'static str),
     /// It passes this value, or these bits, which the vocabulary does not model.
@@ -94,37 +98,6 @@ pub(crate) enum CallStop {
 
 pub(crate) type CallResult<T = i64> = Result<T, CallStop>;
 
-/// The progress of a call that waits.
-#[derive(Clone, Copy, Debug, Default)]
-struct CallState {
-    /// The number of steps that are done. Their meaning depends on the call.
-    stage: u8,
-    /// The number of bytes that were transferred.
-    progress: usize,
-    /// The length of a write that waits for its sync.
-    synced_bytes: u32,
-    /// When the call's timeout expires.
-    deadline: Option<u64>,
-    /// The call continues only after this turn and at this time.
-    paused: Option<(u64, u64)>,
-    /// The call continues only when this task of the disk has ended.
-    ticket: Option<u64>,
-    /// When the timeout of `recvmmsg` expires.
-    batch_end: Option<u64>,
-    /// The object that stays open for the call, and the descriptor by which the call named it.
-    held: Option<(Option<i32>, descriptors::ObjectId)>,
-}
-
-impl CallState {
-    fn next_attempt(&self) -> Option<u64> {
-        match (self.ticket, self.paused) {
-            (Some(_), _) => None,
-            (_, Some((_, until))) => Some(until),
-            _ => self.deadline,
-        }
-    }
-}
-
 /// Returns the first of two deadlines.
 #[inline(always)]
 fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
@@ -134,14 +107,9 @@ fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
     }
 }
 
-/// Everything that ends with the program. The threads, signals, timers and attributes are those of the current process.
+/// What the processes of a program share, beside their open objects.
 #[derive(Default)]
 struct RunningProgram {
-    threads: threads::ThreadTable,
-    descriptors: descriptors::DescriptorTable,
-    signals: signals::SignalTable,
-    timers: time::timers::SignalTimers,
-    process: process::ProcessAttributes,
     processes: processes::ProcessTable,
     segments: Vec<memory::segments::MemorySegment>,
     semaphores: processes::SemaphoreTable,
@@ -155,12 +123,10 @@ struct RunningProgram {
 /// The state of the current turn.
 #[derive(Default)]
 struct KernelTurn {
-    number: u64,
     /// The monotonic clock at its beginning.
     began: u64,
     incarnation: Incarnation,
-    /// Whether a call that waits might complete now.
-    has_changed: bool,
+
     /// Whether it ends although a thread is ready, so that the next one has to follow at once.
     is_cut_short: bool,
     /// Whether the points of preemption are still those of a boot. They are renewed with the first draws of the seed.
@@ -173,20 +139,19 @@ struct KernelTurn {
 pub(crate) struct Kernel {
     setup: NodeSetup,
     cluster: Rc<ClusterState>,
-    space: AddressSpace,
+    caller: Caller,
+    objects: descriptors::ObjectTable,
     program: RunningProgram,
     supervisor: supervisor::Supervisor,
     crash_points: crash_points::CrashPoints,
     network: network::NetworkStack,
     files: files::NodeFiles,
     turn: KernelTurn,
-    /// The state of the call that is being attempted.
-    call: CallState,
+
     random: Random,
     /// The world's outbox, during a turn.
     out: Outbox,
-    /// The bytes that a call transfers.
-    scratch: Vec<u8>,
+
     locks: diagnosis::LockWatch,
     /// `None` outside a diagnostic replay.
     diagnosis: Option<Box<diagnosis::NodeDiagnosis>>,
@@ -195,7 +160,8 @@ pub(crate) struct Kernel {
 impl Kernel {
     pub(crate) fn new(setup: NodeSetup, cluster: Rc<ClusterState>) -> Self {
         Kernel {
-            space: AddressSpace::new(setup.node),
+            caller: Caller::new(AddressSpace::new(setup.node)),
+            objects: descriptors::ObjectTable::default(),
             files: files::NodeFiles::default(),
             setup,
             cluster,
@@ -204,10 +170,10 @@ impl Kernel {
             crash_points: crash_points::CrashPoints::default(),
             network: network::NetworkStack::default(),
             turn: KernelTurn::default(),
-            call: CallState::default(),
+
             random: Random::from_seed(0),
             out: Outbox::new(true),
-            scratch: Vec::new(),
+
             locks: diagnosis::LockWatch::default(),
             diagnosis: None,
         }
@@ -238,8 +204,8 @@ impl Kernel {
             return;
         }
         std::mem::swap(&mut self.out, out);
-        self.turn.number += 1;
-        let (clock, monotonic) = (self.space.clock(), now.monotonic.as_nanos());
+        self.caller.turn += 1;
+        let (clock, monotonic) = (self.caller.clock(), now.monotonic.as_nanos());
         // Readings advance the clock by a nanosecond each, so it may be ahead of the world's.
         clock.monotonic =
             if matches!(input, Input::Start(_)) { monotonic } else { monotonic.max(clock.monotonic) };
@@ -273,7 +239,7 @@ impl Kernel {
         // It does not matter here whether a signal ends the program.
         let _ = self.expire_timers();
         self.supervise();
-        self.turn.has_changed = true;
+        self.objects.has_changed = true;
         self.run_threads();
         self.switch_to(processes::FIRST_PROCESS);
         self.check_ready_port();
@@ -290,7 +256,7 @@ impl Kernel {
             self.descriptors_deadline(),
             self.network.deadline(),
             self.supervisor.deadline(),
-            std::mem::take(&mut self.turn.is_cut_short).then(|| self.now() + 1),
+            std::mem::take(&mut self.turn.is_cut_short).then(|| self.caller.now() + 1),
         ];
         if let Some(due) = deadlines.into_iter().fold(None, earlier)
             && self.turn.timer.is_none_or(|set| due < set)
@@ -300,70 +266,20 @@ impl Kernel {
         }
     }
 
-    /// The reading of the monotonic clock.
-    #[inline]
-    fn now(&mut self) -> u64 {
-        self.space.clock().monotonic
-    }
-
-    /// Waits until `timeout` nanoseconds after the first attempt, or forever without one. Returns when they are over.
-    #[inline]
-    fn wait_at_most(&mut self, timeout: Option<u64>) -> CallResult<()> {
-        let now = self.now();
-        match timeout.map(|timeout| *self.call.deadline.get_or_insert(now.saturating_add(timeout))) {
-            Some(deadline) if deadline <= now => Ok(()),
-            _ => Err(CallStop::Wait),
-        }
-    }
-
-    /// Continues the call in a later turn, at least `nanos` from now.
-    fn pause(&mut self, nanos: u64) -> CallStop {
-        self.call.paused = Some((self.turn.number, self.now() + nanos));
-        CallStop::Wait
-    }
-
     /// Returns when the call's pause is over and its task of the disk has succeeded.
     #[inline]
     fn may_continue(&mut self) -> CallResult<()> {
-        if let Some((turn, until)) = self.call.paused {
-            if turn == self.turn.number || self.now() < until {
-                return Err(CallStop::Wait);
+        if let Some((turn, until)) = self.caller.call.paused {
+            if turn == self.caller.turn || self.caller.now() < until {
+                return Err(CallStop::Wait(Awaited::Time));
             }
-            self.call.paused = None;
+            self.caller.call.paused = None;
         }
-        if let Some(ticket) = self.call.ticket {
-            let result = self.files.take_result(ticket).ok_or(CallStop::Wait)?;
-            self.call.ticket = None;
+        if let Some(ticket) = self.caller.call.ticket {
+            let result = self.files.take_result(ticket).ok_or(CallStop::Wait(Awaited::Disk))?;
+            self.caller.call.ticket = None;
             result.map_err(CallStop::Errno)?;
         }
         Ok(())
-    }
-
-    /// Reads `N` bytes of the program's memory.
-    #[inline]
-    fn get<const N: usize>(&mut self, address: usize) -> CallResult<[u8; N]> {
-        Ok((*self.space.bytes(address, N)?).try_into().expect("the length was requested"))
-    }
-
-    fn get_u32(&mut self, address: usize) -> CallResult<u32> {
-        self.get(address).map(u32::from_ne_bytes)
-    }
-
-    fn get_word(&mut self, address: usize) -> CallResult<usize> {
-        self.get(address).map(usize::from_ne_bytes)
-    }
-
-    /// Writes to the program's memory.
-    #[inline]
-    fn put(&mut self, address: usize, bytes: &[u8]) -> CallResult<()> {
-        self.space.writable(address, bytes.len())?.copy_from_slice(bytes);
-        Ok(())
-    }
-
-    /// Writes a structure of `length` bytes that consists of zeros and of these values at their offsets.
-    fn put_fields(&mut self, address: usize, length: usize, fields: &[(usize, &[u8])]) -> CallResult {
-        self.space.writable(address, length)?.fill(0);
-        fields.iter().try_for_each(|(offset, bytes)| self.put(address + offset, bytes))?;
-        Ok(0)
     }
 }

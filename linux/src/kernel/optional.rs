@@ -14,12 +14,12 @@ calls! { |kernel, _|
     /// A program has no capabilities.
     SYS_capget(header: Address, sets: Address) => match kernel.capability_bytes(header) {
         Ok(_) | Err(Errno(EINVAL)) if sets == 0 => Ok(0),
-        length => kernel.put_fields(sets, length?, &[]),
+        length => kernel.caller.put_fields(sets, length?, &[]),
     };
     /// A program has no capabilities.
     SYS_capset(header: Address, sets: Address) => {
         let length = kernel.capability_bytes(header)?;
-        if kernel.space.bytes(sets, length)?.iter().all(|byte| *byte == 0) { Ok(0) } else { Err(Errno(EPERM)) }
+        if kernel.caller.bytes(sets, length)?.iter().all(|byte| *byte == 0) { Ok(0) } else { Err(Errno(EPERM)) }
     };
     /// A program has no capabilities.
     SYS_mount() => Err(Errno(EPERM));
@@ -73,12 +73,12 @@ pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
 impl Kernel {
     /// Returns the length of the sets of capabilities. An unknown version is replaced with the newest.
     fn capability_bytes(&mut self, header: usize) -> CallResult<usize> {
-        let version = self.get_u32(header)?;
+        let version = self.caller.get_u32(header)?;
         if !CAPABILITY_VERSIONS.contains(&version) {
-            return self.put(header, &CAPABILITY_VERSIONS[2].to_ne_bytes()).and(Err(Errno(EINVAL)));
+            return self.caller.put(header, &CAPABILITY_VERSIONS[2].to_ne_bytes()).and(Err(Errno(EINVAL)));
         }
-        let process = self.get_u32(header + 4)? as i32;
-        if self.program.threads.by_id(process).is_err() {
+        let process = self.caller.get_u32(header + 4)? as i32;
+        if self.caller.process.threads.by_id(process).is_err() {
             self.named_process(process)?;
         }
         Ok(if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 })

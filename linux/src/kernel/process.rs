@@ -7,6 +7,7 @@ use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
 use super::processes::ProcessIds;
 use super::{CallResult, Kernel, USER_ID, pseudo};
+use crate::kernel::Caller;
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -64,7 +65,7 @@ calls! { |kernel, thread|
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
     /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.
     SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.named_process(process)?.own {
-        id if id == kernel.process_id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
+        id if id == kernel.caller.process.id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
     };
     /// A setting that is ignored can be read back.
@@ -107,10 +108,10 @@ fn keep_ids(ids: &[i32]) -> CallResult {
     if ids.iter().all(|id| [-1, USER_ID as i32].contains(id)) { Ok(0) } else { Err(Errno(EPERM)) }
 }
 
-impl Kernel {
+impl Caller {
     /// Returns the soft and the hard limit of a resource.
     pub(super) fn limits(&self, resource: u32) -> [u64; 2] {
-        self.program.process.limits.get(&resource).copied().unwrap_or(match resource {
+        self.process.attributes.limits.get(&resource).copied().unwrap_or(match resource {
             RLIMIT_NOFILE => [65_536, 1 << 20],
             RLIMIT_SIGPENDING => [65_536; 2],
             RLIMIT_STACK => [8 << 20, RLIM_INFINITY],
@@ -121,46 +122,50 @@ impl Kernel {
     pub(super) fn soft_limit(&self, resource: u32) -> u64 {
         self.limits(resource)[0]
     }
+}
 
+impl Kernel {
     fn exchange_limit(
         &mut self,
         resource: LimitedResource,
         new: Option<usize>,
         old: Option<usize>,
     ) -> CallResult {
-        let former = self.limits(resource as u32);
+        let former = self.caller.limits(resource as u32);
         if let Some(new) = new {
-            let (soft, hard) = (self.get_word(new)? as u64, self.get_word(new + 8)? as u64);
+            let (soft, hard) = (self.caller.get_word(new)? as u64, self.caller.get_word(new + 8)? as u64);
             match resource as u32 {
                 _ if soft > hard => return Err(Errno(EINVAL)),
                 _ if hard > former[1] => return Err(Errno(EPERM)),
-                resource => self.program.process.limits.insert(resource, [soft, hard]),
+                resource => self.caller.process.attributes.limits.insert(resource, [soft, hard]),
             };
             self.limit_heap();
         }
-        old.map_or(Ok(()), |old| self.put(old, former.map(u64::to_ne_bytes).as_flattened())).map(|()| 0)
+        old.map_or(Ok(()), |old| self.caller.put(old, former.map(u64::to_ne_bytes).as_flattened()))
+            .map(|()| 0)
     }
 
     fn put_ids(&mut self, places: [usize; 3]) -> CallResult {
-        places.into_iter().try_for_each(|to| self.put(to, &USER_ID.to_ne_bytes())).map(|()| 0)
+        places.into_iter().try_for_each(|to| self.caller.put_value(to, USER_ID)).map(|()| 0)
     }
 
     fn control_process(&mut self, thread: usize, option: ProcessOption, word: usize) -> CallResult {
         use ProcessOption as O;
-        let stored =
-            |kernel: &Self, option| kernel.program.process.settings.get(&option).map(|word| *word as i64);
+        let stored = |kernel: &Self, option| {
+            kernel.caller.process.attributes.settings.get(&option).map(|word| *word as i64)
+        };
         let put_stored = |kernel: &mut Self, option| {
-            kernel.put(word, &(stored(kernel, option).unwrap_or(0) as i32).to_ne_bytes()).map(|()| 0)
+            kernel.caller.put(word, &(stored(kernel, option).unwrap_or(0) as i32).to_ne_bytes()).map(|()| 0)
         };
         match option {
             O::PR_SET_NAME => {
-                let name = self.space.string(word)?;
+                let name = self.caller.string(word)?;
                 self.set_thread_name(thread, &name[..name.len().min(NAME - 1)]);
                 Ok(0)
             }
             O::PR_GET_NAME => {
                 let name = self.thread_name(thread).to_vec();
-                self.put_fields(word, NAME, &[(0, &name)])
+                self.caller.put_fields(word, NAME, &[(0, &name)])
             }
             O::PR_GET_PDEATHSIG => put_stored(self, O::PR_SET_PDEATHSIG),
             O::PR_GET_CHILD_SUBREAPER => put_stored(self, O::PR_SET_CHILD_SUBREAPER),
@@ -193,7 +198,7 @@ impl Kernel {
             | O::PR_SET_NO_NEW_PRIVS
             | O::PR_SET_THP_DISABLE
             | O::PR_SET_TIMERSLACK => {
-                self.program.process.settings.insert(option, word);
+                self.caller.process.attributes.settings.insert(option, word);
                 Ok(0)
             }
         }

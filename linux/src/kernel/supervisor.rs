@@ -183,8 +183,11 @@ fn crash_cause(signal: i32) -> &'static str {
 impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
-        let warm_up_ends =
-            if self.turn.incarnation.0 == 1 { self.now() + self.cluster.supervision.warm_up } else { 0 };
+        let warm_up_ends = if self.turn.incarnation.0 == 1 {
+            self.caller.now() + self.cluster.supervision.warm_up
+        } else {
+            0
+        };
         self.discard_processes();
         self.supervisor =
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
@@ -197,7 +200,7 @@ impl Kernel {
             (1, _) => self.cluster.supervision.warm_up,
             _ => self.cluster.supervision.restart_delay,
         };
-        self.supervisor.start_at = self.setup.launch.is_some().then_some(self.now() + delay);
+        self.supervisor.start_at = self.setup.launch.is_some().then_some(self.caller.now() + delay);
     }
 
     /// Discards what a loss of power destroys.
@@ -213,7 +216,7 @@ impl Kernel {
     }
 
     pub(super) fn supervise(&mut self) {
-        let now = self.now();
+        let now = self.caller.now();
         if self.supervisor.kill_at.is_some_and(|at| at <= now) {
             self.kill("SIGKILL");
         }
@@ -269,7 +272,7 @@ impl Kernel {
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {
-                    let at = self.now() + GRACE;
+                    let at = self.caller.now() + GRACE;
                     self.supervisor.kill_at.get_or_insert(at);
                 }
                 self.notice(format_args!("received signal {signal}"));
@@ -301,8 +304,8 @@ impl Kernel {
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
         let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
         // Clients expect the servers to be up after the warm-up.
-        if self.now() < self.supervisor.warm_up_ends {
-            self.supervisor.start_at = Some(self.now());
+        if self.caller.now() < self.supervisor.warm_up_ends {
+            self.supervisor.start_at = Some(self.caller.now());
         }
         stop
     }
@@ -354,7 +357,7 @@ impl Kernel {
             );
         } else if was_preparing {
             // A preparation that was killed just before its end may fail from then on, although its work is done.
-            (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.now()), true);
+            (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.caller.now()), true);
         } else if status != 0
             && !was_asked
             && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
@@ -375,7 +378,7 @@ impl Kernel {
     /// Whether the first process of a server ends during the warm-up, while its children run.
     fn leaves_daemon(&mut self) -> bool {
         self.cluster.supervision.readiness.has_sign(self.setup.node)
-            && self.now() < self.supervisor.warm_up_ends
+            && self.caller.now() < self.supervisor.warm_up_ends
             && self.has_other_processes()
     }
 
@@ -393,7 +396,7 @@ impl Kernel {
         self.release_files();
         self.close_all();
         self.discard_processes();
-        let start_at = restarts.then_some(self.now() + self.cluster.supervision.restart_delay);
+        let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,
             next_crash: self.supervisor.next_crash,
@@ -405,7 +408,7 @@ impl Kernel {
     }
 
     pub(super) fn panic(&mut self, text: usize, length: usize) -> CallResult {
-        let text = String::from_utf8_lossy(self.space.bytes(text, length)?).into_owned();
+        let text = String::from_utf8_lossy(self.caller.bytes(text, length)?).into_owned();
         if self.cluster.supervision.allows_panics {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
@@ -435,14 +438,16 @@ impl Kernel {
     /// Reports a process of an executable that a fault or an abort ends.
     pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
         let name = self
+            .caller
+            .process
             .space
             .launch()
             .arguments
             .first()
             .and_then(|path| path.rsplit('/').next())
             .unwrap_or_default();
-        let what = format!("{} (process {} `{name}`)", crash_cause(signal), self.process_id());
-        self.stop_at(self.program.signals.caller, "crash", &what);
+        let what = format!("{} (process {} `{name}`)", crash_cause(signal), self.caller.process.id());
+        self.stop_at(self.caller.process.signals.caller, "crash", &what);
         Ended
     }
 

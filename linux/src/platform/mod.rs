@@ -4,4 +4,5 @@ pub(crate) mod executable;
 pub(crate) mod function;
 pub(crate) mod processor;
 pub(crate) mod sys_mappings;
+pub(crate) mod sys_plain;
 pub(crate) mod sys_space;

@@ -19,7 +19,7 @@ use crate::platform::function::sys_thread::{self, ClockPage, Fiber, JobControl, 
 use crate::platform::function::sys_traps;
 use crate::platform::processor::sites::CodeSite;
 use crate::platform::sys_mappings::{MAPPED, MappingArea};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ffi::c_void;
 use std::ops::Range;
@@ -133,20 +133,24 @@ pub(crate) fn leave_nodes() {
     }
 }
 
-/// The memory and the threads of the program on one node.
-pub(crate) struct AddressSpace {
-    node: usize,
-    loader: *mut Loader,
+/// What the processes of a node have in common, and its programs pass on to each other.
+struct FunctionThreads {
     shared: *mut NodeShared,
     /// The threads by number. These are raw pointers because the threads change their own.
     fibers: Vec<*mut Fiber>,
-
     /// The addresses that are left for stacks which do not fit into a slot.
     long_stacks: Range<usize>,
     /// The countdowns to which its threads point.
     countdowns: Option<Rc<[Cell<u32>]>>,
+}
+
+/// The memory and the threads of one process.
+pub(crate) struct AddressSpace {
+    node: usize,
+    loader: *mut Loader,
+    shared: *mut NodeShared,
+    function: Rc<RefCell<FunctionThreads>>,
     launch: Option<Rc<Launch>>,
-    /// The mappings of the current process, and its threads if it runs an executable.
     pub(crate) mappings: MappingTable,
     pub(crate) image: Option<Box<ProcessImage>>,
 }
@@ -156,18 +160,26 @@ impl AddressSpace {
     pub(crate) fn new(node: u8) -> Self {
         let (heap, clock) = (NodeHeap::new(0..0), ClockPage::default());
         let shared = Box::into_raw(Box::new(NodeShared { heap, clock, keys: KeyTable::EMPTY }));
-        let (fibers, loader) = (Vec::new(), LOADER.get());
+        let function = FunctionThreads { shared, fibers: Vec::new(), long_stacks: 0..0, countdowns: None };
         AddressSpace {
             node: node.into(),
-            loader,
+            loader: LOADER.get(),
             shared,
-            fibers,
-
-            long_stacks: 0..0,
-            countdowns: None,
+            function: Rc::new(RefCell::new(function)),
             launch: None,
             mappings: MappingTable::default(),
             image: None,
+        }
+    }
+
+    /// Returns an empty space for another process of the same node.
+    pub(crate) fn on_same_node(&self) -> Self {
+        AddressSpace {
+            function: self.function.clone(),
+            launch: self.launch.clone(),
+            mappings: MappingTable::default(),
+            image: None,
+            ..*self
         }
     }
 
@@ -210,17 +222,18 @@ impl AddressSpace {
             loader.statics.reset(Statics::FIRST_NODE + self.node);
             (shared.heap, shared.keys) = (NodeHeap::new(self.part(HEAP)), KeyTable::EMPTY);
         }
-        (self.long_stacks, self.countdowns) = (self.part(LONG_STACKS), None);
+        self.function.borrow_mut().long_stacks = self.part(LONG_STACKS);
+        self.function.borrow_mut().countdowns = None;
         // The threads of the former program must not pass their long stacks on.
         // SAFETY: they are never resumed.
-        self.fibers.iter().for_each(|fiber| unsafe { (**fiber).stack = 0..0 });
+        self.function.borrow_mut().fibers.iter().for_each(|fiber| unsafe { (**fiber).stack = 0..0 });
         ThreadEntry::Main(Rc::as_ptr(self.launch.insert(launch)))
     }
 
     /// Returns the stack of a thread, with the length that it requested.
     pub(crate) fn stack_of(&self, thread: usize) -> Range<usize> {
         // SAFETY: no thread of the node runs while the space is borrowed.
-        self.fibers.get(thread).map_or(0..0, |fiber| unsafe { (**fiber).stack.clone() })
+        self.function.borrow_mut().fibers.get(thread).map_or(0..0, |fiber| unsafe { (**fiber).stack.clone() })
     }
 
     /// Prepares the thread with this number, which is unused and at most one above all earlier ones. Returns its
@@ -245,7 +258,7 @@ impl AddressSpace {
                 Entry::Vacant(new) => new.insert(ThreadSlot::adopt(start..start + STACK)?),
             };
             slot.reset(id);
-            let stack = slot.stack(stack, &mut self.long_stacks)?;
+            let stack = slot.stack(stack, &mut self.function.borrow_mut().long_stacks)?;
             let adopted = Registers { stack: stack.end & !63, ..slot.registers };
             let ExecutableLayout { tls: (distance, length), tls_image, .. } = (*loader).control.layout;
             let locals = (adopted.tls - distance) as *mut u8;
@@ -263,9 +276,10 @@ impl AddressSpace {
                 watch: Default::default(),
                 visitor: None,
             };
-            match self.fibers.get(thread) {
+            let fibers = &mut self.function.borrow_mut().fibers;
+            match fibers.get(thread) {
                 Some(former) => former.write(fiber),
-                None => self.fibers.push(Box::into_raw(Box::new(fiber))),
+                None => fibers.push(Box::into_raw(Box::new(fiber))),
             }
             Some((adopted.tls, slot.robust_list))
         }
@@ -292,7 +306,12 @@ impl AddressSpace {
 
     fn countdowns_of(&self, thread: usize) -> *mut *const Cell<u32> {
         // SAFETY: no thread of the node runs while the space is borrowed.
-        unsafe { (*self.fibers[thread]).registers.tls.wrapping_add_signed(countdowns_offset()) as _ }
+        unsafe {
+            (*self.function.borrow_mut().fibers[thread])
+                .registers
+                .tls
+                .wrapping_add_signed(countdowns_offset()) as _
+        }
     }
 
     /// Makes a thread decrement the countdown of each site that it passes. All threads of a program share them.
@@ -302,7 +321,8 @@ impl AddressSpace {
         // SAFETY: no simulated thread is running, and the space keeps the countdowns until the next program starts.
         unsafe {
             (*self.loader).control.patches.add_trampolines();
-            *self.countdowns_of(thread) = self.countdowns.get_or_insert_with(|| countdowns.clone()).as_ptr();
+            let own = self.countdowns_of(thread);
+            *own = self.function.borrow_mut().countdowns.get_or_insert_with(|| countdowns.clone()).as_ptr();
         }
     }
 
@@ -316,7 +336,7 @@ impl AddressSpace {
     #[inline(always)]
     pub(crate) fn resume(&mut self, thread: usize, result: i64) -> SystemCall {
         self.enter();
-        let (fiber, loader) = (self.fibers[thread], self.loader);
+        let (fiber, loader) = (self.function.borrow_mut().fibers[thread], self.loader);
         // SAFETY: the thread is suspended or new, and runs on its own statics.
         unsafe {
             (*loader).statics.load(Statics::FIRST_NODE + self.node);
@@ -433,7 +453,7 @@ impl AddressSpace {
     }
 }
 
-impl Drop for AddressSpace {
+impl Drop for FunctionThreads {
     fn drop(&mut self) {
         // SAFETY: all were allocated as boxes, and the threads are never resumed.
         unsafe {

@@ -128,7 +128,7 @@ impl Kernel {
             Some(Some(handler)) => handler(self, thread, &call.arguments),
             _ => Err(self.undeclared(thread, call)),
         };
-        if matches!(result, Err(CallStop::Wait)) {
+        if matches!(result, Err(CallStop::Wait(_))) {
             self.hold_for(call);
         } else {
             self.release_held();

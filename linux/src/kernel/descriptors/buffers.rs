@@ -1,7 +1,7 @@
 //! Copies between the buffers of a call and the kernel's `scratch`.
 
 use crate::kernel::CallStop::Errno;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller};
 use libc::{EFAULT, EINVAL, UIO_MAXIOV, iovec};
 
 /// Maximum number of bytes that one call transfers (`MAX_RW_COUNT`).
@@ -29,7 +29,7 @@ impl IoBuffers {
     }
 }
 
-impl Kernel {
+impl Caller {
     /// Returns the address and the length of one of the buffers.
     #[inline]
     pub(in crate::kernel) fn buffer(
@@ -67,15 +67,15 @@ impl Kernel {
     #[inline]
     pub(in crate::kernel) fn gather(&mut self, buffers: IoBuffers, most: usize) -> CallResult<usize> {
         self.scratch.clear();
-        let mut skip = self.call.progress;
+        let mut skip = self.call.transferred;
         for index in 0..buffers.count() {
             let (address, length) = self.buffer(buffers, index)?;
             let skipped = skip.min(length);
             skip -= skipped;
             let taken = (length - skipped).min(most.min(LONGEST_TRANSFER) - self.scratch.len());
             self.scratch.extend_from_slice(match buffers {
-                IoBuffers::Staged(_) => &self.program.descriptors.staged[skipped..skipped + taken],
-                _ => self.space.bytes(address + skipped, taken)?,
+                IoBuffers::Staged(_) => &self.staged[skipped..skipped + taken],
+                _ => self.process.space.bytes(address + skipped, taken)?,
             });
         }
         Ok(self.scratch.len())
@@ -84,15 +84,15 @@ impl Kernel {
     /// Copies as much of `scratch` as fits to the buffers, behind the bytes that the call has transferred.
     #[inline]
     pub(in crate::kernel) fn scatter(&mut self, buffers: IoBuffers) -> CallResult {
-        let (mut done, mut skip) = (0, self.call.progress);
+        let (mut done, mut skip) = (0, self.call.transferred);
         for index in 0..buffers.count() {
             let (address, length) = self.buffer(buffers, index)?;
             let skipped = skip.min(length);
             skip -= skipped;
             let bytes = &self.scratch[done..self.scratch.len().min(done + length - skipped)];
             match buffers {
-                IoBuffers::Staged(_) => bytes.clone_into(&mut self.program.descriptors.staged),
-                _ => self.space.writable(address + skipped, bytes.len())?.copy_from_slice(bytes),
+                IoBuffers::Staged(_) => bytes.clone_into(&mut self.staged),
+                _ => self.process.space.writable(address + skipped, bytes.len())?.copy_from_slice(bytes),
             }
             done += bytes.len();
         }

@@ -61,7 +61,10 @@ choices! {
 calls! { |kernel, _|
     SYS_close(fd: Fd) => kernel.linger(fd).and_then(|()| kernel.close_descriptor(fd));
     SYS_close_range(first: Unsigned, last: Unsigned, flags: CloseRangeFlags) => kernel.close_range(first, last, flags);
-    SYS_dup(fd: Fd) => kernel.add_descriptor(kernel.path_object_id(fd)?, 0, false);
+    SYS_dup(fd: Fd) => {
+        let id = kernel.caller.path_object_id(fd)?;
+        kernel.objects.add_descriptor(&mut kernel.caller, id, 0, false)
+    };
     SYS_dup2(fd: Fd, new: Fd) => kernel.duplicate_to(fd, new, false);
     SYS_dup3(fd: Fd, new: Fd, flags: DuplicateFlags) =>
         if fd == new { Err(Errno(EINVAL)) } else { kernel.duplicate_to(fd, new, flags.has(O_CLOEXEC)) };
@@ -78,7 +81,7 @@ impl Kernel {
         if first > last {
             return Err(Errno(EINVAL));
         }
-        let open = self.open_descriptors().map(|(fd, _)| fd);
+        let open = self.caller.open_descriptors().map(|(fd, _)| fd);
         for fd in open.filter(|fd| (first..=last).contains(&(*fd as u32))).collect::<Vec<_>>() {
             match flags.has(CLOSE_RANGE_CLOEXEC) {
                 true => self.set_close_on_exec(fd, true)?,
@@ -89,42 +92,49 @@ impl Kernel {
     }
 
     fn set_close_on_exec(&mut self, fd: i32, closes: bool) -> CallResult {
-        self.program.descriptors.own.descriptors[fd as usize].as_mut().ok_or(Errno(EBADF))?.closes_on_exec =
-            closes;
+        self.caller.process.descriptors.descriptors[fd as usize]
+            .as_mut()
+            .ok_or(Errno(EBADF))?
+            .closes_on_exec = closes;
         Ok(0)
     }
 
     fn duplicate_to(&mut self, fd: i32, new: i32, closes_on_exec: bool) -> CallResult {
-        let id = self.path_object_id(fd)?;
+        let id = self.caller.path_object_id(fd)?;
         if new == fd {
             return Ok(new.into());
         }
-        if new as u64 >= self.soft_limit(RLIMIT_NOFILE) {
+        if new as u64 >= self.caller.soft_limit(RLIMIT_NOFILE) {
             return Err(Errno(EBADF));
         }
         // The new descriptor need not have been open.
         let _ = self.close_descriptor(new);
-        self.add_descriptor(id, new as usize, closes_on_exec)
+        self.objects.add_descriptor(&mut self.caller, id, new as usize, closes_on_exec)
     }
 
     fn fcntl(&mut self, fd: i32, command: usize, argument: usize) -> CallResult {
         use FileCommand as Command;
-        let entry = self.program.descriptors.entry(fd)?;
+        let entry = self.caller.process.descriptors.entry(fd)?;
         let command =
             Command::decode(command).map_err(|stop| if entry.is_path { Errno(EBADF) } else { stop })?;
         let (id, number) = (entry.object, argument as i32);
         match command {
             Command::F_DUPFD | Command::F_DUPFD_CLOEXEC => {
-                if number as u64 >= self.soft_limit(RLIMIT_NOFILE) {
+                if number as u64 >= self.caller.soft_limit(RLIMIT_NOFILE) {
                     return Err(Errno(EINVAL));
                 }
-                self.add_descriptor(id, number as usize, command == Command::F_DUPFD_CLOEXEC)
+                self.objects.add_descriptor(
+                    &mut self.caller,
+                    id,
+                    number as usize,
+                    command == Command::F_DUPFD_CLOEXEC,
+                )
             }
-            Command::F_DUPFD_QUERY => Ok((self.path_object_id(number)? == id).into()),
+            Command::F_DUPFD_QUERY => Ok((self.caller.path_object_id(number)? == id).into()),
             Command::F_GETFD => Ok(entry.closes_on_exec.into()),
             Command::F_SETFD => self.set_close_on_exec(fd, number & FD_CLOEXEC != 0),
             Command::F_GETFL => {
-                let object = self.object(id)?;
+                let object = self.objects.get(id)?;
                 Ok((object.flags | if object.is_nonblocking { O_NONBLOCK } else { 0 }).into())
             }
             _ if entry.is_path => Err(Errno(EBADF)),
@@ -135,7 +145,7 @@ impl Kernel {
             | Command::F_OFD_GETLK
             | Command::F_OFD_SETLK
             | Command::F_OFD_SETLKW => self.lock_record(id, command as i32, argument),
-            Command::F_GETPIPE_SZ => match self.object(id)?.kind {
+            Command::F_GETPIPE_SZ => match self.objects.get(id)?.kind {
                 ObjectKind::Console(_) => Ok(PIPE_CAPACITY as i64),
                 _ => Ok(self.pipe_of(id)?.borrow().capacity as i64),
             },
@@ -145,7 +155,11 @@ impl Kernel {
             Command::F_GETOWN_EX => {
                 let owner = self.object_owner(id);
                 let kind = if owner < 0 { F_OWNER_PGRP } else { owner.signum() * F_OWNER_PID };
-                self.put_fields(argument, 8, &[(0, &kind.to_ne_bytes()), (4, &owner.abs().to_ne_bytes())])
+                self.caller.put_fields(
+                    argument,
+                    8,
+                    &[(0, &kind.to_ne_bytes()), (4, &owner.abs().to_ne_bytes())],
+                )
             }
             // The commands that would set a signal or a lease are refused.
             Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
@@ -156,7 +170,7 @@ impl Kernel {
     }
 
     fn set_status(&mut self, id: ObjectId, flags: StatusFlags) -> CallResult {
-        let object = self.object(id)?;
+        let object = self.objects.get(id)?;
         if flags.has(O_DIRECT) && !matches!(object.kind, ObjectKind::File(_) | ObjectKind::Pipe(_)) {
             return Err(Errno(EINVAL));
         }
@@ -167,17 +181,17 @@ impl Kernel {
     }
 
     fn ioctl(&mut self, fd: i32, request: u32, argument: usize) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         match GenericRequest::decode(request as usize) {
             Ok(GenericRequest::FIONBIO) => {
-                self.object(id)?.is_nonblocking = self.get_u32(argument)? != 0;
+                self.objects.get(id)?.is_nonblocking = self.caller.get_u32(argument)? != 0;
                 Ok(0)
             }
             Ok(GenericRequest::FIOCLEX) => self.set_close_on_exec(fd, true),
             Ok(GenericRequest::FIONCLEX) => self.set_close_on_exec(fd, false),
             Ok(GenericRequest::FIOASYNC) => {
-                let is_on = self.get_u32(argument)? != 0;
-                let object = self.object(id)?;
+                let is_on = self.caller.get_u32(argument)? != 0;
+                let object = self.objects.get(id)?;
                 if is_on && !(object.kind.is_socket() || object.kind.is_pipe()) {
                     return Err(Errno(ENOTTY));
                 }
@@ -190,7 +204,7 @@ impl Kernel {
 
     fn object_ioctl(&mut self, id: ObjectId, request: u32, argument: usize) -> CallResult {
         let is_for_files = FILE_REQUEST_TYPES.contains(&request.to_le_bytes()[1]);
-        let value = match (&self.object(id)?.kind, request.into()) {
+        let value = match (&self.objects.get(id)?.kind, request.into()) {
             (ObjectKind::Pipe(end), FIONREAD) => end.pipe.borrow().unread() as i32,
             (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
@@ -204,7 +218,7 @@ impl Kernel {
             (ObjectKind::Epoll(_) | ObjectKind::Random, _) => return Err(Errno(EINVAL)),
             _ => return Err(Errno(ENOTTY)),
         };
-        self.put(argument, &value.to_ne_bytes()).map(|()| 0)
+        self.caller.put_value(argument, value).map(|()| 0)
     }
 
     fn file_ioctl(&mut self, id: ObjectId, request: u32) -> CallResult<i32> {

@@ -47,16 +47,16 @@ impl EventCounter {
 impl Kernel {
     fn open_counter(&mut self, count: u32, flags: CounterFlags) -> CallResult {
         let counter = EventCounter { count: count.into(), is_semaphore: flags.has(EFD_SEMAPHORE) };
-        self.open_object(ObjectKind::Counter(counter), flags.bits())
+        self.objects.open(&mut self.caller, ObjectKind::Counter(counter), flags.bits())
     }
 
     /// Adds the value in each buffer that the call has not transferred yet.
     pub(super) fn write_counter(&mut self, id: ObjectId, buffers: IoBuffers) -> CallResult {
         let mut written = 0;
-        for index in self.call.progress / size_of::<u64>()..buffers.count() {
-            let result = match self.buffer(buffers, index)? {
+        for index in self.caller.call.transferred / size_of::<u64>()..buffers.count() {
+            let result = match self.caller.buffer(buffers, index)? {
                 (address, 8) => {
-                    self.get_word(address).and_then(|added| self.add_to_counter(id, added as u64))
+                    self.caller.get_word(address).and_then(|added| self.add_to_counter(id, added as u64))
                 }
                 _ => Err(Errno(EINVAL)),
             };
@@ -70,12 +70,12 @@ impl Kernel {
     }
 
     pub(in crate::kernel) fn add_to_counter(&mut self, id: ObjectId, added: u64) -> CallResult<()> {
-        let ObjectKind::Counter(counter) = &mut self.object(id)?.kind else { return Err(Errno(EINVAL)) };
+        let ObjectKind::Counter(counter) = &mut self.objects.get(id)?.kind else { return Err(Errno(EINVAL)) };
         if counter.count > HIGHEST_COUNT.checked_sub(added).ok_or(Errno(EINVAL))? {
             return Err(Errno(EAGAIN));
         }
         counter.count += added;
-        self.wake(id, READABLE);
+        self.objects.wake(id, READABLE);
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use libc::{S_IFCHR, S_IFIFO, S_IFSOCK};
 
 impl Kernel {
     fn kind_of(&self, id: ObjectId) -> Option<&ObjectKind> {
-        self.peek_object(id).map(|object| &object.kind)
+        self.objects.peek(id).map(|object| &object.kind)
     }
 
     /// Describes an object in the user's terms.

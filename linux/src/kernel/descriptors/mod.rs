@@ -18,6 +18,7 @@ use super::poll::{EpollObject, READABLE, WRITABLE};
 use super::ring::RingObject;
 use super::unix::{UnixName, UnixSocket};
 use super::{CallResult, Kernel};
+use crate::kernel::{Awaited, Caller};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -131,8 +132,7 @@ pub(super) struct ProcessDescriptors {
 }
 
 #[derive(Default)]
-pub(super) struct DescriptorTable {
-    pub(super) own: ProcessDescriptors,
+pub(super) struct ObjectTable {
     pub(super) objects: Vec<Option<OpenObject>>,
     /// The Unix sockets that are bound.
     pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
@@ -144,69 +144,41 @@ pub(super) struct DescriptorTable {
     pub(super) watchers: super::files::WatcherList,
     /// The last sequence number. They order the events that `epoll` reports.
     sequence: u64,
-    /// The bytes of [`IoBuffers::Staged`].
-    staged: Vec<u8>,
+    /// Whether a call that waits might complete now.
+    pub(super) has_changed: bool,
 }
 
-impl DescriptorTable {
-    #[inline]
-    pub(super) fn next_sequence(&mut self) -> u64 {
-        self.sequence += 1;
-        self.sequence
-    }
-
+impl ProcessDescriptors {
     #[inline]
     fn entry(&self, fd: i32) -> CallResult<DescriptorEntry> {
-        self.own.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
+        self.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
     }
 
     /// The number of descriptors for which Linux would have allocated room.
     pub(super) fn capacity(&self) -> usize {
-        self.own.descriptors.len().next_power_of_two().max(64)
+        self.descriptors.len().next_power_of_two().max(64)
     }
 }
 
-impl Kernel {
+impl ObjectTable {
     #[inline]
-    pub(super) fn object_id(&self, fd: i32) -> CallResult<ObjectId> {
-        if let Some((Some(named), id)) = self.call.held
-            && named == fd
-        {
-            return Ok(id);
-        }
-        let entry = self.program.descriptors.entry(fd)?;
-        if entry.is_path { Err(Errno(EBADF)) } else { Ok(entry.object) }
-    }
-
-    /// Like [`Self::object_id`], for the calls that accept a descriptor with `O_PATH`.
-    pub(super) fn path_object_id(&self, fd: i32) -> CallResult<ObjectId> {
-        Ok(self.program.descriptors.entry(fd)?.object)
+    pub(super) fn get(&mut self, id: ObjectId) -> CallResult<&mut OpenObject> {
+        self.objects.get_mut(id).and_then(Option::as_mut).ok_or(Errno(EBADF))
     }
 
     #[inline]
-    pub(super) fn object(&mut self, id: ObjectId) -> CallResult<&mut OpenObject> {
-        self.program.descriptors.objects.get_mut(id).and_then(Option::as_mut).ok_or(Errno(EBADF))
+    pub(super) fn peek(&self, id: ObjectId) -> Option<&OpenObject> {
+        self.objects.get(id)?.as_ref()
     }
 
-    #[inline]
-    pub(super) fn peek_object(&self, id: ObjectId) -> Option<&OpenObject> {
-        self.program.descriptors.objects.get(id)?.as_ref()
-    }
-
-    pub(super) fn next_object_id(&self) -> ObjectId {
-        self.program.descriptors.objects.len()
-    }
-
-    pub(super) fn open_descriptors(&self) -> impl Iterator<Item = (i32, ObjectId)> {
-        (0..)
-            .zip(&self.program.descriptors.own.descriptors)
-            .filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
+    pub(super) fn next_id(&self) -> ObjectId {
+        self.objects.len()
     }
 
     /// Notes an event that concerns every watch of an object, if that still exists.
     #[inline]
     pub(super) fn edge(&mut self, id: ObjectId) {
-        if let Ok(object) = self.object(id) {
+        if let Ok(object) = self.get(id) {
             object.edges += 1;
         }
         self.wake(id, READABLE | WRITABLE);
@@ -215,8 +187,8 @@ impl Kernel {
     /// Notes an event that concerns the watches of an object for [`READABLE`], for [`WRITABLE`], or for either.
     #[inline]
     pub(super) fn wake(&mut self, id: ObjectId, events: u32) {
-        let sequence = self.program.descriptors.next_sequence();
-        if let Ok(OpenObject { woken: [readers, writers], .. }) = self.object(id) {
+        let sequence = self.next_sequence();
+        if let Ok(OpenObject { woken: [readers, writers], .. }) = self.get(id) {
             if events & READABLE != 0 {
                 *readers = sequence;
             }
@@ -224,13 +196,120 @@ impl Kernel {
                 *writers = sequence;
             }
         }
-        self.turn.has_changed = true;
+        self.notify(Awaited::Object(id));
+    }
+
+    /// Adds a reference to an object.
+    pub(super) fn retain(&mut self, id: ObjectId) {
+        if let Ok(object) = self.get(id) {
+            object.references += 1;
+        }
+    }
+
+    /// Creates an object with the flags of `open`, and returns its descriptor.
+    pub(super) fn open(&mut self, caller: &mut Caller, kind: ObjectKind, flags: i32) -> CallResult {
+        caller.check_free_descriptor()?;
+        let id = self.create(caller, kind, flags);
+        self.add_descriptor(caller, id, 0, flags & O_CLOEXEC != 0)
+    }
+
+    /// Creates an object to which nothing refers yet.
+    pub(super) fn create(&mut self, caller: &Caller, kind: ObjectKind, flags: i32) -> ObjectId {
+        let id = self.next_id();
+        if matches!(kind, ObjectKind::Timer { .. } | ObjectKind::Ring(_)) {
+            self.active.push(id);
+        }
+        let status = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NONBLOCK);
+        let status = match &kind {
+            kind if kind.is_socket() || kind.is_anonymous() => O_RDWR,
+            _ if flags & O_PATH != 0 => flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW),
+            kind if kind.is_pipe() => status,
+            _ => status | LARGE_FILE,
+        };
+        let is_nonblocking = flags & O_NONBLOCK != 0;
+        self.objects.push(Some(OpenObject {
+            kind,
+            flags: status,
+            is_nonblocking,
+            edges: 0,
+            woken: [0; 2],
+            references: 0,
+            creator: caller.process.attributes.ids.own,
+        }));
+        id
+    }
+
+    /// Makes the first free descriptor from `lowest` on refer to an object.
+    pub(super) fn add_descriptor(
+        &mut self,
+        caller: &mut Caller,
+        object: ObjectId,
+        lowest: usize,
+        closes_on_exec: bool,
+    ) -> CallResult {
+        let (fd, is_path) = (caller.free_descriptor(lowest)?, self.get(object)?.flags & O_PATH != 0);
+        let table = &mut caller.process.descriptors;
+        table.descriptors.resize(table.descriptors.len().max(fd + 1), None);
+        table.descriptors[fd] = Some(DescriptorEntry { object, closes_on_exec, is_path });
+        if lowest <= table.first_free {
+            table.first_free = fd + 1;
+        }
+        self.retain(object);
+        Ok(fd as i64)
+    }
+
+    /// Keeps an object open until the call ends. As in Linux, a waiting call is not affected if `fd` is closed.
+    #[inline]
+    pub(super) fn hold(&mut self, caller: &mut Caller, fd: Option<i32>, id: ObjectId) {
+        if caller.call.held.is_none() {
+            caller.call.held = Some((fd, id));
+            if caller.process.space.image.is_some() {
+                caller.process.descriptors.held.push(id);
+            }
+            self.retain(id);
+        }
+    }
+
+    /// Lets the calls that await an event be attempted again.
+    #[inline]
+    pub(super) fn notify(&mut self, _event: Awaited) {
+        self.has_changed = true;
+    }
+
+    #[inline]
+    pub(super) fn next_sequence(&mut self) -> u64 {
+        self.sequence += 1;
+        self.sequence
+    }
+}
+
+impl Caller {
+    #[inline]
+    pub(super) fn object_id(&self, fd: i32) -> CallResult<ObjectId> {
+        if let Some((Some(named), id)) = self.call.held
+            && named == fd
+        {
+            return Ok(id);
+        }
+        let entry = self.process.descriptors.entry(fd)?;
+        if entry.is_path { Err(Errno(EBADF)) } else { Ok(entry.object) }
+    }
+
+    /// Like [`Self::object_id`], for the calls that accept a descriptor with `O_PATH`.
+    pub(super) fn path_object_id(&self, fd: i32) -> CallResult<ObjectId> {
+        Ok(self.process.descriptors.entry(fd)?.object)
+    }
+
+    pub(super) fn open_descriptors(&self) -> impl Iterator<Item = (i32, ObjectId)> {
+        (0..)
+            .zip(&self.process.descriptors.descriptors)
+            .filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
     }
 
     fn free_descriptor(&self, lowest: usize) -> CallResult<usize> {
-        let table = &self.program.descriptors;
-        let is_free = |fd: &usize| table.own.descriptors.get(*fd).is_none_or(Option::is_none);
-        (lowest.max(table.own.first_free)..self.soft_limit(RLIMIT_NOFILE) as usize)
+        let table = &self.process.descriptors;
+        let is_free = |fd: &usize| table.descriptors.get(*fd).is_none_or(Option::is_none);
+        (lowest.max(table.first_free)..self.soft_limit(RLIMIT_NOFILE) as usize)
             .find(is_free)
             .ok_or(Errno(EMFILE))
     }
@@ -246,114 +325,46 @@ impl Kernel {
         let pair = [first, self.free_descriptor(first + 1)?];
         self.put(to, pair.map(|fd| (fd as i32).to_ne_bytes()).as_flattened())
     }
+}
 
-    /// Creates an object with the flags of `open`, and returns its descriptor.
-    pub(super) fn open_object(&mut self, kind: ObjectKind, flags: i32) -> CallResult {
-        self.check_free_descriptor()?;
-        let id = self.create_object(kind, flags);
-        self.add_descriptor(id, 0, flags & O_CLOEXEC != 0)
-    }
-
-    /// Creates an object to which nothing refers yet.
-    pub(super) fn create_object(&mut self, kind: ObjectKind, flags: i32) -> ObjectId {
-        let (id, table) = (self.next_object_id(), &mut self.program.descriptors);
-        if matches!(kind, ObjectKind::Timer { .. } | ObjectKind::Ring(_)) {
-            table.active.push(id);
-        }
-        let status = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NONBLOCK);
-        let status = match &kind {
-            kind if kind.is_socket() || kind.is_anonymous() => O_RDWR,
-            _ if flags & O_PATH != 0 => flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW),
-            kind if kind.is_pipe() => status,
-            _ => status | LARGE_FILE,
-        };
-        let is_nonblocking = flags & O_NONBLOCK != 0;
-        table.objects.push(Some(OpenObject {
-            kind,
-            flags: status,
-            is_nonblocking,
-            edges: 0,
-            woken: [0; 2],
-            references: 0,
-            creator: self.program.process.ids.own,
-        }));
-        id
-    }
-
-    /// Makes the first free descriptor from `lowest` on refer to an object.
-    pub(super) fn add_descriptor(
-        &mut self,
-        object: ObjectId,
-        lowest: usize,
-        closes_on_exec: bool,
-    ) -> CallResult {
-        let (fd, is_path) = (self.free_descriptor(lowest)?, self.object(object)?.flags & O_PATH != 0);
-        let table = &mut self.program.descriptors;
-        table.own.descriptors.resize(table.own.descriptors.len().max(fd + 1), None);
-        table.own.descriptors[fd] = Some(DescriptorEntry { object, closes_on_exec, is_path });
-        if lowest <= table.own.first_free {
-            table.own.first_free = fd + 1;
-        }
-        self.retain(object);
-        Ok(fd as i64)
-    }
-
+impl Kernel {
     pub(super) fn open_console(&mut self) {
         for (kind, mode) in [
             (ObjectKind::Null, O_RDONLY),
             (ObjectKind::Console(ConsoleKind::Output), O_WRONLY),
             (ObjectKind::Console(ConsoleKind::Errors), O_WRONLY),
         ] {
-            self.open_object(kind, mode).expect("a new program has free descriptors");
+            self.objects.open(&mut self.caller, kind, mode).expect("a new program has free descriptors");
         }
     }
 
     pub(super) fn close_descriptor(&mut self, fd: i32) -> CallResult {
-        let id = self.path_object_id(fd)?;
-        let table = &mut self.program.descriptors;
-        table.own.descriptors[fd as usize] = None;
-        table.own.first_free = table.own.first_free.min(fd as usize);
+        let id = self.caller.path_object_id(fd)?;
+        let table = &mut self.caller.process.descriptors;
+        table.descriptors[fd as usize] = None;
+        table.first_free = table.first_free.min(fd as usize);
         self.drop_process_locks(id);
         self.release(id);
         Ok(0)
     }
 
-    /// Adds a reference to an object.
-    pub(super) fn retain(&mut self, id: ObjectId) {
-        if let Ok(object) = self.object(id) {
-            object.references += 1;
-        }
-    }
-
     /// Removes a reference to an object, and the object with the last one.
     pub(super) fn release(&mut self, id: ObjectId) {
-        let Ok(object) = self.object(id) else { return };
+        let Ok(object) = self.objects.get(id) else { return };
         object.references -= 1;
         if object.references == 0 {
             self.destroy(id);
         }
     }
 
-    /// Keeps an object open until the call ends. As in Linux, a waiting call is not affected if `fd` is closed.
-    #[inline]
-    pub(super) fn hold(&mut self, fd: Option<i32>, id: ObjectId) {
-        if self.call.held.is_none() {
-            self.call.held = Some((fd, id));
-            if self.runs_image() {
-                self.program.descriptors.own.held.push(id);
-            }
-            self.retain(id);
-        }
-    }
-
     /// Releases the object of a call that has ended or was interrupted.
     #[inline]
     pub(super) fn release_held(&mut self) {
-        if let Some((_, id)) = self.call.held.take() {
+        if let Some((_, id)) = self.caller.call.held.take() {
             if self.runs_image()
-                && let Some(index) = self.program.descriptors.own.held.iter().position(|held| *held == id)
+                && let Some(index) = self.caller.process.descriptors.held.iter().position(|held| *held == id)
             {
-                self.program.descriptors.own.held.swap_remove(index);
+                self.caller.process.descriptors.held.swap_remove(index);
             }
             self.release(id);
         }
@@ -367,20 +378,20 @@ impl Kernel {
         if let SYS_read | SYS_readv | SYS_preadv2 | SYS_write | SYS_writev | SYS_pwritev2 | SYS_accept
         | SYS_accept4 | SYS_connect | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_recvfrom
         | SYS_recvmsg | SYS_recvmmsg = call.number
-            && self.call.ticket.is_none()
-            && self.call.paused.is_none()
-            && let Ok(id) = self.object_id(fd)
+            && self.caller.call.ticket.is_none()
+            && self.caller.call.paused.is_none()
+            && let Ok(id) = self.caller.object_id(fd)
         {
-            self.hold(Some(fd), id);
+            self.objects.hold(&mut self.caller, Some(fd), id);
         }
     }
 
     fn destroy(&mut self, id: ObjectId) {
-        let Some(object) = self.program.descriptors.objects[id].take() else { return };
-        self.program.descriptors.active.retain(|active| *active != id);
+        let Some(object) = self.objects.objects[id].take() else { return };
+        self.objects.active.retain(|active| *active != id);
         self.notify_close(id, object.flags);
         self.release_inode(id);
-        self.turn.has_changed = true;
+        self.objects.notify(Awaited::Object(id));
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),
             ObjectKind::Unix(socket) => self.close_unix(*socket),
@@ -393,30 +404,36 @@ impl Kernel {
 
     /// Returns the descriptors with which a child begins.
     pub(super) fn fork_descriptors(&mut self) -> ProcessDescriptors {
-        let descriptors = self.program.descriptors.own.descriptors.clone();
-        descriptors.iter().flatten().for_each(|entry| self.retain(entry.object));
+        let descriptors = self.caller.process.descriptors.descriptors.clone();
+        descriptors.iter().flatten().for_each(|entry| self.objects.retain(entry.object));
         ProcessDescriptors { descriptors, ..ProcessDescriptors::default() }
     }
 
     /// Releases what the current process has open when it ends, or when it executes another program.
     pub(super) fn close_descriptors(&mut self, is_for_exec: bool) {
-        let own = &mut self.program.descriptors.own;
+        let own = &mut self.caller.process.descriptors;
         let (held, rings) = (std::mem::take(&mut own.held), std::mem::take(&mut own.registered_rings));
         held.into_iter().chain(rings.into_values()).for_each(|id| self.release(id));
-        for fd in 0..self.program.descriptors.own.descriptors.len() as i32 {
-            if self.program.descriptors.entry(fd).is_ok_and(|entry| entry.closes_on_exec || !is_for_exec) {
+        for fd in 0..self.caller.process.descriptors.descriptors.len() as i32 {
+            if self
+                .caller
+                .process
+                .descriptors
+                .entry(fd)
+                .is_ok_and(|entry| entry.closes_on_exec || !is_for_exec)
+            {
                 self.close_descriptor(fd).expect("it is open");
             }
         }
     }
 
     pub(super) fn close_all(&mut self) {
-        (0..self.program.descriptors.objects.len()).for_each(|id| self.destroy(id));
+        (0..self.objects.objects.len()).for_each(|id| self.destroy(id));
     }
 
     /// Returns when the next timer, or the next operation of a ring, is due.
     pub(super) fn descriptors_deadline(&self) -> Option<u64> {
-        let table = &self.program.descriptors;
+        let table = &self.objects;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
             ObjectKind::Timer(countdown) => self.countdown_deadline(countdown),
             ObjectKind::Ring(ring) => ring.next_attempt(),

@@ -9,7 +9,7 @@ use crate::kernel::arguments::{Address, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READABLE, WRITABLE, when};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -105,7 +105,7 @@ impl PipeEnd {
 
 impl Kernel {
     fn pipe_end(&self, id: ObjectId) -> CallResult<&PipeEnd> {
-        match self.peek_object(id).map(|object| &object.kind) {
+        match self.objects.peek(id).map(|object| &object.kind) {
             Some(ObjectKind::Pipe(end)) => Ok(end),
             _ => Err(Errno(EBADF)),
         }
@@ -120,7 +120,7 @@ impl Kernel {
     }
 
     fn new_pipe(&self, fifo: Option<InodeId>) -> SharedPipe {
-        let number = self.next_object_id();
+        let number = self.objects.next_id();
         Rc::new(RefCell::new(PipeBuffer { capacity: PIPE_CAPACITY, number, fifo, ..PipeBuffer::default() }))
     }
 
@@ -129,22 +129,26 @@ impl Kernel {
         let PipeBuffer { readers, writers, .. } = &mut *pipe.borrow_mut();
         for (side, is_own) in [(readers, mode != O_WRONLY), (writers, mode != O_RDONLY)] {
             if is_own {
-                side.ends.push(self.next_object_id());
+                side.ends.push(self.objects.next_id());
                 side.opened += 1;
             } else if side.ends.is_empty() {
                 unpaired_at = Some(side.opened);
             }
         }
-        self.turn.has_changed = true;
-        self.create_object(ObjectKind::Pipe(PipeEnd { pipe: pipe.clone(), mode, unpaired_at }), flags)
+        self.objects.notify(Awaited::FifoPeer);
+        self.objects.create(
+            &self.caller,
+            ObjectKind::Pipe(PipeEnd { pipe: pipe.clone(), mode, unpaired_at }),
+            flags,
+        )
     }
 
     fn open_pipe(&mut self, to: usize, flags: PipeFlags) -> CallResult {
-        self.put_free_pair(to)?;
+        self.caller.put_free_pair(to)?;
         let pipe = self.new_pipe(None);
         for status in [O_RDONLY | flags.bits() & !O_DIRECT, O_WRONLY | flags.bits()] {
             let id = self.create_end(&pipe, status);
-            self.add_descriptor(id, 0, flags.has(O_CLOEXEC))?;
+            self.objects.add_descriptor(&mut self.caller, id, 0, flags.has(O_CLOEXEC))?;
         }
         Ok(0)
     }
@@ -152,15 +156,15 @@ impl Kernel {
     /// Opens another end of a pipe, by its path in `/proc/self/fd`.
     pub(in crate::kernel) fn reopen_pipe(&mut self, id: ObjectId, flags: i32) -> CallResult {
         let end = self.create_end(&self.pipe_of(id)?, flags | LARGE_FILE);
-        self.add_descriptor(end, 0, flags & O_CLOEXEC != 0)
+        self.objects.add_descriptor(&mut self.caller, end, 0, flags & O_CLOEXEC != 0)
     }
 
     /// Opens a FIFO. Without `O_NONBLOCK`, that waits until its other side is opened too.
     pub(in crate::kernel) fn open_fifo(&mut self, inode: InodeId, flags: i32) -> CallResult {
-        let id = match self.call.held {
+        let id = match self.caller.call.held {
             Some((_, id)) => id,
             None => {
-                let open = (0..self.next_object_id()).rfind(|id| self.fifo_inode(*id) == Some(inode));
+                let open = (0..self.objects.next_id()).rfind(|id| self.fifo_inode(*id) == Some(inode));
                 let pipe = open.map_or_else(|| Ok(self.new_pipe(Some(inode))), |id| self.pipe_of(id))?;
                 if flags & O_ACCMODE == O_ACCMODE || flags & O_DIRECT != 0 {
                     return Err(Errno(EINVAL));
@@ -173,11 +177,11 @@ impl Kernel {
                 self.create_end(&pipe, flags | LARGE_FILE)
             }
         };
-        self.hold(None, id);
+        self.objects.hold(&mut self.caller, None, id);
         if flags & O_NONBLOCK == 0 && !self.pipe_end(id)?.was_paired() {
-            return Err(Wait);
+            return Err(Wait(Awaited::FifoPeer));
         }
-        self.add_descriptor(id, 0, flags & O_CLOEXEC != 0)
+        self.objects.add_descriptor(&mut self.caller, id, 0, flags & O_CLOEXEC != 0)
     }
 
     pub(super) fn close_pipe(&mut self, id: ObjectId, end: &PipeEnd) {
@@ -185,7 +189,7 @@ impl Kernel {
         readers.ends.retain(|end| *end != id);
         writers.ends.retain(|end| *end != id);
         if readers.ends.is_empty() || writers.ends.is_empty() {
-            readers.ends.iter().chain(&writers.ends).for_each(|end| self.edge(*end));
+            readers.ends.iter().chain(&writers.ends).for_each(|end| self.objects.edge(*end));
         }
     }
 
@@ -201,15 +205,17 @@ impl Kernel {
         if most > 0 && pipe.pages.is_empty() && !pipe.writers.ends.is_empty() {
             return Err(Errno(EAGAIN));
         }
-        self.scratch.clear();
+        self.caller.scratch.clear();
         for page in &pipe.pages {
             let unread = &page.bytes[page.read..];
-            self.scratch.extend_from_slice(&unread[..unread.len().min(most - self.scratch.len())]);
-            if page.is_packet || self.scratch.len() == most {
+            self.caller
+                .scratch
+                .extend_from_slice(&unread[..unread.len().min(most - self.caller.scratch.len())]);
+            if page.is_packet || self.caller.scratch.len() == most {
                 break;
             }
         }
-        self.scatter(buffers)
+        self.caller.scatter(buffers)
     }
 
     pub(super) fn consume_pipe(&mut self, pipe: &mut PipeBuffer, mut count: usize) {
@@ -223,7 +229,7 @@ impl Kernel {
             }
         }
         if was_full && pipe.room() > 0 {
-            pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
+            pipe.writers.ends.iter().for_each(|end| self.objects.wake(*end, WRITABLE));
         }
     }
 
@@ -232,7 +238,7 @@ impl Kernel {
         if left == 0 {
             return Ok(0);
         }
-        let (pipe, is_packet) = (self.pipe_of(id)?, self.object(id)?.flags & O_DIRECT != 0);
+        let (pipe, is_packet) = (self.pipe_of(id)?, self.objects.get(id)?.flags & O_DIRECT != 0);
         let (mut pipe, odd) = (pipe.borrow_mut(), left % PIPE_BUF);
         let fits =
             pipe.pages.back().is_some_and(|last| !last.is_packet && last.bytes.len() + odd <= PIPE_BUF);
@@ -241,8 +247,8 @@ impl Kernel {
             Err(Errno(EAGAIN)) if merged > 0 => 0,
             room => room?,
         };
-        let count = self.gather(buffers, merged + room)?;
-        let (first, rest) = self.scratch.split_at(merged);
+        let count = self.caller.gather(buffers, merged + room)?;
+        let (first, rest) = self.caller.scratch.split_at(merged);
         if let Some(last) = pipe.pages.back_mut() {
             last.bytes.extend_from_slice(first);
         }
@@ -251,7 +257,7 @@ impl Kernel {
             read: 0,
             is_packet,
         }));
-        pipe.readers.ends.iter().for_each(|end| self.wake(*end, READABLE));
+        pipe.readers.ends.iter().for_each(|end| self.objects.wake(*end, READABLE));
         Ok(count as i64)
     }
 
@@ -266,7 +272,7 @@ impl Kernel {
             return Err(Errno(EBUSY));
         }
         pipe.capacity = capacity;
-        pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
+        pipe.writers.ends.iter().for_each(|end| self.objects.wake(*end, WRITABLE));
         Ok(capacity as i64)
     }
 }

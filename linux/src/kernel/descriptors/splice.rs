@@ -11,7 +11,7 @@ use super::{ObjectId, ObjectKind};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{Address, Fd, Length, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::rc::Rc;
 
@@ -50,8 +50,8 @@ struct SpliceEnd {
 
 impl Kernel {
     fn splice_end(&mut self, (fd, offset): SpliceArgument, is_target: bool) -> CallResult<SpliceEnd> {
-        let id = self.object_id(fd)?;
-        let object = self.object(id)?;
+        let id = self.caller.object_id(fd)?;
+        let object = self.objects.get(id)?;
         let is_permitted = if is_target { object.is_writable() } else { object.is_readable() };
         match &object.kind {
             kind if kind.is_pipe() && offset != 0 => Err(Errno(ESPIPE)),
@@ -65,7 +65,9 @@ impl Kernel {
     fn offset_of_end(&mut self, end: SpliceEnd) -> CallResult<Option<u64>> {
         match end.offset {
             0 => Ok(self.file_cursor(end.id).ok().map(|(position, _)| *position)),
-            address => u64::try_from(self.get_word(address)? as i64).map(Some).map_err(|_| Errno(EINVAL)),
+            address => {
+                u64::try_from(self.caller.get_word(address)? as i64).map(Some).map_err(|_| Errno(EINVAL))
+            }
         }
     }
 
@@ -94,7 +96,7 @@ impl Kernel {
             match (at.map(|at| at + count as u64), end.offset) {
                 (None, _) => {}
                 (Some(next), 0) => *self.file_cursor(end.id)?.0 = next,
-                (Some(next), address) => self.put(address, &next.to_ne_bytes())?,
+                (Some(next), address) => self.caller.put_value(address, next)?,
             }
         }
         Ok(count)
@@ -102,21 +104,24 @@ impl Kernel {
 
     fn send_file(&mut self, from: SpliceArgument, to: i32, most: usize) -> CallResult {
         let (from, to) = (self.splice_end(from, false)?, self.splice_end((to, 0), true)?);
-        if from.is_pipe || !(to.is_pipe || self.object(from.id)?.kind.is_seekable()) || (most as isize) < 0 {
+        if from.is_pipe
+            || !(to.is_pipe || self.objects.get(from.id)?.kind.is_seekable())
+            || (most as isize) < 0
+        {
             return Err(Errno(EINVAL));
         }
-        if !self.object(to.id)?.kind.is_socket() {
+        if !self.objects.get(to.id)?.kind.is_socket() {
             let result = self.move_bytes(from, to, most, true);
             return self.blocking(to.id, true, result);
         }
-        let mut done = std::mem::take(&mut self.call.progress);
+        let mut done = std::mem::take(&mut self.caller.call.transferred);
         let result = loop {
             match self.move_bytes(from, to, PIPE_CAPACITY.min(most - done), true) {
                 Ok(count @ 1..) => done += count as usize,
                 result => break self.blocking(to.id, true, result),
             }
         };
-        self.call.progress = done;
+        self.caller.call.transferred = done;
         match result {
             Ok(_) | Err(Errno(_)) if done > 0 => Ok(done as i64),
             result => result,
@@ -124,9 +129,9 @@ impl Kernel {
     }
 
     fn copy_file_range(&mut self, from: SpliceArgument, to: SpliceArgument, most: usize) -> CallResult {
-        let (source, target) = (self.object_id(from.0)?, self.object_id(to.0)?);
+        let (source, target) = (self.caller.object_id(from.0)?, self.caller.object_id(to.0)?);
         let (length, _) = (self.file_cursor(source)?.1, self.file_cursor(target)?);
-        if self.object(target)?.flags & O_APPEND != 0 {
+        if self.objects.get(target)?.flags & O_APPEND != 0 {
             return Err(Errno(EBADF));
         }
         let (from, to) = (self.splice_end(from, false)?, self.splice_end(to, true)?);
@@ -171,17 +176,17 @@ impl Kernel {
             return self.blocking(if from.is_pipe { to.id } else { from.id }, from.is_pipe, result);
         }
         let is_nonblocking =
-            |end: SpliceEnd| end.is_pipe && self.peek_object(end.id).is_some_and(|pipe| pipe.is_nonblocking);
+            |end: SpliceEnd| end.is_pipe && self.objects.peek(end.id).is_some_and(|pipe| pipe.is_nonblocking);
         if flags.has(SPLICE_F_NONBLOCK) || is_nonblocking(from) || is_nonblocking(to) {
             result
         } else {
-            Err(Wait)
+            Err(Wait(Awaited::Either(from.id, to.id)))
         }
     }
 
     fn splice_memory(&mut self, fd: i32, buffers: IoBuffers, flags: SpliceFlags) -> CallResult {
-        let id = self.object_id(fd)?;
-        let object = self.object(id)?;
+        let id = self.caller.object_id(fd)?;
+        let object = self.objects.get(id)?;
         let result = match object.kind {
             ObjectKind::Pipe(_) | ObjectKind::Console(_) if object.is_writable() => {
                 self.write_once(id, buffers, None, TransferFlags::default())
@@ -189,6 +194,10 @@ impl Kernel {
             ObjectKind::Pipe(_) => self.read_object(id, buffers, None),
             _ => Err(Errno(EBADF)),
         };
-        if result == Err(Errno(EAGAIN)) && !flags.has(SPLICE_F_NONBLOCK) { Err(Wait) } else { result }
+        if result == Err(Errno(EAGAIN)) && !flags.has(SPLICE_F_NONBLOCK) {
+            Err(Wait(Awaited::Object(id)))
+        } else {
+            result
+        }
     }
 }

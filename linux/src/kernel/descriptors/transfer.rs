@@ -7,7 +7,7 @@ use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Offset, flags}
 use crate::kernel::calls::calls;
 use crate::kernel::poll::WRITABLE;
 use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 
 const RWF_NOSIGNAL: i32 = 0x100;
@@ -50,24 +50,24 @@ impl Kernel {
         is_write: bool,
         result: CallResult,
     ) -> CallResult {
-        if !matches!(result, Err(Errno(EAGAIN))) || self.object(id)?.is_nonblocking {
+        if !matches!(result, Err(Errno(EAGAIN))) || self.objects.get(id)?.is_nonblocking {
             return result;
         }
         let timeout =
             self.socket_options(id).ok().and_then(|options| options.timeouts[usize::from(is_write)]);
-        self.wait_at_most(timeout).and(result)
+        self.caller.wait_at_most(Awaited::Object(id), timeout).and(result)
     }
 
     /// Returns the object of a descriptor, if it can transfer the buffers at this offset.
     #[inline]
     fn object_at(&mut self, fd: i32, buffers: IoBuffers, at: Option<u64>) -> CallResult<ObjectId> {
-        let Some(at) = at else { return self.object_id(fd) };
+        let Some(at) = at else { return self.caller.object_id(fd) };
         let at = i64::try_from(at).map_err(|_| Errno(EINVAL))?;
-        let id = self.object_id(fd)?;
-        if !self.object(id)?.kind.is_seekable() {
+        let id = self.caller.object_id(fd)?;
+        if !self.objects.get(id)?.kind.is_seekable() {
             return Err(Errno(ESPIPE));
         }
-        at.checked_add(self.length_of(buffers)? as i64).map(|_| id).ok_or(Errno(EINVAL))
+        at.checked_add(self.caller.length_of(buffers)? as i64).map(|_| id).ok_or(Errno(EINVAL))
     }
 
     #[inline]
@@ -86,7 +86,7 @@ impl Kernel {
         let id = self.object_at(fd, buffers, at)?;
         if flags.has(RWF_NOWAIT) {
             self.read_object(id, buffers, at)
-        } else if self.object(id)?.kind.is_socket() {
+        } else if self.objects.get(id)?.kind.is_socket() {
             self.read_socket(id, buffers)
         } else {
             let result = self.read_object(id, buffers, at);
@@ -108,10 +108,10 @@ impl Kernel {
         flags: TransferFlags,
     ) -> CallResult {
         let id = self.object_at(fd, buffers, at)?;
-        if flags.has(RWF_NOWAIT) || self.object(id)?.kind.is_seekable() {
+        if flags.has(RWF_NOWAIT) || self.objects.get(id)?.kind.is_seekable() {
             return self.write_once(id, buffers, at, flags);
         }
-        match self.object(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
+        match self.objects.get(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
             true => self.write_socket(id, buffers),
             false => self.write_fully(id, buffers, flags),
         }
@@ -126,17 +126,17 @@ impl Kernel {
         at: Option<u64>,
         flags: TransferFlags,
     ) -> CallResult {
-        if self.object(id)?.kind.is_socket() {
+        if self.objects.get(id)?.kind.is_socket() {
             let flags =
                 MessageFlags::decode(if flags.has(RWF_NOSIGNAL) { MSG_NOSIGNAL as usize } else { 0 })?;
             return self.try_send(id, &OutgoingMessage::new(buffers, flags));
         }
         let status = if flags.bits() == 0 { 0 } else { self.status_for_write(id, flags)? };
-        let object = self.object(id)?;
+        let object = self.objects.get(id)?;
         let suspended = if flags.has(RWF_NOAPPEND) { object.flags & O_APPEND } else { 0 };
         object.flags &= !suspended;
         let result = self.write_object(id, buffers, at, status);
-        self.object(id)?.flags |= suspended;
+        self.objects.get(id)?.flags |= suspended;
         if matches!(result, Err(Errno(EPIPE))) && !flags.has(RWF_NOSIGNAL) {
             self.raise_sigpipe();
         }
@@ -145,7 +145,7 @@ impl Kernel {
 
     /// Translates the flags of one write to those of `open`.
     fn status_for_write(&mut self, id: ObjectId, flags: TransferFlags) -> CallResult<i32> {
-        let object = self.object(id)?;
+        let object = self.objects.get(id)?;
         if flags.has(RWF_NOAPPEND) && flags.has(RWF_APPEND) {
             return Err(Errno(EINVAL));
         }
@@ -161,16 +161,16 @@ impl Kernel {
     #[inline]
     fn write_fully(&mut self, id: ObjectId, buffers: IoBuffers, flags: TransferFlags) -> CallResult {
         let mut result = self.write_once(id, buffers, None, flags);
-        if self.call.progress == 0 && self.object(id)?.is_nonblocking {
+        if self.caller.call.transferred == 0 && self.objects.get(id)?.is_nonblocking {
             return result;
         }
         if let Ok(count) = result {
-            self.call.progress += count as usize;
-            let is_complete = self.call.progress >= self.length_of(buffers)?;
-            result = if is_complete { Ok(self.call.progress as i64) } else { Err(Errno(EAGAIN)) };
+            self.caller.call.transferred += count as usize;
+            let is_complete = self.caller.call.transferred >= self.caller.length_of(buffers)?;
+            result = if is_complete { Ok(self.caller.call.transferred as i64) } else { Err(Errno(EAGAIN)) };
         }
         match self.blocking(id, true, result) {
-            Err(Errno(_)) if self.call.progress > 0 => Ok(self.call.progress as i64),
+            Err(Errno(_)) if self.caller.call.transferred > 0 => Ok(self.caller.call.transferred as i64),
             result => result,
         }
     }
@@ -182,16 +182,16 @@ impl Kernel {
         buffers: IoBuffers,
         at: Option<u64>,
     ) -> CallResult {
-        let most = self.length_of(buffers)?;
-        self.scratch.clear();
-        let object = self.program.descriptors.objects[id].as_mut();
+        let most = self.caller.length_of(buffers)?;
+        self.caller.scratch.clear();
+        let object = self.objects.objects[id].as_mut();
         let object = object.filter(|object| object.is_readable()).ok_or(Errno(EBADF))?;
         match &mut object.kind {
             ObjectKind::Epoll(_) | ObjectKind::Ring(_) | ObjectKind::Process(_) => return Err(Errno(EINVAL)),
             _ if most == 0 && matches!(buffers, IoBuffers::Vector(..)) => {}
             ObjectKind::Console(_) | ObjectKind::Null => {}
-            ObjectKind::Zero { .. } => self.scratch.resize(most, 0),
-            ObjectKind::Random => self.scratch.resize_with(most, || self.random.next() as u8),
+            ObjectKind::Zero { .. } => self.caller.scratch.resize(most, 0),
+            ObjectKind::Random => self.caller.scratch.resize_with(most, || self.random.next() as u8),
             ObjectKind::File(_) => self.read_file(id, buffers, at)?,
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) if most == 0 => {}
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) => {
@@ -204,34 +204,34 @@ impl Kernel {
             }
             ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
             ObjectKind::Counter(counter) => {
-                self.scratch.extend(counter.take(most)?.to_ne_bytes());
-                self.wake(id, WRITABLE);
+                self.caller.scratch.extend(counter.take(most)?.to_ne_bytes());
+                self.objects.wake(id, WRITABLE);
             }
             ObjectKind::Timer(_) => self.read_timer(id, most)?,
             &mut ObjectKind::Signals(set) => self.read_signals(set, most)?,
             ObjectKind::Watcher(watcher) => {
                 let events = watcher.take(most)?;
-                self.scratch.extend(events);
+                self.caller.scratch.extend(events);
             }
         }
-        self.scatter(buffers)
+        self.caller.scatter(buffers)
     }
 
     /// Attempts a write to an object that is no socket. `flags` are those of `open` that apply to this write only.
     fn write_object(&mut self, id: ObjectId, buffers: IoBuffers, at: Option<u64>, flags: i32) -> CallResult {
-        let length = self.length_of(buffers)?;
-        let object = self.object(id)?;
+        let length = self.caller.length_of(buffers)?;
+        let object = self.objects.get(id)?;
         match object.kind {
             _ if !object.is_writable() => Err(Errno(EBADF)),
             ObjectKind::File(_) => self.write_file(id, buffers, at, flags),
             ObjectKind::Zero { is_full: true } => Err(Errno(ENOSPC)),
             ObjectKind::Zero { .. } | ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
             ObjectKind::Console(console) => {
-                let count = self.gather(buffers, length)?;
+                let count = self.caller.gather(buffers, length)?;
                 self.print(console);
                 Ok(count as i64)
             }
-            ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.call.progress),
+            ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.caller.call.transferred),
             ObjectKind::Counter(_) => self.write_counter(id, buffers),
             _ => Err(Errno(EINVAL)),
         }

@@ -66,14 +66,15 @@ impl Kernel {
         if !is_blocked {
             self.diagnosis().program.blocked.remove(&(id, writes));
         } else if !self.diagnosis().program.blocked.contains_key(&(id, writes)) {
-            let blocked = BlockedTransfer { turn: self.turn.number, stack: self.stack_id(thread) };
+            let blocked = BlockedTransfer { turn: self.caller.turn, stack: self.stack_id(thread) };
             self.diagnosis().program.blocked.insert((id, writes), blocked);
         }
     }
 
     fn connection_sides(&mut self, lasts: &dyn Fn(u64) -> bool) -> Vec<ConnectionSide> {
-        let objects: BTreeSet<_> = self.open_descriptors().map(|(_, id)| id).collect();
-        let (tasks, now, host, mut sides) = (self.task_waits(), self.now(), self.host_label(), Vec::new());
+        let objects: BTreeSet<_> = self.caller.open_descriptors().map(|(_, id)| id).collect();
+        let (tasks, now, host, mut sides) =
+            (self.task_waits(), self.caller.now(), self.host_label(), Vec::new());
         for id in objects {
             let (Some(ends), Some((ready, _))) = (self.connection_ends(id), self.readiness(id, now)) else {
                 continue;

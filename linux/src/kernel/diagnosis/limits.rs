@@ -59,9 +59,11 @@ impl Kernel {
     /// Returns whether the current process fails the run.
     fn judge_process(&mut self) -> bool {
         let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
-        if let Some(limit) = descriptors.filter(|limit| self.open_descriptors().count() > *limit) {
+        if let Some(limit) = descriptors.filter(|limit| self.caller.open_descriptors().count() > *limit) {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
-        } else if let Some(limit) = threads.filter(|limit| self.program.threads.records().count() > *limit) {
+        } else if let Some(limit) =
+            threads.filter(|limit| self.caller.process.threads.records().count() > *limit)
+        {
             self.exceed("thread limit", limit, "threads", Self::thread_origins);
         } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running) {
             match self.allocated_bytes() {
@@ -82,19 +84,19 @@ impl Kernel {
 
     fn allocated_bytes(&mut self) -> Option<usize> {
         if self.runs_image() {
-            return Some(self.space.mappings.allocated_bytes());
+            return Some(self.caller.process.space.mappings.allocated_bytes());
         }
-        self.space.global_heap().map(|heap| heap.allocated)
+        self.caller.process.space.global_heap().map(|heap| heap.allocated)
     }
 
     fn heap_growth(&mut self) -> &mut BTreeMap<StackId, usize> {
-        let process = self.process_id();
+        let process = self.caller.process.id();
         self.diagnosis().program.growth.entry(process).or_default()
     }
 
     #[cold]
     fn exceed(&mut self, invariant: &str, limit: usize, unit: &str, origins: OriginSearch) {
-        let child = match (self.process_id(), self.program.threads.records().next()) {
+        let child = match (self.caller.process.id(), self.caller.process.threads.records().next()) {
             (FIRST_PROCESS, _) | (_, None) => String::new(),
             (id, Some((thread, _))) => {
                 format!(" (process {id} `{}`)", self.thread_name(thread).escape_ascii())
@@ -116,18 +118,19 @@ impl Kernel {
     }
 
     fn descriptor_origins(&mut self) -> Vec<(StackId, usize)> {
-        let (open, origins) = (Vec::from_iter(self.open_descriptors()), &self.diagnosis().program.opened_at);
+        let (open, origins) =
+            (Vec::from_iter(self.caller.open_descriptors()), &self.diagnosis().program.opened_at);
         open.iter().filter_map(|(_, id)| Some((*origins.get(id)?, 1))).collect()
     }
 
     fn thread_origins(&mut self) -> Vec<(StackId, usize)> {
-        let threads: Vec<usize> = self.program.threads.records().map(|(thread, _)| thread).collect();
+        let threads: Vec<usize> = self.caller.process.threads.records().map(|(thread, _)| thread).collect();
         threads.into_iter().filter_map(|thread| Some((self.activity(thread).spawned_at?, 1))).collect()
     }
 
     /// Records the stack of a call that created objects, a thread, or memory of an executable.
     pub(super) fn record_origin(&mut self, thread: usize, call: &SystemCall, result: i64) {
-        let end = self.next_object_id();
+        let end = self.objects.next_id();
         for id in self.diagnosis().program.known_objects.replace(end).unwrap_or(end)..end {
             let stack = self.stack_id(thread);
             self.diagnosis().program.opened_at.insert(id, stack);
@@ -137,14 +140,16 @@ impl Kernel {
         }
         if [pseudo::SPAWN, SYS_clone].contains(&call.number)
             && result >= 0
-            && let Some((child, _)) = self.program.threads.records().max_by_key(|(_, record)| record.id)
+            && let Some((child, _)) =
+                self.caller.process.threads.records().max_by_key(|(_, record)| record.id)
         {
             self.activity(child).spawned_at = Some(self.stack_id(thread));
         }
     }
 
     fn record_mapped(&mut self, thread: usize, call: &SystemCall) {
-        let (process, bytes) = (self.process_id(), self.space.mappings.allocated_bytes());
+        let (process, bytes) =
+            (self.caller.process.id(), self.caller.process.space.mappings.allocated_bytes());
         let peak = self.diagnosis().program.peaks.entry(process).or_insert(bytes);
         let growth = bytes.saturating_sub(*peak);
         *peak += growth;
@@ -154,7 +159,8 @@ impl Kernel {
     }
 
     pub(super) fn sample_heap(&mut self) {
-        if let (Some(limit), Some(heap)) = (self.cluster.supervision.growth.memory, self.space.global_heap())
+        if let (Some(limit), Some(heap)) =
+            (self.cluster.supervision.growth.memory, self.caller.process.space.global_heap())
         {
             heap.report_growth_every(limit / HEAP_SAMPLES);
         }

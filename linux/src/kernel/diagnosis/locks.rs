@@ -124,16 +124,17 @@ impl Kernel {
         self.locks.states.clear();
         for lock in &self.locks.suspects {
             // What an earlier run left there must not look like a lock that is held.
-            self.space.clear_unused(lock.0, lock.length());
+            self.caller.process.space.clear_unused(lock.0, lock.length());
             self.locks.states.insert(*lock, LockState::default());
         }
     }
 
     /// Attributes the changes of the watched locks to the thread that has just run until `call`.
     pub(super) fn sample_locks(&mut self, thread: usize, call: &SystemCall) {
-        let (id, mut states) = (self.program.threads.get(thread).id, std::mem::take(&mut self.locks.states));
+        let (id, mut states) =
+            (self.caller.process.threads.get(thread).id, std::mem::take(&mut self.locks.states));
         for (lock, state) in &mut states {
-            let word = self.space.peek(lock.0, lock.length()).unwrap_or(0) as u32;
+            let word = self.caller.process.space.peek(lock.0, lock.length()).unwrap_or(0) as u32;
             let former = std::mem::replace(&mut state.word, word);
             let (before, after) = (lock.holders(former), lock.holders(word));
             if after == 0 {
@@ -153,7 +154,7 @@ impl Kernel {
         if is_endless_wait(call)
             && value as u32 == CONTENDED
             && states.len() < MOST_GUESSES
-            && self.space.is_always_mapped(word)
+            && self.caller.process.space.is_always_mapped(word)
         {
             let state = LockState { word: CONTENDED, holders: Vec::new() };
             states.entry(LockAddress(word, LockLayout::Mutex)).or_insert(state);
@@ -164,10 +165,11 @@ impl Kernel {
     /// If `call` ends a fair unlock of parking_lot, which leaves the word locked, returns the new holder if it is known.
     fn handed_over(&mut self, lock: LockAddress, call: &SystemCall) -> Option<Option<i32>> {
         let [word, operation, ..] = call.arguments;
-        let mut field = |distance| self.space.peek(word.wrapping_sub(distance), size_of::<usize>());
+        let mut field =
+            |distance| self.caller.process.space.peek(word.wrapping_sub(distance), size_of::<usize>());
         let is_wake = call.number == SYS_futex && operation as i32 & FUTEX_CMD_MASK == FUTEX_WAKE;
         (is_wake && field(PARKED_KEY)? == lock.0 && field(UNPARK_TOKEN)? == 1).then(|| {
-            let mut records = self.program.threads.records().map(|(_, record)| record);
+            let mut records = self.caller.process.threads.records().map(|(_, record)| record);
             records
                 .find(|record| record.futex.is_some_and(|wait| wait.key.address == word))
                 .map(|record| record.id)
@@ -179,23 +181,24 @@ impl Kernel {
         if self.runs_image() {
             return None;
         }
-        let record = self.program.threads.get(thread);
+        let record = self.caller.process.threads.get(thread);
         let (ThreadState::Waiting(call, _), Some(_)) = (record.state, record.futex) else { return None };
         let (word, value) = (call.arguments[0], call.arguments[2] as u32);
         // A thread whose word has changed is about to be woken, except that readers of an `RwLock` come and go.
-        let current = self.space.peek(word, size_of::<u32>())? as u32;
+        let current = self.caller.process.space.peek(word, size_of::<u32>())? as u32;
         let is_due = current != value && (value <= READERS || current <= READERS);
         if !is_endless_wait(&call) || is_due {
             return None;
         }
-        let frames = self.space.unwind(thread, LOCK_DEPTH);
+        let frames = self.caller.process.space.unwind(thread, LOCK_DEPTH);
         Some(match frames.iter().find_map(|frame| symbols::known_function(frame.function))? {
             KnownFunction::LockMutex => LockAddress(word, LockLayout::Mutex),
             KnownFunction::LockForReading => LockAddress(word, LockLayout::ReadWrite),
             KnownFunction::LockForWriting => LockAddress(word - size_of::<u32>(), LockLayout::ReadWrite),
-            KnownFunction::LockParkingLot => {
-                LockAddress(self.space.peek(word - PARKED_KEY, size_of::<usize>())?, LockLayout::ParkingLot)
-            }
+            KnownFunction::LockParkingLot => LockAddress(
+                self.caller.process.space.peek(word - PARKED_KEY, size_of::<usize>())?,
+                LockLayout::ParkingLot,
+            ),
             KnownFunction::CloneWaker => return None,
         })
     }
@@ -207,20 +210,20 @@ impl Kernel {
         }
         let (mut edges, mut locks) = (Vec::new(), BTreeMap::new());
         let threads: Vec<_> =
-            self.program.threads.records().map(|(thread, record)| (thread, record.state)).collect();
+            self.caller.process.threads.records().map(|(thread, record)| (thread, record.state)).collect();
         for (waiter, state) in threads {
             if let ThreadState::Waiting(
                 SystemCall { number: pseudo::JOIN, arguments: [handle, _, _, 0, ..], .. },
                 _,
             ) = state
             {
-                let joined = self.program.threads.by_handle(handle);
+                let joined = self.caller.process.threads.by_handle(handle);
                 edges.extend(joined.map(|holder| WaitEdge { waiter, holder, lock: None, held_at: None }));
             } else if let Some(lock) = self.awaited_lock(waiter) {
                 let holders = self.locks.states.get(&lock).map_or(&[][..], |state| &state.holders);
                 locks.insert(lock, !holders.is_empty());
                 for &(id, held_at) in holders {
-                    let holder = self.program.threads.by_id(id);
+                    let holder = self.caller.process.threads.by_id(id);
                     edges.extend(holder.map(|holder| WaitEdge { waiter, holder, lock: Some(lock), held_at }));
                 }
             }

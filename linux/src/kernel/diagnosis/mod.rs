@@ -150,15 +150,17 @@ impl Kernel {
     }
 
     fn activity(&mut self, thread: usize) -> &mut ThreadActivity {
-        let id = self.program.threads.get(thread).id;
+        let id = self.caller.process.threads.get(thread).id;
         self.diagnosis().program.threads.entry(id).or_default()
     }
 
     /// Returns `main`, or the name of a thread with its ordinal.
     fn thread_label(&mut self, thread: usize) -> String {
-        match (self.program.threads.get(thread).id - PROCESS_ID as i32, self.thread_name(thread)) {
+        match (self.caller.process.threads.get(thread).id - PROCESS_ID as i32, self.thread_name(thread)) {
             (0, _) => "main".to_owned(),
-            (ordinal, name) if name == self.thread_name(0) && i64::from(self.process_id()) == PROCESS_ID => {
+            (ordinal, name)
+                if name == self.thread_name(0) && i64::from(self.caller.process.id()) == PROCESS_ID =>
+            {
                 format!("#{ordinal}")
             }
             (ordinal, name) => format!("{}#{ordinal}", name.escape_ascii()),
@@ -180,7 +182,7 @@ impl Kernel {
         let mut call = if self.runs_image() {
             self.resume_image(thread, result)
         } else {
-            self.space.resume(thread, result)
+            self.caller.process.space.resume(thread, result)
         };
         if self.diagnosis.is_some() {
             call = self.record_call(thread, call);
@@ -200,11 +202,11 @@ impl Kernel {
                 pseudo::HEAP_GREW => self.record_growth(thread, call.arguments[0]),
                 _ => break,
             };
-            call = self.space.resume(thread, result);
+            call = self.caller.process.space.resume(thread, result);
         }
         self.record_lines(None);
         let closing = self.about_to_close(&call);
-        let (turn, activity) = (self.turn.number, self.activity(thread));
+        let (turn, activity) = (self.caller.turn, self.activity(thread));
         (activity.call, activity.turn, activity.closing) = (call, turn, closing);
         if activity.streak == 0 {
             activity.streak_turn = turn;
@@ -226,7 +228,7 @@ impl Kernel {
 
     fn stop_for_debugger(&mut self, thread: usize) {
         if !self.runs_image() {
-            self.space.stop_for_debugger(thread);
+            self.caller.process.space.stop_for_debugger(thread);
         } else if let Some(files) = self.diagnosis().core_files.take()
             && let Err(why) = self.dump_core(thread, &files)
         {
@@ -249,15 +251,15 @@ impl Kernel {
             _ if !self.supervisor.is_running => return,
             Ok(value) => value,
             Err(CallStop::Errno(number)) => -i64::from(number),
-            Err(CallStop::Wait) if self.call.paused.is_none() => {
+            Err(CallStop::Wait(_)) if self.caller.call.paused.is_none() => {
                 let activity = self.activity(thread);
                 (activity.streak, activity.fruitless) = (0, 0);
                 return self.record_blocked(thread, call, true);
             }
-            Err(CallStop::Wait | CallStop::Ended) => return,
+            Err(CallStop::Wait(_) | CallStop::Ended) => return,
             Err(_) => return self.record_failure(thread),
         };
-        let would_block = result == -i64::from(libc::EAGAIN) && self.call.deadline.is_none();
+        let would_block = result == -i64::from(libc::EAGAIN) && self.caller.call.deadline.is_none();
         self.record_blocked(thread, call, would_block);
         self.record_origin(thread, call, result);
         let activity = self.activity(thread);
@@ -319,7 +321,7 @@ impl Kernel {
         action.node = Some(self.setup.node);
         action.thread = thread.map(|thread| self.thread_label(thread)).unwrap_or_default();
         let (turn, stack, diagnosis) =
-            (self.turn.number, thread.map(|thread| self.stack_id(thread)), self.diagnosis());
+            (self.caller.turn, thread.map(|thread| self.stack_id(thread)), self.diagnosis());
         if diagnosis.actions.len() == MOST_ACTIONS {
             diagnosis.actions.pop_front();
         }

@@ -27,10 +27,10 @@ impl Kernel {
     /// Returns the wait-for graph of the current process, which runs an executable.
     pub(super) fn image_wait_edges(&mut self) -> Vec<WaitEdge> {
         // A suspended process may have lent its memory to its child.
-        if !self.supervisor.is_running || self.program.processes.is_suspended(self.process_id()) {
+        if !self.supervisor.is_running || self.program.processes.is_suspended(self.caller.process.id()) {
             return Vec::new();
         }
-        let running = self.program.threads.records().filter(|(_, record)| record.is_running());
+        let running = self.caller.process.threads.records().filter(|(_, record)| record.is_running());
         let threads = Vec::from_iter(running.map(|(thread, _)| thread));
         let mut edges = Vec::from_iter(threads.iter().filter_map(|thread| self.image_wait_edge(*thread)));
         go_home();
@@ -42,13 +42,13 @@ impl Kernel {
     }
 
     fn image_wait_edge(&mut self, waiter: usize) -> Option<WaitEdge> {
-        let record = self.program.threads.get(waiter);
+        let record = self.caller.process.threads.get(waiter);
         let (ThreadState::Waiting(call, _), Some(wait)) = (record.state, record.futex) else { return None };
         let [word, _, value, ..] = call.arguments;
         if !is_endless_wait(&call) || wait.key.address != word {
             return None;
         }
-        let threads = &mut self.program.threads;
+        let threads = &mut self.caller.process.threads;
         let (holder, lock) = match threads.by_id(value as i32) {
             Ok(joined) if threads.get(joined).image.id_word == word => (joined, None),
             _ => (self.mutex_holder(waiter, &call)?, Some(LockAddress::of_mutex(word))),
@@ -62,7 +62,7 @@ impl Kernel {
             return None;
         }
         let id = owner(self.get_words(word).ok()?)?;
-        let holder = self.program.threads.by_id(id).ok()?;
+        let holder = self.caller.process.threads.by_id(id).ok()?;
         // The locks of other libraries, whose neighbours in memory may look like anything, wait through this function.
         (!self.code_places(waiter).first()?.is_in_function("syscall")).then_some(holder)
     }

@@ -42,8 +42,8 @@ pub(super) fn error_text(result: i64) -> String {
 impl Kernel {
     /// Returns the file or the socket behind a descriptor, and whether it is a socket.
     pub(super) fn file_or_socket(&self, fd: usize) -> Option<(ObjectId, bool)> {
-        let id = self.path_object_id(fd as i32).ok()?;
-        let kind = &self.peek_object(id)?.kind;
+        let id = self.caller.path_object_id(fd as i32).ok()?;
+        let kind = &self.objects.peek(id)?.kind;
         (kind.is_socket() || matches!(kind, ObjectKind::File(_))).then_some((id, kind.is_socket()))
     }
 
@@ -71,19 +71,19 @@ impl Kernel {
             (pseudo::JOIN, _) => return "join".to_owned(),
             (number, _) => return call_name(number),
         };
-        let id = self.path_object_id(call.arguments[0] as i32).unwrap_or(ObjectId::MAX);
+        let id = self.caller.path_object_id(call.arguments[0] as i32).unwrap_or(ObjectId::MAX);
         format!("{name} {}", self.describe_object(id))
     }
 
     fn path_text(&mut self, directory: Option<usize>, address: usize) -> Option<String> {
-        let path = String::from_utf8_lossy(&self.space.string(address).ok()?).into_owned();
+        let path = String::from_utf8_lossy(&self.caller.string(address).ok()?).into_owned();
         let base = directory.filter(|_| !path.starts_with('/')).and_then(|fd| self.named(fd));
         Some(base.map_or_else(|| path.clone(), |base| format!("{base}/{path}")))
     }
 
     /// Returns `host:port` for an address of IPv4.
     fn address_text(&mut self, address: usize) -> Option<String> {
-        let [family, _, high, low, ip @ ..] = self.get::<8>(address).ok()?;
+        let [family, _, high, low, ip @ ..] = self.caller.get::<[u8; 8]>(address).ok()?;
         let ip = std::net::Ipv4Addr::from(ip);
         let host = self.cluster.names.iter().zip(0..).find(|(_, node)| node_address(*node) == ip);
         let host = host.map_or_else(|| ip.to_string(), |(name, _)| name.clone());
@@ -94,16 +94,16 @@ impl Kernel {
     fn transferred(&mut self, call: &SystemCall, count: usize) -> Option<String> {
         let [_, mut address, mut length, ..] = call.arguments;
         if matches!(call.number, SYS_sendmsg | SYS_recvmsg) {
-            address = self.get_word(address + offset_of!(msghdr, msg_iov)).ok()?;
+            address = self.caller.get_word(address + offset_of!(msghdr, msg_iov)).ok()?;
         }
         if !matches!(
             call.number,
             SYS_read | SYS_write | SYS_pread64 | SYS_pwrite64 | SYS_sendto | SYS_recvfrom
         ) {
-            length = self.get_word(address + offset_of!(iovec, iov_len)).ok()?;
-            address = self.get_word(address).ok()?;
+            length = self.caller.get_word(address + offset_of!(iovec, iov_len)).ok()?;
+            address = self.caller.get_word(address).ok()?;
         }
-        Some(quoted(self.space.bytes(address, length.min(count).min(TEXT_BYTES)).ok()?, count))
+        Some(quoted(self.caller.bytes(address, length.min(count).min(TEXT_BYTES)).ok()?, count))
     }
 
     fn describe_transfer(&mut self, call: &SystemCall, result: i64, writes: bool) -> Option<ProgramAction> {

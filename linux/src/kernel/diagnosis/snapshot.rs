@@ -42,7 +42,7 @@ pub(super) struct TaskWait {
 impl Kernel {
     /// Records that a waker is cloned or consumed, and returns the address of the function that does it.
     pub(super) fn record_waker(&mut self, thread: usize, [table, entry, task, ..]: [usize; 6]) -> i64 {
-        let registered = (entry == sys_wakers::CLONE).then(|| (self.turn.number, self.stack_id(thread)));
+        let registered = (entry == sys_wakers::CLONE).then(|| (self.caller.turn, self.stack_id(thread)));
         let wakers = self.diagnosis().program.tasks.entry(task).or_default();
         match registered {
             Some(waker) => wakers.push(waker),
@@ -69,7 +69,7 @@ impl Kernel {
 
     /// Returns the threads that have begun to run and have not ended.
     pub(super) fn started_threads(&mut self) -> Vec<usize> {
-        let running = self.program.threads.records().filter(|(_, record)| record.is_running());
+        let running = self.caller.process.threads.records().filter(|(_, record)| record.is_running());
         let mut threads: Vec<usize> = running.map(|(thread, _)| thread).collect();
         threads.retain(|thread| self.activity(*thread).turn != 0);
         threads
@@ -79,7 +79,7 @@ impl Kernel {
     fn thread_waits(&mut self) -> Vec<(String, String, u64, StackId)> {
         let mut waits = Vec::new();
         for thread in self.started_threads() {
-            let state = self.program.threads.get(thread).state;
+            let state = self.caller.process.threads.get(thread).state;
             let state = match state {
                 _ if self.awaited_lock(thread).is_some() => "waits for a lock".to_owned(),
                 ThreadState::Waiting(call, state) if call.number != pseudo::HELD => {
@@ -108,7 +108,7 @@ impl Kernel {
             return snapshot;
         }
         snapshot.descriptors =
-            self.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
+            self.caller.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
         let mut waits = Vec::new();
         for process in self.live_processes() {
             // A parent has no memory while its child uses it.

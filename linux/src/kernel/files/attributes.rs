@@ -52,7 +52,7 @@ impl Kernel {
 
     /// Reads the name of an attribute, and checks that the program has this access to it.
     fn attribute(&mut self, file: ResolvedFile, name: usize, wanted: i32) -> CallResult<(InodeId, Vec<u8>)> {
-        let name = self.space.string(name)?;
+        let name = self.caller.string(name)?;
         if name.is_empty() || name.len() > LONGEST_NAME {
             return Err(Errno(ERANGE));
         }
@@ -84,7 +84,7 @@ impl Kernel {
         }
         let (inode, name) = self.attribute(file, name, W_OK)?;
         let mut attributes = self.files.inode(inode).attributes.clone();
-        match attributes.insert(name, self.space.bytes(from, length)?.to_vec()) {
+        match attributes.insert(name, self.caller.bytes(from, length)?.to_vec()) {
             Some(_) if flags.has(XATTR_CREATE) => return Err(Errno(EEXIST)),
             None if flags.has(XATTR_REPLACE) => return Err(Errno(ENODATA)),
             _ => {}
@@ -101,7 +101,7 @@ impl Kernel {
         match room {
             0 => {}
             _ if room < bytes.len() => return Err(Errno(ERANGE)),
-            _ => self.put(to, bytes)?,
+            _ => self.caller.put(to, bytes)?,
         }
         Ok(bytes.len() as i64)
     }

@@ -7,7 +7,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Length, Offset, choices};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult, Kernel};
 use libc::*;
 use std::ops::Range;
 
@@ -15,10 +15,6 @@ use std::ops::Range;
 pub(super) const LONGEST_FILE: u64 = (1 << 44) - PAGE;
 /// The time that a change to the page cache takes, in nanoseconds.
 const CHANGE: u64 = 2_000;
-
-/// The stages of a call that changes a file.
-const AT_COMMIT_POINT: u8 = 1;
-pub(super) const SYNCING: u8 = 2;
 
 choices! {
     enum SeekOrigin { modelled: [SEEK_SET, SEEK_CUR, SEEK_END, SEEK_DATA, SEEK_HOLE], otherwise: EINVAL }
@@ -48,7 +44,7 @@ fn range_or_rest(at: u64, length: u64) -> Range<u64> {
 impl Kernel {
     /// Returns the inode and the status flags of a regular file that is open.
     pub(super) fn regular_file(&mut self, id: ObjectId) -> CallResult<(InodeId, i32)> {
-        let (inode, flags) = (self.open_inode(id)?.inode, self.object(id)?.flags);
+        let (inode, flags) = (self.open_inode(id)?.inode, self.objects.get(id)?.flags);
         if self.files.is_directory(inode) { Err(Errno(EISDIR)) } else { Ok((inode, flags)) }
     }
 
@@ -63,11 +59,11 @@ impl Kernel {
     /// the outputs before it taken effect. A change that `allocates` waits for a write of the journal, which fails on a
     /// full disk.
     pub(in crate::kernel) fn commit_point(&mut self, allocates: bool) -> CallResult<()> {
-        if self.call.stage >= AT_COMMIT_POINT {
+        if matches!(self.caller.call.phase, CallPhase::AtCommitPoint | CallPhase::Syncing { .. }) {
             return self.count_change();
         }
-        self.call.stage = AT_COMMIT_POINT;
-        Err(if allocates { self.wait_for_disk(DiskTask::Journal) } else { self.pause(CHANGE) })
+        self.caller.call.phase = CallPhase::AtCommitPoint;
+        Err(if allocates { self.wait_for_disk(DiskTask::Journal) } else { self.caller.pause(CHANGE) })
     }
 
     /// Changes a range of a file, coherently with its mappings. `edit` also receives `scratch`.
@@ -78,7 +74,7 @@ impl Kernel {
         edit: impl FnOnce(&mut FileEditor<'_>, &[u8]),
     ) {
         self.collect_mapped(inode, bytes.clone());
-        edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.scratch);
+        edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.caller.scratch);
         self.refresh_mapped(inode, bytes);
         self.touch(inode);
         self.notify_use(inode, IN_MODIFY);
@@ -119,7 +115,7 @@ impl Kernel {
     fn check_direct_alignment(&mut self, buffers: IoBuffers, start: u64) -> CallResult<()> {
         let mut bits = start;
         for index in 0..buffers.count() {
-            let (address, length) = self.buffer(buffers, index)?;
+            let (address, length) = self.caller.buffer(buffers, index)?;
             bits |= if length == 0 { 0 } else { (address | length) as u64 };
         }
         if bits.is_multiple_of(SECTOR) { Ok(()) } else { Err(Errno(EINVAL)) }
@@ -130,10 +126,10 @@ impl Kernel {
         self.collect_mapped(inode, bytes.clone());
         match &self.files.inode(inode).kind {
             InodeKind::Real(real) => {
-                self.scratch.resize((bytes.end - bytes.start) as usize, 0);
-                real.read(bytes.start, &mut self.scratch);
+                self.caller.scratch.resize((bytes.end - bytes.start) as usize, 0);
+                real.read(bytes.start, &mut self.caller.scratch);
             }
-            _ => self.files.store.read(inode, bytes, &mut self.scratch),
+            _ => self.files.store.read(inode, bytes, &mut self.caller.scratch),
         }
     }
 
@@ -144,7 +140,7 @@ impl Kernel {
         buffers: IoBuffers,
         at: Option<u64>,
     ) -> CallResult<()> {
-        let ((inode, flags), most) = (self.regular_file(id)?, self.length_of(buffers)?);
+        let ((inode, flags), most) = (self.regular_file(id)?, self.caller.length_of(buffers)?);
         let start = at.unwrap_or(self.open_inode(id)?.position);
         if start == 0 {
             self.generate(inode);
@@ -173,14 +169,13 @@ impl Kernel {
         at: Option<u64>,
         more: i32,
     ) -> CallResult {
-        if self.call.stage == SYNCING {
-            let written = self.call.synced_bytes;
+        if let CallPhase::Syncing { written } = self.caller.call.phase {
             return self.report_sync_error(id).map(|_| written.into());
         }
-        let ((inode, flags), length) = (self.regular_file(id)?, self.length_of(buffers)? as u64);
+        let ((inode, flags), length) = (self.regular_file(id)?, self.caller.length_of(buffers)? as u64);
         if let Some(thread) = self.thread_named_by(inode) {
-            self.gather(buffers, length as usize)?;
-            self.set_thread_name(thread, &self.scratch.clone());
+            self.caller.gather(buffers, length as usize)?;
+            self.set_thread_name(thread, &self.caller.scratch.clone());
             return Ok(length as i64);
         }
         if length == 0 {
@@ -204,7 +199,7 @@ impl Kernel {
         let is_copied = self.cluster.files.crash_rules.get().copies_on_write
             && self.files.store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
         self.commit_point(self.needs_space(inode, &bytes)? || is_copied)?;
-        let written = self.gather(buffers, (bytes.end - start) as usize)?;
+        let written = self.caller.gather(buffers, (bytes.end - start) as usize)?;
         self.edit_file(inode, bytes.clone(), |file, data| {
             file.write(start, data);
             if flags & O_DIRECT != 0 {
@@ -217,13 +212,14 @@ impl Kernel {
         if flags & O_DSYNC == 0 {
             return Ok(written as i64);
         }
-        self.call.synced_bytes = written as u32;
-        Err(self.start_sync(Some(inode), bytes, flags & O_SYNC != O_SYNC))
+        let wait = self.start_sync(Some(inode), bytes, flags & O_SYNC != O_SYNC);
+        self.caller.call.phase = CallPhase::Syncing { written: written as u32 };
+        Err(wait)
     }
 
     fn seek(&mut self, fd: i32, offset: i64, origin: usize) -> CallResult {
-        let (id, origin) = (self.object_id(fd)?, SeekOrigin::decode(origin)?);
-        let ObjectKind::File(open) = &self.object(id)?.kind else {
+        let (id, origin) = (self.caller.object_id(fd)?, SeekOrigin::decode(origin)?);
+        let ObjectKind::File(open) = &self.objects.get(id)?.kind else {
             // Devices and objects without an inode accept the call, and have no position.
             let is_stream = matches!(self.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK);
             return if is_stream { Err(Errno(ESPIPE)) } else { Ok(0) };
@@ -258,7 +254,7 @@ impl Kernel {
     }
 
     fn advise_file(&mut self, fd: i32, at: i64, length: i64, advice: usize) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         if self.object_mode(id) & S_IFMT == S_IFIFO {
             return Err(Errno(ESPIPE));
         }
@@ -277,8 +273,8 @@ impl Kernel {
     }
 
     fn read_ahead(&mut self, fd: i32, at: i64, length: usize) -> CallResult {
-        let id = self.object_id(fd)?;
-        if self.object(id)?.flags & O_ACCMODE == O_WRONLY {
+        let id = self.caller.object_id(fd)?;
+        if self.objects.get(id)?.flags & O_ACCMODE == O_WRONLY {
             return Err(Errno(EBADF));
         }
         let (inode, _) = self.regular_file(id).ok().filter(|_| length as isize >= 0).ok_or(Errno(EINVAL))?;

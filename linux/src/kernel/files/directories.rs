@@ -105,7 +105,7 @@ impl Kernel {
         mode: u32,
     ) -> CallResult<InodeId> {
         self.prepare_entry(directory)?;
-        let (now, mode) = (self.wall_clock().into(), mode & !self.program.files.umask);
+        let (now, mode) = (self.caller.wall_clock().into(), mode & !self.caller.process.umask);
         let parent = self.files.inode(directory);
         let permissions = match kind {
             InodeKind::Link(_) => 0o777,
@@ -278,13 +278,13 @@ impl Kernel {
     }
 
     fn list(&mut self, fd: i32, to: usize, room: usize) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let directory =
             self.inode_of_object(id).filter(|inode| self.files.is_directory(*inode)).ok_or(Errno(ENOTDIR))?;
         if self.files.is_removed(directory) {
             return Err(Errno(ENOENT));
         }
-        let (start, flags) = (self.open_inode(id)?.position, self.object(id)?.flags);
+        let (start, flags) = (self.open_inode(id)?.position, self.objects.get(id)?.flags);
         self.note_access(directory, flags);
         self.notify_use(directory, IN_ACCESS);
         let (mut entries, mut written) = (self.entries_from(directory, start).into_iter().peekable(), 0);
@@ -304,7 +304,7 @@ impl Kernel {
                 ),
                 (offset_of!(dirent64, d_name), &name),
             ];
-            self.put_fields(to + written, length, &fields)?;
+            self.caller.put_fields(to + written, length, &fields)?;
             self.open_inode(id)?.position = next;
             written += length;
         }

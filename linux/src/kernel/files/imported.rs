@@ -155,9 +155,9 @@ impl Kernel {
         self.load(inode, WHOLE_FILE)?;
         let length = self.files.length(inode);
         let format = ExecutableFormat::of(&mut |at, most| {
-            self.scratch.clear();
+            self.caller.scratch.clear();
             self.read_cached(inode, at.min(length)..at.saturating_add(most as u64).min(length));
-            self.scratch.clone()
+            self.caller.scratch.clone()
         });
         Ok((inode, format.ok_or(Errno(ENOEXEC))?))
     }
@@ -165,7 +165,7 @@ impl Kernel {
     /// Opens an [executable file](Self::executable_file) for the loader's mappings.
     pub(in crate::kernel) fn open_executable(&mut self, inode: InodeId) -> CallResult<MappingSource> {
         let fd = self.open_descriptor(inode, O_RDONLY)? as i32;
-        let source = self.open_mapping(self.object_id(fd)?, false, false);
+        let source = self.open_mapping(self.caller.object_id(fd)?, false, false);
         self.close_descriptor(fd).and(source)
     }
 }

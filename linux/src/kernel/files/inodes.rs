@@ -204,7 +204,7 @@ impl Kernel {
 
     /// Returns an inode for a change of its metadata.
     pub(super) fn change_inode(&mut self, inode: InodeId) -> &mut Inode {
-        let now = self.wall_clock().into();
+        let now = self.caller.wall_clock().into();
         let inode = self.files.inode_mut(inode);
         inode.times.changed = now;
         inode
@@ -212,7 +212,7 @@ impl Kernel {
 
     /// Notes a read, as the mount option `relatime` does.
     pub(super) fn note_access(&mut self, inode: InodeId, open_flags: i32) {
-        let now = i128::from(self.wall_clock());
+        let now = i128::from(self.caller.wall_clock());
         let times = &mut self.files.inode_mut(inode).times;
         if open_flags & O_NOATIME == 0
             && times.accessed <= times.modified.max(times.changed).max(now - STALE_ACCESS)

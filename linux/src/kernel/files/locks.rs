@@ -7,7 +7,7 @@ use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{CallArgument, Fd, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::mem::offset_of;
 use std::ops::Range;
@@ -108,26 +108,30 @@ impl Kernel {
     fn acquire_lock(&mut self, lock: FileLock, waits: bool) -> CallResult {
         let locks = &mut self.program.files.locks;
         if locks.first(|held| held.conflicts_with(&lock)).is_some() {
-            return Err(if waits { Wait } else { Errno(EAGAIN) });
+            return Err(if waits { Wait(Awaited::FileLock) } else { Errno(EAGAIN) });
         }
         // A write lock gives up nothing for which another thread could be waiting.
-        self.turn.has_changed |= lock.kind != LockType::F_WRLCK;
+        if lock.kind != LockType::F_WRLCK {
+            self.objects.notify(Awaited::FileLock);
+        }
         locks.set(lock);
         Ok(0)
     }
 
     fn drop_locks(&mut self, is_dropped: impl Fn(&FileLock) -> bool) {
         let locks = &mut self.program.files.locks.0;
-        self.turn.has_changed |= locks.extract_if(.., |held| is_dropped(held)).count() > 0;
+        if locks.extract_if(.., |held| is_dropped(held)).count() > 0 {
+            self.objects.notify(Awaited::FileLock);
+        }
     }
 
     /// Drops the record locks of the process on a file, as the close of any of its descriptors does.
     pub(in crate::kernel) fn drop_process_locks(&mut self, id: ObjectId) {
         if !self.program.files.locks.0.is_empty()
-            && self.object(id).is_ok_and(|open| open.flags & O_PATH == 0)
+            && self.objects.get(id).is_ok_and(|open| open.flags & O_PATH == 0)
         {
             let target = self.lock_target(id);
-            let owner = LockOwner::Process(self.process_id());
+            let owner = LockOwner::Process(self.caller.process.id());
             self.drop_locks(|held| (held.target, held.owner) == (target, owner));
         }
     }
@@ -143,7 +147,7 @@ impl Kernel {
             LOCK_UN => LockType::F_UNLCK,
             _ => return Err(Errno(EINVAL)),
         };
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let (target, owner) = (self.lock_target(id), LockOwner::Flock(id));
         // A conversion is not atomic: the old lock is gone even if the new one is not granted.
         self.drop_locks(|held| held.owner == owner && held.kind != kind);
@@ -152,9 +156,9 @@ impl Kernel {
 
     /// Reads the range of a `struct flock`.
     fn locked_bytes(&mut self, id: ObjectId, address: usize) -> CallResult<Range<u64>> {
-        let origin = u16::from_ne_bytes(self.get(address + offset_of!(flock, l_whence))?);
-        let start = self.get_word(address + offset_of!(flock, l_start))? as i64;
-        let length = self.get_word(address + offset_of!(flock, l_len))? as i64;
+        let origin = u16::from_ne_bytes(self.caller.get(address + offset_of!(flock, l_whence))?);
+        let start = self.caller.get_word(address + offset_of!(flock, l_start))? as i64;
+        let length = self.caller.get_word(address + offset_of!(flock, l_len))? as i64;
         let base = match LockOrigin::decode(origin.into())? {
             LockOrigin::SEEK_SET => 0,
             LockOrigin::SEEK_CUR => self.open_inode(id).map_or(0, |open| open.position),
@@ -176,15 +180,15 @@ impl Kernel {
         command: i32,
         address: usize,
     ) -> CallResult {
-        let kind = LockType::decode(u16::from_ne_bytes(self.get(address)?).into())?;
+        let kind = LockType::decode(u16::from_ne_bytes(self.caller.get(address)?).into())?;
         let owner = match command {
-            F_GETLK | F_SETLK | F_SETLKW => LockOwner::Process(self.process_id()),
-            _ if self.get_u32(address + offset_of!(flock, l_pid))? != 0 => return Err(Errno(EINVAL)),
+            F_GETLK | F_SETLK | F_SETLKW => LockOwner::Process(self.caller.process.id()),
+            _ if self.caller.get_u32(address + offset_of!(flock, l_pid))? != 0 => return Err(Errno(EINVAL)),
             _ => LockOwner::OpenFile(id),
         };
         let lock =
             FileLock { target: self.lock_target(id), owner, kind, bytes: self.locked_bytes(id, address)? };
-        match (command, kind, self.object(id)?.flags & O_ACCMODE) {
+        match (command, kind, self.objects.get(id)?.flags & O_ACCMODE) {
             (F_GETLK, LockType::F_UNLCK, _) => Err(Errno(EINVAL)),
             (F_GETLK | F_OFD_GETLK, ..) => self.test_lock(&lock, address),
             (_, LockType::F_RDLCK, O_WRONLY) | (_, LockType::F_WRLCK, O_RDONLY) => Err(Errno(EBADF)),
@@ -198,7 +202,7 @@ impl Kernel {
             _ => held.conflicts_with(lock),
         });
         let Some(FileLock { owner, kind, bytes, .. }) = found else {
-            return self.put(to, &(F_UNLCK as u16).to_ne_bytes()).map(|()| 0);
+            return self.caller.put_value(to, F_UNLCK as u16).map(|()| 0);
         };
         let length = if bytes.end == UNBOUNDED { 0 } else { bytes.end - bytes.start };
         let process = if let LockOwner::Process(id) = owner { id } else { -1 };
@@ -208,6 +212,6 @@ impl Kernel {
             (offset_of!(flock, l_len), &length.to_ne_bytes()),
             (offset_of!(flock, l_pid), &process.to_ne_bytes()),
         ];
-        self.put_fields(to, size_of::<flock>(), &fields)
+        self.caller.put_fields(to, size_of::<flock>(), &fields)
     }
 }

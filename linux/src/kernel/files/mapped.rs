@@ -47,12 +47,12 @@ impl Kernel {
             InodeKind::Real(ref pages) => pages.clone(),
             _ => self.share_pages(inode)?,
         };
-        let may_write = is_shared && !is_sealed && self.object(object)?.is_writable();
+        let may_write = is_shared && !is_sealed && self.objects.get(object)?.is_writable();
         let source = MappingSource { object, inode, pages, may_write };
         if is_shared && writes {
             self.expect_stores(&source)?;
         }
-        self.retain(object);
+        self.objects.retain(object);
         Ok(source)
     }
 

@@ -20,7 +20,7 @@ flags! {
 }
 
 calls! { |kernel, _|
-    SYS_umask(mask: Unsigned) => Ok(std::mem::replace(&mut kernel.program.files.umask, mask & 0o777).into());
+    SYS_umask(mask: Unsigned) => Ok(std::mem::replace(&mut kernel.caller.process.umask, mask & 0o777).into());
     SYS_chmod(path: Address, mode: Unsigned) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_mode(file, mode));
     SYS_fchmod(fd: Fd, mode: Unsigned) => kernel.set_mode(kernel.open_file(fd)?, mode);
     SYS_fchmodat(fd: Fd, path: Address, mode: Unsigned) =>
@@ -98,8 +98,11 @@ impl Kernel {
     fn get_time_change(&mut self, pair: usize, index: usize, layout: TimeLayout) -> CallResult<TimeChange> {
         let (seconds, fraction) = match layout {
             _ if pair == 0 => return Ok(TimeChange::Now),
-            TimeLayout::Seconds => (self.get_word(pair + 8 * index)?, 0),
-            _ => (self.get_word(pair + 16 * index)?, self.get_word(pair + 16 * index + 8)? as i64),
+            TimeLayout::Seconds => (self.caller.get_word(pair + 8 * index)?, 0),
+            _ => (
+                self.caller.get_word(pair + 16 * index)?,
+                self.caller.get_word(pair + 16 * index + 8)? as i64,
+            ),
         };
         let nanos = match (layout, fraction) {
             (TimeLayout::Timespec, UTIME_NOW) => return Ok(TimeChange::Now),
@@ -165,7 +168,7 @@ impl Kernel {
     }
 
     pub(in crate::kernel) fn add_seals(&mut self, id: ObjectId, word: usize) -> CallResult {
-        if self.object(id)?.flags & O_ACCMODE == O_RDONLY {
+        if self.objects.get(id)?.flags & O_ACCMODE == O_RDONLY {
             return Err(Errno(EPERM));
         }
         let (seals, inode) = (FileSeals::decode(word)?, self.sealable(id)?);
@@ -173,7 +176,7 @@ impl Kernel {
         if *held & F_SEAL_SEAL != 0 {
             return Err(Errno(EPERM));
         }
-        if seals.has(F_SEAL_WRITE) && self.space.mappings.may_write_to(inode) {
+        if seals.has(F_SEAL_WRITE) && self.caller.process.space.mappings.may_write_to(inode) {
             return Err(Errno(EBUSY));
         }
         *held |= seals.bits();

@@ -26,6 +26,7 @@ pub(super) use data::CALLS as DATA_CALLS;
 pub(super) use names::InodeId;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
+pub(super) use system::HOME;
 pub(super) use watches::{FileWatcher, WatcherList};
 
 use super::CallStop::Errno;
@@ -61,27 +62,13 @@ pub(super) struct OpenInode {
 }
 
 /// The state that concerns files and ends with the program.
+#[derive(Default)]
 pub(super) struct ProgramFiles {
-    pub(super) working_directory: InodeId,
-    /// The permissions that new files do not get.
-    pub(super) umask: u32,
     locks: locks::LockTable,
     /// Whether it has had a shared writable mapping of a file, through which it changes files without a call.
     stores_to_files: bool,
     /// Whether a call of an executable has failed with `EIO` or `ENOSPC`.
     pub(super) has_met_disk_error: bool,
-}
-
-impl Default for ProgramFiles {
-    fn default() -> Self {
-        ProgramFiles {
-            working_directory: system::HOME,
-            umask: 0o022,
-            locks: Default::default(),
-            stores_to_files: false,
-            has_met_disk_error: false,
-        }
-    }
 }
 
 #[derive(Default)]
@@ -114,7 +101,7 @@ impl Kernel {
     /// Completes a new file system at its first boot, when the clock and the seed are known.
     fn finish_format(&mut self) {
         if self.files.salt == 0 {
-            let now = self.wall_clock().into();
+            let now = self.caller.wall_clock().into();
             (self.files.salt, self.files.formatted_at) = (self.random.next() | 1, now);
             self.files.inodes.values_mut().for_each(|inode| inode.times = FileTimes::at(now));
         }
@@ -132,7 +119,7 @@ impl Kernel {
     }
 
     pub(super) fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::File(open) => Ok(open),
             _ => Err(Errno(libc::EINVAL)),
         }

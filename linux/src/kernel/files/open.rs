@@ -49,11 +49,12 @@ impl Kernel {
     fn open_with_rules(&mut self, path: PathArgument, how: usize, size: usize) -> CallResult {
         let extension = size.checked_sub(size_of::<open_how>()).ok_or(Errno(EINVAL))?;
         if size > crate::platform::sys_space::PAGE
-            || self.space.bytes(how + size - extension, extension)?.iter().any(|byte| *byte != 0)
+            || self.caller.bytes(how + size - extension, extension)?.iter().any(|byte| *byte != 0)
         {
             return Err(Errno(E2BIG));
         }
-        let (flags, mode, rules) = (self.get_word(how)?, self.get_word(how + 8)?, self.get_word(how + 16)?);
+        let (flags, mode, rules) =
+            (self.caller.get_word(how)?, self.caller.get_word(how + 8)?, self.caller.get_word(how + 16)?);
         let has_high_bits = (flags | rules) > u32::MAX as usize;
         // Unlike `open`, this call rejects what it does not use.
         let (flags, rules) =
@@ -83,7 +84,7 @@ impl Kernel {
             return Err(Errno(EINVAL));
         }
         let path = self.get_path(path)?;
-        self.check_free_descriptor()?;
+        self.caller.check_free_descriptor()?;
         let follows = !is_exclusive && (!flags.has(O_NOFOLLOW) || path.ends_with(b"/"));
         let target = self.resolve_path(fd, &path, follows, rules)?;
         let inode = match target.inode {
@@ -145,14 +146,14 @@ impl Kernel {
                     CharacterDevice::Random | CharacterDevice::Urandom => ObjectKind::Random,
                     CharacterDevice::Console(console) => ObjectKind::Console(console),
                 };
-                self.open_object(kind, flags)?
+                self.objects.open(&mut self.caller, kind, flags)?
             }
             _ => {
                 let open = OpenInode { inode, position: 0, seen_errors: self.files.store.open(inode) };
-                self.open_object(ObjectKind::File(open), flags)?
+                self.objects.open(&mut self.caller, ObjectKind::File(open), flags)?
             }
         };
-        self.files.opened.insert(self.path_object_id(fd as i32)?, inode);
+        self.files.opened.insert(self.caller.path_object_id(fd as i32)?, inode);
         self.files.inode_mut(inode).opens += 1;
         if flags & O_PATH == 0 {
             self.notify_use(inode, IN_OPEN);
@@ -163,13 +164,13 @@ impl Kernel {
     /// Opens the object behind a link of `/proc/self/fd`, such as `/dev/stdout`.
     fn reopen(&mut self, id: ObjectId, flags: OpenFlags) -> CallResult {
         let is_pipe = self.object_mode(id) & S_IFMT == S_IFIFO;
-        let kind = match self.object(id)?.kind {
+        let kind = match self.objects.get(id)?.kind {
             ObjectKind::Console(console) => ObjectKind::Console(console),
             ObjectKind::Null => ObjectKind::Null,
             _ if is_pipe => return self.reopen_pipe(id, flags.bits()),
             _ => return Err(Errno(ENXIO)),
         };
-        self.open_object(kind, flags.bits())
+        self.objects.open(&mut self.caller, kind, flags.bits())
     }
 
     fn create_unnamed(&mut self, directory: InodeId, flags: OpenFlags, mode: u32) -> CallResult<InodeId> {
@@ -181,17 +182,17 @@ impl Kernel {
     }
 
     fn create_memory_file(&mut self, name: usize, flags: MemoryFileFlags) -> CallResult {
-        let name = [b"memfd:", &self.space.string(name)?[..]].concat();
+        let name = [b"memfd:", &self.caller.string(name)?[..]].concat();
         if name.len() > LONGEST_NAME || (flags.has(MFD_EXEC) && flags.has(MFD_NOEXEC_SEAL)) {
             return Err(Errno(EINVAL));
         }
-        self.check_free_descriptor()?;
+        self.caller.check_free_descriptor()?;
         self.files.plant_tree();
         let (permissions, seals) = match flags.has(MFD_NOEXEC_SEAL) {
             true => (0o666, F_SEAL_EXEC),
             false => (0o777, if flags.has(MFD_ALLOW_SEALING) { 0 } else { F_SEAL_SEAL }),
         };
-        let inode = Inode::new(InodeKind::File, Mount::Memory, permissions, self.wall_clock().into());
+        let inode = Inode::new(InodeKind::File, Mount::Memory, permissions, self.caller.wall_clock().into());
         let inode = self.files.add_inode(Inode { seals, former_entry: Some((ROOT, name)), ..inode });
         self.open_descriptor(inode, O_RDWR | if flags.has(MFD_CLOEXEC) { O_CLOEXEC } else { 0 })
     }

@@ -23,7 +23,7 @@ calls! { |kernel, _|
     SYS_readlinkat(fd: Fd, path: Address, to: Address, room: Signed) => kernel.read_link((fd, path), to, room);
     SYS_getcwd(to: Address, room: Length) => kernel.working_directory(to, room);
     SYS_chdir(path: Address) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.change_directory(file));
-    SYS_fchdir(fd: Fd) => kernel.change_directory(kernel.file_of(kernel.path_object_id(fd)?));
+    SYS_fchdir(fd: Fd) => kernel.change_directory(kernel.file_of(kernel.caller.path_object_id(fd)?));
 }
 
 /// Maximum length of a name in a directory.
@@ -79,7 +79,7 @@ struct PathWalk {
 
 impl Kernel {
     pub(super) fn get_path(&mut self, address: usize) -> CallResult<Vec<u8>> {
-        let path = self.space.string(address)?;
+        let path = self.caller.string(address)?;
         if path.len() < PATH_MAX as usize { Ok(path) } else { Err(Errno(ENAMETOOLONG)) }
     }
 
@@ -93,13 +93,13 @@ impl Kernel {
 
     /// Returns the file of a descriptor that was not opened with `O_PATH`.
     pub(super) fn open_file(&self, fd: i32) -> CallResult<ResolvedFile> {
-        Ok(self.file_of(self.object_id(fd)?))
+        Ok(self.file_of(self.caller.object_id(fd)?))
     }
 
     fn origin(&self, fd: i32) -> CallResult<ResolvedFile> {
         match fd {
-            AT_FDCWD => Ok(ResolvedFile::Inode(self.program.files.working_directory)),
-            _ => Ok(self.file_of(self.path_object_id(fd)?)),
+            AT_FDCWD => Ok(ResolvedFile::Inode(self.caller.process.working_directory)),
+            _ => Ok(self.file_of(self.caller.path_object_id(fd)?)),
         }
     }
 
@@ -254,7 +254,11 @@ impl Kernel {
                 ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
             }
             LinkTarget::Executable => {
-                return Ok(format!("{WORKING_DIRECTORY}/{}", self.space.launch().arguments[0]).into());
+                return Ok(format!(
+                    "{WORKING_DIRECTORY}/{}",
+                    self.caller.process.space.launch().arguments[0]
+                )
+                .into());
             }
             LinkTarget::Descriptor(fd) => self.origin(*fd)?,
             LinkTarget::WorkingDirectory => self.origin(AT_FDCWD)?,
@@ -271,31 +275,31 @@ impl Kernel {
         }
         let inode = self.find(path, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH)?.inode().ok_or(Errno(ENOENT))?;
         let InodeKind::Link(link) = self.files.inode(inode).kind.clone() else {
-            return Err(Errno(if self.get(path.1)? == [0] { ENOENT } else { EINVAL }));
+            return Err(Errno(if self.caller.get::<u8>(path.1)? == 0 { ENOENT } else { EINVAL }));
         };
         self.note_access(inode, 0);
         let text = self.link_text(&link)?;
         let length = text.len().min(room as usize);
-        self.put(to, &text[..length]).map(|()| length as i64)
+        self.caller.put(to, &text[..length]).map(|()| length as i64)
     }
 
     fn working_directory(&mut self, to: usize, room: usize) -> CallResult {
         self.files.plant_tree();
-        let directory = self.program.files.working_directory;
+        let directory = self.caller.process.working_directory;
         let mut path = self.absolute_path(directory);
         path.push(0);
         match path.len() {
             _ if self.files.is_removed(directory) => Err(Errno(ENOENT)),
             length if length > PATH_MAX as usize => Err(Errno(ENAMETOOLONG)),
             length if length > room => Err(Errno(ERANGE)),
-            length => self.put(to, &path).map(|()| length as i64),
+            length => self.caller.put(to, &path).map(|()| length as i64),
         }
     }
 
     fn change_directory(&mut self, file: ResolvedFile) -> CallResult {
         let directory = file.inode().ok_or(Errno(ENOTDIR))?;
         self.check_searchable(directory)?;
-        self.program.files.working_directory = directory;
+        self.caller.process.working_directory = directory;
         Ok(0)
     }
 }

@@ -1,7 +1,7 @@
 //! The calls that set the lengths of files, and that allocate, free and report space.
 
 use super::InodeId;
-use super::data::{LONGEST_FILE, SYNCING};
+use super::data::LONGEST_FILE;
 use super::inodes::Mount;
 use super::names::ROOT;
 use super::paths::ResolvedFile;
@@ -40,13 +40,13 @@ calls! { |kernel, _|
     SYS_fallocate(fd: Fd, mode: Dependent, at: Offset, length: Offset) with [AllocationMode] =>
         kernel.allocate_file(fd, mode, at, length);
     /// The file system has 128 GiB.
-    SYS_fstatfs(fd: Fd, to: Address) => kernel.mount_status(kernel.file_of(kernel.path_object_id(fd)?), to);
+    SYS_fstatfs(fd: Fd, to: Address) => kernel.mount_status(kernel.file_of(kernel.caller.path_object_id(fd)?), to);
 }
 
 impl Kernel {
     /// Checks that a file may grow to a length, and returns the maximum.
     pub(super) fn check_length(&mut self, length: u64) -> CallResult<u64> {
-        let limit = self.soft_limit(RLIMIT_FSIZE);
+        let limit = self.caller.soft_limit(RLIMIT_FSIZE);
         if length > limit {
             self.signal_caller(SIGXFSZ);
         }
@@ -74,7 +74,7 @@ impl Kernel {
 
     fn truncate_open_file(&mut self, fd: i32, length: i64) -> CallResult {
         let length = u64::try_from(length).map_err(|_| Errno(EINVAL))?;
-        match self.regular_file(self.object_id(fd)?) {
+        match self.regular_file(self.caller.object_id(fd)?) {
             Ok((inode, flags)) if matches!(flags & O_ACCMODE, O_WRONLY | O_RDWR) => {
                 self.truncate_inode(inode, length).map(|()| 0)
             }
@@ -83,8 +83,8 @@ impl Kernel {
     }
 
     fn allocate_file(&mut self, fd: i32, mode: usize, at: i64, length: i64) -> CallResult {
-        let id = self.object_id(fd)?;
-        if self.call.stage == SYNCING {
+        let id = self.caller.object_id(fd)?;
+        if self.caller.call.is_syncing() {
             return self.report_sync_error(id);
         }
         if at < 0 || length <= 0 {
@@ -97,7 +97,7 @@ impl Kernel {
             (FALLOC_FL_COLLAPSE_RANGE | FALLOC_FL_INSERT_RANGE, false) => true,
             _ => return Err(Errno(EOPNOTSUPP)),
         };
-        if !matches!(self.object(id)?.flags & O_ACCMODE, O_WRONLY | O_RDWR) {
+        if !matches!(self.objects.get(id)?.flags & O_ACCMODE, O_WRONLY | O_RDWR) {
             return Err(Errno(EBADF));
         }
         let Ok((inode, flags)) = self.regular_file(id) else {
@@ -207,6 +207,6 @@ impl Kernel {
             (offset_of!(statfs64, f_namelen), &[u8::MAX]),
             (offset_of!(statfs64, f_flags), &(ST_VALID | ST_RELATIME).to_ne_bytes()),
         ];
-        self.put_fields(to, size_of::<statfs64>(), &fields)
+        self.caller.put_fields(to, size_of::<statfs64>(), &fields)
     }
 }

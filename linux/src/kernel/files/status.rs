@@ -28,7 +28,7 @@ flags! {
 calls! { |kernel, _|
     SYS_stat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), 0, to);
     SYS_lstat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW, to);
-    SYS_fstat(fd: Fd, to: Address) => kernel.put_status(kernel.file_of(kernel.path_object_id(fd)?), to);
+    SYS_fstat(fd: Fd, to: Address) => kernel.put_status(kernel.file_of(kernel.caller.path_object_id(fd)?), to);
     SYS_newfstatat(fd: Fd, path: Address, to: Address, flags: StatFlags) => kernel.status_at((fd, path), flags.bits(), to);
     /// `stx_mask` reports the basic fields, the mount, and on request the time of birth and the alignment of `O_DIRECT`.
     SYS_statx(fd: Fd, path: Address, flags: StatFlags, mask: Unsigned, to: Address) =>
@@ -164,7 +164,7 @@ impl Kernel {
             (offset_of!(stat, st_mtime), &encode_time(status.times.modified)),
             (offset_of!(stat, st_ctime), &encode_time(status.times.changed)),
         ];
-        self.put_fields(to, size_of::<stat>(), &fields)
+        self.caller.put_fields(to, size_of::<stat>(), &fields)
     }
 
     fn extended_status(&mut self, path: PathArgument, flags: StatFlags, mask: u32, to: usize) -> CallResult {
@@ -204,7 +204,7 @@ impl Kernel {
             (offset_of!(statx, stx_dio_mem_align), &alignment.to_ne_bytes()),
             (offset_of!(statx, stx_dio_offset_align), &alignment.to_ne_bytes()),
         ];
-        self.put_fields(to, size_of::<statx>(), &fields)
+        self.caller.put_fields(to, size_of::<statx>(), &fields)
     }
 
     fn access(&mut self, path: PathArgument, wanted: AccessWanted, flags: i32) -> CallResult {

@@ -1,13 +1,12 @@
 //! The calls that make changes durable.
 
 use super::InodeId;
-use super::data::SYNCING;
 use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
 use crate::kernel::CallStop::{self, Errno};
 use crate::kernel::arguments::{Fd, Offset, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult, Kernel};
 use libc::*;
 use std::ops::Range;
 
@@ -20,8 +19,8 @@ flags! {
 
 calls! { |kernel, _|
     /// A failure is reported once to each open file. The next sync succeeds, although data may be lost.
-    SYS_fsync(fd: Fd) => kernel.sync(kernel.object_id(fd)?, false);
-    SYS_fdatasync(fd: Fd) => kernel.sync(kernel.object_id(fd)?, true);
+    SYS_fsync(fd: Fd) => kernel.sync(kernel.caller.object_id(fd)?, false);
+    SYS_fdatasync(fd: Fd) => kernel.sync(kernel.caller.object_id(fd)?, true);
     SYS_sync() => kernel.wait_for_sync(None, WHOLE_FILE, false).map(|()| 0);
     SYS_syncfs(fd: Fd) => kernel.sync_file_system(fd);
     /// As on Linux, it makes nothing durable.
@@ -30,7 +29,7 @@ calls! { |kernel, _|
 }
 
 impl Kernel {
-    /// Continues the call in the stage [`SYNCING`] when a sync of one inode, or of all, has ended.
+    /// Continues the call in [`CallPhase::Syncing`] when a sync of one inode, or of all, has ended.
     pub(super) fn start_sync(
         &mut self,
         inode: Option<InodeId>,
@@ -41,7 +40,7 @@ impl Kernel {
             Some(inode) => self.collect_mapped(inode, bytes.clone()),
             None => self.collect_all_mapped(),
         }
-        self.call.stage = SYNCING;
+        self.caller.call.phase = CallPhase::Syncing { written: 0 };
         let before = self.files.names.clock;
         let wait = self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }));
         self.count_sync().err().unwrap_or(wait)
@@ -53,7 +52,7 @@ impl Kernel {
         bytes: Range<u64>,
         is_data_only: bool,
     ) -> CallResult<()> {
-        if self.call.stage == SYNCING { Ok(()) } else { Err(self.start_sync(inode, bytes, is_data_only)) }
+        if self.caller.call.is_syncing() { Ok(()) } else { Err(self.start_sync(inode, bytes, is_data_only)) }
     }
 
     /// Fails if a sync of the inode has failed since this open file last reported that.
@@ -82,7 +81,7 @@ impl Kernel {
 
     fn sync_file_system(&mut self, fd: i32) -> CallResult {
         // Other objects belong to file systems without a disk.
-        if self.open_inode(self.object_id(fd)?).is_err() {
+        if self.open_inode(self.caller.object_id(fd)?).is_err() {
             return Ok(0);
         }
         self.wait_for_sync(None, WHOLE_FILE, false)?;
@@ -90,7 +89,7 @@ impl Kernel {
     }
 
     fn write_back(&mut self, fd: i32, at: i64, length: i64, flags: WriteBackFlags) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         if at < 0 || length < 0 || at.checked_add(length).is_none() {
             return Err(Errno(EINVAL));
         }

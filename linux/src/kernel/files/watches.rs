@@ -27,8 +27,8 @@ calls! { |kernel, _|
     SYS_inotify_init() => kernel.open_watcher(WatcherFlags::default());
     SYS_inotify_init1(flags: WatcherFlags) => kernel.open_watcher(flags);
     /// A file with several names is always reported under the same one.
-    SYS_inotify_add_watch(fd: Fd, path: Address, mask: WatchMask) => kernel.add_watch(kernel.object_id(fd)?, path, mask.0);
-    SYS_inotify_rm_watch(fd: Fd, number: Signed) => kernel.remove_watch(kernel.object_id(fd)?, number);
+    SYS_inotify_add_watch(fd: Fd, path: Address, mask: WatchMask) => kernel.add_watch(kernel.caller.object_id(fd)?, path, mask.0);
+    SYS_inotify_rm_watch(fd: Fd, number: Signed) => kernel.remove_watch(kernel.caller.object_id(fd)?, number);
 }
 
 #[derive(Clone, Copy)]
@@ -129,19 +129,19 @@ impl FileWatcher {
 
 impl Kernel {
     fn open_watcher(&mut self, flags: WatcherFlags) -> CallResult {
-        let id = self.next_object_id();
-        let fd = self.open_object(ObjectKind::Watcher(Box::default()), flags.bits())?;
-        self.object(id)?.flags = O_RDONLY;
-        self.program.descriptors.watchers.objects.push(id);
+        let id = self.objects.next_id();
+        let fd = self.objects.open(&mut self.caller, ObjectKind::Watcher(Box::default()), flags.bits())?;
+        self.objects.get(id)?.flags = O_RDONLY;
+        self.objects.watchers.objects.push(id);
         Ok(fd)
     }
 
     pub(in crate::kernel) fn close_watcher(&mut self, id: ObjectId) {
-        self.program.descriptors.watchers.objects.retain(|own| *own != id);
+        self.objects.watchers.objects.retain(|own| *own != id);
     }
 
     fn watcher(&mut self, id: ObjectId) -> CallResult<&mut FileWatcher> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Watcher(watcher) => Ok(watcher),
             _ => Err(Errno(EINVAL)),
         }
@@ -175,19 +175,19 @@ impl Kernel {
         let (&inode, _) =
             watcher.watches.iter().find(|(_, watch)| watch.number == number).ok_or(Errno(EINVAL))?;
         watcher.end_watch(inode);
-        self.wake(id, READABLE);
+        self.objects.wake(id, READABLE);
         Ok(0)
     }
 
     #[inline]
     fn has_watchers(&self) -> bool {
-        !self.program.descriptors.watchers.objects.is_empty()
+        !self.objects.watchers.objects.is_empty()
     }
 
     fn post_event(&mut self, watched: InodeId, event: WatchEvent<'_>) {
-        for id in self.program.descriptors.watchers.objects.clone() {
+        for id in self.objects.watchers.objects.clone() {
             if self.watcher(id).is_ok_and(|watcher| watcher.report(watched, event)) {
-                self.wake(id, READABLE);
+                self.objects.wake(id, READABLE);
             }
         }
     }
@@ -252,8 +252,8 @@ impl Kernel {
 
     fn notify_move(&mut self, from: &PathTarget, to: &PathTarget, replaced: Option<InodeId>) {
         let Some(inode) = from.inode else { return };
-        self.program.descriptors.watchers.last_cookie += 1;
-        let cookie = self.program.descriptors.watchers.last_cookie;
+        self.objects.watchers.last_cookie += 1;
+        let cookie = self.objects.watchers.last_cookie;
         for (target, mask) in [(from, IN_MOVED_FROM), (to, IN_MOVED_TO)] {
             self.post_event(
                 target.directory,

@@ -91,7 +91,9 @@ impl Kernel {
     pub(in crate::kernel) fn dump_core(&mut self, thread: usize, files: &CoreFiles) -> io::Result<()> {
         self.provide_executable(files)?;
         let notes = self.core_notes(thread);
-        let regions = Vec::from_iter(self.space.mappings.regions().filter(|own| is_dumped(own)).cloned());
+        let regions = Vec::from_iter(
+            self.caller.process.space.mappings.regions().filter(|own| is_dumped(own)).cloned(),
+        );
         let (file, mut headers) = (
             File::options().write(true).create_new(true).mode(0o600).open(files.core())?,
             file_header(1 + regions.len()),
@@ -110,8 +112,9 @@ impl Kernel {
 
     /// Links to the executable, or copies one that exists only on the node's disk.
     fn provide_executable(&self, files: &CoreFiles) -> io::Result<()> {
-        let inode = self.space.image.as_ref().map(|image| image.inode);
-        let mut sources = self.space.mappings.regions().filter_map(|region| region.source.as_ref());
+        let inode = self.caller.process.space.image.as_ref().map(|image| image.inode);
+        let mut sources =
+            self.caller.process.space.mappings.regions().filter_map(|region| region.source.as_ref());
         let Some(program) = sources.find(|source| Some(source.inode) == inode) else { return Ok(()) };
         match program.pages.machine_path() {
             Some(path) => symlink(path, files.executable()),
@@ -123,12 +126,12 @@ impl Kernel {
     }
 
     fn core_notes(&mut self, selected: usize) -> Vec<u8> {
-        let running = self.program.threads.records().filter(|(_, record)| record.is_running());
+        let running = self.caller.process.threads.records().filter(|(_, record)| record.is_running());
         let mut threads = Vec::from_iter(running.map(|(thread, record)| (thread, record.id)));
         threads.sort_by_key(|(thread, _)| *thread != selected);
         let mut notes = Vec::new();
         for (thread, id) in threads {
-            let context = self.space.context(thread);
+            let context = self.caller.process.space.context(thread);
             let general =
                 REGISTER_OFFSETS.map(|(register, offset)| (STATUS_REGISTERS + offset, context[register]));
             let tls = (STATUS_REGISTERS + offset_of!(user_regs_struct, fs_base), context.tls);
@@ -137,21 +140,21 @@ impl Kernel {
             notes.extend(note(NT_FPREGSET, &context.vectors()[..size_of::<user_fpregs_struct>()]));
         }
         // The debugger finds the executable and the list of libraries through this.
-        let auxiliary = self.space.mappings.auxiliary_vector.clone();
-        notes.extend(note(NT_AUXV, self.space.bytes(auxiliary.start, auxiliary.len()).unwrap_or_default()));
+        let auxiliary = self.caller.process.space.mappings.auxiliary_vector.clone();
+        notes.extend(note(NT_AUXV, self.caller.bytes(auxiliary.start, auxiliary.len()).unwrap_or_default()));
         notes
     }
 
     /// Leaves holes for zeros, because runtimes map gigabytes that they never touch.
     fn dump_region(&mut self, region: &MappedRegion, file: &File, offset: usize) -> io::Result<()> {
-        self.space.mappings.enter();
+        self.caller.process.space.mappings.enter();
         let mut pages = Vec::new();
         match region.pages() {
             Some(source) => pages.extend(region.range.clone().take(source.length() as usize).step_by(PAGE)),
             None => PageMap::open()?.for_each_touched(region.range.clone(), &mut |page| pages.push(page)),
         }
         for page in pages {
-            if let Ok(bytes) = self.space.bytes(page, PAGE)
+            if let Ok(bytes) = self.caller.bytes(page, PAGE)
                 && *bytes != [0; PAGE]
             {
                 file.write_all_at(bytes, (offset + page - region.range.start) as u64)?;

@@ -67,7 +67,7 @@ impl Kernel {
                 })?;
             }
             if segment.p_memsz > segment.p_filesz && protection & PROT_WRITE != 0 {
-                self.space.writable(stored_end, zeros.start - stored_end)?.fill(0);
+                self.caller.writable(stored_end, zeros.start - stored_end)?.fill(0);
             }
             if !zeros.is_empty() {
                 self.map_region(MappedRegion::anonymous(zeros, protection))?;
@@ -84,7 +84,7 @@ impl Kernel {
         change: impl FnOnce(&mut [u8]),
     ) -> CallResult<()> {
         self.area()?.protect(pages, WRITABLE)?;
-        change(self.space.bytes(pages.start, pages.len())?);
+        change(self.caller.process.space.bytes(pages.start, pages.len())?);
         self.area()?.protect(pages, protection)
     }
 
@@ -116,27 +116,27 @@ impl Kernel {
         loader: Option<(InodeId, &ElfProgram)>,
         start: &ProgramStart,
     ) -> CallResult<ThreadContext> {
-        let length = self.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
+        let length = self.caller.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
         let stack = self.map_anywhere(length as usize, WRITABLE)?;
-        self.space.mappings.update(&stack, |part| part.is_stack = true);
+        self.caller.process.space.mappings.update(&stack, |part| part.is_stack = true);
         self.map_anywhere(STACK_GUARD, PROT_NONE)?;
         let vdso = self.map_anywhere(2 * PAGE, PROT_READ | PROT_EXEC)?;
         self.write_code(vdso.start, &sys_vdso::file())?;
-        self.space.mappings.shortcuts.room.push(vdso.start + PAGE..vdso.end);
+        self.caller.process.space.mappings.shortcuts.room.push(vdso.start + PAGE..vdso.end);
 
         let base = if program.header.e_type == ET_DYN { RELOCATED_BASE } else { 0 };
         self.map_segments((inode, program), base)?;
         let lowest = base + program.segments[0].p_vaddr as usize / PAGE * PAGE;
         if self.is_free(&(lowest.saturating_sub(PAGE)..lowest))? {
             self.map_region(MappedRegion::anonymous(lowest - PAGE..lowest, PROT_READ | PROT_EXEC))?;
-            self.space.mappings.shortcuts.room.push(lowest - PAGE..lowest);
+            self.caller.process.space.mappings.shortcuts.room.push(lowest - PAGE..lowest);
         }
-        self.space.mappings.heap = base + program.end()..base + program.end();
+        self.caller.process.space.mappings.heap = base + program.end()..base + program.end();
         let entry = base + program.header.e_entry as usize;
         let (mut loader_base, mut first_instruction) = (0, entry);
         if let Some((inode, loader)) = loader {
             loader_base = self.place(0, loader.end(), MapFlags::default())?.start;
-            self.space.mappings.loader = loader_base..loader_base + loader.end();
+            self.caller.process.space.mappings.loader = loader_base..loader_base + loader.end();
             first_instruction = loader_base + loader.header.e_entry as usize;
             self.map_segments((inode, loader), loader_base)?;
         }
@@ -144,7 +144,7 @@ impl Kernel {
             (AT_SYSINFO_EHDR, vdso.start),
             (AT_PAGESZ, PAGE),
             (AT_CLKTCK, 1_000_000_000 / CLOCK_TICK as usize),
-            (AT_HWCAP, self.space.control().patches.model.cpuid(1, 0)[3] as usize),
+            (AT_HWCAP, self.caller.process.space.control().patches.model.cpuid(1, 0)[3] as usize),
             (AT_PHDR, base + program.headers_address()),
             (AT_PHENT, size_of::<Elf64_Phdr>()),
             (AT_PHNUM, program.header.e_phnum.into()),
@@ -168,7 +168,7 @@ impl Kernel {
         let mut push = |bytes: &[u8]| {
             // The stack consists of zeros, so each string has its terminator.
             lowest -= bytes.len() + 1;
-            self.put(lowest, bytes).map(|()| lowest)
+            self.caller.put(lowest, bytes).map(|()| lowest)
         };
         auxiliary.push((AT_EXECFN, push(&start.path)?));
         // Programs that change their title rely on the strings being adjacent and in order.
@@ -190,13 +190,14 @@ impl Kernel {
         words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();
         let pointer = (lowest - bytes.len()) & !15;
-        self.space.mappings.auxiliary_vector = pointer + auxiliary_offset..pointer + bytes.len();
-        self.put(pointer, &bytes).map(|()| pointer)
+        self.caller.process.space.mappings.auxiliary_vector =
+            pointer + auxiliary_offset..pointer + bytes.len();
+        self.caller.put(pointer, &bytes).map(|()| pointer)
     }
 
     /// Returns the new end of the heap, or the former one if it cannot move.
     fn move_break(&mut self, end: usize) -> CallResult {
-        let heap = self.space.mappings.heap.clone();
+        let heap = self.caller.process.space.mappings.heap.clone();
         let [former, new] = [heap.end, end.min(LOW.end)].map(|end| end.next_multiple_of(PAGE));
         if !(heap.start..LOW.end).contains(&end) || (new > former && !self.is_free(&(former..new))?) {
             return Ok(heap.end as i64);
@@ -214,7 +215,7 @@ impl Kernel {
         } else if new < former {
             self.unmap(new, former - new)?;
         }
-        self.space.mappings.heap.end = end;
+        self.caller.process.space.mappings.heap.end = end;
         Ok(end as i64)
     }
 }

@@ -79,20 +79,21 @@ fn shared_zeros(length: usize) -> CallResult<Rc<SharedPages>> {
 
 impl Kernel {
     fn area(&mut self) -> CallResult<&mut MappingArea> {
-        self.space.mapping_area(self.cluster.names.len())
+        self.caller.process.space.mapping_area(self.cluster.names.len())
     }
 
     fn check_mapped(&self, range: &Range<usize>) -> CallResult<()> {
-        let is_mapped = match MAPPED.contains(&range.start) || self.space.mappings.is_complete {
-            _ if self.space.mappings.of_kernel.contains(&range.start) => true,
-            true => self.space.mappings.covers(range, |_| true),
+        let is_mapped = match MAPPED.contains(&range.start) || self.caller.process.space.mappings.is_complete
+        {
+            _ if self.caller.process.space.mappings.of_kernel.contains(&range.start) => true,
+            true => self.caller.process.space.mappings.covers(range, |_| true),
             false => range.is_empty() || crate::platform::sys_mappings::is_mapped(range),
         };
         if is_mapped { Ok(()) } else { Err(Errno(ENOMEM)) }
     }
 
     fn is_free(&mut self, range: &Range<usize>) -> CallResult<bool> {
-        Ok(self.area()?.contains(range) && self.space.mappings.within(range).next().is_none())
+        Ok(self.area()?.contains(range) && self.caller.process.space.mappings.within(range).next().is_none())
     }
 
     /// Chooses the addresses of a new mapping.
@@ -105,7 +106,13 @@ impl Kernel {
             };
             return match pages(at - at % PAGE, length, ENOMEM) {
                 Ok(hinted) if hinted.end <= area.end && self.is_free(&hinted)? => Ok(hinted),
-                _ => self.space.mappings.find_free(area, pages(0, length, ENOMEM)?.end).ok_or(Errno(ENOMEM)),
+                _ => self
+                    .caller
+                    .process
+                    .space
+                    .mappings
+                    .find_free(area, pages(0, length, ENOMEM)?.end)
+                    .ok_or(Errno(ENOMEM)),
             };
         }
         match pages(at, length, ENOMEM)? {
@@ -139,7 +146,7 @@ impl Kernel {
         flags: MapFlags,
         (fd, offset): (i32, i64),
     ) -> CallResult {
-        let object = (!flags.has(MAP_ANONYMOUS)).then(|| self.object_id(fd)).transpose()?;
+        let object = (!flags.has(MAP_ANONYMOUS)).then(|| self.caller.object_id(fd)).transpose()?;
         let is_shared = match (flags.bits() & MAP_TYPE, object) {
             _ if length == 0 || offset % PAGE as i64 != 0 => return Err(Errno(EINVAL)),
             _ if flags.has(MAP_HUGETLB) => return Err(Errno(if object.is_some() { EINVAL } else { ENOMEM })),
@@ -149,7 +156,7 @@ impl Kernel {
             _ => return Err(Errno(EINVAL)),
         };
         let (range, writes) = (self.place(at, length, flags)?, protection.has(PROT_WRITE));
-        let is_locked = flags.has(MAP_LOCKED) || self.space.mappings.locks_new;
+        let is_locked = flags.has(MAP_LOCKED) || self.caller.process.space.mappings.locks_new;
         self.check_growth(range.len(), &range, writes && !is_shared, is_locked)?;
         if writes && length > MOST_COMMITTED && !(flags.has(MAP_NORESERVE) || (is_shared && object.is_some()))
         {
@@ -157,7 +164,7 @@ impl Kernel {
         }
         let mut source = None;
         if let Some(id) = object {
-            let open = self.object(id)?;
+            let open = self.objects.get(id)?;
             match open.kind {
                 _ if !open.is_readable() || (is_shared && writes && !open.is_writable()) => {
                     return Err(Errno(EACCES));
@@ -206,13 +213,13 @@ impl Kernel {
     fn replace_regions(&mut self, region: MappedRegion) -> i64 {
         let start = region.range.start;
         self.remove_regions(&region.range);
-        self.space.mappings.insert(region);
+        self.caller.process.space.mappings.insert(region);
         self.limit_heap();
         start as i64
     }
 
     fn remove_regions(&mut self, range: &Range<usize>) {
-        for region in self.space.mappings.remove(range) {
+        for region in self.caller.process.space.mappings.remove(range) {
             if let Some(source) = region.source.and_then(Rc::into_inner) {
                 self.close_mapping(&source);
             }
@@ -235,13 +242,24 @@ impl Kernel {
 
     fn protect(&mut self, range: Range<usize>, protection: PageProtection) -> CallResult {
         self.check_mapped(&range)?;
-        let parts = self.space.mappings.within(&range).filter(|part| !part.is_shared && !part.is_data());
+        let parts = self
+            .caller
+            .process
+            .space
+            .mappings
+            .within(&range)
+            .filter(|part| !part.is_shared && !part.is_data());
         let new_data: usize = parts.map(|part| part.range.len()).sum();
         if protection.has(PROT_WRITE) && new_data > 0 {
             self.check_memory_limit(RLIMIT_DATA, new_data, &(0..0))?;
         }
-        let shared =
-            self.space.mappings.within(&range).filter(|part| part.is_shared && protection.has(PROT_WRITE));
+        let shared = self
+            .caller
+            .process
+            .space
+            .mappings
+            .within(&range)
+            .filter(|part| part.is_shared && protection.has(PROT_WRITE));
         for source in shared.filter_map(|part| part.source).collect::<Vec<_>>() {
             self.expect_stores(&source)?;
         }
@@ -252,7 +270,7 @@ impl Kernel {
             _ if range.is_empty() || protection.bits() == PROT_READ | PROT_WRITE => {}
             _ => return Err(Refused("another protection of a stack or a static")),
         }
-        self.space.mappings.update(&range, |part| part.protection = protection.bits());
+        self.caller.process.space.mappings.update(&range, |part| part.protection = protection.bits());
         self.limit_heap();
         Ok(0)
     }
@@ -262,7 +280,14 @@ impl Kernel {
         if length == 0 || (is_fixed && (!may_move || (to < old.end && old.start < to + length))) {
             return Err(Errno(EINVAL));
         }
-        let first = self.space.mappings.within(&(old.start..old.start + PAGE)).next().ok_or(Errno(EFAULT))?;
+        let first = self
+            .caller
+            .process
+            .space
+            .mappings
+            .within(&(old.start..old.start + PAGE))
+            .next()
+            .ok_or(Errno(EFAULT))?;
         // An old length of 0 asks for a second mapping of the same pages.
         if old.is_empty() && !first.is_shared {
             return Err(Errno(EINVAL));
@@ -274,7 +299,7 @@ impl Kernel {
         if length <= old.len() && !is_fixed {
             return Ok(old.start as i64);
         }
-        let (kept, table) = (old.start..old.end.min(in_place.end), &self.space.mappings);
+        let (kept, table) = (old.start..old.end.min(in_place.end), &self.caller.process.space.mappings);
         if !table.covers(&kept, |_| true) || !table.within(&kept).is_sorted_by(MappedRegion::continues_in) {
             return Err(Errno(EFAULT));
         }

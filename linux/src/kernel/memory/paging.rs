@@ -4,7 +4,7 @@ use super::{MappedRegion, pages};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Length, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult, Kernel};
 use crate::platform::sys_mappings::MAPPED;
 use crate::platform::sys_space::PAGE;
 use libc::*;
@@ -85,19 +85,21 @@ fn check_advice(part: &MappedRegion, advice: MemoryAdvice) -> CallResult<()> {
 
 impl Kernel {
     fn advise_memory(&mut self, range: Range<usize>, advice: MemoryAdvice) -> CallResult {
-        self.space.mappings.within(&range).try_for_each(|part| check_advice(&part, advice))?;
+        self.caller.process.space.mappings.within(&range).try_for_each(|part| check_advice(&part, advice))?;
         match advice {
             _ if range.is_empty() => {}
             MemoryAdvice::MADV_DONTNEED | MemoryAdvice::MADV_DONTNEED_LOCKED => {
                 self.discard_pages(&range, MADV_DONTNEED)?
             }
             MemoryAdvice::MADV_WIPEONFORK | MemoryAdvice::MADV_KEEPONFORK => {
-                self.space
+                self.caller
+                    .process
+                    .space
                     .mappings
                     .update(&range, |part| part.is_wiped_on_fork = advice == MemoryAdvice::MADV_WIPEONFORK);
             }
             MemoryAdvice::MADV_REMOVE => {
-                for part in self.space.mappings.within(&range).collect::<Vec<_>>() {
+                for part in self.caller.process.space.mappings.within(&range).collect::<Vec<_>>() {
                     if let Some(source) = &part.source {
                         self.punch_hole(source.inode, &part.bytes_of_file())?;
                     }
@@ -105,7 +107,7 @@ impl Kernel {
                 self.discard_pages(&range, MADV_REMOVE)?;
             }
             MemoryAdvice::MADV_POPULATE_READ | MemoryAdvice::MADV_POPULATE_WRITE => {
-                self.space.mappings.update(&range, |part| part.is_populated = true);
+                self.caller.process.space.mappings.update(&range, |part| part.is_populated = true);
             }
             _ => {}
         }
@@ -114,8 +116,8 @@ impl Kernel {
     }
 
     fn discard_pages(&mut self, range: &Range<usize>, advice: i32) -> CallResult<()> {
-        if self.space.mappings.within(range).any(|part| part.is_populated) {
-            self.space.mappings.update(range, |part| part.is_populated = false);
+        if self.caller.process.space.mappings.within(range).any(|part| part.is_populated) {
+            self.caller.process.space.mappings.update(range, |part| part.is_populated = false);
         }
         match self.area()? {
             area if area.contains(range) || area.is_heap(range) => area.discard(range, advice),
@@ -127,8 +129,13 @@ impl Kernel {
         if flags.has(MS_SYNC) && flags.has(MS_ASYNC) {
             return Err(Errno(EINVAL));
         }
-        for part in
-            self.space.mappings.within(&(range.start + self.call.progress..range.end)).collect::<Vec<_>>()
+        for part in self
+            .caller
+            .process
+            .space
+            .mappings
+            .within(&(range.start + self.caller.call.transferred..range.end))
+            .collect::<Vec<_>>()
         {
             match part.source.as_ref().filter(|source| source.may_write) {
                 _ if flags.has(MS_INVALIDATE) && part.is_locked => return Err(Errno(EBUSY)),
@@ -138,7 +145,8 @@ impl Kernel {
                 Some(source) => self.collect_mapped(source.inode, part.bytes_of_file()),
                 None => {}
             }
-            (self.call.progress, self.call.stage) = (part.range.end - range.start, 0);
+            self.caller.call.transferred = part.range.end - range.start;
+            self.caller.call.phase = CallPhase::New;
         }
         self.check_mapped(&range).map(|()| 0)
     }
@@ -147,34 +155,41 @@ impl Kernel {
     fn report_residence(&mut self, range: Range<usize>, to: usize) -> CallResult {
         self.check_mapped(&range)?;
         for (index, page) in range.step_by(PAGE).enumerate() {
-            let part = self.space.mappings.within(&(page..page + PAGE)).next();
+            let part = self.caller.process.space.mappings.within(&(page..page + PAGE)).next();
             let is_resident = match part {
                 Some(part) if part.source.is_some() => part.is_backed(),
                 Some(part) if !part.is_locked && !part.is_populated => {
-                    self.space.bytes(page, PAGE).is_ok_and(|bytes| *bytes != [0; PAGE])
+                    self.caller.bytes(page, PAGE).is_ok_and(|bytes| *bytes != [0; PAGE])
                 }
                 _ => true,
             };
-            self.put(to + index, &[is_resident.into()])?;
+            self.caller.put(to + index, &[is_resident.into()])?;
         }
         Ok(0)
     }
 
     pub(in crate::kernel) fn locked_memory(&self, range: &Range<usize>) -> usize {
-        self.space.mappings.within(range).filter(|part| part.is_locked).map(|part| part.range.len()).sum()
+        self.caller
+            .process
+            .space
+            .mappings
+            .within(range)
+            .filter(|part| part.is_locked)
+            .map(|part| part.range.len())
+            .sum()
     }
 
     pub(super) fn may_lock(&self, bytes: usize) -> bool {
-        (self.locked_memory(&MAPPED) + bytes) as u64 <= self.soft_limit(RLIMIT_MEMLOCK)
+        (self.locked_memory(&MAPPED) + bytes) as u64 <= self.caller.soft_limit(RLIMIT_MEMLOCK)
     }
 
     fn lock_memory(&mut self, at: usize, length: usize, is_locked: bool) -> CallResult {
         let range = pages(at - at % PAGE, length.saturating_add(at % PAGE), ENOMEM)?;
         if is_locked && !self.may_lock(range.len() - self.locked_memory(&range)) {
-            return Err(Errno(if self.soft_limit(RLIMIT_MEMLOCK) == 0 { EPERM } else { ENOMEM }));
+            return Err(Errno(if self.caller.soft_limit(RLIMIT_MEMLOCK) == 0 { EPERM } else { ENOMEM }));
         }
         self.check_mapped(&range)?;
-        self.space.mappings.update(&range, |part| {
+        self.caller.process.space.mappings.update(&range, |part| {
             (part.is_locked, part.is_populated) = (is_locked, part.is_populated || is_locked)
         });
         Ok(0)
@@ -182,9 +197,9 @@ impl Kernel {
 
     fn lock_all_memory(&mut self, current: Option<bool>, future: bool) -> CallResult {
         if let Some(is_locked) = current {
-            self.space.mappings.update(&MAPPED, |part| part.is_locked = is_locked);
+            self.caller.process.space.mappings.update(&MAPPED, |part| part.is_locked = is_locked);
         }
-        self.space.mappings.locks_new = future;
+        self.caller.process.space.mappings.locks_new = future;
         Ok(0)
     }
 }

@@ -31,7 +31,7 @@ calls! { |kernel, _|
     SYS_shmget(key: Signed, length: Length, flags: SegmentFlags) => kernel.find_segment(key, length, flags);
     SYS_shmat(id: Signed, at: Address, flags: AttachFlags) => kernel.attach_segment(id, at, flags);
     SYS_shmdt(at: Address) => {
-        let first = kernel.space.mappings.region_at(at).filter(|region| region.range.start == at && region.offset == 0);
+        let first = kernel.caller.process.space.mappings.region_at(at).filter(|region| region.range.start == at && region.offset == 0);
         let length = first.and_then(|region| region.shared_zeros.as_ref()).ok_or(Errno(EINVAL))?.length();
         kernel.unmap(at, length as usize)
     };
@@ -67,7 +67,7 @@ impl Kernel {
             None if length > MOST_COMMITTED || flags.has(SHM_HUGETLB) => Err(Errno(ENOMEM)),
             None => {
                 let (pages, mode, creator) =
-                    (shared_zeros(length)?, flags.bits() as u16 & 0o777, self.process_id());
+                    (shared_zeros(length)?, flags.bits() as u16 & 0o777, self.caller.process.id());
                 let segments = &mut self.program.segments;
                 segments.push(MemorySegment {
                     key,
@@ -94,8 +94,11 @@ impl Kernel {
     }
 
     fn attachments(&self, pages: &Rc<SharedPages>) -> usize {
-        let tables =
-            self.program.processes.parked.iter().map(|other| &other.mappings).chain([&self.space.mappings]);
+        let tables = self.program.processes.parked.iter().map(|other| &other.space.mappings).chain([&self
+            .caller
+            .process
+            .space
+            .mappings]);
         let attached = tables.flat_map(MappingTable::regions).flat_map(|region| &region.shared_zeros);
         attached.filter(|own| Rc::ptr_eq(own, pages)).count()
     }
@@ -115,7 +118,7 @@ impl Kernel {
                     (offset_of!(shmid_ds, shm_cpid), &segment.creator.to_ne_bytes()),
                     (offset_of!(shmid_ds, shm_nattch), &attachments.to_ne_bytes()),
                 ];
-                self.put_fields(to, size_of::<shmid_ds>(), &fields)?;
+                self.caller.put_fields(to, size_of::<shmid_ds>(), &fields)?;
             }
             SegmentCommand::SHM_LOCK | SegmentCommand::SHM_UNLOCK | SegmentCommand::IPC_SET => {}
         }

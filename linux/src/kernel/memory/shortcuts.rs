@@ -48,17 +48,18 @@ impl Kernel {
     /// Patches the site of the call in which a thread has just stopped, if that is due and possible.
     #[inline]
     pub(in crate::kernel) fn sample_call_site(&mut self, thread: usize) {
-        if self.space.mappings.shortcuts.traps == TRAPS_PER_PATCH {
-            self.space.mappings.shortcuts.traps = 0;
+        if self.caller.process.space.mappings.shortcuts.traps == TRAPS_PER_PATCH {
+            self.caller.process.space.mappings.shortcuts.traps = 0;
             self.add_shortcut(thread);
         }
     }
 
     fn add_shortcut(&mut self, thread: usize) -> Option<()> {
-        let [behind, number] = [REG_RIP, REG_RAX].map(|register| self.space.context(thread)[register]);
-        let [code @ .., 0x0f, 0x05] = self.get::<8>(behind - 8).ok()? else { return None };
+        let [behind, number] =
+            [REG_RIP, REG_RAX].map(|register| self.caller.process.space.context(thread)[register]);
+        let [code @ .., 0x0f, 0x05] = self.caller.get::<[u8; 8]>(behind - 8).ok()? else { return None };
         let moved = movable(&code, number as u32)?;
-        let (site, table) = (behind - 2 - moved.len(), &mut self.space.mappings);
+        let (site, table) = (behind - 2 - moved.len(), &mut self.caller.process.space.mappings);
         let region = table.region_at(site).filter(|region| behind <= region.range.end)?;
         // Generated code may be moved or copied by its program.
         if region.protection != CODE || region.is_shared || region.source.is_none() {

@@ -151,7 +151,7 @@ impl NetlinkSocket {
 
 impl Kernel {
     fn netlink(&mut self, id: ObjectId) -> CallResult<&mut NetlinkSocket> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Netlink(socket) => Ok(socket),
             _ => Err(Errno(ENOTSOCK)),
         }
@@ -164,17 +164,17 @@ impl Kernel {
         }
         let options = SocketOptions::new(AF_NETLINK, kind, NetlinkProtocol::decode(protocol)? as i32);
         let socket = NetlinkSocket { options, local: NetlinkAddress::KERNEL, received: VecDeque::new() };
-        self.open_object(ObjectKind::Netlink(Box::new(socket)), flags.bits())
+        self.objects.open(&mut self.caller, ObjectKind::Netlink(Box::new(socket)), flags.bits())
     }
 
     fn is_netlink_port_used(&self, port: i32) -> bool {
-        let mut objects = (0..self.next_object_id()).filter_map(|id| self.peek_object(id));
+        let mut objects = (0..self.objects.next_id()).filter_map(|id| self.objects.peek(id));
         objects.any(|object| matches!(&object.kind, ObjectKind::Netlink(socket) if socket.local.port == port))
     }
 
     fn ensure_netlink_port(&mut self, id: ObjectId) -> CallResult<()> {
         if self.netlink(id)?.local.port == 0 {
-            let mut ports = [self.process_id()].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
+            let mut ports = [self.caller.process.id()].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
             self.netlink(id)?.local.port =
                 ports.find(|port| !self.is_netlink_port_used(*port)).ok_or(Errno(EADDRINUSE))?;
         }
@@ -195,7 +195,7 @@ impl Kernel {
     }
 
     fn send_netlink(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
-        let (length, node) = (self.length_of(message.buffers)?, self.setup.node);
+        let (length, node) = (self.caller.length_of(message.buffers)?, self.setup.node);
         match length {
             _ if message.flags.has(MSG_OOB) => return Err(Errno(EOPNOTSUPP)),
             0 => return Err(Errno(ENODATA)),
@@ -203,8 +203,8 @@ impl Kernel {
             _ => message.to.as_deref().map_or(Ok(()), check_is_kernel)?,
         }
         self.ensure_netlink_port(id)?;
-        self.gather(message.buffers, length)?;
-        let (bytes, mut at) = (self.scratch.clone(), 0);
+        self.caller.gather(message.buffers, length)?;
+        let (bytes, mut at) = (self.caller.scratch.clone(), 0);
         // Linux ignores everything from the first message with a wrong length.
         while let Ok(claimed) = OptionValue(&bytes).int_at(at)
             && let Some(request) =
@@ -213,7 +213,7 @@ impl Kernel {
             self.netlink(id)?.respond(request, node)?;
             at += request.len().next_multiple_of(ALIGNMENT);
         }
-        self.wake(id, READABLE);
+        self.objects.wake(id, READABLE);
         Ok(length as i64)
     }
 
@@ -238,7 +238,7 @@ impl Kernel {
         if socket.options.is_on(SOL_SOCKET, SO_PASSCRED) {
             to.push_control(SOL_SOCKET, SCM_CREDENTIALS, &[0; size_of::<ucred>()]);
         }
-        self.scratch.extend(datagram);
+        self.caller.scratch.extend(datagram);
         Ok(())
     }
 }

@@ -266,13 +266,13 @@ impl Kernel {
     pub(in crate::kernel) fn host_name(&mut self, address: Ipv4Addr, to: usize) -> CallResult {
         let found = self.cluster.names.iter().zip(0..).find(|(_, node)| node_address(*node) == address);
         let name = found.map(|(name, _)| name.clone()).unwrap_or_default();
-        self.put(to, name.as_bytes()).map(|()| name.len() as i64)
+        self.caller.put(to, name.as_bytes()).map(|()| name.len() as i64)
     }
 
     /// Writes the nodes that a host name stands for, and returns their number. `shop-1` is one node, and `shop` all
     /// nodes of that program, beginning with a drawn one. A domain behind the name is ignored.
     pub(in crate::kernel) fn resolve(&mut self, name: usize, to: usize) -> CallResult {
-        let name = self.space.string(name)?;
+        let name = self.caller.string(name)?;
         let name = String::from_utf8_lossy(name.split(|byte| *byte == b'.').next().unwrap_or_default());
         let matches =
             |host: &str| host == name || host.rsplit_once('-').is_some_and(|(program, _)| program == name);
@@ -288,6 +288,6 @@ impl Kernel {
             let first = self.random.below(nodes.len() as u64) as usize;
             nodes.rotate_left(first);
         }
-        self.put(to, &nodes).map(|()| nodes.len() as i64)
+        self.caller.put(to, &nodes).map(|()| nodes.len() as i64)
     }
 }

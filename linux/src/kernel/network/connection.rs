@@ -191,7 +191,7 @@ impl Kernel {
             is_over: false,
             closed_first: false,
             timeouts: TcpTimeouts::default(),
-            last_arrival: self.now(),
+            last_arrival: self.caller.now(),
             stalled_since: None,
             tries: 0,
             last_try: 0,
@@ -206,7 +206,7 @@ impl Kernel {
         let Ok(chunk) = StreamChunk::decode(frame) else { return };
         let (key, now) = (
             ConnectionKey { peer: from, stream: chunk.stream, is_opener: kind == FROM_ACCEPTOR },
-            self.now(),
+            self.caller.now(),
         );
         let Some(&slot) = self.network.connections.get(&key) else { return self.open_or_refuse(key, &chunk) };
         if !chunk.has(flag::OPEN | flag::RESET) && !self.complete_handshake(slot) {
@@ -290,8 +290,11 @@ impl Kernel {
             }
             let mut socket = InternetSocket::new(listener.options.clone());
             (socket.options.is_listening, socket.peer) = (false, Some(from));
-            let pipe =
-                Pipe::accept(chunk, socket.options.receive_buffer as u64, Instant::from_nanos(self.now()));
+            let pipe = Pipe::accept(
+                chunk,
+                socket.options.receive_buffer as u64,
+                Instant::from_nanos(self.caller.now()),
+            );
             let slot = self.network.insert(socket);
             self.network.hold_port(slot, to);
             self.network.accepted.insert(key);
@@ -375,7 +378,7 @@ impl Kernel {
     }
 
     pub(in crate::kernel) fn expire_connections(&mut self) {
-        let now = self.now();
+        let now = self.caller.now();
         for slot in self.select_connections(|connection| connection.expire(now)) {
             // Of the timers, only keep-alive sends a reset.
             match self.network.sockets[slot].open_connection() {
@@ -393,7 +396,7 @@ impl Kernel {
         let Some(&mut TcpConnection { key, .. }) = self.network.sockets[slot].open_connection() else {
             return;
         };
-        let (now, split_percent) = (self.now(), self.cluster.split_percent);
+        let (now, split_percent) = (self.caller.now(), self.cluster.split_percent);
         // Only the first chunk is cut, so that a write takes at most one frame more.
         let mut cut = (split_percent > 0 && self.random.below(100) < split_percent)
             .then(|| self.random.next() as usize);
@@ -424,6 +427,6 @@ impl Kernel {
             after = Excluded(key);
             self.flush(slot);
         }
-        self.turn.has_changed
+        self.objects.has_changed
     }
 }

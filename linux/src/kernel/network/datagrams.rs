@@ -153,7 +153,7 @@ impl Kernel {
 
     pub(super) fn receive_datagram(&mut self, from: u8, frame: &[u8]) {
         let Some((number, datagram)) = Datagram::decode(frame) else { return };
-        let (now, order) = (self.now(), &mut self.network.order);
+        let (now, order) = (self.caller.now(), &mut self.network.order);
         if !self.cluster.network.reorders
             && order.is_early(from, number)
             && !order.held.contains_key(&(from, number))
@@ -166,7 +166,7 @@ impl Kernel {
     }
 
     pub(super) fn release_datagrams(&mut self) {
-        let now = self.now();
+        let now = self.caller.now();
         while let Some((origin, datagram)) = self.network.order.pop(now) {
             self.deliver_datagram(origin, datagram);
         }
@@ -206,7 +206,7 @@ impl Kernel {
     }
 
     fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
-        let (time, socket) = (self.wall_clock(), &mut self.network.sockets[slot]);
+        let (time, socket) = (self.caller.wall_clock(), &mut self.network.sockets[slot]);
         let queues = &mut socket.datagrams;
         let is_full =
             queues.charged > 0 && queues.charged + datagram.charge() > socket.options.receive_buffer;

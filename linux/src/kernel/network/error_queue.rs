@@ -75,10 +75,10 @@ impl Kernel {
         if flags.has(MSG_ZEROCOPY)
             && socket.options.is_on(SOL_SOCKET, SO_ZEROCOPY)
             && count > 0
-            && self.call.progress == 0
+            && self.caller.call.transferred == 0
         {
             socket.completed_sends.end += 1;
-            socket.object.into_iter().for_each(|id| self.edge(id));
+            socket.object.into_iter().for_each(|id| self.objects.edge(id));
         }
         Ok(count as i64)
     }

@@ -184,7 +184,7 @@ pub(crate) fn describe(kind: Kind, frame: &[u8]) -> Option<String> {
 impl Kernel {
     #[inline]
     fn internet(&mut self, id: ObjectId) -> CallResult<(SocketSlot, &mut InternetSocket)> {
-        let ObjectKind::Socket(SocketObject { slot, .. }) = self.object(id)?.kind else {
+        let ObjectKind::Socket(SocketObject { slot, .. }) = self.objects.get(id)?.kind else {
             return Err(Errno(ENOTSOCK));
         };
         Ok((slot, &mut self.network.sockets[slot]))
@@ -210,15 +210,15 @@ impl Kernel {
             (SocketType::SOCK_STREAM | SocketType::SOCK_DGRAM, _) => return Err(Errno(EPROTONOSUPPORT)),
             _ => return Err(Errno(ESOCKTNOSUPPORT)),
         };
-        self.check_free_descriptor()?;
+        self.caller.check_free_descriptor()?;
         let slot = self.network.insert(InternetSocket::new(options));
         self.open_socket(slot, flags)
     }
 
     fn open_socket(&mut self, slot: SocketSlot, flags: i32) -> CallResult {
-        self.network.sockets[slot].object = Some(self.next_object_id());
+        self.network.sockets[slot].object = Some(self.objects.next_id());
         let is_udp = self.network.sockets[slot].is_udp();
-        self.open_object(ObjectKind::Socket(SocketObject { slot, is_udp }), flags)
+        self.objects.open(&mut self.caller, ObjectKind::Socket(SocketObject { slot, is_udp }), flags)
     }
 
     pub(super) fn close_socket(&mut self, &SocketObject { slot, .. }: &SocketObject) {
@@ -237,7 +237,7 @@ impl Kernel {
     #[inline]
     fn wake_socket(&mut self, slot: SocketSlot, events: u32) {
         if let Some(id) = self.network.sockets[slot].object {
-            self.wake(id, events);
+            self.objects.wake(id, events);
         }
     }
 
@@ -259,7 +259,7 @@ impl Kernel {
             }
             RemoteEnd::Node(_) => {
                 self.network.loopback.push_back((kind, frame.to_vec()));
-                self.turn.has_changed = true;
+                self.objects.has_changed = true;
                 self.out.pool().recycle(frame);
             }
         }

@@ -158,7 +158,7 @@ impl Kernel {
     }
 
     fn take_port(&mut self, slot: SocketSlot, mut address: SocketAddr) -> CallResult<()> {
-        let (now, ip, is_udp) = (self.now(), address.ip(), self.network.sockets[slot].is_udp());
+        let (now, ip, is_udp) = (self.caller.now(), address.ip(), self.network.sockets[slot].is_udp());
         if address.port() == 0 {
             let is_usable =
                 |network: &NetworkStack, port| network.check_port(slot, (ip, port).into(), now).is_ok();

@@ -82,7 +82,7 @@ impl Kernel {
 
     /// Returns the node and the port of both ends of a TCP connection, its own first.
     pub(in crate::kernel) fn connection_ends(&self, id: ObjectId) -> Option<[(u8, u16); 2]> {
-        let crate::kernel::descriptors::ObjectKind::Socket(object) = &self.peek_object(id)?.kind else {
+        let crate::kernel::descriptors::ObjectKind::Socket(object) = &self.objects.peek(id)?.kind else {
             return None;
         };
         let socket = &self.network.sockets[object.slot];
@@ -121,13 +121,15 @@ impl Kernel {
             (R::TIOCOUTQ, Some(connection)) => connection.pipe.unacknowledged(),
             (_, connection) => connection.as_ref().map_or(0, |connection| connection.pipe.backlog()),
         };
-        self.put(argument, &(count as i32).to_ne_bytes()).map(|()| 0)
+        self.caller.put_value(argument, count as i32).map(|()| 0)
     }
 
     /// Completes an `ifconf`. Without a buffer, it reports the length that one needs.
     fn list_interfaces(&mut self, list: usize) -> CallResult<()> {
-        let (room, buffer) =
-            (self.get_u32(list)? as i32, self.get_word(list + std::mem::offset_of!(ifconf, ifc_ifcu))?);
+        let (room, buffer) = (
+            self.caller.get_u32(list)? as i32,
+            self.caller.get_word(list + std::mem::offset_of!(ifconf, ifc_ifcu))?,
+        );
         let mut length = 0;
         for interface in NetworkInterface::ALL {
             if buffer != 0 {
@@ -135,7 +137,7 @@ impl Kernel {
                     break;
                 }
                 let address = encode_address((interface.address(self.setup.node), 0).into());
-                self.put_fields(
+                self.caller.put_fields(
                     buffer + length,
                     size_of::<ifreq>(),
                     &[(0, interface.name().to_bytes()), (IFNAMSIZ, &address)],
@@ -143,33 +145,33 @@ impl Kernel {
             }
             length += size_of::<ifreq>();
         }
-        self.put(list, &(length as i32).to_ne_bytes())
+        self.caller.put_value(list, length as i32)
     }
 
     /// Completes an `ifreq`.
     fn interface_ioctl(&mut self, request: SocketRequest, name: usize) -> CallResult<()> {
         let value = name + IFNAMSIZ;
         let found = match request {
-            SocketRequest::SIOCGIFNAME => NetworkInterface::numbered(self.get_u32(value)? as i32),
-            _ => NetworkInterface::named(OptionValue(&self.get::<IFNAMSIZ>(name)?).name()),
+            SocketRequest::SIOCGIFNAME => NetworkInterface::numbered(self.caller.get_u32(value)? as i32),
+            _ => NetworkInterface::named(OptionValue(&self.caller.get::<[u8; IFNAMSIZ]>(name)?).name()),
         };
         let (interface, encode) =
             (found.ok_or(Errno(ENODEV))?, |ip: Ipv4Addr| encode_address((ip, 0).into()));
         match request {
-            SocketRequest::SIOCGIFNAME => self.put(name, interface.name().to_bytes_with_nul()),
-            SocketRequest::SIOCGIFFLAGS => self.put(value, &(interface.flags() as i16).to_ne_bytes()),
-            SocketRequest::SIOCGIFMTU => self.put(value, &interface.mtu().to_ne_bytes()),
-            SocketRequest::SIOCGIFADDR => self.put(value, &encode(interface.address(self.setup.node))),
-            SocketRequest::SIOCGIFNETMASK => self.put(value, &encode(interface.netmask())),
-            SocketRequest::SIOCGIFBRDADDR => {
-                self.put(value, &encode(interface.select(Ipv4Addr::UNSPECIFIED, interface.broadcast())))
-            }
+            SocketRequest::SIOCGIFNAME => self.caller.put(name, interface.name().to_bytes_with_nul()),
+            SocketRequest::SIOCGIFFLAGS => self.caller.put(value, &(interface.flags() as i16).to_ne_bytes()),
+            SocketRequest::SIOCGIFMTU => self.caller.put(value, &interface.mtu().to_ne_bytes()),
+            SocketRequest::SIOCGIFADDR => self.caller.put(value, &encode(interface.address(self.setup.node))),
+            SocketRequest::SIOCGIFNETMASK => self.caller.put(value, &encode(interface.netmask())),
+            SocketRequest::SIOCGIFBRDADDR => self
+                .caller
+                .put(value, &encode(interface.select(Ipv4Addr::UNSPECIFIED, interface.broadcast()))),
             SocketRequest::SIOCGIFHWADDR => {
                 let address = interface.hardware_address(self.setup.node);
-                self.put(value, &[&interface.hardware_type().to_ne_bytes()[..], &address].concat())
+                self.caller.put(value, &[&interface.hardware_type().to_ne_bytes()[..], &address].concat())
             }
             SocketRequest::SIOCETHTOOL => Err(Errno(EOPNOTSUPP)),
-            _ => self.put(value, &(interface as i32).to_ne_bytes()),
+            _ => self.caller.put_value(value, interface as i32),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when}
 use crate::kernel::sockets::{
     EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketOperations,
 };
-use crate::kernel::{CallResult, Kernel, NOTICE};
+use crate::kernel::{Awaited, CallResult, Kernel, NOTICE};
 use libc::*;
 use seedfast_boundary::{Instant, ObservationKind};
 use seedfast_sim::stream::Pipe;
@@ -49,7 +49,7 @@ impl InternetSocket {
 
 impl Kernel {
     fn tcp_listen(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
-        let (now, (slot, socket)) = (self.now(), self.internet(id)?);
+        let (now, (slot, socket)) = (self.caller.now(), self.internet(id)?);
         if socket.connection.is_some() {
             return Err(Errno(EINVAL));
         }
@@ -64,7 +64,8 @@ impl Kernel {
     }
 
     fn tcp_accept(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
-        let (has_descriptor, was_waiting) = (self.check_free_descriptor(), self.call.held.is_some());
+        let (has_descriptor, was_waiting) =
+            (self.caller.check_free_descriptor(), self.caller.call.held.is_some());
         let (_, listener) = self.internet(id)?;
         // On Linux, a call that already waits is not woken because descriptors run out.
         if !was_waiting || !listener.accept_queue.is_empty() {
@@ -155,7 +156,7 @@ impl Kernel {
                 }
                 socket.is_read_shut |= reading;
                 socket.is_write_shut |= writing;
-                self.wake(id, READABLE | WRITABLE);
+                self.objects.wake(id, READABLE | WRITABLE);
                 self.flush(slot);
             }
         }
@@ -165,8 +166,8 @@ impl Kernel {
 
     /// Makes the last `close` of a socket with `SO_LINGER` wait until its bytes are acknowledged.
     pub(in crate::kernel) fn linger(&mut self, fd: i32) -> CallResult<()> {
-        if let Ok(id) = self.object_id(fd)
-            && self.object(id)?.references == 1
+        if let Ok(id) = self.caller.object_id(fd)
+            && self.objects.get(id)?.references == 1
             && let Ok((_, socket)) = self.internet(id)
             && socket.options.is_on(SOL_SOCKET, SO_LINGER)
             && socket
@@ -174,14 +175,14 @@ impl Kernel {
                 .is_some_and(|one| one.pipe.unread.is_empty() && one.pipe.unacknowledged() > 0)
         {
             let timeout = u64::from(socket.options.linger_time) * SECOND;
-            return self.wait_at_most(Some(timeout));
+            return self.caller.wait_at_most(Awaited::Object(id), Some(timeout));
         }
         Ok(())
     }
 
     /// Connects for `MSG_FASTOPEN`. As without a cookie of the server, the bytes are sent only after the handshake.
     fn open_for_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult<()> {
-        let may_wait = !message.flags.has(MSG_DONTWAIT) && !self.object(id)?.is_nonblocking;
+        let may_wait = !message.flags.has(MSG_DONTWAIT) && !self.objects.get(id)?.is_nonblocking;
         match self.tcp_connect(id, message.to.as_deref().unwrap_or_default()) {
             Err(Errno(EINPROGRESS | EALREADY)) if may_wait => Err(Errno(EAGAIN)),
             result => result,
@@ -192,7 +193,7 @@ impl Kernel {
         if message.flags.has(MSG_OOB) {
             return Err(Refused("urgent data (`MSG_OOB`)"));
         }
-        if message.flags.has(MSG_FASTOPEN) && self.call.progress == 0 {
+        if message.flags.has(MSG_FASTOPEN) && self.caller.call.transferred == 0 {
             self.open_for_send(id, message)?;
         }
         message
@@ -203,15 +204,15 @@ impl Kernel {
         socket.options.report_error()?;
         let pipe = &socket.connection.as_ref().filter(|_| !socket.is_write_shut).ok_or(Errno(EPIPE))?.pipe;
         let room = socket.options.send_buffer.saturating_sub(pipe.unacknowledged());
-        if pipe.opening || (room == 0 && self.length_of(message.buffers)? > 0) {
+        if pipe.opening || (room == 0 && self.caller.length_of(message.buffers)? > 0) {
             return Err(Errno(EAGAIN));
         }
-        let count = self.gather(message.buffers, room)?;
+        let count = self.caller.gather(message.buffers, room)?;
         let connection = self.network.sockets[slot].open_connection().ok_or(Errno(EPIPE))?;
         if connection.key.is_opener {
-            connection.http.written(&self.scratch);
+            connection.http.written(&self.caller.scratch);
         }
-        connection.pipe.write(&mut self.scratch);
+        connection.pipe.write(&mut self.caller.scratch);
         self.flush(slot);
         self.deliver_loopback();
         self.complete_send(slot, message.flags, count)
@@ -231,7 +232,7 @@ impl Kernel {
         if to.control_room() == 0 {
             return Ok(());
         }
-        let (wall_offset, has_bytes) = (self.space.clock().wall_offset, !self.scratch.is_empty());
+        let (wall_offset, has_bytes) = (self.caller.clock().wall_offset, !self.caller.scratch.is_empty());
         let (_, socket) = self.internet(id)?;
         let Some(connection) = &socket.connection else { return Ok(()) };
         if has_bytes {
@@ -252,7 +253,7 @@ impl Kernel {
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let (now, (slot, _)) = (Instant::from_nanos(self.now()), self.internet(id)?);
+        let (now, (slot, _)) = (Instant::from_nanos(self.caller.now()), self.internet(id)?);
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_OOB) {
             return Err(Errno(EINVAL));
@@ -271,13 +272,13 @@ impl Kernel {
         if flags.has(MSG_PEEK) {
             // An offset moves with each attempt, so that the call must not be attempted again.
             to.is_at_boundary = pipe.ended || socket.is_read_shut || offset.is_some();
-            self.scratch.extend(pipe.unread.range(skipped..).take(most));
-            socket.options.peek_offset = offset.map(|offset| offset + self.scratch.len());
+            self.caller.scratch.extend(pipe.unread.range(skipped..).take(most));
+            socket.options.peek_offset = offset.map(|offset| offset + self.caller.scratch.len());
             return Ok(());
         }
-        let count = pipe.read(&mut self.scratch, most, now);
+        let count = pipe.read(&mut self.caller.scratch, most, now);
         socket.options.peek_offset = offset.map(|offset| offset.saturating_sub(count));
-        connection.http.read(&self.scratch, |status, request| {
+        connection.http.read(&self.caller.scratch, |status, request| {
             let parts = [NOTICE, "http ", status, " ", request];
             self.out
                 .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend(part.as_bytes())));

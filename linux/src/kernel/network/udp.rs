@@ -104,7 +104,7 @@ impl Kernel {
     }
 
     fn udp_shutdown(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
-        self.wake(id, READABLE | WRITABLE);
+        self.objects.wake(id, READABLE | WRITABLE);
         let (_, socket) = self.internet(id)?;
         // As on Linux, it takes effect even if it fails.
         socket.is_read_shut |= reading;
@@ -169,8 +169,8 @@ impl Kernel {
             None => self.address_datagram(slot, message)?,
         };
         let (longest, headers) = if datagram.to.is_ipv4() { IPV4_LENGTHS } else { IPV6_LENGTHS };
-        let count = self.gather(message.buffers, longest + 1)?;
-        datagram.payload.extend(&self.scratch);
+        let count = self.caller.gather(message.buffers, longest + 1)?;
+        datagram.payload.extend(&self.caller.scratch);
         let (socket, length) = (&mut self.network.sockets[slot], datagram.payload.len());
         let segment = match message.control.iter().rfind(|control| control.level == SOL_UDP) {
             Some(control) => match (control.kind, &control.data[..]) {
@@ -209,11 +209,11 @@ impl Kernel {
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let may_wait = !flags.has(MSG_DONTWAIT) && !self.object(id)?.is_nonblocking;
+        let may_wait = !flags.has(MSG_DONTWAIT) && !self.objects.get(id)?.is_nonblocking;
         let (slot, _) = self.internet(id)?;
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_ERRQUEUE) {
-            return socket.take_error(to).map(|payload| self.scratch.extend(payload));
+            return socket.take_error(to).map(|payload| self.caller.scratch.extend(payload));
         }
         if flags.has(MSG_PEEK) && socket.options.peek_offset.is_some() {
             return Err(Refused("`SO_PEEK_OFF` on a socket of UDP"));
@@ -222,7 +222,7 @@ impl Kernel {
         let Some(queued) = socket.datagrams.received.front() else {
             return if socket.is_read_shut && may_wait { Ok(()) } else { Err(Errno(EAGAIN)) };
         };
-        self.scratch.extend(&queued.datagram.payload);
+        self.caller.scratch.extend(&queued.datagram.payload);
         to.from = socket.show(queued.datagram.from);
         socket.annotate(queued, self.setup.node, to);
         if !flags.has(MSG_PEEK) {

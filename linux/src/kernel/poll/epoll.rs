@@ -5,7 +5,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 
 const EVENT: usize = size_of::<epoll_event>();
@@ -42,7 +42,7 @@ calls! { |kernel, _|
         kernel.epoll_wait(epoll, to, room, millis(timeout))
     };
     SYS_epoll_pwait2(epoll: Fd, to: Address, room: Signed, time: Address, mask: Address, size: Length) => {
-        let timeout = kernel.get_time(time)?;
+        let timeout = kernel.caller.get_time(time)?;
         kernel.mask_during_call(mask, size)?;
         kernel.epoll_wait(epoll, to, room, timeout)
     };
@@ -68,12 +68,12 @@ pub(in crate::kernel) struct EpollObject {
 
 impl Kernel {
     fn open_epoll(&mut self, flags: i32) -> CallResult {
-        self.open_object(ObjectKind::Epoll(EpollObject::default()), flags)
+        self.objects.open(&mut self.caller, ObjectKind::Epoll(EpollObject::default()), flags)
     }
 
     #[inline]
     fn epoll(&mut self, id: ObjectId) -> CallResult<&mut EpollObject> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Epoll(epoll) => Ok(epoll),
             _ => Err(Errno(EINVAL)),
         }
@@ -81,11 +81,11 @@ impl Kernel {
 
     /// Returns the open objects that an object watches, if it is an instance of `epoll`.
     pub(in crate::kernel) fn watched_objects(&self, id: ObjectId) -> impl Iterator<Item = ObjectId> {
-        let watches = match self.peek_object(id).map(|object| &object.kind) {
+        let watches = match self.objects.peek(id).map(|object| &object.kind) {
             Some(ObjectKind::Epoll(epoll)) => &epoll.watches[..],
             _ => &[],
         };
-        watches.iter().map(|watch| watch.object).filter(|id| self.peek_object(*id).is_some())
+        watches.iter().map(|watch| watch.object).filter(|id| self.objects.peek(*id).is_some())
     }
 
     /// Returns what a watch reports now.
@@ -112,7 +112,7 @@ impl Kernel {
 
     /// Returns the length of the longest chain of instances that begins with `id`, or `None` if one reaches `outer`.
     fn nesting_below(&self, id: ObjectId, outer: ObjectId) -> Option<usize> {
-        match self.peek_object(id)?.kind {
+        match self.objects.peek(id)?.kind {
             _ if id == outer => None,
             ObjectKind::Epoll(_) => self
                 .watched_objects(id)
@@ -124,13 +124,13 @@ impl Kernel {
     /// Returns the length of the longest chain of instances that ends with `id`.
     fn nesting_above(&self, id: ObjectId) -> usize {
         let outer =
-            (0..self.next_object_id()).filter(|outer| self.watched_objects(*outer).any(|inner| inner == id));
+            (0..self.objects.next_id()).filter(|outer| self.watched_objects(*outer).any(|inner| inner == id));
         1 + outer.map(|outer| self.nesting_above(outer)).max().unwrap_or(0)
     }
 
     /// Checks whether an instance may watch an object in this way.
     fn check_watch(&mut self, epoll: ObjectId, watch: &EpollWatch, is_new: bool) -> CallResult<()> {
-        let kind = &self.object(watch.object)?.kind;
+        let kind = &self.objects.get(watch.object)?.kind;
         let is_nested = matches!(kind, ObjectKind::Epoll(_));
         if kind.is_seekable() && !matches!(kind, ObjectKind::Random) {
             return Err(Errno(EPERM));
@@ -151,13 +151,14 @@ impl Kernel {
         use EpollOperation::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD};
         let (interest, data) = match operation {
             EPOLL_CTL_DEL => Default::default(),
-            _ => (EpollInterest::decode(self.get_u32(event)? as usize)?, self.get(event + 4)?),
+            _ => (EpollInterest::decode(self.caller.get_u32(event)? as usize)?, self.caller.get(event + 4)?),
         };
-        let (epoll, object, now) = (self.object_id(epoll)?, self.object_id(fd)?, self.now());
+        let (epoll, object, now) =
+            (self.caller.object_id(epoll)?, self.caller.object_id(fd)?, self.caller.now());
         let mut new = EpollWatch { fd, object, interest, data, reported: None, queued: None };
         self.check_watch(epoll, &new, operation == EPOLL_CTL_ADD)?;
         let is_ready = operation != EPOLL_CTL_DEL && self.pending_report(&new, now).is_some();
-        new.queued = is_ready.then(|| self.program.descriptors.next_sequence());
+        new.queued = is_ready.then(|| self.objects.next_sequence());
         let watches = &mut self.epoll(epoll)?.watches;
         match (operation, watches.iter().position(|watch| (watch.fd, watch.object) == (fd, object))) {
             (EPOLL_CTL_ADD, None) => watches.push(new),
@@ -172,13 +173,13 @@ impl Kernel {
             (EPOLL_CTL_DEL, Some(index)) => _ = watches.remove(index),
         }
         if is_ready {
-            self.wake(epoll, READABLE);
+            self.objects.wake(epoll, READABLE);
         }
         Ok(0)
     }
 
     fn epoll_wait(&mut self, fd: i32, to: usize, room: i32, timeout: Option<u64>) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         if !(1..=i32::MAX / EVENT as i32).contains(&room) {
             return Err(Errno(EINVAL));
         }
@@ -186,8 +187,8 @@ impl Kernel {
         let result = self.report_events(&mut epoll, to, room as usize);
         *self.epoll(id)? = epoll;
         if let Ok(0) = result {
-            self.hold(Some(fd), id);
-            self.wait_at_most(timeout)?;
+            self.objects.hold(&mut self.caller, Some(fd), id);
+            self.caller.wait_at_most(Awaited::Object(id), timeout)?;
         }
         result
     }
@@ -200,7 +201,7 @@ impl Kernel {
         to: usize,
         room: usize,
     ) -> CallResult {
-        let (now, mut has_closed) = (self.now(), false);
+        let (now, mut has_closed) = (self.caller.now(), false);
         ready.clear();
         for (index, watch) in watches.iter_mut().enumerate() {
             if let Some(state) = self.pending_report(watch, now) {
@@ -208,7 +209,7 @@ impl Kernel {
                 ready.push((index, state));
             } else {
                 watch.queued = None;
-                has_closed |= self.peek_object(watch.object).is_none();
+                has_closed |= self.objects.peek(watch.object).is_none();
             }
         }
         if ready.len() > 1 {
@@ -216,16 +217,16 @@ impl Kernel {
             ready.truncate(room);
         }
         for (place, (index, state)) in ready.iter().enumerate() {
-            let (watch, event) = (&mut watches[*index], self.space.bytes(to + place * EVENT, EVENT)?);
+            let (watch, event) = (&mut watches[*index], self.caller.writable(to + place * EVENT, EVENT)?);
             event[..4].copy_from_slice(&state.events.to_ne_bytes());
             event[4..].copy_from_slice(&watch.data);
             watch.reported = Some(state.version);
             // A level-triggered watch goes to the end of the list, so that all get their turn.
-            watch.queued = (!watch.interest.has(EPOLLET | EPOLLONESHOT))
-                .then(|| self.program.descriptors.next_sequence());
+            watch.queued =
+                (!watch.interest.has(EPOLLET | EPOLLONESHOT)).then(|| self.objects.next_sequence());
         }
         if has_closed {
-            watches.retain(|watch| self.peek_object(watch.object).is_some());
+            watches.retain(|watch| self.objects.peek(watch.object).is_some());
         }
         Ok(ready.len() as i64)
     }

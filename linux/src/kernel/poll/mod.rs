@@ -53,7 +53,7 @@ impl Kernel {
     /// Returns the state of an object and its count of edges, or `None` if it was closed.
     #[inline]
     pub(super) fn readiness(&self, id: ObjectId, now: u64) -> Option<(u32, u64)> {
-        let object = self.peek_object(id)?;
+        let object = self.objects.peek(id)?;
         // Nothing notes when a timer expires or a signal arrives, so that being ready counts as an edge.
         let passive = |is_ready: bool| (when(is_ready, READABLE), object.edges + u64::from(is_ready));
         let (state, edges) = match &object.kind {
@@ -77,7 +77,7 @@ impl Kernel {
     /// Examines an object for the events in `interest`, and for those that need none.
     #[inline]
     pub(super) fn poll_object(&self, id: ObjectId, interest: u32, now: u64) -> Option<PolledState> {
-        let ((state, edges), [readers, writers]) = (self.readiness(id, now)?, self.peek_object(id)?.woken);
+        let ((state, edges), [readers, writers]) = (self.readiness(id, now)?, self.objects.peek(id)?.woken);
         let woken =
             (readers * u64::from(interest & INPUT != 0)).max(writers * u64::from(interest & OUTPUT != 0));
         Some(PolledState {

@@ -4,7 +4,7 @@ use super::{FAILED, HUNG_UP, READABLE, WRITABLE, millis, when};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Length, Signed, Unsigned};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::mem::offset_of;
 
@@ -16,7 +16,7 @@ const SELECTED: [u32; 3] = [READABLE | HUNG_UP | FAILED, WRITABLE | FAILED, EPOL
 calls! { |kernel, _|
     SYS_poll(array: Address, count: Unsigned, timeout: Signed) => kernel.poll(array, count, millis(timeout));
     SYS_ppoll(array: Address, count: Unsigned, time: Address, mask: Address, size: Length) => {
-        let timeout = kernel.get_time(time)?;
+        let timeout = kernel.caller.get_time(time)?;
         kernel.mask_during_call(mask, size)?;
         kernel.put_remainder(time, 1)?;
         kernel.poll(array, count, timeout)
@@ -27,9 +27,9 @@ calls! { |kernel, _|
         kernel.select(count, [read, write, except], timeout)
     };
     SYS_pselect6(count: Signed, read: Address, write: Address, except: Address, time: Address, mask: Address) => {
-        let timeout = kernel.get_time(time)?;
+        let timeout = kernel.caller.get_time(time)?;
         if mask != 0 {
-            let (set, size) = (kernel.get_word(mask)?, kernel.get_word(mask + 8)?);
+            let (set, size) = (kernel.caller.get_word(mask)?, kernel.caller.get_word(mask + 8)?);
             kernel.mask_during_call(set, size)?;
         }
         kernel.put_remainder(time, 1)?;
@@ -43,7 +43,8 @@ impl Kernel {
         if time == 0 {
             return Ok(None);
         }
-        let mut field = |address| u64::try_from(self.get_word(address)? as i64).map_err(|_| Errno(EINVAL));
+        let mut field =
+            |address| u64::try_from(self.caller.get_word(address)? as i64).map_err(|_| Errno(EINVAL));
         Ok(Some(
             field(time)?.saturating_mul(SECOND).saturating_add(field(time + 8)?.saturating_mul(MICROSECOND)),
         ))
@@ -51,46 +52,47 @@ impl Kernel {
 
     /// Replaces the timeout of a call that has waited by what is left of it, in seconds and in `unit` nanoseconds.
     fn put_remainder(&mut self, time: usize, unit: u64) -> CallResult<()> {
-        let Some(deadline) = self.call.deadline else { return Ok(()) };
-        let left = deadline.saturating_sub(self.now());
-        self.put(time, [left / SECOND, left % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
+        let Some(deadline) = self.caller.call.deadline else { return Ok(()) };
+        let left = deadline.saturating_sub(self.caller.now());
+        self.caller.put(time, [left / SECOND, left % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
     }
 
     fn polled(&mut self) -> &mut Vec<(i32, u32)> {
-        &mut self.program.threads.get(self.program.signals.caller).image.polled
+        &mut self.caller.process.threads.get(self.caller.process.signals.caller).image.polled
     }
 
     fn events_of(&mut self, fd: i32, interest: u32) -> Option<u32> {
         if self.runs_image() && fd >= 0 {
             self.polled().push((fd, interest));
         }
-        let now = self.now();
-        Some(self.poll_object(self.object_id(fd).ok()?, interest, now)?.events)
+        let now = self.caller.now();
+        Some(self.poll_object(self.caller.object_id(fd).ok()?, interest, now)?.events)
     }
 
     fn poll(&mut self, array: usize, count: u32, timeout: Option<u64>) -> CallResult {
-        if u64::from(count) > self.soft_limit(RLIMIT_NOFILE) {
+        if u64::from(count) > self.caller.soft_limit(RLIMIT_NOFILE) {
             return Err(Errno(EINVAL));
         }
         self.polled().clear();
         let mut ready = 0;
         for entry in (0..count as usize).map(|index| array + index * size_of::<pollfd>()) {
-            let fd = self.get_u32(entry)? as i32;
-            let interest = u16::from_ne_bytes(self.get(entry + offset_of!(pollfd, events))?);
+            let fd = self.caller.get_u32(entry)? as i32;
+            let interest = u16::from_ne_bytes(self.caller.get(entry + offset_of!(pollfd, events))?);
             let events = self.events_of(fd, interest.into()).unwrap_or(when(fd >= 0, POLLNVAL as u32));
-            self.put(entry + offset_of!(pollfd, revents), &(events as u16).to_ne_bytes())?;
+            self.caller.put(entry + offset_of!(pollfd, revents), &(events as u16).to_ne_bytes())?;
             ready += i64::from(events != 0);
         }
-        if ready == 0 { self.wait_at_most(timeout).map(|()| 0) } else { Ok(ready) }
+        if ready == 0 { self.caller.wait_at_most(Awaited::Polled, timeout).map(|()| 0) } else { Ok(ready) }
     }
 
     fn select(&mut self, count: i32, sets: [usize; 3], timeout: Option<u64>) -> CallResult {
-        let count =
-            usize::try_from(count).map_err(|_| Errno(EINVAL))?.min(self.program.descriptors.capacity());
+        let count = usize::try_from(count)
+            .map_err(|_| Errno(EINVAL))?
+            .min(self.caller.process.descriptors.capacity());
         self.polled().clear();
         let (mut results, mut ready) = (Vec::new(), 0);
         for (set, interest) in sets.into_iter().zip(SELECTED).filter(|(set, _)| *set != 0) {
-            let asked = self.space.bytes(set, count.next_multiple_of(64) / 8)?.to_vec();
+            let asked = self.caller.bytes(set, count.next_multiple_of(64) / 8)?.to_vec();
             let mut result = vec![0; asked.len()];
             for fd in (0..count).filter(|fd| asked[fd / 8] >> (fd % 8) & 1 != 0) {
                 if self.events_of(fd as i32, interest).ok_or(Errno(EBADF))? & interest != 0 {
@@ -101,8 +103,8 @@ impl Kernel {
             results.push((set, result));
         }
         if ready == 0 {
-            self.wait_at_most(timeout)?;
+            self.caller.wait_at_most(Awaited::Polled, timeout)?;
         }
-        results.iter().try_for_each(|(set, result)| self.put(*set, result)).map(|()| ready)
+        results.iter().try_for_each(|(set, result)| self.caller.put(*set, result)).map(|()| ready)
     }
 }

@@ -6,7 +6,7 @@ use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::arguments::{Address, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::signals::SentSignal;
-use crate::kernel::{CallResult, CallStop, Kernel, USER_ID};
+use crate::kernel::{Awaited, CallResult, CallStop, Kernel, USER_ID};
 use libc::*;
 
 flags! {
@@ -30,7 +30,7 @@ calls! { |kernel, _|
     SYS_wait4(selector: Signed, to: Address, options: WaitOptions, usage: Address) => {
         let Some((child, end)) = kernel.await_child(selector, options, usage)? else { return Ok(0) };
         if to != 0 {
-            kernel.put(to, &end.status().to_ne_bytes())?;
+            kernel.caller.put(to, &end.status().to_ne_bytes())?;
         }
         Ok(child.into())
     };
@@ -89,7 +89,7 @@ impl Kernel {
             return self.crashed(signal);
         }
         match end {
-            _ if self.process_id() != FIRST_PROCESS => self.end_child(end),
+            _ if self.caller.process.id() != FIRST_PROCESS => self.end_child(end),
             ProcessEnd::Exited(status) => {
                 if self.has_other_processes() {
                     self.notice(format_args!(
@@ -105,28 +105,30 @@ impl Kernel {
     }
 
     fn end_child(&mut self, end: ProcessEnd) {
-        let ids = self.program.process.ids;
+        let ids = self.caller.process.attributes.ids;
         self.abandon_all_mutexes();
         self.undo_semaphores();
         self.release_memory();
         self.close_descriptors(false);
         for orphan in self.live_processes().into_iter().filter(|other| other.parent == ids.own) {
             self.in_process(orphan.own, |kernel| {
-                kernel.program.process.ids.parent = SUPERVISOR;
-                if let Some(number) = kernel.program.process.parent_death_signal() {
+                kernel.caller.process.attributes.ids.parent = SUPERVISOR;
+                if let Some(number) = kernel.caller.process.attributes.parent_death_signal() {
                     kernel.post_signal(SentSignal { number, code: SI_USER, value: 0, ..end.signal(ids.own) });
                 }
             });
         }
         let is_awaited = self.in_process(ids.parent, |parent| {
             parent.post_signal(end.signal(ids.own));
-            parent.program.signals.awaits_children()
+            parent.caller.process.signals.awaits_children()
         });
         let program = &mut self.program;
         program.processes.zombies.retain(|(zombie, _)| zombie.parent != ids.own);
         program.processes.zombies.extend((is_awaited == Some(true)).then_some((ids, end)));
-        (program.threads, program.timers, program.signals) = Default::default();
-        (program.process.has_ended, self.turn.has_changed) = (true, true);
+        let process = &mut self.caller.process;
+        (process.threads, process.timers, process.signals) = Default::default();
+        process.attributes.has_ended = true;
+        self.objects.notify(Awaited::Child);
     }
 
     /// Returns a selected child that has ended, or `None` if there is none yet and the call does not wait.
@@ -137,7 +139,7 @@ impl Kernel {
         usage: usize,
     ) -> CallResult<Option<(i32, ProcessEnd)>> {
         let mut children = self.selected_processes(selector);
-        children.retain(|ids| ids.parent == self.process_id());
+        children.retain(|ids| ids.parent == self.caller.process.id());
         let zombies = &mut self.program.processes.zombies;
         let (child, end) =
             match zombies.iter().position(|(ids, _)| children.iter().any(|child| child.own == ids.own)) {
@@ -145,10 +147,10 @@ impl Kernel {
                 Some(index) => zombies.remove(index),
                 None if children.is_empty() => return Err(Errno(ECHILD)),
                 None if options.has(WNOHANG) => return Ok(None),
-                None => return Err(Wait),
+                None => return Err(Wait(Awaited::Child)),
             };
         if usage != 0 {
-            self.put_fields(usage, size_of::<rusage>(), &[])?;
+            self.caller.put_struct(usage, |_: &mut rusage| {})?;
         }
         Ok(Some((child.own, end)))
     }

@@ -46,12 +46,12 @@ calls! { |kernel, thread|
         _ if !kernel.runs_image() => Err(Refused("a change of a function's thread pointer")),
         ArchitectureOption::ARCH_SET_FS if word >= 1 << 47 => Err(Errno(EPERM)),
         ArchitectureOption::ARCH_SET_FS => {
-            kernel.space.context(thread).tls = word;
+            kernel.caller.process.space.context(thread).tls = word;
             Ok(0)
         }
         ArchitectureOption::ARCH_GET_FS => {
-            let tls = kernel.space.context(thread).tls;
-            kernel.put(word, &tls.to_ne_bytes()).map(|()| 0)
+            let tls = kernel.caller.process.space.context(thread).tls;
+            kernel.caller.put_value(word, tls).map(|()| 0)
         }
     };
     /// Addresses are never random, and no other execution domain is offered.
@@ -63,17 +63,18 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Creates the first process for an executable. Loading it may wait for the disk, so that is its first call.
     pub(in crate::kernel) fn start_executable(&mut self, launch: Rc<Launch>) {
-        (self.space.mappings, self.space.image) =
+        (self.caller.process.space.mappings, self.caller.process.space.image) =
             (MappingTable::default(), Some(ProcessImage::new(launch, 0)));
-        self.program.signals.restore_default(SIGPIPE);
+        self.caller.process.signals.restore_default(SIGPIPE);
         self.watch_program();
         let main = self.create_image_thread(None).expect("the main thread can be created");
-        self.program.threads.get(main).state =
+        self.caller.process.threads.get(main).state =
             ThreadState::Waiting(SystemCall::new(pseudo::EXECUTE, &[]), CallState::default());
     }
 
     fn execute_launch(&mut self, thread: usize) -> CallResult {
-        let Launch { main: ProgramMain::Executable(path), arguments, environment } = self.space.launch()
+        let Launch { main: ProgramMain::Executable(path), arguments, environment } =
+            self.caller.process.space.launch()
         else {
             return Err(Errno(ENOSYS));
         };
@@ -97,9 +98,9 @@ impl Kernel {
     fn get_strings(&mut self, array: usize) -> CallResult<Vec<Vec<u8>>> {
         let (mut strings, mut length) = (Vec::new(), 0);
         while array != 0
-            && let address @ 1.. = self.get_word(array + strings.len() * size_of::<usize>())?
+            && let address @ 1.. = self.caller.get_word(array + strings.len() * size_of::<usize>())?
         {
-            length += strings.push_mut(self.space.string(address)?).len() + 1 + size_of::<usize>();
+            length += strings.push_mut(self.caller.string(address)?).len() + 1 + size_of::<usize>();
             if length > LONGEST_STRINGS {
                 return Err(Errno(E2BIG));
             }
@@ -116,7 +117,7 @@ impl Kernel {
     ) -> CallResult {
         let [arguments, variables] = arrays.map(|array| self.get_strings(array));
         let start =
-            ProgramStart { path: self.space.string(path)?, arguments: arguments?, variables: variables? };
+            ProgramStart { path: self.caller.string(path)?, arguments: arguments?, variables: variables? };
         self.execute(thread, fd, flags, start)
     }
 
@@ -155,27 +156,29 @@ impl Kernel {
             Some(_) => return Err(Errno(ELIBBAD)),
             None => None,
         };
-        self.take_time(EXECUTION_TIME)?;
+        self.caller.take_time(EXECUTION_TIME)?;
         // From here on, the call cannot return to the former program.
         self.release_memory();
-        let former = std::mem::take(&mut self.space.mappings).process.filter(|_| self.runs_image());
+        let former =
+            std::mem::take(&mut self.caller.process.space.mappings).process.filter(|_| self.runs_image());
         let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
         let launch = Launch {
             main: ProgramMain::Executable(text(&start.path)),
             arguments: start.arguments.iter().map(text).collect(),
             environment: start.variables.iter().map(text).collect(),
         };
-        self.space.image = Some(ProcessImage::new(Rc::new(launch), inode));
+        self.caller.process.space.image = Some(ProcessImage::new(Rc::new(launch), inode));
         let process = former.map_or_else(RealProcess::empty, Ok).or(Err(NO_REAL_PROCESS))?;
-        self.space.mappings = MappingTable::of_executable(process)?;
-        *self.space.context(thread) = self
+        self.caller.process.space.mappings = MappingTable::of_executable(process)?;
+        *self.caller.process.space.context(thread) = self
             .load_program((inode, &program), loader.as_ref().map(|(inode, loader)| (*inode, loader)), &start)
             .or(Err(Refused("an executable with a layout")))?;
 
-        self.program.threads = self.program.threads.fork(thread, self.program.process.ids.own);
+        self.caller.process.threads =
+            self.caller.process.threads.fork(thread, self.caller.process.attributes.ids.own);
         self.set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
-        self.program.signals.forget_handlers();
-        self.program.timers.keep_only_interval_timers();
+        self.caller.process.signals.forget_handlers();
+        self.caller.process.timers.keep_only_interval_timers();
         self.close_descriptors(true);
         if self.has_other_processes() {
             self.count_calls();

@@ -18,9 +18,9 @@ flags! {
 }
 
 calls! { |kernel, _|
-    SYS_getpid() => Ok(kernel.process_id().into());
-    SYS_getppid() => Ok(kernel.program.process.ids.parent.into());
-    SYS_getpgrp() => Ok(kernel.program.process.ids.group.into());
+    SYS_getpid() => Ok(kernel.caller.process.id().into());
+    SYS_getppid() => Ok(kernel.caller.process.attributes.ids.parent.into());
+    SYS_getpgrp() => Ok(kernel.caller.process.attributes.ids.group.into());
     SYS_getpgid(process: Signed) => Ok(kernel.named_process(process)?.group.into());
     SYS_getsid(process: Signed) => Ok(kernel.named_process(process)?.session.into());
     /// The first process of a node leads its session already, as under systemd.
@@ -28,7 +28,7 @@ calls! { |kernel, _|
     SYS_setpgid(process: Signed, group: Signed) => kernel.join_group(process, group);
     SYS_pidfd_open(process: Signed, flags: ProcessFileFlags) => {
         let id = if process <= 0 { Err(Errno(EINVAL)) } else { kernel.named_process(process) }?.own;
-        kernel.open_object(ObjectKind::Process(id), flags.bits() | O_CLOEXEC)
+        kernel.objects.open(&mut kernel.caller, ObjectKind::Process(id), flags.bits() | O_CLOEXEC)
     };
 }
 
@@ -55,7 +55,7 @@ impl Kernel {
     /// Returns the process that a call names, where 0 stands for the caller.
     pub(in crate::kernel) fn named_process(&self, id: i32) -> CallResult<ProcessIds> {
         match id {
-            0 => Ok(self.program.process.ids),
+            0 => Ok(self.caller.process.attributes.ids),
             SUPERVISOR => Ok(ProcessIds { own: id, parent: 0, group: id, session: id }),
             _ => self.all_processes().find(|ids| ids.own == id).ok_or(Errno(ESRCH)),
         }
@@ -65,8 +65,8 @@ impl Kernel {
     pub(in crate::kernel) fn selected_processes(&self, selector: i32) -> Vec<ProcessIds> {
         let is_selected = |ids: &ProcessIds| match selector {
             1.. => ids.own == selector,
-            0 => ids.group == self.program.process.ids.group,
-            -1 => ids.own != self.process_id(),
+            0 => ids.group == self.caller.process.attributes.ids.group,
+            -1 => ids.own != self.caller.process.id(),
             _ => -ids.group == selector,
         };
         self.all_processes().filter(is_selected).collect()
@@ -78,24 +78,24 @@ impl Kernel {
 
     /// Returns the process that a descriptor refers to.
     pub(in crate::kernel) fn process_of(&mut self, fd: i32) -> CallResult<i32> {
-        match self.object(self.object_id(fd)?)?.kind {
+        match self.objects.get(self.caller.object_id(fd)?)?.kind {
             ObjectKind::Process(id) => Ok(id),
             _ => Err(Errno(EBADF)),
         }
     }
 
     fn begin_session(&mut self) -> CallResult {
-        let own = self.process_id();
+        let own = self.caller.process.id();
         if self.all_processes().any(|ids| ids.group == own) {
             return Err(Errno(EPERM));
         }
-        let ids = &mut self.program.process.ids;
+        let ids = &mut self.caller.process.attributes.ids;
         (ids.group, ids.session) = (own, own);
         Ok(own.into())
     }
 
     fn join_group(&mut self, process: i32, group: i32) -> CallResult {
-        let (caller, target) = (self.program.process.ids, self.named_process(process)?);
+        let (caller, target) = (self.caller.process.attributes.ids, self.named_process(process)?);
         let group = if group == 0 { target.own } else { group };
         let exists = self.all_processes().any(|ids| (ids.group, ids.session) == (group, caller.session));
         if group < 0 {
@@ -110,7 +110,7 @@ impl Kernel {
         {
             return Err(Errno(EPERM));
         }
-        self.in_process(target.own, |kernel| kernel.program.process.ids.group = group);
+        self.in_process(target.own, |kernel| kernel.caller.process.attributes.ids.group = group);
         Ok(0)
     }
 }

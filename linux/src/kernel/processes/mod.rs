@@ -1,8 +1,8 @@
 //! The processes of a node.
 //!
-//! The rest of the kernel knows only the *current* process, whose state is in `Kernel::program` and `Kernel::space`. The
-//! others are parked, and a switch exchanges the two. Between turns the first process is current, so a program without
-//! children never switches. Open objects, locks and the console belong to the node, and stay in place.
+//! A [`NodeProcess`] owns all that belongs to one process. The *current* one, whose call is being attempted, is with the
+//! [caller](super::Caller), and the others are parked in the [`ProcessTable`]. Between turns the first process is current,
+//! so a program without children never switches. Open objects, locks and the console belong to the node.
 
 mod ending;
 mod execution;
@@ -15,15 +15,15 @@ pub(super) use family::ProcessIds;
 pub(super) use semaphores::SemaphoreTable;
 
 use super::calls::CallEntry;
+use super::descriptors::ObjectTable;
 use super::descriptors::ProcessDescriptors;
 use super::files::InodeId;
 use super::process::ProcessAttributes;
 use super::signals::SignalTable;
 use super::threads::ThreadTable;
 use super::time::timers::SignalTimers;
-use super::{CallResult, Kernel, MappingTable, PROCESS_ID, RunningProgram, earlier};
-use crate::platform::executable::ProcessImage;
-use std::mem::swap;
+use super::{Kernel, PROCESS_ID, RunningProgram, earlier};
+use crate::platform::sys_space::AddressSpace;
 
 pub(super) const TABLES: &[&[CallEntry]] =
     &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
@@ -31,22 +31,44 @@ pub(super) const TABLES: &[&[CallEntry]] =
 /// The id of the process that the supervisor starts.
 pub(super) const FIRST_PROCESS: i32 = PROCESS_ID as i32;
 
-/// What each process has for itself.
-pub(super) struct ParkedProcess {
+/// Everything that a process has for itself.
+pub(super) struct NodeProcess {
     pub(super) attributes: ProcessAttributes,
     pub(super) threads: ThreadTable,
     pub(super) timers: SignalTimers,
-    signals: SignalTable,
-    descriptors: ProcessDescriptors,
-    working_directory: InodeId,
-    umask: u32,
-    pub(super) mappings: MappingTable,
-    image: Option<Box<ProcessImage>>,
+    pub(super) signals: SignalTable,
+    pub(super) descriptors: ProcessDescriptors,
+    pub(super) working_directory: InodeId,
+    /// The permissions that new files do not get.
+    pub(super) umask: u32,
+    pub(super) space: AddressSpace,
+}
+
+impl NodeProcess {
+    /// Returns the first process of a program, before it has a thread.
+    pub(super) fn first(space: AddressSpace) -> Box<Self> {
+        Box::new(NodeProcess {
+            attributes: ProcessAttributes::default(),
+            threads: ThreadTable::default(),
+            timers: SignalTimers::default(),
+            signals: SignalTable::default(),
+            descriptors: ProcessDescriptors::default(),
+            working_directory: super::files::HOME,
+            umask: 0o022,
+            space,
+        })
+    }
+
+    #[inline(always)]
+    pub(super) fn id(&self) -> i32 {
+        self.attributes.ids.own
+    }
 }
 
 #[derive(Default)]
 pub(super) struct ProcessTable {
-    pub(super) parked: Vec<ParkedProcess>,
+    #[expect(clippy::vec_box, reason = "a switch moves only a pointer")]
+    pub(super) parked: Vec<Box<NodeProcess>>,
     /// The processes that have ended and were not awaited yet.
     zombies: Vec<(ProcessIds, ProcessEnd)>,
     /// The parents that are suspended until a child executes a program or ends.
@@ -72,16 +94,6 @@ impl ProcessTable {
 }
 
 impl Kernel {
-    /// Makes a call take simulated time. A loop that starts processes would otherwise cost minutes for a simulated second.
-    fn take_time(&mut self, nanos: u64) -> CallResult<()> {
-        if std::mem::replace(&mut self.call.stage, 1) == 0 { Err(self.pause(nanos)) } else { Ok(()) }
-    }
-
-    #[inline(always)]
-    pub(super) fn process_id(&self) -> i32 {
-        self.program.process.ids.own
-    }
-
     #[inline(always)]
     pub(super) fn has_other_processes(&self) -> bool {
         !self.program.processes.parked.is_empty()
@@ -90,40 +102,38 @@ impl Kernel {
     /// Whether the current process runs an executable rather than a function.
     #[inline(always)]
     pub(super) fn runs_image(&self) -> bool {
-        self.space.image.is_some()
+        self.caller.process.space.image.is_some()
     }
 
     /// Makes a process the current one, and returns whether it exists. One that has ended is dropped here.
     #[inline(always)]
     pub(super) fn switch_to(&mut self, id: i32) -> bool {
-        if id == self.process_id() { !self.program.process.has_ended } else { self.unpark(id) }
+        if id == self.caller.process.id() {
+            !self.caller.process.attributes.has_ended
+        } else {
+            self.unpark(id)
+        }
     }
 
     fn unpark(&mut self, id: i32) -> bool {
-        let RunningProgram { processes, process, threads, timers, signals, descriptors, files, .. } =
-            &mut self.program;
-        let Some(index) = processes.parked.iter().position(|other| other.attributes.ids.own == id) else {
-            return false;
-        };
-        let other = &mut processes.parked[index];
-        swap(&mut other.attributes, process);
-        swap(&mut other.threads, threads);
-        swap(&mut other.timers, timers);
-        swap(&mut other.signals, signals);
-        swap(&mut other.descriptors, &mut descriptors.own);
-        swap(&mut other.working_directory, &mut files.working_directory);
-        swap(&mut other.umask, &mut files.umask);
-        swap(&mut other.mappings, &mut self.space.mappings);
-        swap(&mut other.image, &mut self.space.image);
-        if other.attributes.has_ended {
-            processes.parked.swap_remove(index);
+        let parked = &mut self.program.processes.parked;
+        let Some(index) = parked.iter().position(|other| other.id() == id) else { return false };
+        let former = std::mem::replace(&mut self.caller.process, parked.swap_remove(index));
+        if !former.attributes.has_ended {
+            parked.push(former);
         }
         true
     }
 
+    /// Returns the processes that have not ended, in no fixed order.
+    pub(super) fn processes(&self) -> impl Iterator<Item = &NodeProcess> + Clone {
+        let all = self.program.processes.parked.iter().chain([&self.caller.process]);
+        all.map(|process| &**process).filter(|process| !process.attributes.has_ended)
+    }
+
     /// Runs `action`, which must not end a process, with another process as the current one.
     pub(super) fn in_process<T>(&mut self, id: i32, action: impl FnOnce(&mut Self) -> T) -> Option<T> {
-        let own = self.process_id();
+        let own = self.caller.process.id();
         let result = self.switch_to(id).then(|| action(self));
         self.switch_to(own);
         result
@@ -140,9 +150,7 @@ impl Kernel {
 
     /// Returns the processes that have not ended, the oldest first.
     pub(super) fn live_processes(&self) -> Vec<ProcessIds> {
-        let parked = self.program.processes.parked.iter().map(|other| &other.attributes);
-        let all = parked.chain([&self.program.process]).filter(|process| !process.has_ended);
-        let mut ids: Vec<_> = all.map(|process| process.ids).collect();
+        let mut ids: Vec<_> = self.processes().map(|process| process.attributes.ids).collect();
         ids.sort_unstable_by_key(|ids| ids.own);
         ids
     }
@@ -162,10 +170,13 @@ impl Kernel {
 
     /// Returns the id, the threads and the timers of each process that is not suspended.
     fn active_processes(&self) -> impl Iterator<Item = (i32, &ThreadTable, &SignalTimers)> + Clone {
-        let RunningProgram { processes, threads, timers, .. } = &self.program;
+        let processes = &self.program.processes;
+        let NodeProcess { threads, timers, .. } = &*self.caller.process;
         let parked =
             processes.parked.iter().map(|other| (other.attributes.ids.own, &other.threads, &other.timers));
-        parked.chain([(self.process_id(), threads, timers)]).filter(|(id, ..)| !processes.is_suspended(*id))
+        parked
+            .chain([(self.caller.process.id(), threads, timers)])
+            .filter(|(id, ..)| !processes.is_suspended(*id))
     }
 
     /// Switches to one of the processes that have a ready thread, and returns whether there is any.
@@ -184,7 +195,7 @@ impl Kernel {
         let deadline =
             |threads: &ThreadTable, timers| earlier(threads.next_attempt(), self.timers_deadline(timers));
         if !self.has_other_processes() {
-            return deadline(&self.program.threads, &self.program.timers);
+            return deadline(&self.caller.process.threads, &self.caller.process.timers);
         }
         self.active_processes().filter_map(|(_, threads, timers)| deadline(threads, timers)).min()
     }
@@ -192,6 +203,7 @@ impl Kernel {
     /// Discards all processes, without closing what they have open.
     pub(crate) fn discard_processes(&mut self) {
         self.program = RunningProgram::default();
-        (self.space.mappings, self.space.image) = Default::default();
+        self.objects = ObjectTable::default();
+        self.caller.process = NodeProcess::first(self.caller.process.space.on_same_node());
     }
 }

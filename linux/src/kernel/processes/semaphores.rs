@@ -6,7 +6,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::{Awaited, CallPhase, CallResult, Kernel, USER_ID};
 use libc::*;
 use std::collections::BTreeMap;
 use std::mem::offset_of;
@@ -16,8 +16,6 @@ const LARGEST_SET: usize = 32_000;
 const MOST_SETS: usize = 32_000;
 const MOST_OPERATIONS: u32 = 500;
 const HIGHEST_VALUE: i32 = 32_767;
-/// The stage of a call that is among the waiters.
-const QUEUED: u8 = 1;
 
 flags! {
     struct SemaphoreFlags {
@@ -120,7 +118,7 @@ impl SemaphoreRequest {
 
 impl Kernel {
     fn wall_seconds(&mut self) -> i64 {
-        self.wall_clock() / 1_000_000_000
+        self.caller.wall_clock() / 1_000_000_000
     }
 
     fn find_semaphores(&mut self, key: i32, count: usize, flags: SemaphoreFlags) -> CallResult {
@@ -145,7 +143,7 @@ impl Kernel {
     }
 
     fn get_shorts(&mut self, from: usize, count: usize) -> CallResult<Vec<u16>> {
-        let (shorts, _) = self.space.bytes(from, count * size_of::<u16>())?.as_chunks();
+        let (shorts, _) = self.caller.bytes(from, count * size_of::<u16>())?.as_chunks();
         Ok(shorts.iter().copied().map(u16::from_ne_bytes).collect())
     }
 
@@ -169,10 +167,11 @@ impl Kernel {
         count: u32,
         timeout: usize,
     ) -> CallResult {
-        let timeout = self.get_time(timeout)?;
-        if self.call.stage != QUEUED {
+        let timeout = self.caller.get_time(timeout)?;
+        if self.caller.call.phase != CallPhase::Begun {
             self.drop_former_waiters();
-            let (operations, process) = (self.get_semaphore_operations(from, count)?, self.process_id());
+            let (operations, process) =
+                (self.get_semaphore_operations(from, count)?, self.caller.process.id());
             let (now, set) = (self.wall_seconds(), self.program.semaphores.set(id)?);
             if operations.iter().any(|operation| usize::from(operation.sem_num) >= set.members.len()) {
                 return Err(Errno(EFBIG));
@@ -186,22 +185,23 @@ impl Kernel {
                 Some(error) => return Err(Errno(error)),
                 None => self.program.semaphores.waiters.push(request),
             }
-            self.call.stage = QUEUED;
+            self.caller.call.phase = CallPhase::Begun;
         }
-        self.wait_at_most(timeout).and(Err(Errno(EAGAIN)))
+        self.caller.wait_at_most(Awaited::Handover, timeout).and(Err(Errno(EAGAIN)))
     }
 
     /// Removes the requests that a signal, a timeout or the end of their thread has cancelled.
     fn drop_former_waiters(&mut self) {
         let is_queued = |state| {
             matches!(state, ThreadState::Waiting(call, state)
-                if [SYS_semop, SYS_semtimedop].contains(&call.number) && state.stage == QUEUED)
+                if [SYS_semop, SYS_semtimedop].contains(&call.number) && state.phase == CallPhase::Begun)
         };
         let mut waiters = std::mem::take(&mut self.program.semaphores.waiters);
         waiters.retain(|waiter| {
             let waits = |kernel: &mut Self| {
                 kernel
-                    .program
+                    .caller
+                    .process
                     .threads
                     .records()
                     .any(|(thread, record)| thread == waiter.thread && is_queued(record.state))
@@ -223,14 +223,14 @@ impl Kernel {
             let Some((index, error)) = completed else { return };
             let SemaphoreRequest { process, thread, .. } = waiters.remove(index);
             self.in_process(process, |kernel| {
-                kernel.program.threads.get(thread).state = ThreadState::Ready(-i64::from(error))
+                kernel.caller.process.threads.get(thread).state = ThreadState::Ready(-i64::from(error))
             });
         }
     }
 
     /// Reverts what the current process, which ends, has done with `SEM_UNDO`.
     pub(super) fn undo_semaphores(&mut self) {
-        let (process, table) = (self.process_id(), &mut self.program.semaphores);
+        let (process, table) = (self.caller.process.id(), &mut self.program.semaphores);
         if table.sets.is_empty() {
             return;
         }
@@ -254,7 +254,8 @@ impl Kernel {
     ) -> CallResult {
         use SemaphoreCommand as C;
         self.drop_former_waiters();
-        let (process, now, set) = (self.process_id(), self.wall_seconds(), self.program.semaphores.set(id)?);
+        let (process, now, set) =
+            (self.caller.process.id(), self.wall_seconds(), self.program.semaphores.set(id)?);
         let count = set.members.len();
         match command {
             C::GETVAL | C::SETVAL | C::GETPID | C::GETNCNT | C::GETZCNT if index >= count => {
@@ -273,7 +274,7 @@ impl Kernel {
             C::GETALL => {
                 let values =
                     Vec::from_iter(set.members.iter().flat_map(|member| (member.value as u16).to_ne_bytes()));
-                self.put(argument, &values)?;
+                self.caller.put(argument, &values)?;
             }
             C::SETVAL => {
                 (set.members[index], set.changed_at) =
@@ -294,7 +295,7 @@ impl Kernel {
                     (offset_of!(semid_ds, sem_ctime), &set.changed_at.to_ne_bytes()),
                     (offset_of!(semid_ds, sem_nsems), &count.to_ne_bytes()),
                 ];
-                self.put_fields(argument, size_of::<semid_ds>(), &fields)?;
+                self.caller.put_fields(argument, size_of::<semid_ds>(), &fields)?;
             }
             C::IPC_RMID => _ = self.program.semaphores.sets.remove(&id),
             C::IPC_SET => {}

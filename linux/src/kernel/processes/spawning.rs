@@ -1,6 +1,6 @@
 //! The calls that create processes, and the threads of executables. Sources: `clone(2)`, `fork(2)`, `vfork(2)`.
 
-use super::ParkedProcess;
+use super::NodeProcess;
 use crate::kernel::CallStop::{Ended, Errno, Refused};
 use crate::kernel::arguments::{Address, CallArgument, Dependent, flags};
 use crate::kernel::calls::calls;
@@ -85,14 +85,14 @@ impl Kernel {
     /// Whether the current process is the child of a function, and has not executed a program yet.
     #[inline]
     pub(in crate::kernel) fn is_forked_function(&self) -> bool {
-        self.process_id() != super::FIRST_PROCESS && !self.runs_image()
+        self.caller.process.id() != super::FIRST_PROCESS && !self.runs_image()
     }
 
     fn clone_thread(&mut self, parent: usize, request: CloneRequest) -> CallResult {
         let child = self.create_image_thread(Some(parent))?;
-        *self.space.context(child) = self.space.context(parent).clone();
+        *self.caller.process.space.context(child) = self.caller.process.space.context(parent).clone();
         self.begin_clone(child, request);
-        let id = self.program.threads.get(child).id;
+        let id = self.caller.process.threads.get(child).id;
         self.report_clone(id, request)
     }
 
@@ -103,61 +103,63 @@ impl Kernel {
         CloneRequest { flags, stack, child_word, tls, .. }: CloneRequest,
     ) {
         if self.runs_image() && stack != 0 {
-            self.space.context(thread)[REG_RSP] = stack;
+            self.caller.process.space.context(thread)[REG_RSP] = stack;
         }
         if self.runs_image() && flags.has(CLONE_SETTLS) {
-            self.space.context(thread).tls = tls;
+            self.caller.process.space.context(thread).tls = tls;
         }
-        let record = self.program.threads.get(thread);
+        let record = self.caller.process.threads.get(thread);
         record.image.id_word = if flags.has(CLONE_CHILD_CLEARTID) { child_word } else { 0 };
         let id = record.id;
         if flags.has(CLONE_CHILD_SETTID) {
             // Linux ignores a wrong address too.
-            let _ = self.put(child_word, &id.to_ne_bytes());
+            let _ = self.caller.put_value(child_word, id);
         }
     }
 
     /// Gives the creator the new id in the forms that it has requested.
     fn report_clone(&mut self, id: i32, request: CloneRequest) -> CallResult {
         if request.flags.has(CLONE_PIDFD) {
-            let fd = self.open_object(ObjectKind::Process(id), O_CLOEXEC)? as i32;
-            self.put(request.parent_word, &fd.to_ne_bytes())?;
+            let fd = self.objects.open(&mut self.caller, ObjectKind::Process(id), O_CLOEXEC)? as i32;
+            self.caller.put_value(request.parent_word, fd)?;
         } else if request.flags.has(CLONE_PARENT_SETTID) {
-            self.put(request.parent_word, &id.to_ne_bytes())?;
+            self.caller.put_value(request.parent_word, id)?;
         }
         Ok(id.into())
     }
 
     fn create_process(&mut self, thread: usize, request: CloneRequest) -> CallResult {
-        self.take_time(FORK_TIME)?;
+        self.caller.take_time(FORK_TIME)?;
         let count = self.program.processes.parked.len() + 1;
-        if count >= MOST_PROCESSES || count as u64 >= self.soft_limit(RLIMIT_NPROC) {
+        if count >= MOST_PROCESSES || count as u64 >= self.caller.soft_limit(RLIMIT_NPROC) {
             return Err(Errno(EAGAIN));
         }
-        let (parent, child) = (self.process_id(), self.program.processes.take_id());
+        let (parent, child) = (self.caller.process.id(), self.program.processes.take_id());
         let (has_memory, is_function) = (request.flags.has(CLONE_VM), !self.runs_image());
         self.report_clone(child, request)?;
         self.files.machine.shows_system = true;
-        let lent = is_function.then(|| self.space.lend_thread(thread, has_memory));
+        let lent = is_function.then(|| self.caller.process.space.lend_thread(thread, has_memory));
         let mappings = if has_memory {
-            std::mem::take(&mut self.space.mappings)
+            std::mem::take(&mut self.caller.process.space.mappings)
         } else {
-            self.space.mappings.enter();
+            self.caller.process.space.mappings.enter();
             let purpose = if is_function { ProcessUse::Functions } else { ProcessUse::Executable };
-            self.space.mappings.fork(RealProcess::fork(purpose).or(Err(NO_REAL_PROCESS))?)?
+            self.caller.process.space.mappings.fork(RealProcess::fork(purpose).or(Err(NO_REAL_PROCESS))?)?
         };
-        let process = ParkedProcess {
-            attributes: self.program.process.fork(child),
-            signals: self.program.signals.fork(self.program.threads.get(thread).id, child),
-            threads: self.program.threads.fork(thread, child),
+        let mut space = self.caller.process.space.on_same_node();
+        space.mappings = mappings;
+        space.image = self.caller.process.space.image.clone();
+        let process = NodeProcess {
+            attributes: self.caller.process.attributes.fork(child),
+            signals: self.caller.process.signals.fork(self.caller.process.threads.get(thread).id, child),
+            threads: self.caller.process.threads.fork(thread, child),
             timers: Default::default(),
             descriptors: self.fork_descriptors(),
-            working_directory: self.program.files.working_directory,
-            umask: self.program.files.umask,
-            mappings,
-            image: self.space.image.clone(),
+            working_directory: self.caller.process.working_directory,
+            umask: self.caller.process.umask,
+            space,
         };
-        self.program.processes.parked.push(process);
+        self.program.processes.parked.push(Box::new(process));
         self.in_process(child, |kernel| kernel.begin_clone(thread, request));
         if is_function {
             self.pass_points_to(child);
@@ -169,16 +171,18 @@ impl Kernel {
             self.program.processes.loans.push(ParentLoan { parent, child, has_memory, thread: lent });
         }
         // Either process may run first, so the caller returns to the scheduler.
-        self.program.threads.get(thread).state = ThreadState::Ready(child.into());
+        self.caller.process.threads.get(thread).state = ThreadState::Ready(child.into());
         Err(Ended)
     }
 
     /// Gives up the memory of the current process, and lets its parent continue if that is suspended for it.
     pub(super) fn release_memory(&mut self) {
-        let own = self.process_id();
+        let own = self.caller.process.id();
         let loan = self.program.processes.loans.extract_if(.., |loan| loan.child == own).next();
-        let lent =
-            loan.as_ref().filter(|loan| loan.has_memory).map(|_| std::mem::take(&mut self.space.mappings));
+        let lent = loan
+            .as_ref()
+            .filter(|loan| loan.has_memory)
+            .map(|_| std::mem::take(&mut self.caller.process.space.mappings));
         self.remove_all_regions();
         let Some(ParentLoan { parent, thread, .. }) = loan else { return };
         if thread.is_some() {
@@ -186,12 +190,12 @@ impl Kernel {
         }
         self.in_process(parent, |kernel| {
             if let Some(mappings) = lent {
-                kernel.space.mappings = mappings;
+                kernel.caller.process.space.mappings = mappings;
             }
             if let Some(thread) = thread {
-                kernel.space.return_thread(*thread);
+                kernel.caller.process.space.return_thread(*thread);
             }
         });
-        self.turn.has_changed = true;
+        self.objects.has_changed = true;
     }
 }

@@ -7,7 +7,7 @@ use crate::kernel::CallStop::{Errno, Refused, Unmodelled, Wait};
 use crate::kernel::arguments::CallArgument;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::when;
-use crate::kernel::{CallResult, CallState, Kernel, SystemCall};
+use crate::kernel::{Awaited, CallResult, CallState, Kernel, SystemCall};
 use libc::*;
 use std::collections::VecDeque;
 
@@ -50,7 +50,8 @@ impl RingOperation {
         if self.state.ticket.is_some() || self.state.paused.is_some() {
             return Err(Errno(EALREADY));
         }
-        self.verdict = Some(if self.state.progress > 0 { self.state.progress as i32 } else { -ECANCELED });
+        self.verdict =
+            Some(if self.state.transferred > 0 { self.state.transferred as i32 } else { -ECANCELED });
         Ok(0)
     }
 }
@@ -191,7 +192,7 @@ impl Kernel {
     /// the program is still running.
     #[inline]
     pub(in crate::kernel) fn run_task_work(&mut self) -> bool {
-        if self.turn.has_changed && !self.program.descriptors.active.is_empty() {
+        if self.objects.has_changed && !self.objects.active.is_empty() {
             self.advance_rings();
         }
         self.supervisor.is_running
@@ -199,9 +200,9 @@ impl Kernel {
 
     pub(in crate::kernel) fn advance_rings(&mut self) {
         let mut index = 0;
-        while let Some(id) = self.program.descriptors.active.get(index).copied() {
+        while let Some(id) = self.objects.active.get(index).copied() {
             // Other active objects are no rings, and a program that has ended has none left.
-            if self.peek_object(id).is_some_and(|object| object.creator == self.process_id()) {
+            if self.objects.peek(id).is_some_and(|object| object.creator == self.caller.process.id()) {
                 let _ = self.advance_ring(id);
             }
             index += 1;
@@ -211,9 +212,9 @@ impl Kernel {
     /// Attempts the operations of a ring until all of them wait, and passes their completions on.
     pub(super) fn advance_ring(&mut self, id: ObjectId) -> CallResult<()> {
         self.ring(id)?;
-        let caller = self.call;
+        let caller = self.caller.call;
         while self.advance_chains(id)? {}
-        self.call = caller;
+        self.caller.call = caller;
         self.post_completions(id)
     }
 
@@ -240,19 +241,20 @@ impl Kernel {
         let (mut operation, is_inline) =
             (chain.operations[0], !std::mem::replace(&mut chain.has_started, true));
         let verdict = operation.verdict.or(chain.is_invalid.then_some(-ECANCELED));
-        self.call = operation.state;
+        self.caller.call = operation.state;
         let result = verdict
             .map_or_else(|| self.operate(id, &mut operation), |result| Ok(RingOutcome::failure(result)));
-        (operation.state, operation.has_started) = (self.call, true);
+        (operation.state, operation.has_started) = (self.caller.call, true);
         self.ring(id)?.chains[index].operations[0] = operation;
         let end = match result {
             Ok(end) => end,
-            Err(Wait) => return self.advance_link_timeout(id, index),
+            Err(Wait(_)) => return self.advance_link_timeout(id, index),
             Err(Errno(number)) => RingOutcome::failure(-number),
             Err(stop) => {
                 let call = SystemCall::new(SYS_io_uring_enter, &[]);
                 // The main thread stands in for a submitter that has ended.
-                let thread = self.program.threads.id_of(operation.thread).map_or(0, |_| operation.thread);
+                let thread =
+                    self.caller.process.threads.id_of(operation.thread).map_or(0, |_| operation.thread);
                 match stop {
                     Refused(what) => self.refuse(thread, &call, what),
                     Unmodelled(words, value) => self.refuse(thread, &call, &words.describe(value)),
@@ -279,9 +281,9 @@ impl Kernel {
     /// Cancels the first operation of a chain if it has a timeout that has expired, and returns whether it has.
     fn advance_link_timeout(&mut self, id: ObjectId, index: usize) -> CallResult<bool> {
         let Some(timeout) = self.ring(id)?.chains[index].timeout() else { return Ok(false) };
-        self.call = timeout.state;
+        self.caller.call = timeout.state;
         if self.wait_for_timeout(&timeout).is_err() {
-            self.ring(id)?.chains[index].operations[1].state = self.call;
+            self.ring(id)?.chains[index].operations[1].state = self.caller.call;
             return Ok(false);
         }
         let ring = self.ring(id)?;
@@ -295,9 +297,9 @@ impl Kernel {
     pub(super) fn wait_for_timeout(&mut self, timeout: &RingOperation) -> CallResult<()> {
         let flags = RingTimeoutFlags::decode(timeout.entry.options as usize)?;
         match (flags.has(IORING_TIMEOUT_ABS), flags.has(IORING_TIMEOUT_REALTIME)) {
-            (false, _) => self.wait_at_most(Some(timeout.time)),
-            (true, true) => self.wait_until(CLOCK_REALTIME, timeout.time),
-            (true, false) => self.wait_until(CLOCK_MONOTONIC, timeout.time),
+            (false, _) => self.caller.wait_at_most(Awaited::Time, Some(timeout.time)),
+            (true, true) => self.wait_until(Awaited::Time, CLOCK_REALTIME, timeout.time),
+            (true, false) => self.wait_until(Awaited::Time, CLOCK_MONOTONIC, timeout.time),
         }
     }
 

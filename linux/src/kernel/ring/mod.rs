@@ -16,6 +16,7 @@ use super::calls::calls;
 use super::descriptors::{ObjectId, ObjectKind};
 use super::poll::{READABLE, WRITABLE, when};
 use super::{CallResult, Kernel};
+use crate::kernel::Awaited;
 use abi::*;
 use chains::OperationChain;
 use libc::*;
@@ -150,7 +151,7 @@ fn check_setup(flags: RingSetupFlags) -> CallResult<()> {
 impl Kernel {
     #[inline]
     fn ring(&mut self, id: ObjectId) -> CallResult<&mut RingObject> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Ring(ring) => Ok(ring),
             _ => Err(Errno(EOPNOTSUPP)),
         }
@@ -160,12 +161,12 @@ impl Kernel {
         words
             .iter()
             .zip(0..)
-            .try_for_each(|(word, index)| self.put(address + 4 * index, &(*word as u32).to_ne_bytes()))
+            .try_for_each(|(word, index)| self.caller.put_value(address + 4 * index, *word as u32))
     }
 
     /// Reads a structure as fields of 32 bits.
     pub(super) fn get_words<const N: usize>(&mut self, address: usize) -> CallResult<[u32; N]> {
-        let (words, _) = self.space.bytes(address, 4 * N)?.as_chunks();
+        let (words, _) = self.caller.bytes(address, 4 * N)?.as_chunks();
         Ok(std::array::from_fn(|index| u32::from_ne_bytes(words[index])))
     }
 
@@ -182,12 +183,14 @@ impl Kernel {
         let completion_count = rounded(wanted, 2 * MOST_SUBMISSIONS)?;
         invalid_if(reserved != [0; 3] || completion_count < submission_count)?;
         if flags.has(IORING_SETUP_ATTACH_WQ) {
-            self.ring(self.object_id(attached as i32).or(Err(Errno(ENXIO)))?).or(Err(Errno(EINVAL)))?;
+            self.ring(self.caller.object_id(attached as i32).or(Err(Errno(ENXIO)))?)
+                .or(Err(Errno(EINVAL)))?;
         }
-        self.check_free_descriptor()?;
+        self.caller.check_free_descriptor()?;
         let mut layout = RingLayout { flags, submission_count, completion_count, queues: 0, entries: 0 };
         let (submissions, completions) = (submission_count as usize, completion_count as usize);
-        let mut map = |length| self.space.map(length, PROT_READ | PROT_WRITE).ok_or(Errno(ENOMEM));
+        let mut map =
+            |length| self.caller.process.space.map(length, PROT_READ | PROT_WRITE).ok_or(Errno(ENOMEM));
         layout.queues = map(layout.array_offset() + 4 * submissions)?;
         layout.entries = map(layout.submission_size() * submissions)?;
         let needs_wake_up = when(flags.has(IORING_SETUP_SQPOLL), IORING_SQ_NEED_WAKEUP) as usize;
@@ -200,7 +203,8 @@ impl Kernel {
         self.put_words(parameters + 40, &[0, 4, 8, 12, SUBMISSION_FLAGS, DROPPED, array])?;
         self.put_words(parameters + 80, &[32, 36, 40, 44, 48, COMPLETION_ENTRIES, COMPLETION_FLAGS])?;
         let issuer = (!flags.has(IORING_SETUP_R_DISABLED)).then_some(thread);
-        self.open_object(
+        self.objects.open(
+            &mut self.caller,
             ObjectKind::Ring(Box::new(RingObject { layout, issuer, ..RingObject::default() })),
             O_CLOEXEC,
         )
@@ -210,7 +214,9 @@ impl Kernel {
     pub(super) fn ring_memory(&mut self, fd: i32, offset: usize) -> CallResult<Option<i64>> {
         const IORING_OFF_CQ_RING: usize = 0x800_0000;
         const IORING_OFF_SQES: usize = 0x1000_0000;
-        let Ok(&mut RingObject { layout, .. }) = self.ring(self.object_id(fd)?) else { return Ok(None) };
+        let Ok(&mut RingObject { layout, .. }) = self.ring(self.caller.object_id(fd)?) else {
+            return Ok(None);
+        };
         match offset {
             0 | IORING_OFF_CQ_RING => Ok(Some(layout.queues as i64)),
             IORING_OFF_SQES => Ok(Some(layout.entries as i64)),
@@ -220,7 +226,8 @@ impl Kernel {
 
     /// Returns the number of entries in one of the queues.
     fn queue_length(&self, layout: RingLayout, queue: usize) -> u32 {
-        let [head, tail] = [0, TAIL].map(|counter| self.space.mapped_word(layout.queues + queue + counter));
+        let [head, tail] =
+            [0, TAIL].map(|counter| self.caller.process.space.mapped_word(layout.queues + queue + counter));
         tail.wrapping_sub(head)
     }
 
@@ -239,7 +246,7 @@ impl Kernel {
         flags: RingEnterFlags,
         argument: (usize, usize),
     ) -> CallResult {
-        let is_first = std::mem::replace(&mut self.call.stage, 1) == 0;
+        let is_first = self.caller.call.begin();
         let ring = self.ring(id)?;
         ring.issuer.ok_or(Errno(EBADFD))?;
         let (setup, asks) = (ring.layout.flags, flags.has(IORING_ENTER_GETEVENTS));
@@ -249,12 +256,12 @@ impl Kernel {
                 ring.check_issuer(thread)?;
             }
             let taken = self.take_submissions(thread, id, if is_polled { u32::MAX } else { most })?;
-            self.call.progress = if is_polled { most } else { taken } as usize;
+            self.caller.call.transferred = if is_polled { most } else { taken } as usize;
             self.advance_ring(id)?;
             let [ended, seen] = &mut self.ring(id)?.timeouts;
             *seen = *ended;
         }
-        let submitted = self.call.progress as i64;
+        let submitted = self.caller.call.transferred as i64;
         // Linux does not wait after it has submitted fewer entries than it was asked to.
         if !asks || submitted < most.into() {
             return Ok(submitted);
@@ -279,8 +286,8 @@ impl Kernel {
             if least_wait != 0 {
                 return Err(Refused("a minimum wait of io_uring"));
             }
-            mask = (self.get_word(argument)?, mask_size as usize);
-            timeout = self.get_word(argument + 16).and_then(|time| self.get_time(time))?;
+            mask = (self.caller.get_word(argument)?, mask_size as usize);
+            timeout = self.caller.get_word(argument + 16).and_then(|time| self.caller.get_time(time))?;
         }
         let ring = self.ring(id)?;
         ring.completed.append(&mut ring.deferred);
@@ -294,9 +301,9 @@ impl Kernel {
         self.mask_during_call(mask.0, mask.1)?;
         match timeout {
             Some(reading) if flags.has(IORING_ENTER_ABS_TIMER) => {
-                self.wait_until(CLOCK_MONOTONIC, reading)?
+                self.wait_until(Awaited::Object(id), CLOCK_MONOTONIC, reading)?
             }
-            _ => self.wait_at_most(timeout)?,
+            _ => self.caller.wait_at_most(Awaited::Object(id), timeout)?,
         }
         if available == 0 { Err(Errno(ETIME)) } else { Ok(()) }
     }
@@ -321,7 +328,7 @@ impl Kernel {
                 COMPLETION_ENTRIES + layout.completion_size() * (tail % layout.completion_count) as usize;
             let fields =
                 [(0, &user_data.to_ne_bytes()[..]), (8, &result.to_ne_bytes()), (12, &flags.to_ne_bytes())];
-            self.put_fields(layout.queues + offset, layout.completion_size(), &fields)?;
+            self.caller.put_fields(layout.queues + offset, layout.completion_size(), &fields)?;
             tail = tail.wrapping_add(1);
         }
         let ring = self.ring(id)?;
@@ -331,12 +338,12 @@ impl Kernel {
                 !ring.deferred.is_empty() && layout.flags.has(IORING_SETUP_TASKRUN_FLAG),
                 IORING_SQ_TASKRUN,
             );
-        self.put(layout.queues + SUBMISSION_FLAGS, &flags.to_ne_bytes())?;
-        self.put(layout.queues + COMPLETIONS + TAIL, &tail.to_ne_bytes())?;
+        self.caller.put_value(layout.queues + SUBMISSION_FLAGS, flags)?;
+        self.caller.put_value(layout.queues + COMPLETIONS + TAIL, tail)?;
         if has_news {
-            self.wake(id, READABLE);
+            self.objects.wake(id, READABLE);
             if let Some(counter) = counter
-                && self.get_u32(layout.queues + COMPLETION_FLAGS)? & IORING_CQ_EVENTFD_DISABLED == 0
+                && self.caller.get_u32(layout.queues + COMPLETION_FLAGS)? & IORING_CQ_EVENTFD_DISABLED == 0
             {
                 // A counter that is full is readable already.
                 let _ = self.add_to_counter(counter, 1);

@@ -8,7 +8,7 @@ use crate::kernel::CallStop::{Errno, Refused, Wait};
 use crate::kernel::arguments::CallArgument;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{READ_ENDED, when};
-use crate::kernel::{CallResult, Kernel, SystemCall};
+use crate::kernel::{Awaited, CallResult, Kernel, SystemCall};
 use libc::*;
 
 /// The descriptor by which the system call of an operation names that operation's object.
@@ -64,7 +64,7 @@ impl Op {
 
 /// Turns `EAGAIN` into a wait, which operations do whatever the mode of their object is.
 pub(super) fn waiting_unless(is_nonblocking: bool, result: CallResult) -> CallResult {
-    if matches!(result, Err(Errno(EAGAIN))) && !is_nonblocking { Err(Wait) } else { result }
+    if matches!(result, Err(Errno(EAGAIN))) && !is_nonblocking { Err(Wait(Awaited::Polled)) } else { result }
 }
 
 impl Kernel {
@@ -74,7 +74,7 @@ impl Kernel {
             return Ok(object);
         }
         let object = self.ring_file(id, operation.entry.fd, operation.entry.has(IOSQE_FIXED_FILE))?;
-        self.retain(object);
+        self.objects.retain(object);
         Ok(*operation.object.insert(object))
     }
 
@@ -143,12 +143,19 @@ impl Kernel {
                 waiting_unless(false, self.connect_object(object, address, offset as u32))
             }
             Op::IORING_OP_CLOSE if entry.slot != 0 => self.remove_file(id, entry.slot - 1),
-            Op::IORING_OP_CLOSE if self.ring(self.path_object_id(entry.fd)?).is_ok() => Err(Errno(EBADF)),
+            Op::IORING_OP_CLOSE if self.ring(self.caller.path_object_id(entry.fd)?).is_ok() => {
+                Err(Errno(EBADF))
+            }
             Op::IORING_OP_CLOSE => self.call_for(id, operation, SystemCall::new(SYS_close, &[fd])),
             Op::IORING_OP_FIXED_FD_INSTALL if !entry.has(IOSQE_FIXED_FILE) => Err(Errno(EBADF)),
             Op::IORING_OP_FIXED_FD_INSTALL => {
                 let (flags, object) = (RingInstallFlags::decode(options)?, self.object_of(id, operation)?);
-                self.add_descriptor(object, 0, !flags.has(IORING_FIXED_FD_NO_CLOEXEC))
+                self.objects.add_descriptor(
+                    &mut self.caller,
+                    object,
+                    0,
+                    !flags.has(IORING_FIXED_FD_NO_CLOEXEC),
+                )
             }
             Op::IORING_OP_FILES_UPDATE if offset as u32 == u32::MAX => {
                 Err(Refused("`IORING_FILE_INDEX_ALLOC` in an update"))
@@ -170,7 +177,7 @@ impl Kernel {
     fn call_for(&mut self, id: ObjectId, operation: &mut RingOperation, call: SystemCall) -> CallResult {
         if call.arguments[0] == OWN_DESCRIPTOR as usize {
             let object = self.object_of(id, operation)?;
-            self.hold(Some(OWN_DESCRIPTOR), object);
+            self.objects.hold(&mut self.caller, Some(OWN_DESCRIPTOR), object);
         } else if operation.entry.has(IOSQE_FIXED_FILE) {
             return Err(Errno(EBADF));
         }
@@ -193,7 +200,7 @@ impl Kernel {
             Op::IORING_OP_TEE => SystemCall::new(SYS_tee, &[from, to, length, flags]),
             _ => SystemCall::new(SYS_splice, &[from, from_at, to, to_at, length, flags]),
         };
-        self.hold(Some(OWN_DESCRIPTOR), object);
+        self.objects.hold(&mut self.caller, Some(OWN_DESCRIPTOR), object);
         Ok(RingOutcome::transfer(self.dispatch(operation.thread, &call)?, length))
     }
 
@@ -207,14 +214,15 @@ impl Kernel {
     }
 
     fn ring_poll(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
-        let (object, now) = (self.object_of(id, operation)?, self.now());
+        let (object, now) = (self.object_of(id, operation)?, self.caller.now());
         let state =
             self.poll_object(object, operation.entry.options | READ_ENDED, now).ok_or(Errno(EBADF))?;
         if state.events == 0 || operation.mark.replace(state.version) == Some(state.version) {
-            return Err(Wait);
+            return Err(Wait(Awaited::Polled));
         }
         // A ring that polled itself repeatedly would never stop.
-        let repeats = operation.entry.length != 0 && object != id && !self.object(object)?.kind.is_seekable();
+        let repeats =
+            operation.entry.length != 0 && object != id && !self.objects.get(object)?.kind.is_seekable();
         Ok(RingOutcome::success(state.events.into(), when(repeats, IORING_CQE_F_MORE)))
     }
 
@@ -241,7 +249,7 @@ impl Kernel {
         }
         self.wait_for_timeout(operation)?;
         // The count of a multishot timeout is that of its remaining expiries, or 0 for no limit.
-        (operation.entry.offset, self.call.deadline) = (count.saturating_sub(1), None);
+        (operation.entry.offset, self.caller.call.deadline) = (count.saturating_sub(1), None);
         let has_failed = !flags.has(IORING_TIMEOUT_ETIME_SUCCESS);
         Ok(RingOutcome { result: -ETIME, flags: when(repeats && count != 1, IORING_CQE_F_MORE), has_failed })
     }

@@ -6,7 +6,7 @@ use super::submission::SubmissionEntry;
 use crate::kernel::CallStop::{Errno, Refused, Wait};
 use crate::kernel::arguments::CallArgument;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -132,16 +132,22 @@ impl Kernel {
     /// Returns the object of a descriptor, or the ring that a thread has registered under this index.
     pub(super) fn ring_named(&mut self, thread: usize, fd: i32, is_registered: bool) -> CallResult<ObjectId> {
         if !is_registered {
-            return self.object_id(fd);
+            return self.caller.object_id(fd);
         }
         invalid_if(fd as u32 >= MOST_RINGS)?;
-        self.program.descriptors.own.registered_rings.get(&(thread, fd as u32)).copied().ok_or(Errno(EBADF))
+        self.caller
+            .process
+            .descriptors
+            .registered_rings
+            .get(&(thread, fd as u32))
+            .copied()
+            .ok_or(Errno(EBADF))
     }
 
     /// Returns the object of a descriptor, or the file that is registered with a ring under this index.
     pub(super) fn ring_file(&mut self, id: ObjectId, fd: i32, is_registered: bool) -> CallResult<ObjectId> {
         if !is_registered {
-            return self.object_id(fd);
+            return self.caller.object_id(fd);
         }
         self.resources(id)?.files.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
     }
@@ -188,7 +194,7 @@ impl Kernel {
                 self.register_with_structure(id, command, argument)
             }
             Command::IORING_REGISTER_FILES_UPDATE => {
-                let (first, array) = (self.get_u32(argument)?, self.get_word(argument + 8)?);
+                let (first, array) = (self.caller.get_u32(argument)?, self.caller.get_word(argument + 8)?);
                 self.update_files(id, first, array, count)
             }
             Command::IORING_UNREGISTER_BUFFERS => {
@@ -218,13 +224,13 @@ impl Kernel {
             Command::IORING_UNREGISTER_RING_FDS => self.register_rings(thread, argument, count, false),
             Command::IORING_REGISTER_PBUF_RING => self.register_group(id, argument),
             Command::IORING_UNREGISTER_PBUF_RING => {
-                let (group, resources) = (self.get_u32(argument + 12)? as u16, self.resources(id)?);
+                let (group, resources) = (self.caller.get_u32(argument + 12)? as u16, self.resources(id)?);
                 resources.head_of_shared(group)?;
                 resources.groups.remove(&group);
                 Ok(0)
             }
             Command::IORING_REGISTER_PBUF_STATUS => {
-                let group = self.get_u32(argument)? as u16;
+                let group = self.caller.get_u32(argument)? as u16;
                 let head = self.resources(id)?.head_of_shared(group)?;
                 self.put_words(argument + 4, &[head.into()]).map(|()| 0)
             }
@@ -244,11 +250,11 @@ impl Kernel {
             Command::IORING_REGISTER_BUFFERS_UPDATE | Command::IORING_REGISTER_FILES_UPDATE2
         );
         let (count, pointers) = if is_update { (updated, argument + 8) } else { (first, argument + 16) };
-        let (array, tags) = (self.get_word(pointers)?, self.get_word(pointers + 8)?);
+        let (array, tags) = (self.caller.get_word(pointers)?, self.caller.get_word(pointers + 8)?);
         invalid_if(
             RingResourceFlags::decode(flags as usize)?.has(IORING_RSRC_REGISTER_SPARSE) && array != 0,
         )?;
-        if tags != 0 && self.space.bytes(tags, 8 * count as usize)?.iter().any(|byte| *byte != 0) {
+        if tags != 0 && self.caller.bytes(tags, 8 * count as usize)?.iter().any(|byte| *byte != 0) {
             return Err(Refused("a tag of a registered file or buffer"));
         }
         match command {
@@ -265,7 +271,7 @@ impl Kernel {
     }
 
     fn get_buffers(&mut self, array: usize, count: u32) -> CallResult<Vec<Range<usize>>> {
-        let get = |index| match self.buffer(IoBuffers::vector(array, count as usize), index)? {
+        let get = |index| match self.caller.buffer(IoBuffers::vector(array, count as usize), index)? {
             (0, 0) => Ok(0..0),
             (start @ 1.., length @ 1..=LONGEST_REGISTERED_BUFFER) => Ok(start..start.saturating_add(length)),
             _ => Err(Errno(EFAULT)),
@@ -286,7 +292,7 @@ impl Kernel {
 
     /// Registers files, or empty places for them if `array` is null.
     fn register_files(&mut self, id: ObjectId, array: usize, count: u32) -> CallResult {
-        let (limit, resources) = (self.soft_limit(RLIMIT_NOFILE), self.resources(id)?);
+        let (limit, resources) = (self.caller.soft_limit(RLIMIT_NOFILE), self.resources(id)?);
         if !resources.files.is_empty() {
             return Err(Errno(EBUSY));
         }
@@ -316,18 +322,18 @@ impl Kernel {
         if former.or(file).is_some() {
             resources.next_index = index + usize::from(file.is_some());
         }
-        file.into_iter().for_each(|file| self.retain(file));
+        file.into_iter().for_each(|file| self.objects.retain(file));
         former.into_iter().for_each(|file| self.release(file));
         Ok(former.is_some())
     }
 
     pub(super) fn update_files(&mut self, id: ObjectId, first: u32, array: usize, count: u32) -> CallResult {
         for (done, index) in updated_range(self.resources(id)?.files.len(), first, count)?.enumerate() {
-            let fd = self.get_u32(array + 4 * done)? as i32;
+            let fd = self.caller.get_u32(array + 4 * done)? as i32;
             if fd == IORING_REGISTER_FILES_SKIP {
                 continue;
             }
-            let file = self.object_id(fd).ok().filter(|file| self.ring(*file).is_err());
+            let file = self.caller.object_id(fd).ok().filter(|file| self.ring(*file).is_err());
             self.set_file(id, index, file)?;
             if file.is_none() && fd != -1 {
                 return if done == 0 { Err(Errno(EBADF)) } else { Ok(done as i64) };
@@ -348,7 +354,8 @@ impl Kernel {
             ANY_INDEX => self.resources(id)?.free_index(),
             _ => Ok(slot as usize - 1),
         };
-        let placed = index.and_then(|index| self.set_file(id, index, self.path_object_id(fd as i32).ok()));
+        let placed =
+            index.and_then(|index| self.set_file(id, index, self.caller.path_object_id(fd as i32).ok()));
         self.close_descriptor(fd as i32)?;
         placed.and(index).map(|index| if slot == ANY_INDEX { index as i64 } else { 0 })
     }
@@ -357,9 +364,9 @@ impl Kernel {
         if self.resources(id)?.counter.is_some() {
             return Err(Errno(EBUSY));
         }
-        let counter = self.get_u32(argument).and_then(|fd| self.object_id(fd as i32))?;
-        invalid_if(!matches!(self.object(counter)?.kind, ObjectKind::Counter(_)))?;
-        self.retain(counter);
+        let counter = self.caller.get_u32(argument).and_then(|fd| self.caller.object_id(fd as i32))?;
+        invalid_if(!matches!(self.objects.get(counter)?.kind, ObjectKind::Counter(_)))?;
+        self.objects.retain(counter);
         self.resources(id)?.counter = Some(counter);
         Ok(0)
     }
@@ -371,11 +378,12 @@ impl Kernel {
         invalid_if(
             to == 0
                 || room > 256
-                || self.space.bytes(to, HEADER + ENTRY * count)?.iter().any(|byte| *byte != 0),
+                || self.caller.bytes(to, HEADER + ENTRY * count)?.iter().any(|byte| *byte != 0),
         )?;
-        self.put(to, &[IORING_OP_LISTEN as u8, count as u8])?;
+        self.caller.put(to, &[IORING_OP_LISTEN as u8, count as u8])?;
         for code in 0..count {
-            self.put(to + HEADER + ENTRY * code, &[code as u8, 0, RingOpcode::decode(code).is_ok().into()])?;
+            self.caller
+                .put(to + HEADER + ENTRY * code, &[code as u8, 0, RingOpcode::decode(code).is_ok().into()])?;
         }
         Ok(0)
     }
@@ -387,35 +395,35 @@ impl Kernel {
             let [index, reserved, fd] = self.get_words(update)?;
             invalid_if(reserved != 0 || (index >= MOST_RINGS && !(adds && index == ANY_INDEX)))?;
             if !adds {
-                self.program
+                self.caller
+                    .process
                     .descriptors
-                    .own
                     .registered_rings
                     .remove(&(thread, index))
                     .into_iter()
                     .for_each(|id| self.release(id));
                 continue;
             }
-            let id = self.object_id(fd as i32)?;
+            let id = self.caller.object_id(fd as i32)?;
             self.ring(id)?;
-            let rings = &mut self.program.descriptors.own.registered_rings;
+            let rings = &mut self.caller.process.descriptors.registered_rings;
             let is_free =
                 |one: &u32| (index == ANY_INDEX || index == *one) && !rings.contains_key(&(thread, *one));
             let index = (0..MOST_RINGS).find(is_free).ok_or(Errno(EBUSY))?;
             rings.insert((thread, index), id);
-            self.retain(id);
-            self.put(update, &index.to_ne_bytes())?;
+            self.objects.retain(id);
+            self.caller.put_value(update, index)?;
         }
         Ok(count.into())
     }
 
     fn register_group(&mut self, id: ObjectId, argument: usize) -> CallResult {
         let (entries, [_, _, count, packed, reserved @ ..]) =
-            (self.get_word(argument)?, self.get_words::<10>(argument)?);
+            (self.caller.get_word(argument)?, self.get_words::<10>(argument)?);
         let (group, count) = (packed as u16, u16::try_from(count).or(Err(Errno(EINVAL)))?);
         BufferRingFlags::decode(packed as usize >> 16)?;
         invalid_if(reserved != [0; 6] || !count.is_power_of_two() || entries % 4_096 != 0)?;
-        self.space.bytes(entries, 16 * usize::from(count))?;
+        self.caller.bytes(entries, 16 * usize::from(count))?;
         let groups = &mut self.resources(id)?.groups;
         if groups.get(&group).is_some_and(|old| !matches!(old, BufferGroup::Listed(list) if list.is_empty()))
         {
@@ -431,12 +439,12 @@ impl Kernel {
             BufferGroup::Listed(ref list) => list.front().copied().ok_or(Errno(ENOBUFS)),
             BufferGroup::Shared { entries, count, head } => {
                 // The tail lies in the first entry.
-                if u16::from_ne_bytes(self.get(entries + 14)?) == head {
+                if u16::from_ne_bytes(self.caller.get(entries + 14)?) == head {
                     return Err(Errno(ENOBUFS));
                 }
                 let entry = entries + 16 * usize::from(head % count);
                 let [_, _, length, number] = self.get_words(entry)?;
-                Ok(ProvidedBuffer { address: self.get_word(entry)?, length, number: number as u16 })
+                Ok(ProvidedBuffer { address: self.caller.get_word(entry)?, length, number: number as u16 })
             }
         }
     }
@@ -444,16 +452,16 @@ impl Kernel {
     /// Cancels operations, and waits for the end of one that has reached the file system.
     fn cancel_and_wait(&mut self, id: ObjectId, argument: usize) -> CallResult {
         let (user_data, [_, _, fd, flags, .., code]) =
-            (self.get_word(argument)?, self.get_words::<9>(argument)?);
-        let has_waited = std::mem::replace(&mut self.call.stage, 1) > 0;
+            (self.caller.get_word(argument)?, self.get_words::<9>(argument)?);
+        let has_waited = !self.caller.call.begin();
         let result = self.cancel_matching(id, flags, (user_data, fd as i32, code as u8));
         self.advance_ring(id)?;
         match result {
             Err(Errno(ENOENT)) if has_waited => Ok(0),
             Err(Errno(EALREADY)) => {
                 // A time of -1 stands for no timeout.
-                let timeout = self.get_time(argument + 16).or(Err(Wait))?;
-                self.wait_at_most(timeout).and(Err(Errno(ETIME)))
+                let timeout = self.caller.get_time(argument + 16).or(Err(Wait(Awaited::Disk)))?;
+                self.caller.wait_at_most(Awaited::Disk, timeout).and(Err(Errno(ETIME)))
             }
             result => result,
         }

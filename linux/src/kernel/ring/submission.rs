@@ -175,16 +175,17 @@ impl Kernel {
     pub(super) fn take_submissions(&mut self, thread: usize, id: ObjectId, most: u32) -> CallResult<u32> {
         let layout = self.ring(id)?.layout;
         let count = self.queue_length(layout, SUBMISSIONS).min(layout.submission_count).min(most);
-        let (mut head, mut taken, mut open_chain) = (self.get_u32(layout.queues + SUBMISSIONS)?, 0, None);
+        let (mut head, mut taken, mut open_chain) =
+            (self.caller.get_u32(layout.queues + SUBMISSIONS)?, 0, None);
         while taken < count {
             let mut index = head % layout.submission_count;
             head = head.wrapping_add(1);
             if !layout.flags.has(IORING_SETUP_NO_SQARRAY) {
-                index = self.get_u32(layout.queues + layout.array_offset() + 4 * index as usize)?;
+                index = self.caller.get_u32(layout.queues + layout.array_offset() + 4 * index as usize)?;
             }
             if index >= layout.submission_count {
-                let dropped = self.get_u32(layout.queues + DROPPED)?;
-                self.put(layout.queues + DROPPED, &dropped.wrapping_add(1).to_ne_bytes())?;
+                let dropped = self.caller.get_u32(layout.queues + DROPPED)?;
+                self.caller.put(layout.queues + DROPPED, &dropped.wrapping_add(1).to_ne_bytes())?;
                 break;
             }
             taken += 1;
@@ -206,7 +207,7 @@ impl Kernel {
             }
         }
         self.ring(id)?.chains.extend(open_chain);
-        self.put(layout.queues + SUBMISSIONS, &head.to_ne_bytes()).map(|()| taken)
+        self.caller.put_value(layout.queues + SUBMISSIONS, head).map(|()| taken)
     }
 
     /// Checks an operation, and copies its arguments other than buffers, which the program may reuse from now on.
@@ -231,7 +232,7 @@ impl Kernel {
                 operation.time = self.get_ring_time(entry.offset)?
             }
             Op::IORING_OP_READV if entry.has(IOSQE_BUFFER_SELECT) => {
-                entry.length = self.get_u32(entry.address + offset_of!(iovec, iov_len))?
+                entry.length = self.caller.get_u32(entry.address + offset_of!(iovec, iov_len))?
             }
             Op::IORING_OP_READV | Op::IORING_OP_WRITEV => {
                 entry.address = self.copy_vector(chain, entry.address, length)?
@@ -267,7 +268,8 @@ impl Kernel {
 
     /// Reads a `timespec`, whose nanoseconds may exceed a second here.
     fn get_ring_time(&mut self, address: usize) -> CallResult<u64> {
-        let (seconds, nanos) = (self.get_word(address)? as i64, self.get_word(address + 8)? as i64);
+        let (seconds, nanos) =
+            (self.caller.get_word(address)? as i64, self.caller.get_word(address + 8)? as i64);
         invalid_if(seconds < 0 || nanos < 0)?;
         Ok(seconds.saturating_mul(1_000_000_000).saturating_add(nanos) as u64)
     }
@@ -278,11 +280,11 @@ impl Kernel {
         address: usize,
         length: usize,
     ) -> CallResult<usize> {
-        Ok(chain.keep(self.space.bytes(address, length)?.to_vec()))
+        Ok(chain.keep(self.caller.bytes(address, length)?.to_vec()))
     }
 
     fn copy_path(&mut self, chain: &mut OperationChain, address: usize) -> CallResult<usize> {
-        Ok(chain.keep([self.space.string(address)?, vec![0]].concat()))
+        Ok(chain.keep([self.caller.string(address)?, vec![0]].concat()))
     }
 
     fn copy_vector(&mut self, chain: &mut OperationChain, address: usize, count: usize) -> CallResult<usize> {
@@ -303,20 +305,20 @@ impl Kernel {
     fn copy_header(&mut self, chain: &mut OperationChain, address: usize) -> CallResult<usize> {
         let header = self.copy_argument(chain, address, size_of::<msghdr>())?;
         let (name, length) =
-            (self.get_word(header)?, self.get_u32(header + offset_of!(msghdr, msg_namelen))?);
+            (self.caller.get_word(header)?, self.caller.get_u32(header + offset_of!(msghdr, msg_namelen))?);
         if name != 0 {
             let name = self.copy_address(chain, name, length as usize)?;
-            self.put(header, &name.to_ne_bytes())?;
+            self.caller.put_value(header, name)?;
         }
         let (vector, count) = self.vector_of_header(header)?;
         let vector = self.copy_vector(chain, vector, count)?;
-        self.put(header + offset_of!(msghdr, msg_iov), &vector.to_ne_bytes()).map(|()| header)
+        self.caller.put(header + offset_of!(msghdr, msg_iov), &vector.to_ne_bytes()).map(|()| header)
     }
 
     pub(super) fn vector_of_header(&mut self, header: usize) -> CallResult<(usize, usize)> {
         Ok((
-            self.get_word(header + offset_of!(msghdr, msg_iov))?,
-            self.get_word(header + offset_of!(msghdr, msg_iovlen))?,
+            self.caller.get_word(header + offset_of!(msghdr, msg_iov))?,
+            self.caller.get_word(header + offset_of!(msghdr, msg_iovlen))?,
         ))
     }
 }

@@ -9,7 +9,7 @@ use crate::kernel::descriptors::transfer::TransferFlags;
 use crate::kernel::descriptors::{IoBuffers, ObjectId};
 use crate::kernel::poll::{READABLE, when};
 use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 
 const IORING_CQE_BUFFER_SHIFT: u32 = 16;
@@ -23,7 +23,7 @@ impl RingOutcome {
 
 impl Kernel {
     fn has_input(&mut self, object: ObjectId) -> bool {
-        let now = self.now();
+        let now = self.caller.now();
         self.poll_object(object, READABLE, now).is_some_and(|state| state.events != 0)
     }
 
@@ -63,7 +63,7 @@ impl Kernel {
     ) -> CallResult<(ObjectId, Option<u64>, TransferFlags)> {
         let (object, is_polled) =
             (self.object_of(id, operation)?, self.ring(id)?.layout.flags.has(IORING_SETUP_IOPOLL));
-        let open = self.object(object)?;
+        let open = self.objects.get(object)?;
         let at = match operation.entry.offset as i64 {
             _ if is_polled && open.flags & O_DIRECT == 0 => return Err(Errno(EOPNOTSUPP)),
             -1 => None,
@@ -89,7 +89,7 @@ impl Kernel {
         }
         // An operation that waits needs a buffer only when there is input.
         if operation.has_started && operation.object.is_some_and(|object| !self.has_input(object)) {
-            return Err(Wait);
+            return Err(Wait(Awaited::Polled));
         }
         let buffer = self.next_provided(id, entry.buffer)?;
         let length = if entry.length == 0 { buffer.length } else { buffer.length.min(entry.length) };
@@ -109,12 +109,12 @@ impl Kernel {
     ) -> CallResult<RingOutcome> {
         let ((object, at, flags), repeats) =
             (self.target_of(id, operation)?, operation.opcode == Op::IORING_OP_READ_MULTISHOT);
-        if repeats && self.object(object)?.kind.is_seekable() {
+        if repeats && self.objects.get(object)?.kind.is_seekable() {
             return Err(Errno(EBADFD));
         }
         self.with_buffers(id, operation, repeats, |kernel, buffers| {
             let count = waiting_unless(flags.has(RWF_NOWAIT), kernel.read_object(object, buffers, at))?;
-            Ok(RingOutcome::transfer(count, kernel.length_of(buffers)?))
+            Ok(RingOutcome::transfer(count, kernel.caller.length_of(buffers)?))
         })
     }
 
@@ -126,7 +126,7 @@ impl Kernel {
         let ((object, at, flags), buffers) =
             (self.target_of(id, operation)?, self.buffers_of(id, operation)?);
         let count = waiting_unless(flags.has(RWF_NOWAIT), self.write_once(object, buffers, at, flags))?;
-        Ok(RingOutcome::transfer(count, self.length_of(buffers)?))
+        Ok(RingOutcome::transfer(count, self.caller.length_of(buffers)?))
     }
 
     /// Attempts a transfer on a socket. With `MSG_WAITALL`, that of a stream continues until it is complete.
@@ -137,16 +137,21 @@ impl Kernel {
         flags: MessageFlags,
         attempt: impl Fn(&mut Self) -> CallResult,
     ) -> CallResult<RingOutcome> {
-        let wanted = if flags.has(MSG_WAITALL) { self.length_of(buffers)? } else { 0 };
+        let wanted = if flags.has(MSG_WAITALL) { self.caller.length_of(buffers)? } else { 0 };
         loop {
             let count = match waiting_unless(flags.has(MSG_DONTWAIT), attempt(self)) {
-                Err(Errno(_)) if self.call.progress > 0 => 0,
+                Err(Errno(_)) if self.caller.call.transferred > 0 => 0,
                 result => result? as usize,
             };
-            self.call.progress += count;
-            if count == 0 || self.call.progress >= wanted || self.socket_options(object)?.kind != SOCK_STREAM
+            self.caller.call.transferred += count;
+            if count == 0
+                || self.caller.call.transferred >= wanted
+                || self.socket_options(object)?.kind != SOCK_STREAM
             {
-                return Ok(RingOutcome::transfer(std::mem::take(&mut self.call.progress) as i64, wanted));
+                return Ok(RingOutcome::transfer(
+                    std::mem::take(&mut self.caller.call.transferred) as i64,
+                    wanted,
+                ));
             }
         }
     }
@@ -184,11 +189,11 @@ impl Kernel {
         }
         let mut message = OutgoingMessage::new(buffers, flags);
         if entry.offset != 0 {
-            message.to = Some(self.space.bytes(entry.offset, entry.slot as usize)?.to_vec());
+            message.to = Some(self.caller.bytes(entry.offset, entry.slot as usize)?.to_vec());
         }
         self.transfer_on_socket(object, buffers, flags, |kernel| match operation.opcode {
             // Control messages accompany only the first bytes.
-            Op::IORING_OP_SENDMSG | Op::IORING_OP_SENDMSG_ZC if kernel.call.progress == 0 => {
+            Op::IORING_OP_SENDMSG | Op::IORING_OP_SENDMSG_ZC if kernel.caller.call.transferred == 0 => {
                 kernel.send_message(object, entry.address, flags.without_waiting())
             }
             _ => kernel.try_send(object, &message),

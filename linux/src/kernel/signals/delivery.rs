@@ -7,7 +7,7 @@
 use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::processes::ProcessEnd;
-use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
+use crate::kernel::{CallPhase, CallResult, Kernel, SystemCall, pseudo};
 use libc::*;
 use std::mem::offset_of;
 
@@ -72,9 +72,9 @@ impl Kernel {
         thread: usize,
         call: &SystemCall,
     ) -> CallResult {
-        self.program.signals.caller = thread;
+        self.caller.process.signals.caller = thread;
         let result = self.dispatch(thread, call);
-        if self.program.signals.has_pending() || !self.program.signals.usual_masks.is_empty() {
+        if self.caller.process.signals.has_pending() || !self.caller.process.signals.usual_masks.is_empty() {
             return self.deliver(thread, call, result);
         }
         result
@@ -83,7 +83,8 @@ impl Kernel {
     /// Returns the thread that takes a signal: like Linux, the main thread unless that blocks it.
     fn recipient(&self, sent: &SentSignal) -> Option<usize> {
         let mut willing = self
-            .program
+            .caller
+            .process
             .threads
             .records()
             .filter(|(_, own)| own.is_running() && own.mask & bit(sent.number) == 0);
@@ -91,16 +92,19 @@ impl Kernel {
     }
 
     pub(super) fn has_signal_for(&self, thread: usize) -> bool {
-        self.program.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
+        self.caller.process.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
     }
 
     /// Discards the unblocked signals that are ignored, and ends the program if another one has no handler.
     pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
-        while let Some(index) =
-            self.program.signals.first(|sent| !self.handles(sent.number) && self.recipient(sent).is_some())
+        while let Some(index) = self
+            .caller
+            .process
+            .signals
+            .first(|sent| !self.handles(sent.number) && self.recipient(sent).is_some())
         {
-            match self.program.signals.pending.remove(index).number {
-                signal if self.program.signals.is_ignored(signal) => {}
+            match self.caller.process.signals.pending.remove(index).number {
+                signal if self.caller.process.signals.is_ignored(signal) => {}
                 signal => return Err(self.end_process(ProcessEnd::Killed(signal))),
             }
         }
@@ -115,25 +119,25 @@ impl Kernel {
             Ok(value) => Some(value),
             Err(Errno(number)) => Some(-i64::from(number)),
             // A wait for the disk cannot be interrupted.
-            Err(Wait) if self.call.ticket.is_none() && self.call.paused.is_none() => None,
+            Err(Wait(_)) if self.caller.call.ticket.is_none() && self.caller.call.paused.is_none() => None,
             Err(_) => return result,
         };
         if value.is_some()
-            && let Some(usual) = self.program.signals.usual_masks.remove(&thread)
+            && let Some(usual) = self.caller.process.signals.usual_masks.remove(&thread)
         {
             self.replace_mask(thread, usual);
         }
         self.apply_default_actions()?;
-        let signals = &self.program.signals;
+        let signals = &self.caller.process.signals;
         let taken = signals.first(|sent| self.recipient(sent) == Some(thread));
         let Some(index) = taken.filter(|_| !signals.entering.contains_key(&thread)) else { return result };
-        let sent = self.program.signals.pending.remove(index);
-        let action = self.program.signals.action(sent.number);
+        let sent = self.caller.process.signals.pending.remove(index);
+        let action = self.caller.process.signals.action(sent.number);
         let value = value.unwrap_or_else(|| self.interrupt(call, action));
         let deferred = if action.flags.has(SA_NODEFER) { 0 } else { bit(sent.number) };
-        let mask = self.program.threads.get(thread).mask;
+        let mask = self.caller.process.threads.get(thread).mask;
         self.replace_mask(thread, mask | action.mask | deferred);
-        let signals = &mut self.program.signals;
+        let signals = &mut self.caller.process.signals;
         if action.flags.has(SA_RESETHAND) {
             signals.actions.insert(sent.number, SignalAction { handler: SIG_DFL, ..action });
         }
@@ -145,14 +149,16 @@ impl Kernel {
     /// Ends a call that waits, and returns its result.
     fn interrupt(&mut self, call: &SystemCall, action: SignalAction) -> i64 {
         self.release_held();
-        self.program.threads.get(self.program.signals.caller).futex = None;
-        if self.call.progress > 0 && TRANSFERS.contains(&call.number) {
-            return self.call.progress as i64;
+        self.caller.process.threads.get(self.caller.process.signals.caller).futex = None;
+        if self.caller.call.transferred > 0 && TRANSFERS.contains(&call.number) {
+            return self.caller.call.transferred as i64;
         }
-        if self.call.stage > 0 && [SYS_sendmmsg, SYS_recvmmsg].contains(&call.number) {
-            return self.call.stage.into();
+        if let CallPhase::Batch(batch) = self.caller.call.phase
+            && batch.done > 0
+        {
+            return batch.done.into();
         }
-        let may_restart = self.call.deadline.is_none() && !NEVER_RESTARTED.contains(&call.number);
+        let may_restart = self.caller.call.deadline.is_none() && !NEVER_RESTARTED.contains(&call.number);
         if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
             return RESTART;
         }
@@ -161,8 +167,8 @@ impl Kernel {
 
     pub(super) fn enter_handler(&mut self, thread: usize, frame: usize) -> CallResult {
         let HandlerEntry { action, mask, result, sent } =
-            self.program.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
-        self.put(
+            self.caller.process.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
+        self.caller.put(
             frame,
             [action.handler, mask as usize, result as usize].map(usize::to_ne_bytes).as_flattened(),
         )?;

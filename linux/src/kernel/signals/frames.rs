@@ -44,25 +44,26 @@ impl Kernel {
     pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
         self.program.files.has_met_disk_error |= result == -i64::from(EIO) || result == -i64::from(ENOSPC);
         if result == INTERRUPTED
-            && let Some(entry) = self.program.signals.entering.remove(&thread)
+            && let Some(entry) = self.caller.process.signals.entering.remove(&thread)
             && self.push_frame(thread, entry).is_err()
         {
             // The stack has overflowed, and no handler can run.
-            self.program.signals.restore_default(SIGSEGV);
+            self.caller.process.signals.restore_default(SIGSEGV);
             return SystemCall::new(pseudo::EXCEPTION, &[SIGSEGV as usize]);
         }
         if self.has_signal_for(thread) {
             // Signals are delivered at the end of a call, and the thread must not run before this one is.
             return SystemCall::new(pseudo::HELD, &[if result == INTERRUPTED { 0 } else { result as usize }]);
         }
-        let call = self.space.resume_image(thread, result, &mut self.random);
+        let call = self.caller.process.space.resume_image(thread, result, &mut self.random);
         self.sample_call_site(thread);
         call
     }
 
     /// Returns the stack that a thread has set for handlers.
     pub(super) fn signal_stack(&mut self, thread: usize) -> Option<Range<usize>> {
-        let (words, _) = self.program.signals.stacks.get(&self.program.threads.get(thread).id)?.as_chunks();
+        let (words, _) =
+            self.caller.process.signals.stacks.get(&self.caller.process.threads.get(thread).id)?.as_chunks();
         let [start, length] = [words[0], words[2]].map(usize::from_ne_bytes);
         Some(start..start.saturating_add(length))
     }
@@ -71,7 +72,7 @@ impl Kernel {
         self.runs_image()
             && self
                 .signal_stack(thread)
-                .is_some_and(|stack| stack.contains(&self.space.context(thread)[REG_RSP]))
+                .is_some_and(|stack| stack.contains(&self.caller.process.space.context(thread)[REG_RSP]))
     }
 
     fn push_frame(
@@ -79,7 +80,7 @@ impl Kernel {
         thread: usize,
         HandlerEntry { action, mask, result, sent }: HandlerEntry,
     ) -> CallResult<()> {
-        let mut context = self.space.context(thread).clone();
+        let mut context = self.caller.process.space.context(thread).clone();
         match (std::mem::take(&mut context.is_in_call), result) {
             // The register still holds the number of the call.
             (true, RESTART) => context[REG_RIP] -= SYSCALL,
@@ -98,25 +99,25 @@ impl Kernel {
             (MASK, &mask.to_ne_bytes()),
             (VECTORS, &context.vectors()),
         ];
-        self.put_fields(frame, FRAME, &fields)?;
+        self.caller.put_fields(frame, FRAME, &fields)?;
         self.put_signal_stack(thread, frame + offset_of!(ucontext_t, uc_stack))?;
         self.put_signal_info(frame + INFO, sent)?;
-        self.put(frame - WORD, &action.restorer.to_ne_bytes())?;
+        self.caller.put_value(frame - WORD, action.restorer)?;
         (context[REG_RIP], context[REG_RSP], context[REG_RAX]) = (action.handler, frame - WORD, 0);
         (context[REG_RDI], context[REG_RSI], context[REG_RDX]) = (sent.number as usize, frame + INFO, frame);
         context[REG_EFL] &= !DIRECTION_FLAG;
         context.reset_vectors();
-        *self.space.context(thread) = context;
+        *self.caller.process.space.context(thread) = context;
         Ok(())
     }
 
     fn pop_frame(&mut self, thread: usize) -> CallResult {
-        let frame = self.space.context(thread)[REG_RSP];
-        let saved: [u8; INFO] = self.get(frame)?;
+        let frame = self.caller.process.space.context(thread)[REG_RSP];
+        let saved: [u8; INFO] = self.caller.get(frame)?;
         let word = |offset: usize| usize::from_ne_bytes(saved.as_chunks().0[offset / WORD]);
-        let vectors = self.get(word(VECTORS_POINTER))?;
+        let vectors = self.caller.get(word(VECTORS_POINTER))?;
         self.replace_mask(thread, word(MASK) as u64);
-        let context = self.space.context(thread);
+        let context = self.caller.process.space.context(thread);
         context.registers =
             std::array::from_fn::<_, GENERAL_REGISTERS, _>(|index| word(REGISTERS + index * WORD));
         context.set_vectors(vectors);
@@ -126,12 +127,12 @@ impl Kernel {
 
     /// Sends the signal for a fault of the processor, which ends the process unless a handler can run.
     fn raise_exception(&mut self, thread: usize, number: i32, code: i32, address: usize) -> CallResult {
-        if !self.handles(number) || self.program.threads.get(thread).mask & bit(number) != 0 {
+        if !self.handles(number) || self.caller.process.threads.get(thread).mask & bit(number) != 0 {
             return Err(self.end_process(ProcessEnd::Killed(number)));
         }
         // To the real kernel, the addresses that the program has not mapped are mapped without access.
-        let is_unmapped =
-            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.space.mappings.is_unmapped(address);
+        let is_unmapped = (number, code) == (SIGSEGV, SEGV_ACCERR)
+            && self.caller.process.space.mappings.is_unmapped(address);
         let (code, origin) =
             (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
         self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });

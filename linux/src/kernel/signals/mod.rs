@@ -121,24 +121,30 @@ impl SignalTable {
 impl Kernel {
     /// Creates a signal that the current process sends.
     fn own_signal(&self, number: i32, code: i32, thread_id: Option<i32>) -> SentSignal {
-        SentSignal { number, code, origin: [self.process_id(), super::USER_ID as i32], value: 0, thread_id }
+        SentSignal {
+            number,
+            code,
+            origin: [self.caller.process.id(), super::USER_ID as i32],
+            value: 0,
+            thread_id,
+        }
     }
 
     fn caller_id(&self) -> Option<i32> {
-        self.program.threads.id_of(self.program.signals.caller)
+        self.caller.process.threads.id_of(self.caller.process.signals.caller)
     }
 
     /// Makes a signal pending. [`Kernel::apply_default_actions`] has to follow, as it does at the end of every call.
     pub(super) fn post_signal(&mut self, sent: SentSignal) {
-        let pending = &mut self.program.signals.pending;
+        let pending = &mut self.caller.process.signals.pending;
         let is_same = |other: &SentSignal| (other.number, other.thread_id) == (sent.number, sent.thread_id);
         if sent.number >= FIRST_REAL_TIME || !pending.iter().any(is_same) {
             pending.push(sent);
         }
-        self.turn.has_changed = true;
-        for id in self.open_descriptors().map(|(_, id)| id).collect::<Vec<_>>() {
-            if self.object(id).is_ok_and(|object| matches!(object.kind, ObjectKind::Signals(_))) {
-                self.edge(id);
+        self.objects.has_changed = true;
+        for id in self.caller.open_descriptors().map(|(_, id)| id).collect::<Vec<_>>() {
+            if self.objects.get(id).is_ok_and(|object| matches!(object.kind, ObjectKind::Signals(_))) {
+                self.objects.edge(id);
             }
         }
     }
@@ -161,17 +167,17 @@ impl Kernel {
     /// Returns the set of the signals that are pending for the calling thread.
     pub(super) fn pending_signals(&self) -> u64 {
         let own = |sent: &&SentSignal| sent.thread_id.is_none() || sent.thread_id == self.caller_id();
-        self.program.signals.pending.iter().filter(own).fold(0, |set, sent| set | bit(sent.number))
+        self.caller.process.signals.pending.iter().filter(own).fold(0, |set, sent| set | bit(sent.number))
     }
 
     /// Whether the program has a handler for a signal.
     pub(super) fn handles(&self, signal: i32) -> bool {
-        !matches!(self.program.signals.action(signal).handler, SIG_DFL | SIG_IGN)
+        !matches!(self.caller.process.signals.action(signal).handler, SIG_DFL | SIG_IGN)
     }
 
     fn take_signal(&mut self, set: u64) -> Option<SentSignal> {
         let id = self.caller_id();
-        self.program.signals.take(|sent| set & bit(sent.number) != 0 && sent.thread_id.or(id) == id)
+        self.caller.process.signals.take(|sent| set & bit(sent.number) != 0 && sent.thread_id.or(id) == id)
     }
 
     /// Fills `scratch` with the `signalfd_siginfo` of as many pending signals of a set as fit into `most` bytes.
@@ -180,22 +186,24 @@ impl Kernel {
         if most < RECORD {
             return Err(Errno(EINVAL));
         }
-        while self.scratch.len() + RECORD <= most
+        while self.caller.scratch.len() + RECORD <= most
             && let Some(SentSignal { number, code, origin, value, .. }) = self.take_signal(set)
         {
             let ([process, user], [timer, overruns]) =
                 if code == SI_TIMER { ([0; 2], origin) } else { (origin, [0; 2]) };
             let (status, value) = if number == SIGCHLD { (value as i32, 0) } else { (0, value) };
             let fields = [number, 0, code, process, user, 0, timer, 0, overruns, 0, status, value as i32];
-            self.scratch.extend(fields.into_iter().flat_map(i32::to_ne_bytes).chain(value.to_ne_bytes()));
-            self.scratch.resize(self.scratch.len().next_multiple_of(RECORD), 0);
+            self.caller
+                .scratch
+                .extend(fields.into_iter().flat_map(i32::to_ne_bytes).chain(value.to_ne_bytes()));
+            self.caller.scratch.resize(self.caller.scratch.len().next_multiple_of(RECORD), 0);
         }
-        if self.scratch.is_empty() { Err(Errno(EAGAIN)) } else { Ok(()) }
+        if self.caller.scratch.is_empty() { Err(Errno(EAGAIN)) } else { Ok(()) }
     }
 
     pub(super) fn put_signal_info(&mut self, to: usize, sent: SentSignal) -> CallResult {
         let fields = [sent.number, 0, sent.code, 0, sent.origin[0], sent.origin[1]].map(i32::to_ne_bytes);
-        self.put_fields(
+        self.caller.put_fields(
             to,
             size_of::<siginfo_t>(),
             &[(0, fields.as_flattened()), (24, &sent.value.to_ne_bytes())],
@@ -206,24 +214,24 @@ impl Kernel {
         if size != size_of::<u64>() {
             return Err(Errno(EINVAL));
         }
-        Ok(self.get_word(address)? as u64 & !UNBLOCKABLE)
+        Ok(self.caller.get_word(address)? as u64 & !UNBLOCKABLE)
     }
 
     /// Replaces the calling thread's mask by the one at `set`, unless that is null, until its call ends.
     #[inline]
     pub(super) fn mask_during_call(&mut self, set: usize, size: usize) -> CallResult<()> {
-        let thread = self.program.signals.caller;
-        if set != 0 && !self.program.signals.usual_masks.contains_key(&thread) {
+        let thread = self.caller.process.signals.caller;
+        if set != 0 && !self.caller.process.signals.usual_masks.contains_key(&thread) {
             let mask = self.get_signal_set(set, size)?;
             let usual = self.replace_mask(thread, mask);
-            self.program.signals.usual_masks.insert(thread, usual);
+            self.caller.process.signals.usual_masks.insert(thread, usual);
         }
         Ok(())
     }
 
     fn replace_mask(&mut self, thread: usize, mask: u64) -> u64 {
         // Another thread may have to take a pending signal now.
-        self.turn.has_changed |= self.program.signals.has_pending();
-        std::mem::replace(&mut self.program.threads.get(thread).mask, mask & !UNBLOCKABLE)
+        self.objects.has_changed |= self.caller.process.signals.has_pending();
+        std::mem::replace(&mut self.caller.process.threads.get(thread).mask, mask & !UNBLOCKABLE)
     }
 }

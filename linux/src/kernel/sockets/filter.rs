@@ -55,9 +55,9 @@ impl Kernel {
         if program == 0 || !(1..=BPF_MAXINSNS).contains(&u16::from_ne_bytes(value.field(0)?).into()) {
             return Err(Errno(EINVAL));
         }
-        let code = u16::from_ne_bytes(self.get(program)?).into();
+        let code = u16::from_ne_bytes(self.caller.get(program)?).into();
         let (operand, options) =
-            (self.get_u32(program + offset_of!(sock_filter, k))?, self.socket_options(id)?);
+            (self.caller.get_u32(program + offset_of!(sock_filter, k))?, self.socket_options(id)?);
         let is_arbitrary = ARBITRARY_INPUTS.iter().any(|input| operand as i32 == SKF_AD_OFF + input);
         let effect = match (name, code, operand) {
             (SO_ATTACH_FILTER, RETURN_CONSTANT, WHOLE_PACKET..) => FilterEffect::Harmless,

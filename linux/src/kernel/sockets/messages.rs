@@ -124,7 +124,7 @@ impl Kernel {
         let result = (self.operations(id)?.send)(self, id, message);
         if matches!(result, Err(Errno(EPIPE)))
             && !message.flags.has(MSG_NOSIGNAL)
-            && self.call.progress == 0
+            && self.caller.call.transferred == 0
             && self.socket_options(id)?.kind == SOCK_STREAM
         {
             self.raise_sigpipe();
@@ -142,20 +142,20 @@ impl Kernel {
         received: &mut ReceivedMessage,
     ) -> CallResult {
         let operations = self.operations(id)?;
-        let most = self.length_of(buffers)?.saturating_sub(self.call.progress);
-        self.scratch.clear();
+        let most = self.caller.length_of(buffers)?.saturating_sub(self.caller.call.transferred);
+        self.caller.scratch.clear();
         (operations.receive)(self, id, most, flags, received)?;
         self.socket_options(id)?.check_filters()?;
-        let whole = self.scratch.len();
+        let whole = self.caller.scratch.len();
         if whole > most {
             received.flags |= MSG_TRUNC;
         }
         if !flags.has(MSG_TRUNC) {
-            return self.scatter(buffers);
+            return self.caller.scatter(buffers);
         }
         // With this flag, TCP discards the bytes.
         if self.socket_options(id)?.protocol != IPPROTO_TCP {
-            self.scatter(buffers)?;
+            self.caller.scatter(buffers)?;
         }
         Ok(whole as i64)
     }
@@ -163,20 +163,20 @@ impl Kernel {
     /// Sends a message. A call that blocks returns only when all bytes were taken, at its timeout, or on an error.
     #[inline]
     fn send_waiting(&mut self, id: ObjectId, message: &mut OutgoingMessage) -> CallResult {
-        if message.flags.has(MSG_DONTWAIT) || self.object(id)?.is_nonblocking {
+        if message.flags.has(MSG_DONTWAIT) || self.objects.get(id)?.is_nonblocking {
             return self.try_send(id, message);
         }
         loop {
-            if self.call.progress > 0 {
+            if self.caller.call.transferred > 0 {
                 message.control.clear();
             }
             match self.try_send(id, message) {
-                Ok(count) => self.call.progress += count as usize,
+                Ok(count) => self.caller.call.transferred += count as usize,
                 Err(Errno(error)) => return self.end_transfer(id, true, error),
                 stop => return stop,
             }
-            if self.call.progress >= self.length_of(message.buffers)? {
-                return Ok(self.call.progress as i64);
+            if self.caller.call.transferred >= self.caller.length_of(message.buffers)? {
+                return Ok(self.caller.call.transferred as i64);
             }
         }
     }
@@ -190,7 +190,7 @@ impl Kernel {
         flags: MessageFlags,
         received: &mut ReceivedMessage,
     ) -> CallResult {
-        if flags.has(MSG_DONTWAIT | MSG_ERRQUEUE | MSG_OOB) || self.object(id)?.is_nonblocking {
+        if flags.has(MSG_DONTWAIT | MSG_ERRQUEUE | MSG_OOB) || self.objects.get(id)?.is_nonblocking {
             return self.try_receive(id, buffers, flags, received);
         }
         loop {
@@ -198,7 +198,7 @@ impl Kernel {
                 Err(Errno(error)) => return self.end_transfer(id, false, error),
                 result => result? as usize,
             };
-            let (total, length) = (self.call.progress + count, self.length_of(buffers)?);
+            let (total, length) = (self.caller.call.transferred + count, self.caller.length_of(buffers)?);
             let options = self.socket_options(id)?;
             let least = if flags.has(MSG_WAITALL) { length } else { options.low_water.min(length) };
             let is_cut = count == 0
@@ -216,7 +216,7 @@ impl Kernel {
             }
             // The control messages of TCP describe the last bytes.
             received.control.clear();
-            self.call.progress = total;
+            self.caller.call.transferred = total;
         }
     }
 
@@ -225,20 +225,20 @@ impl Kernel {
         if error == EAGAIN {
             self.wait_for_socket(id, is_write)?;
         }
-        if self.call.progress == 0 {
+        if self.caller.call.transferred == 0 {
             return Err(Errno(error));
         }
         if matches!(error, ECONNRESET | ETIMEDOUT) {
             // The bytes are reported first, and the error by the next call.
             self.socket_options(id)?.error = Some(error);
         }
-        Ok(self.call.progress as i64)
+        Ok(self.caller.call.transferred as i64)
     }
 
     /// Implements `read`, which unlike `recv` does nothing without room for a byte.
     #[inline]
     pub(in crate::kernel) fn read_socket(&mut self, id: ObjectId, buffers: IoBuffers) -> CallResult {
-        if self.length_of(buffers)? == 0 {
+        if self.caller.length_of(buffers)? == 0 {
             return Ok(0);
         }
         self.receive_from(id, buffers, MessageFlags::default(), 0, 0)
@@ -283,9 +283,10 @@ impl Kernel {
     }
 
     fn get_message_header(&mut self, header: usize) -> CallResult<MessageLayout> {
-        let name = self.get_word(header)?;
-        let name_length = if name == 0 { 0 } else { self.get_u32(header + offset_of!(msghdr, msg_namelen))? };
-        let count = self.get_word(header + offset_of!(msghdr, msg_iovlen))?;
+        let name = self.caller.get_word(header)?;
+        let name_length =
+            if name == 0 { 0 } else { self.caller.get_u32(header + offset_of!(msghdr, msg_namelen))? };
+        let count = self.caller.get_word(header + offset_of!(msghdr, msg_iovlen))?;
         if (name_length as i32) < 0 {
             return Err(Errno(EINVAL));
         }
@@ -295,9 +296,9 @@ impl Kernel {
         Ok(MessageLayout {
             name,
             name_length: name_length.min(size_of::<sockaddr_storage>() as u32),
-            buffers: IoBuffers::vector(self.get_word(header + offset_of!(msghdr, msg_iov))?, count),
-            control: self.get_word(header + offset_of!(msghdr, msg_control))?,
-            control_length: self.get_word(header + offset_of!(msghdr, msg_controllen))?,
+            buffers: IoBuffers::vector(self.caller.get_word(header + offset_of!(msghdr, msg_iov))?, count),
+            control: self.caller.get_word(header + offset_of!(msghdr, msg_control))?,
+            control_length: self.caller.get_word(header + offset_of!(msghdr, msg_controllen))?,
         })
     }
 
@@ -307,14 +308,14 @@ impl Kernel {
         }
         let mut messages = Vec::new();
         while left >= CONTROL_HEADER {
-            let length = self.get_word(at)?;
+            let length = self.caller.get_word(at)?;
             if !(CONTROL_HEADER..=left).contains(&length) {
                 return Err(Errno(EINVAL));
             }
             messages.push(ControlMessage {
-                level: self.get_u32(at + offset_of!(cmsghdr, cmsg_level))? as i32,
-                kind: self.get_u32(at + offset_of!(cmsghdr, cmsg_type))? as i32,
-                data: self.space.bytes(at + CONTROL_HEADER, length - CONTROL_HEADER)?.to_vec(),
+                level: self.caller.get_u32(at + offset_of!(cmsghdr, cmsg_level))? as i32,
+                kind: self.caller.get_u32(at + offset_of!(cmsghdr, cmsg_type))? as i32,
+                data: self.caller.bytes(at + CONTROL_HEADER, length - CONTROL_HEADER)?.to_vec(),
             });
             let padded = length.next_multiple_of(align_of::<cmsghdr>());
             (at, left) = (at + padded, left.saturating_sub(padded));
@@ -353,9 +354,10 @@ impl Kernel {
         if name != 0 {
             self.put_address(&received.from, name, header + offset_of!(msghdr, msg_namelen))?;
         }
-        self.put(control, &received.control)?;
-        self.put(header + offset_of!(msghdr, msg_controllen), &received.control.len().to_ne_bytes())?;
-        self.put(header + offset_of!(msghdr, msg_flags), &received.flags.to_ne_bytes())?;
+        self.caller.put(control, &received.control)?;
+        self.caller
+            .put(header + offset_of!(msghdr, msg_controllen), &received.control.len().to_ne_bytes())?;
+        self.caller.put(header + offset_of!(msghdr, msg_flags), &received.flags.to_ne_bytes())?;
         Ok(count)
     }
 
@@ -370,7 +372,7 @@ impl Kernel {
         self.for_each_message(headers, count.min(UIO_MAXIOV as u32), |kernel, header, _| {
             let (sent, buffers) =
                 (kernel.send_message(id, header, flags)?, kernel.get_message_header(header)?.buffers);
-            Ok((sent, (sent as usize) < kernel.length_of(buffers)?))
+            Ok((sent, (sent as usize) < kernel.caller.length_of(buffers)?))
         })
     }
 
@@ -382,9 +384,10 @@ impl Kernel {
         flags: MessageFlags,
         timeout: usize,
     ) -> CallResult {
-        let (now, allowed) = (self.now(), self.get_time(timeout)?);
+        let (now, allowed) = (self.caller.now(), self.caller.get_time(timeout)?);
         self.operations(id)?;
-        let end = allowed.map(|allowed| *self.call.batch_end.get_or_insert(now.saturating_add(allowed)));
+        let end =
+            allowed.map(|allowed| *self.caller.call.batch().end.get_or_insert(now.saturating_add(allowed)));
         // As on Linux, the timeout ends no wait. It is examined after each message.
         let left = end.map(|end| std::time::Duration::from_nanos(end.saturating_sub(now)));
         let received = self.for_each_message(headers, count, |kernel, header, is_first| {
@@ -398,7 +401,7 @@ impl Kernel {
             }
         })?;
         if let Some(left) = left {
-            self.put(
+            self.caller.put(
                 timeout,
                 [left.as_secs(), left.subsec_nanos().into()].map(u64::to_ne_bytes).as_flattened(),
             )?;
@@ -414,22 +417,21 @@ impl Kernel {
         count: u32,
         transfer: impl Fn(&mut Self, usize, bool) -> CallResult<(i64, bool)>,
     ) -> CallResult {
-        for done in self.call.stage.into()..count {
+        for done in self.caller.call.batch().done..count {
             let header = headers + done as usize * size_of::<mmsghdr>();
-            let (length, is_last) = match (transfer(self, header, done == 0), u8::try_from(done)) {
-                (Err(Wait), Ok(stage)) => {
-                    self.call.stage = stage;
-                    return Err(Wait);
+            let (length, is_last) = match transfer(self, header, done == 0) {
+                Err(wait @ Wait(_)) => {
+                    self.caller.call.batch().done = done;
+                    return Err(wait);
                 }
-                (Err(Wait), _) if self.call.progress > 0 => (self.call.progress as i64, true),
-                (Err(Errno(_) | Wait), _) if done > 0 => return Ok(done.into()),
-                (result, _) => result?,
+                Err(Errno(_)) if done > 0 => return Ok(done.into()),
+                result => result?,
             };
-            self.put(header + offset_of!(mmsghdr, msg_len), &(length as u32).to_ne_bytes())?;
+            self.caller.put(header + offset_of!(mmsghdr, msg_len), &(length as u32).to_ne_bytes())?;
             if is_last {
                 return Ok(i64::from(done) + 1);
             }
-            (self.call.progress, self.call.deadline) = (0, None);
+            (self.caller.call.transferred, self.caller.call.deadline) = (0, None);
         }
         Ok(count.into())
     }

@@ -18,6 +18,8 @@ use super::network::{
     InternetProtocol, Ipv4Control, Ipv4Option, Ipv6Control, Ipv6Option, SocketControl, TcpOption, UdpOption,
 };
 use super::{CallResult, Kernel, pseudo};
+use crate::kernel::CallStop::Wait;
+use crate::kernel::{Awaited, CallPhase};
 use libc::*;
 use options::SocketOption;
 
@@ -50,13 +52,13 @@ calls! { |kernel, _|
     SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
         with [SocketDomain, SocketType, SocketFlags, InternetProtocol, NetlinkProtocol] =>
         kernel.socket(domain, kind, protocol);
-    SYS_bind(fd: Fd, address: Address, length: Unsigned) => kernel.bind(kernel.object_id(fd)?, address, length);
-    SYS_listen(fd: Fd, backlog: Unsigned) => kernel.listen(kernel.object_id(fd)?, backlog);
+    SYS_bind(fd: Fd, address: Address, length: Unsigned) => kernel.bind(kernel.caller.object_id(fd)?, address, length);
+    SYS_listen(fd: Fd, backlog: Unsigned) => kernel.listen(kernel.caller.object_id(fd)?, backlog);
     SYS_accept(fd: Fd, address: Address, length: Address) => kernel.accept(fd, address, length, 0);
     SYS_accept4(fd: Fd, address: Address, length: Address, flags: SocketFlags) =>
         kernel.accept(fd, address, length, flags.bits());
     SYS_connect(fd: Fd, address: Address, length: Unsigned) => kernel.connect(fd, address, length);
-    SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] => kernel.shutdown_object(kernel.object_id(fd)?, how);
+    SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] => kernel.shutdown_object(kernel.caller.object_id(fd)?, how);
     SYS_getsockname(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, false);
     SYS_getpeername(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, true);
     /// With `SO_TIMESTAMPING`, a send that would get a timestamp is refused. With a filter whose result depends on the packet,
@@ -68,17 +70,17 @@ calls! { |kernel, _|
     SYS_getsockopt(fd: Fd, level: Dependent, name: Dependent, to: Address, length: Address) =>
         kernel.get_option(fd, level as i32, name as i32, to, length);
     SYS_sendto(fd: Fd, from: Address, count: Length, flags: MessageFlags, to: Address, length: Unsigned) =>
-        kernel.send_to(kernel.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
+        kernel.send_to(kernel.caller.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
     SYS_recvfrom(fd: Fd, to: Address, count: Length, flags: MessageFlags, from: Address, length: Address) =>
-        kernel.receive_from(kernel.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
+        kernel.receive_from(kernel.caller.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
     SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) with [SocketControl, Ipv4Control, Ipv6Control, RouteRequest] =>
-        kernel.send_message(kernel.object_id(fd)?, header, flags);
+        kernel.send_message(kernel.caller.object_id(fd)?, header, flags);
     SYS_recvmsg(fd: Fd, header: Address, flags: MessageFlags) =>
-        kernel.receive_message(kernel.object_id(fd)?, header, flags);
+        kernel.receive_message(kernel.caller.object_id(fd)?, header, flags);
     SYS_sendmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags) =>
-        kernel.send_messages(kernel.object_id(fd)?, headers, count, flags);
+        kernel.send_messages(kernel.caller.object_id(fd)?, headers, count, flags);
     SYS_recvmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags, timeout: Address) =>
-        kernel.receive_messages(kernel.object_id(fd)?, headers, count, flags, timeout);
+        kernel.receive_messages(kernel.caller.object_id(fd)?, headers, count, flags, timeout);
 }
 
 /// The bytes of a `sockaddr`.
@@ -111,7 +113,7 @@ pub(super) fn decode_socket_type(word: usize) -> CallResult<(SocketType, SocketF
 impl Kernel {
     #[inline]
     fn operations(&mut self, id: ObjectId) -> CallResult<&'static SocketOperations> {
-        match &self.object(id)?.kind {
+        match &self.objects.get(id)?.kind {
             ObjectKind::Socket(socket) => Ok(socket.operations()),
             ObjectKind::Unix(_) => Ok(&super::unix::OPERATIONS),
             ObjectKind::Netlink(_) => Ok(&super::netlink::OPERATIONS),
@@ -139,25 +141,25 @@ impl Kernel {
     /// Returns at once if the socket does not block, and otherwise when its timeout has expired.
     #[inline]
     fn wait_for_socket(&mut self, id: ObjectId, is_write: bool) -> CallResult<()> {
-        if self.object(id)?.is_nonblocking {
+        if self.objects.get(id)?.is_nonblocking {
             return Ok(());
         }
         let timeout = self.socket_options(id)?.timeouts[usize::from(is_write)];
-        self.wait_at_most(timeout)
+        self.caller.wait_at_most(Awaited::Object(id), timeout)
     }
 
     fn get_address(&mut self, address: usize, length: u32) -> CallResult<EncodedAddress> {
         if length as usize > size_of::<sockaddr_storage>() {
             return Err(Errno(EINVAL));
         }
-        Ok(self.space.bytes(address, length as usize)?.to_vec())
+        Ok(self.caller.bytes(address, length as usize)?.to_vec())
     }
 
     /// Writes as much of an address as there is room for, and its whole length.
     fn put_address(&mut self, address: &[u8], to: usize, length: usize) -> CallResult<()> {
-        let room = usize::try_from(self.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
-        self.put(to, &address[..address.len().min(room)])?;
-        self.put(length, &(address.len() as u32).to_ne_bytes())
+        let room = usize::try_from(self.caller.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
+        self.caller.put(to, &address[..address.len().min(room)])?;
+        self.caller.put(length, &(address.len() as u32).to_ne_bytes())
     }
 
     fn bind(&mut self, id: ObjectId, address: usize, length: u32) -> CallResult {
@@ -170,7 +172,7 @@ impl Kernel {
     }
 
     fn accept(&mut self, fd: i32, address: usize, length: usize, flags: i32) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         match self.accept_object(id, address, length, flags) {
             Err(Errno(EAGAIN)) => self.wait_for_socket(id, false).and(Err(Errno(EAGAIN))),
             result => result,
@@ -196,14 +198,20 @@ impl Kernel {
     }
 
     fn connect(&mut self, fd: i32, address: usize, length: u32) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
         match (operations.connect)(self, id, &address) {
             Err(Errno(error @ (EAGAIN | EINPROGRESS | EALREADY))) => {
                 // A call that began the handshake reports that at its timeout.
-                self.call.stage |= u8::from(error == EINPROGRESS);
-                self.wait_for_socket(id, true)?;
-                Err(Errno(if self.call.stage == 0 { error } else { EINPROGRESS }))
+                if error == EINPROGRESS {
+                    self.caller.call.phase = CallPhase::Connecting;
+                }
+                let waited = self.wait_for_socket(id, true);
+                if error == EAGAIN && matches!(waited, Err(Wait(_))) {
+                    return Err(Wait(Awaited::Backlog));
+                }
+                waited?;
+                Err(Errno(if self.caller.call.phase == CallPhase::New { error } else { EINPROGRESS }))
             }
             result => result.map(|()| 0),
         }
@@ -220,13 +228,14 @@ impl Kernel {
 
     pub(super) fn shutdown_object(&mut self, id: ObjectId, how: usize) -> CallResult {
         let (operations, how) = (self.operations(id)?, ShutdownMode::decode(how)?);
-        self.turn.has_changed = true;
+        self.objects.notify(Awaited::Object(id));
+        self.objects.notify(Awaited::Backlog);
         (operations.shutdown)(self, id, how != ShutdownMode::SHUT_WR, how != ShutdownMode::SHUT_RD)
             .map(|()| 0)
     }
 
     fn socket_name(&mut self, fd: i32, to: usize, length: usize, of_peer: bool) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let address = (self.operations(id)?.name)(self, id, of_peer)?;
         self.put_address(&address, to, length).map(|()| 0)
     }

@@ -236,10 +236,10 @@ impl Kernel {
         value: usize,
         length: i32,
     ) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let domain = self.socket_options(id)?.domain;
         let length = usize::try_from(length).or(Err(Errno(EINVAL)))?;
-        let bytes = self.space.bytes(value, length.min(LONGEST_VALUE))?.to_vec();
+        let bytes = self.caller.bytes(value, length.min(LONGEST_VALUE))?.to_vec();
         match level {
             SOL_SOCKET if matches!(name, SO_ATTACH_FILTER | SO_ATTACH_REUSEPORT_CBPF) => {
                 self.attach_filter(id, name, OptionValue(&bytes))?
@@ -256,8 +256,8 @@ impl Kernel {
         }
         self.apply_options(id);
         match (level, name) {
-            (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => self.wake(id, WRITABLE),
-            (SOL_SOCKET, SO_RCVLOWAT) => self.wake(id, READABLE),
+            (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => self.objects.wake(id, WRITABLE),
+            (SOL_SOCKET, SO_RCVLOWAT) => self.objects.wake(id, READABLE),
             _ => {}
         }
         Ok(0)
@@ -271,9 +271,9 @@ impl Kernel {
         to: usize,
         length: usize,
     ) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let domain = self.socket_options(id)?.domain;
-        let room = usize::try_from(self.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
+        let room = usize::try_from(self.caller.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
         let mut value = match level {
             SOL_SOCKET => self.socket_option(id, decode_option::<SocketOption>(name)?)?,
             _ if domain == AF_NETLINK => {
@@ -284,8 +284,8 @@ impl Kernel {
             _ => self.protocol_option(id, level, name)?,
         };
         value.truncate(room);
-        self.put(to, &value)?;
-        self.put(length, &(value.len() as u32).to_ne_bytes()).map(|()| 0)
+        self.caller.put(to, &value)?;
+        self.caller.put(length, &(value.len() as u32).to_ne_bytes()).map(|()| 0)
     }
 
     fn socket_option(&mut self, id: ObjectId, option: SocketOption) -> CallResult<Vec<u8>> {

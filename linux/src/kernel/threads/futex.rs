@@ -1,10 +1,10 @@
 //! Futexes. Sources: `futex(2)`, `get_robust_list(2)`.
 
 use super::{ThreadRecord, ThreadState};
-use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
 use crate::platform::sys_space::PAGE;
 use libc::*;
 
@@ -38,13 +38,13 @@ calls! { |kernel, thread|
         if length != ROBUST_HEAD {
             return Err(Errno(EINVAL));
         }
-        kernel.program.threads.get(thread).robust_list = head;
+        kernel.caller.process.threads.get(thread).robust_list = head;
         Ok(0)
     };
     SYS_get_robust_list(id: Signed, head: Address, length: Address) => {
-        let list = kernel.program.threads.chosen(thread, id)?.robust_list;
-        kernel.put(head, &list.to_ne_bytes())?;
-        kernel.put(length, &ROBUST_HEAD.to_ne_bytes()).map(|()| 0)
+        let list = kernel.caller.process.threads.chosen(thread, id)?.robust_list;
+        kernel.caller.put_value(head, list)?;
+        kernel.caller.put_value(length, ROBUST_HEAD).map(|()| 0)
     };
 }
 
@@ -86,14 +86,14 @@ impl Kernel {
         FutexKey {
             address,
             is_private,
-            shared: if is_private { None } else { self.space.mappings.shared_place(address) },
+            shared: if is_private { None } else { self.caller.process.space.mappings.shared_place(address) },
         }
     }
 
     /// Reports the end of a thread to the one that joins it.
     pub(super) fn clear_id_word(&mut self, thread: usize) {
-        let word = self.program.threads.get(thread).image.id_word;
-        if self.put(word, &0_u32.to_ne_bytes()).is_ok() {
+        let word = self.caller.process.threads.get(thread).image.id_word;
+        if self.caller.put_value(word, 0_u32).is_ok() {
             self.wake_first(self.futex_key(word, false), ANY);
         }
     }
@@ -128,9 +128,9 @@ impl Kernel {
         match operation {
             Op::FUTEX_WAIT_BITSET | Op::FUTEX_WAKE_BITSET if last == 0 => Err(Errno(EINVAL)),
             Op::FUTEX_WAIT | Op::FUTEX_WAIT_BITSET => {
-                let time = self.get_time(fourth)?;
+                let time = self.caller.get_time(fourth)?;
                 // The word is compared only once. Afterwards only a wake or the timeout ends the wait.
-                if self.call.stage == 0 && self.get_u32(word)? != value {
+                if self.caller.call.phase == CallPhase::New && self.caller.get_u32(word)? != value {
                     return Err(Errno(EAGAIN));
                 }
                 match operation {
@@ -143,7 +143,7 @@ impl Kernel {
             Op::FUTEX_REQUEUE | Op::FUTEX_CMP_REQUEUE if (value as i32).min(fourth as i32) < 0 => {
                 Err(Errno(EINVAL))
             }
-            Op::FUTEX_CMP_REQUEUE if self.get_u32(word)? != last => Err(Errno(EAGAIN)),
+            Op::FUTEX_CMP_REQUEUE if self.caller.get_u32(word)? != last => Err(Errno(EAGAIN)),
             Op::FUTEX_REQUEUE | Op::FUTEX_CMP_REQUEUE => {
                 let to = key_of(self, other)?;
                 Ok(self.wake_waiters(key, ANY, value as i32) + self.requeue(key, to, fourth as u32))
@@ -154,8 +154,8 @@ impl Kernel {
                 Ok(self.wake_waiters(key, ANY, count) + self.wake_waiters(second, ANY, more))
             }
             Op::FUTEX_LOCK_PI | Op::FUTEX_LOCK_PI2 => {
-                let time = self.get_time(fourth)?;
-                if self.call.stage == 0 && self.try_to_own(thread, word)? {
+                let time = self.caller.get_time(fourth)?;
+                if self.caller.call.phase == CallPhase::New && self.try_to_own(thread, word)? {
                     return Ok(0);
                 }
                 self.wait_in_queue(thread, key, ANY, deadline(time))
@@ -173,22 +173,22 @@ impl Kernel {
         bitset: u32,
         timeout: FutexTimeout,
     ) -> CallResult {
-        if std::mem::replace(&mut self.call.stage, 1) == 0 {
+        if self.caller.call.begin() {
             self.enqueue_waiter(thread, key, bitset);
         }
         let waited = match timeout {
-            FutexTimeout::After(nanos) => self.wait_at_most(nanos),
-            FutexTimeout::At(clock, reading) => self.wait_until(clock, reading),
+            FutexTimeout::After(nanos) => self.caller.wait_at_most(Awaited::Handover, nanos),
+            FutexTimeout::At(clock, reading) => self.wait_until(Awaited::Handover, clock, reading),
         };
-        if waited != Err(Wait) {
-            self.program.threads.get(thread).futex = None;
+        if waited.is_ok() {
+            self.caller.process.threads.get(thread).futex = None;
         }
         waited.and(Err(Errno(ETIMEDOUT)))
     }
 
     fn enqueue_waiter(&mut self, thread: usize, key: FutexKey, bitset: u32) {
         self.program.futex_waits += 1;
-        self.program.threads.get(thread).futex =
+        self.caller.process.threads.get(thread).futex =
             Some(FutexWait { key, bitset, ticket: self.program.futex_waits });
     }
 
@@ -196,7 +196,7 @@ impl Kernel {
     fn waiters(&mut self, key: FutexKey, bitset: u32) -> impl Iterator<Item = &mut ThreadRecord> {
         let others = if key.shared.is_some() { &mut self.program.processes.parked[..] } else { &mut [] };
         let others = others.iter_mut().flat_map(|other| &mut other.threads.slots);
-        let records = self.program.threads.slots.iter_mut().chain(others).flatten();
+        let records = self.caller.process.threads.slots.iter_mut().chain(others).flatten();
         records.filter(move |record| {
             record.futex.as_ref().is_some_and(|wait| wait.key == key && wait.bitset & bitset != 0)
         })
@@ -231,7 +231,7 @@ impl Kernel {
         let (change, comparison) = ((encoded >> 28) as i32, (encoded >> 24) as i32 & 15);
         let [operand, bound] = [8, 20].map(|shift| (encoded << shift) as i32 >> 20);
         let operand = if change & FUTEX_OP_OPARG_SHIFT == 0 { operand } else { 1 << (operand & 31) };
-        let former = self.get_u32(word)? as i32;
+        let former = self.caller.get_u32(word)? as i32;
         let changed = match change & !FUTEX_OP_OPARG_SHIFT {
             FUTEX_OP_SET => operand,
             FUTEX_OP_ADD => former.wrapping_add(operand),
@@ -240,7 +240,7 @@ impl Kernel {
             FUTEX_OP_XOR => former ^ operand,
             _ => return Err(Errno(ENOSYS)),
         };
-        self.put(word, &changed.to_ne_bytes())?;
+        self.caller.put_value(word, changed)?;
         match comparison {
             FUTEX_OP_CMP_EQ => Ok(former == bound),
             FUTEX_OP_CMP_NE => Ok(former != bound),
@@ -253,22 +253,22 @@ impl Kernel {
     }
 
     fn owns_futex(&mut self, thread: usize, word: usize) -> CallResult<bool> {
-        Ok(self.get_u32(word)? & FUTEX_TID_MASK == self.program.threads.get(thread).id as u32)
+        Ok(self.caller.get_u32(word)? & FUTEX_TID_MASK == self.caller.process.threads.get(thread).id as u32)
     }
 
     /// Takes a priority-inheriting futex if it is free, and otherwise marks it as contended.
     fn try_to_own(&mut self, thread: usize, word: usize) -> CallResult<bool> {
-        let (value, id) = (self.get_u32(word)?, self.program.threads.get(thread).id as u32);
+        let (value, id) = (self.caller.get_u32(word)?, self.caller.process.threads.get(thread).id as u32);
         match value & FUTEX_TID_MASK {
-            0 => self.put(word, &(value & FUTEX_OWNER_DIED | id).to_ne_bytes()).map(|()| true),
+            0 => self.caller.put_value(word, value & FUTEX_OWNER_DIED | id).map(|()| true),
             owner if owner == id => Err(Errno(EDEADLK)),
             owner => {
-                self.put(word, &(value | FUTEX_WAITERS).to_ne_bytes())?;
+                self.caller.put_value(word, value | FUTEX_WAITERS)?;
                 let mut others = self.program.processes.parked.iter();
                 if others.any(|other| other.threads.by_id(owner as i32).is_ok()) {
                     return Ok(false);
                 }
-                self.program.threads.by_id(owner as i32).map(|_| false)
+                self.caller.process.threads.by_id(owner as i32).map(|_| false)
             }
         }
     }
@@ -276,26 +276,26 @@ impl Kernel {
     /// Gives a priority-inheriting futex to its first waiter or frees it, and sets the bits `marks`.
     fn pass_ownership(&mut self, key: FutexKey, marks: u32) -> CallResult<()> {
         let owner = self.wake_first(key, ANY).map_or(0, |id| id as u32 | FUTEX_WAITERS);
-        self.put(key.address, &(owner | marks).to_ne_bytes())
+        self.caller.put_value(key.address, owner | marks)
     }
 
     /// Marks the robust mutexes that a thread holds at its end, and wakes a waiter of each.
     pub(super) fn abandon_mutexes(&mut self, thread: usize) -> CallResult<()> {
-        let head = self.program.threads.get(thread).robust_list;
-        let (mut link, offset) = (self.get_word(head)?, self.get_word(head + 8)?);
+        let head = self.caller.process.threads.get(thread).robust_list;
+        let (mut link, offset) = (self.caller.get_word(head)?, self.caller.get_word(head + 8)?);
         for _ in 0..ROBUST_ENTRIES {
             let (entry, inherits_priority) = (link & !1, link & 1 != 0);
             if entry == head {
                 break;
             }
             let key = self.futex_key(entry.wrapping_add(offset), false);
-            link = self.get_word(entry)?;
+            link = self.caller.get_word(entry)?;
             match (self.owns_futex(thread, key.address)?, inherits_priority) {
                 (false, _) => {}
                 (true, true) => self.pass_ownership(key, FUTEX_OWNER_DIED)?,
                 (true, false) => {
-                    let value = self.get_u32(key.address)? & FUTEX_WAITERS | FUTEX_OWNER_DIED;
-                    self.put(key.address, &value.to_ne_bytes())?;
+                    let value = self.caller.get_u32(key.address)? & FUTEX_WAITERS | FUTEX_OWNER_DIED;
+                    self.caller.put_value(key.address, value)?;
                     self.wake_first(key, ANY);
                 }
             }

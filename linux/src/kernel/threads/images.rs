@@ -12,7 +12,7 @@ const FIRST_LOOP_HOLD: u64 = 200_000;
 
 calls! { |kernel, thread|
     SYS_set_tid_address(word: Address) => {
-        let record = kernel.program.threads.get(thread);
+        let record = kernel.caller.process.threads.get(thread);
         record.image.id_word = word;
         Ok(record.id.into())
     };
@@ -54,53 +54,55 @@ impl Kernel {
 
     /// Lets the threads of an executable be preempted at their calls.
     pub(in crate::kernel) fn count_calls(&mut self) {
-        if self.program.threads.points.is_none() {
+        if self.caller.process.threads.points.is_none() {
             self.create_points();
         }
     }
 
     /// Moves the points of a function to the process that runs its code from now on.
     pub(in crate::kernel) fn pass_points_to(&mut self, process: i32) {
-        let points = self.program.threads.points.take();
-        self.in_process(process, |kernel| kernel.program.threads.points = points);
+        let points = self.caller.process.threads.points.take();
+        self.in_process(process, |kernel| kernel.caller.process.threads.points = points);
     }
 
     /// Marks the robust mutexes that a process holds at its end. Others may share them.
     pub(in crate::kernel) fn abandon_all_mutexes(&mut self) {
-        for thread in Vec::from_iter(self.program.threads.records().map(|(thread, _)| thread)) {
+        for thread in Vec::from_iter(self.caller.process.threads.records().map(|(thread, _)| thread)) {
             // Linux too stops silently at an entry that it cannot read.
             let _ = self.abandon_mutexes(thread);
         }
     }
 
     fn hold_in_loop(&mut self, thread: usize) -> CallResult {
-        let (turn, own) = (self.turn.number, &mut self.program.threads.get(thread).image);
-        if std::mem::replace(&mut self.call.stage, 1) == 1 {
+        let (turn, own) = (self.caller.turn, &mut self.caller.process.threads.get(thread).image);
+        if !self.caller.call.begin() {
             own.released_in = turn;
             return Ok(0);
         }
         let waited = if own.released_in == turn { own.looped } else { 0 };
         let hold = FIRST_LOOP_HOLD + waited / 2;
         own.looped = waited + hold;
-        Err(self.pause(hold))
+        Err(self.caller.pause(hold))
     }
 
     /// Whether another attempt of a call would certainly wait again. It would read the call's arguments, for which the
     /// simulator has to migrate to the process.
     #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
     pub(super) fn keeps_waiting(&self, thread: usize, call: &SystemCall, state: &CallState) -> bool {
-        let now = self.space.monotonic();
+        let now = self.caller.process.space.monotonic();
         let is_due = state.paused.is_some() || state.deadline.is_some_and(|deadline| deadline <= now);
         let is_idle = |(fd, interest): &(i32, u32)| {
-            let polled = self.path_object_id(*fd).ok().and_then(|id| self.poll_object(id, *interest, now));
+            let polled =
+                self.caller.path_object_id(*fd).ok().and_then(|id| self.poll_object(id, *interest, now));
             polled.is_some_and(|polled| polled.events == 0)
         };
         match call.number {
-            _ if is_due || self.program.signals.has_pending() => false,
+            _ if is_due || self.caller.process.signals.has_pending() => false,
             SYS_futex | SYS_nanosleep | SYS_clock_nanosleep | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => true,
-            SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 => {
-                self.program.threads.slots[thread].iter().flat_map(|record| &record.image.polled).all(is_idle)
-            }
+            SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 => self.caller.process.threads.slots[thread]
+                .iter()
+                .flat_map(|record| &record.image.polled)
+                .all(is_idle),
             _ => false,
         }
     }

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
-use crate::kernel::{CallResult, Kernel, pseudo};
+use crate::kernel::{Awaited, CallResult, Kernel, pseudo};
 use crate::platform::function::sys_stack::StackRequest;
 use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
 use crate::platform::sys_space::{PAGE, THREADS};
@@ -18,28 +18,28 @@ pub(super) const NAME: usize = 16;
 const DEFAULT_STACK: usize = 8 << 20;
 
 calls! { |kernel, thread|
-    SYS_gettid() => Ok(kernel.program.threads.get(thread).id.into());
+    SYS_gettid() => Ok(kernel.caller.process.threads.get(thread).id.into());
     SYS_exit(status: Signed) => kernel.end_thread(thread, 0, status & 255);
     pseudo::SPAWN(to: Address, function: Address, argument: Dependent, top: Address, length: Length, guard: Length) => {
         let length = if length == 0 { DEFAULT_STACK } else { length };
         let stack = StackRequest { top: (top != 0).then_some(top), length };
         let child = kernel.create_thread(Some(thread), ThreadEntry::Spawned { function, argument }, stack)?;
-        kernel.program.threads.get(child).guard = if top == 0 { guard.div_ceil(PAGE).saturating_mul(PAGE) } else { 0 };
-        let handle = kernel.program.threads.get(child).handle;
-        kernel.put(to, &handle.to_ne_bytes()).map(|()| 0)
+        kernel.caller.process.threads.get(child).guard = if top == 0 { guard.div_ceil(PAGE).saturating_mul(PAGE) } else { 0 };
+        let handle = kernel.caller.process.threads.get(child).handle;
+        kernel.caller.put_value(to, handle).map(|()| 0)
     };
     pseudo::THREAD_STARTED() => Ok(0);
     pseudo::JOIN(handle: Address, to: Address, clock: Signed, deadline: Address) => kernel.join(thread, handle, to, clock, deadline);
     pseudo::DETACH(handle: Address) => kernel.detach(handle);
     pseudo::END_THREAD(result: Dependent) => kernel.end_thread(thread, result, 0);
     pseudo::DISCARD_THREAD(handle: Address) => {
-        let child = kernel.program.threads.by_handle(handle)?;
-        kernel.program.threads.slots[child] = None;
+        let child = kernel.caller.process.threads.by_handle(handle)?;
+        kernel.caller.process.threads.slots[child] = None;
         Ok(0)
     };
     pseudo::CANCEL() => Err(Refused("the cancellation of a thread (`pthread_cancel`)"));
     pseudo::SET_NAME(handle: Address, name: Address) => {
-        let (named, name) = (kernel.program.threads.by_handle(handle)?, kernel.space.string(name)?);
+        let (named, name) = (kernel.caller.process.threads.by_handle(handle)?, kernel.caller.string(name)?);
         if name.len() >= NAME {
             return Err(Errno(ERANGE));
         }
@@ -47,16 +47,16 @@ calls! { |kernel, thread|
         Ok(0)
     };
     pseudo::GET_NAME(handle: Address, to: Address, room: Length) => {
-        let named = kernel.program.threads.by_handle(handle)?;
-        let name = kernel.program.threads.get(named).name;
-        if room < NAME { Err(Errno(ERANGE)) } else { kernel.put(to, &name).map(|()| 0) }
+        let named = kernel.caller.process.threads.by_handle(handle)?;
+        let name = kernel.caller.process.threads.get(named).name;
+        if room < NAME { Err(Errno(ERANGE)) } else { kernel.caller.put(to, &name).map(|()| 0) }
     };
     pseudo::GET_ATTRIBUTES(handle: Address, to: Address) => {
-        let described = kernel.program.threads.by_handle(handle)?;
-        let stack = kernel.space.stack_of(described);
-        let record = kernel.program.threads.get(described);
+        let described = kernel.caller.process.threads.by_handle(handle)?;
+        let stack = kernel.caller.process.space.stack_of(described);
+        let record = kernel.caller.process.threads.get(described);
         let words = [stack.start, stack.len(), record.guard, record.is_detached.into()];
-        kernel.put(to, words.map(usize::to_ne_bytes).as_flattened()).map(|()| 0)
+        kernel.caller.put(to, words.map(usize::to_ne_bytes).as_flattened()).map(|()| 0)
     };
 }
 
@@ -66,8 +66,8 @@ impl Kernel {
         if matches!(launch.main, ProgramMain::Executable(_)) {
             return self.start_executable(launch);
         }
-        self.space.clock().jitter = self.random.next();
-        let entry = self.space.start(launch.clone());
+        self.caller.clock().jitter = self.random.next();
+        let entry = self.caller.process.space.start(launch.clone());
         self.watch_program();
         let stack = StackRequest { top: None, length: DEFAULT_STACK };
         let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
@@ -85,7 +85,7 @@ impl Kernel {
             return Err(Refused("a thread in the child of a function"));
         }
         let (thread, id) = (self.free_thread()?, self.program.processes.next_id());
-        let spawned = self.space.spawn(thread, id, entry, stack).ok_or(Errno(EAGAIN))?;
+        let spawned = self.caller.process.space.spawn(thread, id, entry, stack).ok_or(Errno(EAGAIN))?;
         let record = self.add_thread(thread, parent);
         (record.handle, record.robust_list) = spawned;
         if let Some(parent) = parent {
@@ -96,10 +96,10 @@ impl Kernel {
 
     /// Returns an unused number, if the process may have another thread.
     pub(super) fn free_thread(&self) -> CallResult<usize> {
-        let table = &self.program.threads;
+        let table = &self.caller.process.threads;
         let running = table.records().filter(|(_, record)| record.is_running()).count();
         let thread = table.slots.iter().position(Option::is_none).unwrap_or(table.slots.len());
-        if thread < THREADS && (running as u64) < self.soft_limit(RLIMIT_NPROC) {
+        if thread < THREADS && (running as u64) < self.caller.soft_limit(RLIMIT_NPROC) {
             Ok(thread)
         } else {
             Err(Errno(EAGAIN))
@@ -107,7 +107,7 @@ impl Kernel {
     }
 
     pub(super) fn add_thread(&mut self, thread: usize, parent: Option<usize>) -> &mut ThreadRecord {
-        let (id, table) = (self.program.processes.take_id(), &mut self.program.threads);
+        let (id, table) = (self.program.processes.take_id(), &mut self.caller.process.threads);
         let inherited = parent.map(|parent| table.get(parent).inherited()).unwrap_or_default();
         table.slots.resize_with(table.slots.len().max(thread + 1), || None);
         table.slots[thread].insert(ThreadRecord { id, ..inherited })
@@ -115,21 +115,21 @@ impl Kernel {
 
     /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
     pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
-        let record = self.program.threads.slots[thread].as_ref();
+        let record = self.caller.process.threads.slots[thread].as_ref();
         record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
     }
 
     /// Sets the name of a thread to the first 15 bytes of `name`.
     pub(in crate::kernel) fn set_thread_name(&mut self, thread: usize, name: &[u8]) {
-        let (stored, length) = (&mut self.program.threads.get(thread).name, name.len().min(NAME - 1));
+        let (stored, length) = (&mut self.caller.process.threads.get(thread).name, name.len().min(NAME - 1));
         stored.fill(0);
         stored[..length].copy_from_slice(&name[..length]);
     }
 
     fn join(&mut self, caller: usize, handle: usize, to: usize, clock: i32, deadline: usize) -> CallResult {
-        let threads = &mut self.program.threads;
+        let threads = &mut self.caller.process.threads;
         let (thread, own) = (threads.by_handle(handle)?, threads.get(caller).handle);
-        if std::mem::replace(&mut self.call.stage, 1) == 0 {
+        if self.caller.call.begin() {
             let has_joiner = threads.records().any(|(other, record)| other != caller && record.joins(handle));
             if has_joiner
                 || threads.get(thread).is_detached
@@ -142,21 +142,23 @@ impl Kernel {
             }
         }
         let ThreadState::Ended(result) = threads.get(thread).state else {
-            let deadline = self.get_time(deadline)?.ok_or(Wait)?;
-            return self.wait_until(clock, deadline).and(Err(Errno(ETIMEDOUT)));
+            let deadline = self.caller.get_time(deadline)?.ok_or(Wait(Awaited::Thread(thread)))?;
+            return self.wait_until(Awaited::Thread(thread), clock, deadline).and(Err(Errno(ETIMEDOUT)));
         };
         threads.slots[thread] = None;
         if to != 0 {
-            self.put(to, &result.to_ne_bytes())?;
+            self.caller.put_value(to, result)?;
         }
         Ok(0)
     }
 
     fn detach(&mut self, handle: usize) -> CallResult {
-        let thread = self.program.threads.by_handle(handle)?;
-        match self.program.threads.get(thread) {
+        let thread = self.caller.process.threads.by_handle(handle)?;
+        match self.caller.process.threads.get(thread) {
             ThreadRecord { is_detached: true, .. } => return Err(Errno(EINVAL)),
-            ThreadRecord { state: ThreadState::Ended(_), .. } => self.program.threads.slots[thread] = None,
+            ThreadRecord { state: ThreadState::Ended(_), .. } => {
+                self.caller.process.threads.slots[thread] = None
+            }
             record => record.is_detached = true,
         }
         Ok(0)
@@ -164,17 +166,17 @@ impl Kernel {
 
     /// Ends a thread with `result`, and its program with `status` if it is the last one.
     fn end_thread(&mut self, thread: usize, result: usize, status: i32) -> CallResult {
-        if self.program.threads.is_alone() {
+        if self.caller.process.threads.is_alone() {
             return Err(self.end_process(ProcessEnd::Exited(status)));
         }
         // Linux too stops silently at an entry that it cannot read.
         let _ = self.abandon_mutexes(thread);
         self.clear_id_word(thread);
-        match self.program.threads.get(thread) {
-            ThreadRecord { is_detached: true, .. } => self.program.threads.slots[thread] = None,
+        match self.caller.process.threads.get(thread) {
+            ThreadRecord { is_detached: true, .. } => self.caller.process.threads.slots[thread] = None,
             record => record.state = ThreadState::Ended(result),
         }
-        self.turn.has_changed = true;
+        self.objects.notify(Awaited::Thread(thread));
         Err(Ended)
     }
 }

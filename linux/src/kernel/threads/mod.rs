@@ -137,9 +137,9 @@ impl Kernel {
     /// Runs threads until all of them wait.
     pub(super) fn run_threads(&mut self) {
         loop {
-            while std::mem::take(&mut self.turn.has_changed) {
+            while std::mem::take(&mut self.objects.has_changed) {
                 self.deliver_loopback();
-                if !self.program.descriptors.owners.is_empty() {
+                if !self.objects.owners.is_empty() {
                     self.notify_owners();
                 }
                 if self.has_other_processes() {
@@ -162,7 +162,7 @@ impl Kernel {
 
     /// Draws one of the threads that `is_eligible` selects.
     fn draw_thread(&mut self, is_eligible: impl Fn(&ThreadRecord) -> bool) -> Option<usize> {
-        let threads = self.program.threads.slots.iter().enumerate();
+        let threads = self.caller.process.threads.slots.iter().enumerate();
         let mut eligible = threads.filter(|(_, record)| record.as_ref().is_some_and(&is_eligible));
         let drawn = match eligible.clone().count() {
             0 | 1 => 0,
@@ -172,34 +172,34 @@ impl Kernel {
     }
 
     fn run_thread(&mut self, thread: usize) {
-        let ThreadState::Ready(mut result) = self.program.threads.get(thread).state else { return };
+        let ThreadState::Ready(mut result) = self.caller.process.threads.get(thread).state else { return };
         loop {
             let call = self.resume_watched(thread, result);
-            self.call = CallState::default();
+            self.caller.call = CallState::default();
             if matches!(call.number, pseudo::BEFORE_SITE..=pseudo::CYCLE) {
                 let Some(value) = self.reach_site(thread, &call) else { return };
                 result = value;
                 continue;
             }
-            let has_points = self.program.threads.points.is_some() && call.may_be_preempted;
+            let has_points = self.caller.process.threads.points.is_some() && call.may_be_preempted;
             if has_points {
                 self.reach_call(thread, call.number);
             }
-            let clock = self.space.clock();
+            let clock = self.caller.clock();
             // libc makes some calls only once in a process, so that its own calls must not count.
             clock.budget -= i32::from(call.may_be_preempted);
             if clock.budget < 0 && call.may_be_preempted {
-                let lasts = self.program.threads.get(thread).holds.busy.next_polling_hold();
-                self.pause(lasts);
+                let lasts = self.caller.process.threads.get(thread).holds.busy.next_polling_hold();
+                self.caller.pause(lasts);
             }
             let mut value = self.attempt(thread, &call).filter(|_| self.run_task_work());
             if let Some(value @ ..=0) = value
-                && self.program.threads.get(thread).holds.busy.has_polled_long()
+                && self.caller.process.threads.get(thread).holds.busy.has_polled_long()
                 && call.may_be_preempted
                 && (value == -i64::from(libc::EAGAIN)
                     || matches!(call.number, libc::SYS_read | libc::SYS_recvfrom | libc::SYS_accept4))
             {
-                self.space.clock().budget -= FRUITLESS_CALL;
+                self.caller.clock().budget -= FRUITLESS_CALL;
             }
             if has_points {
                 value = value.and_then(|value| self.switch_if_pending(thread, value));
@@ -212,7 +212,7 @@ impl Kernel {
                     if call.number == libc::SYS_sched_yield
                         || (self.has_outputs_before_stores() && call.may_be_preempted) =>
                 {
-                    self.program.threads.get(thread).state = ThreadState::Ready(value);
+                    self.caller.process.threads.get(thread).state = ThreadState::Ready(value);
                     return;
                 }
                 Some(value) => result = value,
@@ -224,15 +224,15 @@ impl Kernel {
     pub(super) fn attempt_waiting(&mut self) {
         let mut thread = 0;
         // An attempt may end the program, and with it the table.
-        while let Some(record) = self.program.threads.slots.get(thread) {
+        while let Some(record) = self.caller.process.threads.slots.get(thread) {
             if let Some(ThreadRecord { state: ThreadState::Waiting(call, state), futex, .. }) = record
-                && (futex.is_none() || state.deadline.is_some() || self.program.signals.has_pending())
+                && (futex.is_none() || state.deadline.is_some() || self.caller.process.signals.has_pending())
                 && !(self.runs_image() && self.keeps_waiting(thread, call, state))
             {
                 let call = *call;
-                self.call = *state;
+                self.caller.call = *state;
                 if let Some(value) = self.attempt(thread, &call) {
-                    let record = self.program.threads.get(thread);
+                    let record = self.caller.process.threads.get(thread);
                     (record.state, record.futex) = (ThreadState::Ready(value), None);
                 }
             }
@@ -251,15 +251,17 @@ impl Kernel {
             _ if !self.supervisor.is_running => {}
             Ok(value) => return Some(value),
             Err(Errno(number)) => return Some(-i64::from(number)),
-            Err(Wait)
-                if self.is_forked_function() && self.call.paused.is_none() && self.call.ticket.is_none() =>
+            Err(Wait(_))
+                if self.is_forked_function()
+                    && self.caller.call.paused.is_none()
+                    && self.caller.call.ticket.is_none() =>
             {
                 self.refuse(thread, call, "a wait before `execve` in the child of a function");
             }
-            Err(Wait) => {
-                let record = self.program.threads.get(thread);
-                record.state = ThreadState::Waiting(*call, self.call);
-                if self.call.paused.is_none() {
+            Err(Wait(_)) => {
+                let record = self.caller.process.threads.get(thread);
+                record.state = ThreadState::Waiting(*call, self.caller.call);
+                if self.caller.call.paused.is_none() {
                     record.holds = preemption::ThreadHolds::default();
                 }
             }
@@ -272,7 +274,7 @@ impl Kernel {
 
     pub(super) fn give_way(&mut self) -> CallResult {
         // A thread that yields is probably waiting in a loop, so time has to pass sooner.
-        self.space.clock().budget -= 15;
+        self.caller.clock().budget -= 15;
         Ok(0)
     }
 }

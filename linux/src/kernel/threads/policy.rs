@@ -56,22 +56,22 @@ calls! { |kernel, thread|
         if length == 0 || !(length as usize).is_multiple_of(MASK) {
             return Err(Errno(EINVAL));
         }
-        let affinity = kernel.program.threads.chosen(thread, id)?.scheduling.affinity;
-        kernel.put_fields(to, MASK, &[(0, &[affinity])]).map(|_| MASK as i64)
+        let affinity = kernel.caller.process.threads.chosen(thread, id)?.scheduling.affinity;
+        kernel.caller.put_fields(to, MASK, &[(0, &[affinity])]).map(|_| MASK as i64)
     };
     SYS_sched_setaffinity(id: Signed, length: Unsigned, from: Address) => {
-        let affinity = kernel.space.bytes(from, length.min(1) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
-        let record = kernel.program.threads.chosen(thread, id)?;
+        let affinity = kernel.caller.bytes(from, length.min(1) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
+        let record = kernel.caller.process.threads.chosen(thread, id)?;
         record.scheduling.affinity = (affinity != 0).then_some(affinity).ok_or(Errno(EINVAL))?;
         Ok(0)
     };
     SYS_getcpu(processor: Address, node: Address) => {
-        let own = match kernel.program.threads.get(thread).scheduling.affinity {
+        let own = match kernel.caller.process.threads.get(thread).scheduling.affinity {
             PROCESSORS => thread as u32 % PROCESSORS.count_ones(),
             pinned => pinned.trailing_zeros(),
         };
         let mut wanted = [(processor, own), (node, 0)].into_iter().filter(|(to, _)| *to != 0);
-        wanted.try_for_each(|(to, value)| kernel.put(to, &value.to_ne_bytes())).map(|()| 0)
+        wanted.try_for_each(|(to, value)| kernel.caller.put_value(to, value)).map(|()| 0)
     };
     /// Policies and priorities are stored and inherited, and do not restrict the order of threads.
     SYS_sched_setscheduler(id: Signed, word: Dependent, from: Address) with [SchedulingPolicy, PolicyFlags] => {
@@ -88,7 +88,7 @@ calls! { |kernel, thread|
     };
     SYS_sched_getparam(id: Signed, to: Address) => {
         let priority = kernel.scheduling(thread, id)?.priority;
-        if to == 0 { Err(Errno(EINVAL)) } else { kernel.put(to, &priority.to_ne_bytes()).map(|()| 0) }
+        if to == 0 { Err(Errno(EINVAL)) } else { kernel.caller.put_value(to, priority).map(|()| 0) }
     };
     SYS_sched_get_priority_min(policy: SchedulingPolicy) => Ok((*policy.priorities().start()).into());
     SYS_sched_get_priority_max(policy: SchedulingPolicy) => Ok((*policy.priorities().end()).into());
@@ -98,7 +98,7 @@ calls! { |kernel, thread|
             SchedulingPolicy::SCHED_RR => ROUND_ROBIN_SLICE,
             _ => FAIR_SLICE,
         };
-        kernel.put_fields(to, size_of::<timespec>(), &[(8, &nanos.to_ne_bytes())])
+        kernel.caller.put_fields(to, size_of::<timespec>(), &[(8, &nanos.to_ne_bytes())])
     };
     SYS_getpriority(scope: PriorityScope, id: Signed) => {
         kernel.in_scope(thread, scope, id).map(|own| 20 - i64::from(own.nice)).max().ok_or(Errno(ESRCH))
@@ -110,14 +110,14 @@ calls! { |kernel, thread|
         }
         result
     };
-    SYS_ioprio_get(_: IoPriorityScope, id: Signed) => Ok(kernel.program.threads.chosen(thread, id)?.scheduling.io_priority.into());
+    SYS_ioprio_get(_: IoPriorityScope, id: Signed) => Ok(kernel.caller.process.threads.chosen(thread, id)?.scheduling.io_priority.into());
     /// The disk has no scheduler that would use it.
     SYS_ioprio_set(_: IoPriorityScope, id: Signed, priority: Unsigned) => {
         let (class, level) = (priority as u16 >> 13, priority & 7);
         if !matches!((class, level), (0, 0) | (1..=3, _)) {
             return Err(Errno(EINVAL));
         }
-        kernel.program.threads.chosen(thread, id)?.scheduling.io_priority = priority as u16;
+        kernel.caller.process.threads.chosen(thread, id)?.scheduling.io_priority = priority as u16;
         Ok(0)
     };
     SYS_membarrier(command: BarrierCommand, _: BarrierFlags) => kernel.memory_barrier(command);
@@ -163,7 +163,11 @@ impl SchedulingAttributes {
 
 impl Kernel {
     fn scheduling(&mut self, caller: usize, id: i32) -> CallResult<&mut SchedulingAttributes> {
-        if id < 0 { Err(Errno(EINVAL)) } else { Ok(&mut self.program.threads.chosen(caller, id)?.scheduling) }
+        if id < 0 {
+            Err(Errno(EINVAL))
+        } else {
+            Ok(&mut self.caller.process.threads.chosen(caller, id)?.scheduling)
+        }
     }
 
     fn set_policy(
@@ -173,7 +177,7 @@ impl Kernel {
         policy: (SchedulingPolicy, PolicyFlags),
         from: usize,
     ) -> CallResult {
-        let priority = if from == 0 { Err(Errno(EINVAL)) } else { self.get_u32(from) }?;
+        let priority = if from == 0 { Err(Errno(EINVAL)) } else { self.caller.get_u32(from) }?;
         let own = self.scheduling(caller, id)?;
         if !policy.0.priorities().contains(&priority) {
             return Err(Errno(EINVAL));
@@ -188,8 +192,10 @@ impl Kernel {
         scope: PriorityScope,
         id: i32,
     ) -> impl Iterator<Item = &mut SchedulingAttributes> {
-        let (own, group) = (self.program.threads.get(caller).id, self.program.process.ids.group);
-        let running = self.program.threads.slots.iter_mut().flatten().filter(|record| record.is_running());
+        let (own, group) =
+            (self.caller.process.threads.get(caller).id, self.caller.process.attributes.ids.group);
+        let running =
+            self.caller.process.threads.slots.iter_mut().flatten().filter(|record| record.is_running());
         let chosen = running.filter(move |record| match scope {
             PriorityScope::PRIO_PROCESS => record.id == if id == 0 { own } else { id },
             PriorityScope::PRIO_PGRP => id == 0 || id == group,
@@ -200,7 +206,7 @@ impl Kernel {
 
     /// One thread runs at a time, so memory is always in order and only the registrations remain to be checked.
     fn memory_barrier(&mut self, command: BarrierCommand) -> CallResult {
-        let used = &mut self.program.threads.barrier_commands;
+        let used = &mut self.caller.process.threads.barrier_commands;
         match command {
             BarrierCommand::MEMBARRIER_CMD_QUERY => Ok(BARRIERS),
             // The next bit is the command that registers for it.

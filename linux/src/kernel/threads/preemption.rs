@@ -143,7 +143,7 @@ impl PointTable {
 
 impl Kernel {
     fn points(&mut self) -> &mut PointTable {
-        self.program.threads.points.as_mut().expect("only a program with points passes one")
+        self.caller.process.threads.points.as_mut().expect("only a program with points passes one")
     }
 
     /// Returns bits that depend on the state of the kernel's generator, without advancing it.
@@ -153,23 +153,24 @@ impl Kernel {
 
     /// Makes a new thread and its parent count their passes.
     pub(super) fn count_passes(&mut self, threads: [usize; 2]) {
-        if self.program.threads.points.is_none() {
+        if self.caller.process.threads.points.is_none() {
             self.create_points();
         }
         let countdowns = self.points().countdowns.clone();
-        threads.into_iter().for_each(|thread| self.space.count_down(thread, &countdowns));
+        threads.into_iter().for_each(|thread| self.caller.process.space.count_down(thread, &countdowns));
     }
 
     /// Draws the points anew, if the process has any. The threads of a function keep the address of their countdowns.
     pub(in crate::kernel) fn renew_points(&mut self) {
-        let Some(PointTable { countdowns, .. }) = self.program.threads.points.take() else { return };
+        let Some(PointTable { countdowns, .. }) = self.caller.process.threads.points.take() else { return };
         self.create_points();
         countdowns.iter().zip(&*self.points().countdowns).for_each(|(kept, new)| kept.set(new.get()));
         self.points().countdowns = countdowns;
     }
 
     pub(super) fn create_points(&mut self) {
-        let (cluster, node, sites) = (self.cluster.clone(), self.setup.node, self.space.sites());
+        let (cluster, node, sites) =
+            (self.cluster.clone(), self.setup.node, self.caller.process.space.sites());
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
         let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
         let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
@@ -182,7 +183,7 @@ impl Kernel {
         };
         let is_stale = !self.runs_image()
             && plan.listed.values().any(|switch| ![EXECUTABLE_BUILD, build].contains(&switch.build));
-        self.program.threads.points = Some(PointTable {
+        self.caller.process.threads.points = Some(PointTable {
             sites,
             countdowns: vec![Cell::new(QUANTUM as u32); count].into(),
             states: [PointState { due: QUANTUM, drawn: u64::MAX, check: QUANTUM, checked: (0, 0) }]
@@ -192,7 +193,7 @@ impl Kernel {
             percent: if is_stale { FALLBACK_PERCENT } else { plan.percent },
             build,
             favour,
-            began: self.now(),
+            began: self.caller.now(),
             style: STYLES[favour as usize % STYLES.len()],
             held: 0,
             held_until: 0,
@@ -210,7 +211,9 @@ impl Kernel {
     }
 
     fn set_countdown(&mut self, point: usize, passes: u64) {
-        let (plan, Some(table)) = (&self.cluster.switches, &mut self.program.threads.points) else { return };
+        let (plan, Some(table)) = (&self.cluster.switches, &mut self.caller.process.threads.points) else {
+            return;
+        };
         let state = &mut table.states[point];
         if state.check == passes {
             state.check += QUANTUM + mix(passes) % QUANTUM_JITTER;
@@ -237,9 +240,9 @@ impl Kernel {
 
     /// Handles a countdown that has expired, and returns the switch that is due at this pass.
     fn expire(&mut self, point: usize, depth: usize) -> Option<ThreadSwitch> {
-        let (cluster, entropy, now) = (self.cluster.clone(), self.switch_entropy(), self.now());
+        let (cluster, entropy, now) = (self.cluster.clone(), self.switch_entropy(), self.caller.now());
         let (is_alone, table) =
-            (self.program.threads.is_alone() && !self.has_other_processes(), self.points());
+            (self.caller.process.threads.is_alone() && !self.has_other_processes(), self.points());
         let PointState { due: pass, drawn, .. } = table.states[point];
         let mut trigger = SwitchTrigger { point, pass, ..table.trigger };
         if depth != 0 && pass <= PASSES_BY_DEPTH {
@@ -276,17 +279,17 @@ impl Kernel {
             (pseudo::AFTER_SITE, _) => self.switch_if_pending(thread, 0),
             (pseudo::CYCLE, [is_unchanged, ..]) => self.hold_in_cycle(thread, is_unchanged != 0),
             (_, [site, stack_pointer, ..]) => {
-                let progress = (self.turn.number, self.space.clock().budget);
+                let progress = (self.caller.turn, self.caller.clock().budget);
                 let state = &mut self.points().states[site];
                 let is_check = state.due == state.check;
                 let made_no_call = is_check && std::mem::replace(&mut state.checked, progress) == progress;
-                let depth = self.space.stack_of(thread).end.wrapping_sub(stack_pointer);
+                let depth = self.caller.process.space.stack_of(thread).end.wrapping_sub(stack_pointer);
                 let switch = self.expire(site, depth);
                 if is_check && let Some(nanos) = self.busy_hold_at_site(thread, site, made_no_call) {
                     return self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos);
                 }
                 let Some(switch) = switch else { return Some(0) };
-                self.program.threads.get(thread).holds.pending = Some(switch);
+                self.caller.process.threads.get(thread).holds.pending = Some(switch);
                 if switch.is_after { Some(1) } else { self.switch_if_pending(thread, 0) }
             }
         }
@@ -295,10 +298,10 @@ impl Kernel {
     /// Counts a call as a pass. If a switch is due, the call is paused or the switch is left pending.
     pub(super) fn reach_call(&mut self, thread: usize, number: i64) {
         // A switch does not follow a call that had to wait.
-        self.program.threads.get(thread).holds.pending = None;
+        self.caller.process.threads.get(thread).holds.pending = None;
         // Other events end the thread or the run, and gain nothing from a switch.
         let is_point = matches!(number, 0..=pseudo::SPAWN | pseudo::THREAD_STARTED);
-        if !is_point || !self.space.is_counting(thread) {
+        if !is_point || !self.caller.process.space.is_counting(thread) {
             return;
         }
         let table = self.points();
@@ -308,16 +311,18 @@ impl Kernel {
             match self.expire(point, 0) {
                 Some(switch) if !switch.is_after => {
                     self.record_switch(thread, switch);
-                    self.pause(switch.hold);
+                    self.caller.pause(switch.hold);
                 }
-                switch => self.program.threads.get(thread).holds.pending = switch,
+                switch => self.caller.process.threads.get(thread).holds.pending = switch,
             }
         }
     }
 
     /// Returns `result`, unless a switch is pending. The thread continues later with that result then.
     pub(super) fn switch_if_pending(&mut self, thread: usize, result: i64) -> Option<i64> {
-        let Some(switch) = self.program.threads.get(thread).holds.pending.take() else { return Some(result) };
+        let Some(switch) = self.caller.process.threads.get(thread).holds.pending.take() else {
+            return Some(result);
+        };
         self.record_switch(thread, switch);
         // The result may be the request to run a handler, so no further signal is delivered.
         let held =
@@ -326,9 +331,9 @@ impl Kernel {
     }
 
     pub(super) fn hold_thread(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
-        self.call = CallState::default();
-        self.pause(nanos);
-        self.program.threads.get(thread).state = ThreadState::Waiting(call, self.call);
+        self.caller.call = CallState::default();
+        self.caller.pause(nanos);
+        self.caller.process.threads.get(thread).state = ThreadState::Waiting(call, self.caller.call);
         None
     }
 
@@ -336,7 +341,8 @@ impl Kernel {
         let (cluster, hold) = (self.cluster.clone(), Duration::from_nanos(switch.hold));
         self.narrate_switch(thread, hold);
         let Some(recorded) = &mut *cluster.switches.recorded.borrow_mut() else { return };
-        let (id, host) = (self.program.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
+        let (id, host) =
+            (self.caller.process.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
         let mut remark = format!(
             "preempt thread {id} `{}` of {host} for {hold:?}",
             self.thread_name(thread).escape_ascii()

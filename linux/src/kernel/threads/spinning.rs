@@ -94,7 +94,7 @@ impl Kernel {
         site: usize,
         made_no_call: bool,
     ) -> Option<u64> {
-        let (now, threads) = (self.now(), &mut self.program.threads);
+        let (now, threads) = (self.caller.now(), &mut self.caller.process.threads);
         if threads.is_alone() {
             return None;
         }
@@ -115,7 +115,7 @@ impl Kernel {
 
     /// Holds a thread whose state repeats. It certainly does nothing but wait, so the holds have no bound.
     pub(super) fn hold_in_cycle(&mut self, thread: usize, is_same_cycle: bool) -> Option<i64> {
-        let holds = &mut self.program.threads.get(thread).holds.busy;
+        let holds = &mut self.caller.process.threads.get(thread).holds.busy;
         if !is_same_cycle {
             holds.spinning = 0;
         }
@@ -125,7 +125,7 @@ impl Kernel {
 
     /// Returns the result of a wake of a futex, unless its caller is busy. That would take the lock again at once.
     pub(super) fn give_way_to_woken(&mut self, thread: usize, woken: i64) -> Option<i64> {
-        let holds = &mut self.program.threads.get(thread).holds.busy;
+        let holds = &mut self.caller.process.threads.get(thread).holds.busy;
         let Some(left) = holds.handovers.checked_sub(1) else { return Some(woken) };
         holds.handovers = left;
         let held = SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::HELD, &[woken as usize]) };

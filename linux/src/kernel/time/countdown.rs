@@ -53,8 +53,9 @@ impl Kernel {
         clock: i32,
         is_absolute: bool,
     ) -> CallResult<Countdown> {
-        let (period, time) = (self.get_duration(address, unit)?, self.get_duration(address + 16, unit)?);
-        let (page, follows_wall_clock) = (*self.space.clock(), is_absolute && is_wall(clock));
+        let (period, time) =
+            (self.caller.get_duration(address, unit)?, self.caller.get_duration(address + 16, unit)?);
+        let (page, follows_wall_clock) = (*self.caller.clock(), is_absolute && is_wall(clock));
         let due = match is_absolute {
             true if follows_wall_clock => time.saturating_sub_signed(page.wall_offset),
             true => time,
@@ -72,9 +73,9 @@ impl Kernel {
     /// Writes an `itimerspec` or an `itimerval`.
     pub(super) fn put_countdown(&mut self, address: usize, unit: u64, countdown: Countdown) -> CallResult {
         // Some time has passed since the timer was set, as on a real machine.
-        let left = countdown.left(self.now());
-        self.put_duration(address, countdown.period, unit)?;
-        self.put_duration(
+        let left = countdown.left(self.caller.now());
+        self.caller.put_duration(address, countdown.period, unit)?;
+        self.caller.put_duration(
             address + 16,
             if left > unit { left - 1 } else { left.next_multiple_of(unit) },
             unit,

@@ -9,6 +9,7 @@ use super::CallStop::{Errno, Refused, Wait};
 use super::arguments::{Address, CallArgument, Dependent, Vocabulary, choices, flags};
 use super::calls::calls;
 use super::{CallResult, Kernel, SystemCall};
+use crate::kernel::{Awaited, Caller};
 use crate::platform::function::sys_thread::ClockPage;
 use libc::*;
 
@@ -60,15 +61,15 @@ flags! {
 calls! { |kernel, _|
     /// Computation takes no simulated time. The clocks of processor time advance by 10 µs with each reading.
     SYS_clock_gettime(clock: AnyClock, to: Address) => {
-        let reading = if is_in_page(clock) { read_page(kernel.space.clock(), clock) } else { kernel.processor_time() };
-        kernel.put_duration(to, reading, NANO)
+        let reading = if is_in_page(clock) { read_page(kernel.caller.clock(), clock) } else { kernel.processor_time() };
+        kernel.caller.put_duration(to, reading, NANO)
     };
     /// The coarse clocks are as exact as the others.
-    SYS_clock_getres(_: AnyClock, to: Address) => if to == 0 { Ok(0) } else { kernel.put_duration(to, 1, NANO) };
+    SYS_clock_getres(_: AnyClock, to: Address) => if to == 0 { Ok(0) } else { kernel.caller.put_duration(to, 1, NANO) };
     SYS_gettimeofday(to: Address, zone: Address) => kernel.time_of_day(to, zone);
     SYS_time(to: Address) => {
-        let (seconds, _) = read_clock(kernel.space.clock(), CLOCK_REALTIME);
-        if to == 0 { Ok(seconds) } else { kernel.put(to, &seconds.to_ne_bytes()).map(|()| seconds) }
+        let (seconds, _) = read_clock(kernel.caller.clock(), CLOCK_REALTIME);
+        if to == 0 { Ok(seconds) } else { kernel.caller.put_value(to, seconds).map(|()| seconds) }
     };
     /// Programs have no privileges.
     SYS_clock_settime(clock: Dependent) => Err(Errno(if clock as i32 == CLOCK_REALTIME { EPERM } else { EINVAL }));
@@ -120,35 +121,15 @@ fn check_waitable(clock: i32) -> CallResult<()> {
     }
 }
 
-impl Kernel {
+impl Caller {
     /// The reading of the wall clock, in nanoseconds since 1970.
     pub(super) fn wall_clock(&mut self) -> i64 {
-        reading(self.space.clock(), CLOCK_REALTIME) as i64
-    }
-
-    /// Reads the program's processor time, in nanoseconds.
-    pub(super) fn processor_time(&mut self) -> u64 {
-        self.program.process.processor_time += PROCESSOR_STEP;
-        self.program.process.processor_time
+        reading(self.clock(), CLOCK_REALTIME) as i64
     }
 
     /// Returns the time that is left until a clock has this reading.
     pub(super) fn until(&mut self, clock: i32, due: u64) -> u64 {
-        due.saturating_sub(reading(self.space.clock(), clock))
-    }
-
-    /// Returns when a clock has this reading, even if it steps meanwhile.
-    pub(super) fn wait_until(&mut self, clock: i32, due: u64) -> CallResult<()> {
-        let left = self.until(clock, due);
-        let deadline = self.now().saturating_add(left);
-        self.call.deadline = Some(self.next_check(deadline, is_wall(clock)));
-        if left == 0 { Ok(()) } else { Err(Wait) }
-    }
-
-    /// Returns when the kernel needs a turn for a deadline on the monotonic clock.
-    fn next_check(&self, deadline: u64, follows_wall_clock: bool) -> u64 {
-        let may_step = follows_wall_clock && self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
-        if may_step { deadline.min(self.turn.began + STEP_CHECK) } else { deadline }
+        due.saturating_sub(reading(self.clock(), clock))
     }
 
     /// Reads a `timespec` or a `timeval` as nanoseconds.
@@ -170,6 +151,28 @@ impl Kernel {
         self.put(address, [nanos / SECOND, nanos % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
             .map(|()| 0)
     }
+}
+
+impl Kernel {
+    /// Reads the program's processor time, in nanoseconds.
+    pub(super) fn processor_time(&mut self) -> u64 {
+        self.caller.process.attributes.processor_time += PROCESSOR_STEP;
+        self.caller.process.attributes.processor_time
+    }
+
+    /// Returns when a clock has this reading, even if it steps meanwhile.
+    pub(super) fn wait_until(&mut self, awaited: Awaited, clock: i32, due: u64) -> CallResult<()> {
+        let left = self.caller.until(clock, due);
+        let deadline = self.caller.now().saturating_add(left);
+        self.caller.call.deadline = Some(self.next_check(deadline, is_wall(clock)));
+        if left == 0 { Ok(()) } else { Err(Wait(awaited)) }
+    }
+
+    /// Returns when the kernel needs a turn for a deadline on the monotonic clock.
+    fn next_check(&self, deadline: u64, follows_wall_clock: bool) -> u64 {
+        let may_step = follows_wall_clock && self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
+        if may_step { deadline.min(self.turn.began + STEP_CHECK) } else { deadline }
+    }
 
     /// Writes what is left of its timeout for a call that a signal interrupts, if it reports that.
     pub(super) fn put_time_left(&mut self, call: &SystemCall) -> CallResult {
@@ -180,29 +183,28 @@ impl Kernel {
             (libc::SYS_select, [.., to, _]) => (to, MICRO),
             _ => return Ok(0),
         };
-        let left = self.call.deadline.unwrap_or(0).saturating_sub(self.now());
-        if address == 0 { Ok(0) } else { self.put_duration(address, left, unit) }
+        let left = self.caller.call.deadline.unwrap_or(0).saturating_sub(self.caller.now());
+        if address == 0 { Ok(0) } else { self.caller.put_duration(address, left, unit) }
     }
 
     fn time_of_day(&mut self, to: usize, zone: usize) -> CallResult {
         if zone != 0 {
-            self.put(zone, &[0; 8])?;
+            self.caller.put(zone, &[0; 8])?;
         }
-        let reading = read_page(self.space.clock(), CLOCK_REALTIME);
-        if to == 0 { Ok(0) } else { self.put_duration(to, reading, MICRO) }
+        let reading = read_page(self.caller.clock(), CLOCK_REALTIME);
+        if to == 0 { Ok(0) } else { self.caller.put_duration(to, reading, MICRO) }
     }
 
     fn sleep(&mut self, clock: i32, flags: DeadlineFlags, time: usize) -> CallResult {
         check_waitable(clock)?;
-        let time = self.get_duration(time, NANO)?;
+        let time = self.caller.get_duration(time, NANO)?;
         if flags.has(TIMER_ABSTIME) {
-            self.wait_until(clock, time)?
+            self.wait_until(Awaited::Time, clock, time)?
         } else {
-            self.wait_at_most(Some(if self.runs_image() && time > 0 {
-                time.max(SHORTEST_SLEEP)
-            } else {
-                time
-            }))?
+            self.caller.wait_at_most(
+                Awaited::Time,
+                Some(if self.runs_image() && time > 0 { time.max(SHORTEST_SLEEP) } else { time }),
+            )?
         }
         Ok(0)
     }

@@ -30,41 +30,41 @@ flags! {
 
 calls! { |kernel, _|
     SYS_timerfd_create(clock: TimerFileClock, flags: TimerFileFlags) =>
-        kernel.open_object(ObjectKind::Timer(Countdown { clock: clock as i32, ..Countdown::default() }), flags.bits());
+        kernel.objects.open(&mut kernel.caller, ObjectKind::Timer(Countdown { clock: clock as i32, ..Countdown::default() }), flags.bits());
     SYS_timerfd_settime(fd: Fd, flags: TimerFileSetting, new: Address, old: Address) =>
         kernel.set_timer_file(fd, flags, new, old);
     SYS_timerfd_gettime(fd: Fd, to: Address) => {
-        let countdown = *kernel.timer_file(kernel.object_id(fd)?)?;
+        let countdown = *kernel.timer_file(kernel.caller.object_id(fd)?)?;
         kernel.put_countdown(to, NANO, countdown)
     };
     SYS_alarm(seconds: Unsigned) => Ok(kernel.set_alarm(seconds.into()) as i64);
     /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
     SYS_setitimer(which: IntervalTimer, new: Address, old: Address) => {
         let new = if new == 0 { Countdown::default() } else { kernel.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
-        let former = kernel.program.timers.interval(which).replace(new);
+        let former = kernel.caller.process.timers.interval(which).replace(new);
         if old == 0 { Ok(0) } else { kernel.put_countdown(old, MICRO, former) }
     };
     SYS_getitimer(which: IntervalTimer, to: Address) => {
-        let countdown = kernel.program.timers.interval(which).countdown;
+        let countdown = kernel.caller.process.timers.interval(which).countdown;
         kernel.put_countdown(to, MICRO, countdown)
     };
     /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
     SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.create_timer(clock, event, to);
     SYS_timer_settime(id: Signed, flags: DeadlineFlags, new: Address, old: Address) => {
-        let clock = kernel.program.timers.get(id)?.countdown.clock;
+        let clock = kernel.caller.process.timers.get(id)?.countdown.clock;
         let new = kernel.get_countdown(new, NANO, clock, flags.has(TIMER_ABSTIME))?;
-        let former = kernel.program.timers.get(id)?.replace(new);
+        let former = kernel.caller.process.timers.get(id)?.replace(new);
         kernel.expire_timers()?;
         if old == 0 { Ok(0) } else { kernel.put_countdown(old, NANO, former) }
     };
     SYS_timer_gettime(id: Signed, to: Address) => {
-        let countdown = kernel.program.timers.get(id)?.countdown;
+        let countdown = kernel.caller.process.timers.get(id)?.countdown;
         kernel.put_countdown(to, NANO, countdown)
     };
-    SYS_timer_getoverrun(id: Signed) => Ok(kernel.program.timers.get(id)?.overruns.into());
+    SYS_timer_getoverrun(id: Signed) => Ok(kernel.caller.process.timers.get(id)?.overruns.into());
     SYS_timer_delete(id: Signed) => {
-        kernel.program.timers.get(id)?;
-        kernel.program.timers.by_id.remove(&id);
+        kernel.caller.process.timers.get(id)?;
+        kernel.caller.process.timers.by_id.remove(&id);
         Ok(0)
     };
 }
@@ -114,18 +114,18 @@ impl SignalTimers {
 
 impl Kernel {
     fn timer_file(&mut self, id: ObjectId) -> CallResult<&mut Countdown> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Timer(countdown) => Ok(countdown),
             _ => Err(Errno(EINVAL)),
         }
     }
 
     fn set_timer_file(&mut self, fd: i32, flags: TimerFileSetting, new: usize, old: usize) -> CallResult {
-        let id = self.object_id(fd)?;
+        let id = self.caller.object_id(fd)?;
         let former = *self.timer_file(id)?;
         let new = self.get_countdown(new, NANO, former.clock, flags.has(TFD_TIMER_ABSTIME))?;
         *self.timer_file(id)? = Countdown { cancels_on_step: flags.has(TFD_TIMER_CANCEL_ON_SET), ..new };
-        self.edge(id);
+        self.objects.edge(id);
         if old == 0 { Ok(0) } else { self.put_countdown(old, NANO, former) }
     }
 
@@ -134,22 +134,22 @@ impl Kernel {
         if most < size_of::<u64>() {
             return Err(Errno(EINVAL));
         }
-        let (now, countdown) = (self.now(), self.timer_file(id)?);
+        let (now, countdown) = (self.caller.now(), self.timer_file(id)?);
         if !countdown.has_expired(now) {
             return Err(Errno(EAGAIN));
         }
         let (count, is_cancelled) = (countdown.consume(now), std::mem::take(&mut countdown.is_cancelled));
         // The next expiry is a new event for edge-triggered watches.
-        self.edge(id);
-        self.scratch.extend(count.to_ne_bytes());
+        self.objects.edge(id);
+        self.caller.scratch.extend(count.to_ne_bytes());
         if is_cancelled { Err(Errno(ECANCELED)) } else { Ok(()) }
     }
 
     /// Returns the seconds that were left, rounded, but not to zero.
     fn set_alarm(&mut self, seconds: u64) -> u64 {
-        let now = self.now();
+        let now = self.caller.now();
         let new = Countdown { due: (seconds > 0).then_some(now + seconds * SECOND), ..Countdown::default() };
-        let left = self.program.timers.interval(IntervalTimer::ITIMER_REAL).replace(new).left(now);
+        let left = self.caller.process.timers.interval(IntervalTimer::ITIMER_REAL).replace(new).left(now);
         (left.saturating_add(SECOND / 2) / SECOND).max(u64::from(left > 0))
     }
 
@@ -158,7 +158,7 @@ impl Kernel {
         if !counts_computation {
             check_waitable(clock)?;
         }
-        let id = self.program.timers.next_id;
+        let id = self.caller.process.timers.next_id;
         let mut signal = SentSignal {
             number: SIGALRM,
             code: SI_TIMER,
@@ -168,40 +168,41 @@ impl Kernel {
         };
         let mut notice = TimerNotice::SIGEV_SIGNAL;
         if event != 0 {
-            (signal.value, signal.number) = (self.get_word(event)?, self.get_u32(event + 8)? as i32);
-            notice = TimerNotice::decode(self.get_u32(event + 12)? as usize)?;
+            (signal.value, signal.number) =
+                (self.caller.get_word(event)?, self.caller.get_u32(event + 8)? as i32);
+            notice = TimerNotice::decode(self.caller.get_u32(event + 12)? as usize)?;
         }
         let signal = match notice {
             TimerNotice::SIGEV_NONE => None,
             _ if !(1..=SIGRTMAX()).contains(&signal.number) => return Err(Errno(EINVAL)),
             TimerNotice::SIGEV_SIGNAL => Some(signal),
             TimerNotice::SIGEV_THREAD_ID => {
-                let thread_id = self.get_u32(event + 16)? as i32;
-                self.program.threads.by_id(thread_id).or(Err(Errno(EINVAL)))?;
+                let thread_id = self.caller.get_u32(event + 16)? as i32;
+                self.caller.process.threads.by_id(thread_id).or(Err(Errno(EINVAL)))?;
                 Some(SentSignal { thread_id: Some(thread_id), ..signal })
             }
         };
         let signal = signal.filter(|_| !counts_computation);
-        self.put(to, &id.to_ne_bytes())?;
+        self.caller.put_value(to, id)?;
         let countdown = Countdown { clock, ..Countdown::default() };
-        self.program.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
-        self.program.timers.next_id += 1;
+        self.caller.process.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
+        self.caller.process.timers.next_id += 1;
         Ok(0)
     }
 
     /// Sends the signals of the timers that have expired, which may end the program.
     #[inline]
     pub(in crate::kernel) fn expire_timers(&mut self) -> CallResult<()> {
-        if self.program.timers.by_id.is_empty() { Ok(()) } else { self.signal_expired_timers() }
+        if self.caller.process.timers.by_id.is_empty() { Ok(()) } else { self.signal_expired_timers() }
     }
 
     fn signal_expired_timers(&mut self) -> CallResult<()> {
-        let now = self.now();
+        let now = self.caller.now();
         while let Some((id, timer)) =
-            self.program.timers.by_id.iter_mut().find(|(_, timer)| timer.countdown.has_expired(now))
+            self.caller.process.timers.by_id.iter_mut().find(|(_, timer)| timer.countdown.has_expired(now))
         {
             let count = i32::try_from(timer.countdown.consume(now)).unwrap_or(i32::MAX);
-            if let Some(pending) = self.program.signals.pending_of_timer(*id) {
+            if let Some(pending) = self.caller.process.signals.pending_of_timer(*id) {
                 timer.overruns = timer.overruns.saturating_add(count);
                 pending.origin[1] = timer.overruns;
             } else if let Some(mut signal) = timer.signal {
@@ -222,10 +223,10 @@ impl Kernel {
     /// Moves the timers that were set to a reading of the wall clock, which has stepped.
     pub(in crate::kernel) fn follow_clock_step(&mut self, step: i64) {
         let parked = self.program.processes.parked.iter_mut().map(|other| &mut other.timers);
-        for timers in parked.chain([&mut self.program.timers]) {
+        for timers in parked.chain([&mut self.caller.process.timers]) {
             timers.by_id.values_mut().for_each(|timer| timer.countdown.follow_step(step));
         }
-        for id in self.program.descriptors.active.clone() {
+        for id in self.objects.active.clone() {
             if let Ok(countdown) = self.timer_file(id) {
                 countdown.follow_step(step);
             }

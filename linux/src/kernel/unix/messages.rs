@@ -101,15 +101,15 @@ impl Kernel {
             match control.kind {
                 SCM_RIGHTS if message.rights.len() + words.len() <= MOST_RIGHTS => {
                     for fd in words {
-                        let id = self.path_object_id(fd as i32)?;
-                        if matches!(self.object(id)?.kind, ObjectKind::Ring(_)) {
+                        let id = self.caller.path_object_id(fd as i32)?;
+                        if matches!(self.objects.get(id)?.kind, ObjectKind::Ring(_)) {
                             return Err(Errno(EINVAL));
                         }
                         message.rights.push(id);
                     }
                 }
                 SCM_CREDENTIALS if control.data.len() == size_of::<ucred>() => {
-                    if words.ne(credentials_of(self.process_id())) {
+                    if words.ne(credentials_of(self.caller.process.id())) {
                         return Err(Errno(EPERM));
                     }
                     message.has_credentials = true;
@@ -136,7 +136,7 @@ impl Kernel {
         outgoing: &OutgoingMessage,
         mut first: UnixMessage,
     ) -> CallResult {
-        let (length, socket) = (self.length_of(outgoing.buffers)?, self.unix(id)?);
+        let (length, socket) = (self.caller.length_of(outgoing.buffers)?, self.unix(id)?);
         let peer = match (socket.peer, outgoing.to.as_ref().filter(|to| !to.is_empty())) {
             (Some(_), Some(_)) => return Err(Errno(EISCONN)),
             (None, Some(_)) => return Err(Errno(EOPNOTSUPP)),
@@ -151,9 +151,9 @@ impl Kernel {
         // Two segments always fit into the buffer, and the last one may exceed it.
         let segment = LONGEST_SEGMENT.min(limit / 2 - 2 * DATAGRAM_RESERVE);
         let most = limit.saturating_sub(socket.charged) + segment;
-        let gathered = self.gather(outgoing.buffers, most)?;
+        let gathered = self.caller.gather(outgoing.buffers, most)?;
         while sent < gathered && self.unix(id)?.charged < limit {
-            let bytes = self.scratch[sent..gathered.min(sent + segment)].to_vec();
+            let bytes = self.caller.scratch[sent..gathered.min(sent + segment)].to_vec();
             sent += bytes.len();
             self.enqueue_unix(id, peer, UnixMessage { bytes, ..std::mem::take(&mut first) })?;
         }
@@ -166,7 +166,7 @@ impl Kernel {
         outgoing: &OutgoingMessage,
         message: UnixMessage,
     ) -> CallResult {
-        let (length, socket) = (self.length_of(outgoing.buffers)?, self.unix(id)?);
+        let (length, socket) = (self.caller.length_of(outgoing.buffers)?, self.unix(id)?);
         socket.options.report_error()?;
         if length > socket.options.send_buffer - DATAGRAM_RESERVE {
             return Err(Errno(EMSGSIZE));
@@ -193,15 +193,15 @@ impl Kernel {
             }
             return Err(Errno(EAGAIN));
         }
-        self.gather(outgoing.buffers, length)?;
-        self.enqueue_unix(id, to, UnixMessage { bytes: self.scratch.clone(), ..message })?;
+        self.caller.gather(outgoing.buffers, length)?;
+        self.enqueue_unix(id, to, UnixMessage { bytes: self.caller.scratch.clone(), ..message })?;
         Ok(length as i64)
     }
 
     fn enqueue_unix(&mut self, from: ObjectId, to: ObjectId, mut message: UnixMessage) -> CallResult<()> {
-        message.rights.iter().for_each(|id| self.retain(*id));
-        message.sent_at = self.wall_clock();
-        message.sender_process = self.process_id();
+        message.rights.iter().for_each(|id| self.objects.retain(*id));
+        message.sent_at = self.caller.wall_clock();
+        message.sender_process = self.caller.process.id();
         let sender = self.unix(from)?;
         sender.charged += cost(message.bytes.len(), sender.options.kind);
         (message.sender, message.sender_path) = (from, sender.path.clone());
@@ -211,7 +211,7 @@ impl Kernel {
         let receiver = self.unix(to)?;
         message.has_credentials |= receiver.passes_credentials();
         receiver.received.push_back(message);
-        self.wake(to, READABLE);
+        self.objects.wake(to, READABLE);
         Ok(())
     }
 
@@ -220,7 +220,7 @@ impl Kernel {
         if let Ok(sender) = self.unix(message.sender) {
             sender.charged -= cost(message.bytes.len(), sender.options.kind);
             if sender.has_room() {
-                self.wake(message.sender, WRITABLE);
+                self.objects.wake(message.sender, WRITABLE);
             }
         }
         message.rights.iter().for_each(|id| self.release(*id));
@@ -233,7 +233,7 @@ impl Kernel {
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let may_wait = !flags.has(MSG_DONTWAIT) && !self.object(id)?.is_nonblocking;
+        let may_wait = !flags.has(MSG_DONTWAIT) && !self.objects.get(id)?.is_nonblocking;
         let (socket, only_peeks) = (self.unix(id)?, flags.has(MSG_PEEK));
         match socket.options.kind {
             SOCK_STREAM if socket.peer.is_none() || flags.has(MSG_OOB) => return Err(Errno(EINVAL)),
@@ -265,7 +265,7 @@ impl Kernel {
         most: usize,
         only_peeks: bool,
     ) -> CallResult<Vec<ObjectId>> {
-        let (mut bytes, mut rights) = (std::mem::take(&mut self.scratch), Vec::new());
+        let (mut bytes, mut rights) = (std::mem::take(&mut self.caller.scratch), Vec::new());
         let socket = self.unix(id)?;
         let is_stream = socket.options.kind == SOCK_STREAM;
         let reported = socket.passes_credentials().then(|| socket.received[index].credentials());
@@ -292,24 +292,25 @@ impl Kernel {
         }
         socket.move_peek_offset(if only_peeks { bytes.len().min(most) } else { bytes.len() }, only_peeks);
         if only_peeks {
-            rights.iter().for_each(|id| self.retain(*id));
+            rights.iter().for_each(|id| self.objects.retain(*id));
         } else if !socket.blocked_senders.is_empty() {
             std::mem::take(&mut socket.blocked_senders)
                 .into_iter()
-                .for_each(|sender| self.wake(sender, WRITABLE));
+                .for_each(|sender| self.objects.wake(sender, WRITABLE));
         }
         for _ in 0..finished {
             let message = self.unix(id)?.received.pop_front().expect("it has just been read");
             self.free_message(message);
         }
-        self.scratch = bytes;
+        self.caller.scratch = bytes;
         Ok(rights)
     }
 
     /// Gives descriptors to as many objects as the control buffer and the limit of descriptors allow.
     fn install_rights(&mut self, rights: &[ObjectId], closes_on_exec: bool, to: &mut ReceivedMessage) {
         let fitting = rights.iter().take(to.control_room() / size_of::<i32>());
-        let installed = fitting.map_while(|id| self.add_descriptor(*id, 0, closes_on_exec).ok());
+        let installed = fitting
+            .map_while(|id| self.objects.add_descriptor(&mut self.caller, *id, 0, closes_on_exec).ok());
         let descriptors: Vec<_> = installed.map(|fd| (fd as i32).to_ne_bytes()).collect();
         if !descriptors.is_empty() {
             to.push_control(SOL_SOCKET, SCM_RIGHTS, descriptors.as_flattened());

@@ -13,6 +13,7 @@ use super::files::InodeId;
 use super::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use super::sockets::{EncodedAddress, SocketOperations, SocketOptions, SocketType, decode_socket_type};
 use super::{CallResult, Kernel};
+use crate::kernel::Awaited;
 use libc::*;
 use messages::UnixMessage;
 use std::collections::VecDeque;
@@ -137,14 +138,14 @@ fn encode_path(path: &[u8]) -> EncodedAddress {
 
 impl Kernel {
     fn unix(&mut self, id: ObjectId) -> CallResult<&mut UnixSocket> {
-        match &mut self.object(id)?.kind {
+        match &mut self.objects.get(id)?.kind {
             ObjectKind::Unix(socket) => Ok(socket),
             _ => Err(Errno(ENOTSOCK)),
         }
     }
 
     fn unix_peer(&self, socket: &UnixSocket) -> Option<&UnixSocket> {
-        match &self.peek_object(socket.peer?)?.kind {
+        match &self.objects.peek(socket.peer?)?.kind {
             ObjectKind::Unix(peer) => Some(peer),
             _ => None,
         }
@@ -156,21 +157,25 @@ impl Kernel {
     }
 
     pub(super) fn unix_socket(&mut self, kind: SocketType, protocol: usize, flags: i32) -> CallResult {
-        self.open_object(ObjectKind::Unix(UnixSocket::new(check_type(kind, protocol)?, None)), flags)
+        self.objects.open(
+            &mut self.caller,
+            ObjectKind::Unix(UnixSocket::new(check_type(kind, protocol)?, None)),
+            flags,
+        )
     }
 
     fn socket_pair(&mut self, domain: i32, kind: usize, protocol: usize, to: usize) -> CallResult {
         let (kind, flags) = decode_socket_type(kind)?;
-        self.put_free_pair(to)?;
+        self.caller.put_free_pair(to)?;
         let kind = match domain {
             AF_UNIX => check_type(kind, protocol)?,
             AF_INET | AF_INET6 => return Err(Errno(EOPNOTSUPP)),
             _ => return Err(Errno(EAFNOSUPPORT)),
         };
-        for peer in [self.next_object_id() + 1, self.next_object_id()] {
+        for peer in [self.objects.next_id() + 1, self.objects.next_id()] {
             let mut end = UnixSocket::new(kind, Some(peer));
-            end.remote.process = Some(self.process_id());
-            self.open_object(ObjectKind::Unix(end), flags.bits())?;
+            end.remote.process = Some(self.caller.process.id());
+            self.objects.open(&mut self.caller, ObjectKind::Unix(end), flags.bits())?;
         }
         Ok(0)
     }
@@ -189,7 +194,7 @@ impl Kernel {
             [0, ..] => (UnixName::Abstract(kind, path.to_vec()), path.to_vec()),
             _ => (UnixName::File(self.create_socket_file(path)?), [path, &[0]].concat()),
         };
-        if *self.program.descriptors.unix_names.entry(name.clone()).or_insert(id) != id {
+        if *self.objects.unix_names.entry(name.clone()).or_insert(id) != id {
             return Err(Errno(EADDRINUSE));
         }
         let socket = self.unix(id)?;
@@ -217,7 +222,7 @@ impl Kernel {
         if self.unix(from)?.passes_credentials() {
             self.autobind(from)?;
         }
-        let found = *self.program.descriptors.unix_names.get(&name).ok_or(Errno(ECONNREFUSED))?;
+        let found = *self.objects.unix_names.get(&name).ok_or(Errno(ECONNREFUSED))?;
         if self.unix(found)?.options.kind == kind { Ok(found) } else { Err(Errno(EPROTOTYPE)) }
     }
 
@@ -230,8 +235,8 @@ impl Kernel {
             return Err(Errno(EINVAL));
         }
         (socket.options.is_listening, socket.backlog) = (true, backlog);
-        self.unix(id)?.remote.process = Some(self.process_id());
-        self.turn.has_changed = true;
+        self.unix(id)?.remote.process = Some(self.caller.process.id());
+        self.objects.notify(Awaited::Backlog);
         Ok(())
     }
 
@@ -239,7 +244,7 @@ impl Kernel {
         if !self.unix(id)?.has_connections() {
             return self.connect_unix_datagrams(id, address);
         }
-        let (found, second) = (self.find_unix(id, address)?, self.next_object_id());
+        let (found, second) = (self.find_unix(id, address)?, self.objects.next_id());
         let listener = self.unix(found)?;
         if !listener.options.is_listening || listener.is_read_shut {
             return Err(Errno(ECONNREFUSED));
@@ -251,7 +256,7 @@ impl Kernel {
         end.path.clone_from(&listener.path);
         end.options.store(SOL_SOCKET, SO_PASSCRED, listener.passes_credentials().into());
         let server = listener.remote.process;
-        end.remote.process = Some(self.process_id());
+        end.remote.process = Some(self.caller.process.id());
         let socket = self.unix(id)?;
         if socket.peer.is_some() || socket.options.is_listening {
             return Err(Errno(if socket.peer.is_some() { EISCONN } else { EINVAL }));
@@ -259,10 +264,10 @@ impl Kernel {
         (socket.peer, socket.remote.path, end.remote.path) =
             (Some(second), end.path.clone(), socket.path.clone());
         socket.remote.process = server;
-        self.create_object(ObjectKind::Unix(end), 0);
-        self.retain(second);
+        self.objects.create(&self.caller, ObjectKind::Unix(end), 0);
+        self.objects.retain(second);
         self.unix(found)?.pending.push_back(second);
-        self.wake(found, READABLE);
+        self.objects.wake(found, READABLE);
         Ok(())
     }
 
@@ -287,15 +292,15 @@ impl Kernel {
             std::mem::take(&mut socket.received).into_iter().for_each(|message| self.free_message(message));
             if let Some(other) = self.unix(former).ok().filter(|other| other.peer == Some(id)) {
                 other.options.error = Some(ECONNRESET);
-                self.edge(former);
+                self.objects.edge(former);
             }
         }
         Ok(())
     }
 
     fn accept_unix(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
-        self.check_free_descriptor()?;
-        let is_nonblocking = self.object(id)?.is_nonblocking;
+        self.caller.check_free_descriptor()?;
+        let is_nonblocking = self.objects.get(id)?.is_nonblocking;
         let listener = self.unix(id)?;
         let end = match listener.pending.pop_front() {
             Some(end) => end,
@@ -305,10 +310,10 @@ impl Kernel {
             }
             None => return Err(Errno(EINVAL)),
         };
-        self.object(end)?.is_nonblocking = flags & SOCK_NONBLOCK != 0;
-        let fd = self.add_descriptor(end, 0, flags & SOCK_CLOEXEC != 0)?;
+        self.objects.get(end)?.is_nonblocking = flags & SOCK_NONBLOCK != 0;
+        let fd = self.objects.add_descriptor(&mut self.caller, end, 0, flags & SOCK_CLOEXEC != 0)?;
         self.release(end);
-        self.turn.has_changed = true;
+        self.objects.notify(Awaited::Backlog);
         Ok((fd, self.unix_address(end, true)?))
     }
 
@@ -325,7 +330,7 @@ impl Kernel {
         if let Ok(socket) = self.unix(id) {
             socket.is_read_shut |= reading;
             socket.is_write_shut |= writing;
-            self.edge(id);
+            self.objects.edge(id);
         }
     }
 
@@ -338,8 +343,11 @@ impl Kernel {
     }
 
     pub(super) fn close_unix(&mut self, socket: UnixSocket) {
+        if socket.options.is_listening {
+            self.objects.notify(Awaited::Backlog);
+        }
         if let Some(name) = &socket.name {
-            self.program.descriptors.unix_names.remove(name);
+            self.objects.unix_names.remove(name);
         }
         if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
             if !socket.received.is_empty() {
@@ -354,7 +362,7 @@ impl Kernel {
             self.release(end);
         }
         socket.received.into_iter().for_each(|message| self.free_message(message));
-        socket.blocked_senders.into_iter().for_each(|sender| self.wake(sender, WRITABLE));
+        socket.blocked_senders.into_iter().for_each(|sender| self.objects.wake(sender, WRITABLE));
     }
 
     fn reset_unix(&mut self, id: ObjectId) {

@@ -28,7 +28,7 @@ impl AddressSpace {
         self.mappings.enter();
         // SAFETY: neither value owns anything, and the frames lie on the thread's stack.
         unsafe {
-            let fiber = self.fibers[thread].read();
+            let fiber = self.function.borrow_mut().fibers[thread].read();
             let memory = if shares_memory {
                 let lowest = fiber.registers.stack;
                 let length = fiber.trapped_stack.min(fiber.stack.end).saturating_sub(lowest);
@@ -55,7 +55,7 @@ impl AddressSpace {
                     *(*self.loader).statics.of(Statics::FIRST_NODE + self.node) = statics;
                 }
             }
-            self.fibers[thread].write(fiber);
+            self.function.borrow_mut().fibers[thread].write(fiber);
         }
     }
 }

@@ -74,7 +74,7 @@ impl AddressSpace {
     /// Calls `visitor` on the stack of a thread that is suspended in a call, with the simulator's thread-local storage.
     fn on_stack_of(&mut self, thread: usize, visitor: &mut dyn FnMut()) {
         self.mappings.enter();
-        let fiber = self.fibers[thread];
+        let fiber = self.function.borrow_mut().fibers[thread];
         // SAFETY: the thread runs nothing but the visitor, which it has removed again when the switch returns.
         unsafe {
             let simulator = &raw mut (*self.loader).control.simulator;

@@ -8,7 +8,7 @@ use super::image::{FileChange, PageVersion};
 use super::{FileStore, PAGE, SECTOR, pages_of};
 use crate::kernel::files::names::ChangeStamp;
 use crate::kernel::files::{InodeId, NodeFiles};
-use crate::kernel::{CallStop, Kernel};
+use crate::kernel::{Awaited, CallStop, Kernel};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Completion, DeviceId, Durability, Failure, OperationId, Step};
 use std::collections::{BTreeMap, VecDeque};
@@ -161,9 +161,9 @@ impl Kernel {
             files.range_mut(request.inodes()).for_each(|(_, file)| file.is_writing_back = true);
         }
         disk.tickets += 1;
-        self.call.ticket = Some(disk.tickets);
-        disk.waiting.push_back((task, self.call.ticket));
-        CallStop::Wait
+        self.caller.call.ticket = Some(disk.tickets);
+        disk.waiting.push_back((task, self.caller.call.ticket));
+        CallStop::Wait(Awaited::Disk)
     }
 
     /// Starts the next task, if the disk is idle.

@@ -79,7 +79,8 @@ pub(super) fn load(kernel: &mut Kernel) -> String {
 
 /// Returns `/proc/stat`. Computation takes no simulated time, so the processors were always idle.
 pub(super) fn activity(kernel: &mut Kernel) -> String {
-    let (idle, booted) = (kernel.now() / CLOCK_TICK, i128::from(kernel.space.clock().wall_offset) / SECOND);
+    let (idle, booted) =
+        (kernel.caller.now() / CLOCK_TICK, i128::from(kernel.caller.clock().wall_offset) / SECOND);
     let each: String =
         (0..PROCESSORS).map(|number| format!("cpu{number} 0 0 0 {idle} 0 0 0 0 0 0\n")).collect();
     let all = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * PROCESSORS);
@@ -87,7 +88,7 @@ pub(super) fn activity(kernel: &mut Kernel) -> String {
 }
 
 pub(super) fn uptime(kernel: &mut Kernel) -> String {
-    let [up, idle] = [1, PROCESSORS].map(|factor| factor * kernel.now() / CLOCK_TICK);
+    let [up, idle] = [1, PROCESSORS].map(|factor| factor * kernel.caller.now() / CLOCK_TICK);
     format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
 }
 

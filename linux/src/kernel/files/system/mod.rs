@@ -44,7 +44,7 @@ const fn link(path: &'static str) -> InodeKind {
 }
 
 /// The inodes that the kernel refers to, which are the first of [`TREE`].
-pub(super) const HOME: InodeId = 1;
+pub(in crate::kernel) const HOME: InodeId = 1;
 const DESCRIPTORS: InodeId = 2;
 const TASKS: InodeId = 3;
 pub(super) const SHARED_MEMORY: InodeId = 4;
@@ -125,10 +125,16 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/proc/version", of_node(|_| format!("Linux version {RELEASE} (seedfast) #1 SMP\n"))),
     ("/proc/1000", Directory),
     ("/proc/1000/cgroup", text("0::/\n")),
-    ("/proc/1000/cmdline", of_node(|kernel| kernel.space.launch().arguments.join("\0") + "\0")),
+    (
+        "/proc/1000/cmdline",
+        of_node(|kernel| kernel.caller.process.space.launch().arguments.join("\0") + "\0"),
+    ),
     ("/proc/1000/comm", of_main_thread(process::name)),
     ("/proc/1000/cwd", Link(LinkTarget::WorkingDirectory)),
-    ("/proc/1000/environ", of_node(|kernel| kernel.space.launch().environment.join("\0") + "\0")),
+    (
+        "/proc/1000/environ",
+        of_node(|kernel| kernel.caller.process.space.launch().environment.join("\0") + "\0"),
+    ),
     ("/proc/1000/exe", Link(LinkTarget::Executable)),
     ("/proc/1000/limits", of_node(process::limits)),
     ("/proc/1000/maps", of_node(process::maps)),
@@ -261,7 +267,7 @@ impl Kernel {
     fn update_directory(&mut self, directory: InodeId) {
         match directory {
             DESCRIPTORS => {
-                for (fd, _) in self.open_descriptors().collect::<Vec<_>>() {
+                for (fd, _) in self.caller.open_descriptors().collect::<Vec<_>>() {
                     self.files.add_process_entry(
                         directory,
                         fd,
@@ -295,21 +301,23 @@ impl Kernel {
             FIRST_TASK.. => {
                 process::thread_ids(self).contains(&(((inode - FIRST_TASK) / INODES_PER_TASK) as i32))
             }
-            FIRST_DESCRIPTOR..FIRST_TASK => self.path_object_id((inode - FIRST_DESCRIPTOR) as i32).is_ok(),
+            FIRST_DESCRIPTOR..FIRST_TASK => {
+                self.caller.path_object_id((inode - FIRST_DESCRIPTOR) as i32).is_ok()
+            }
             _ => true,
         }
     }
 
     /// A process sees only itself in `/proc`, in the directory that is stored under the id of the first.
     fn stored_name<'a>(&self, directory: InodeId, name: &'a [u8]) -> &'a [u8] {
-        if i64::from(self.process_id()) == PROCESS_ID
+        if i64::from(self.caller.process.id()) == PROCESS_ID
             || TREE.get(directory).is_none_or(|(path, _)| *path != "/proc")
         {
             return name;
         }
         match name {
             b"1000" => b"",
-            _ if name == b"self" || name == self.process_id().to_string().as_bytes() => b"1000",
+            _ if name == b"self" || name == self.caller.process.id().to_string().as_bytes() => b"1000",
             _ => name,
         }
     }
@@ -329,7 +337,7 @@ impl Kernel {
     /// Returns the thread that a write to a file renames, which is how glibc names another thread.
     pub(super) fn thread_named_by(&self, inode: InodeId) -> Option<usize> {
         let index = inode.checked_sub(FIRST_TASK).filter(|index| index % INODES_PER_TASK == NAME_FILE)?;
-        self.program.threads.by_id((index / INODES_PER_TASK) as i32).ok()
+        self.caller.process.threads.by_id((index / INODES_PER_TASK) as i32).ok()
     }
 
     /// Writes the current contents of a file, if it is a generated one.
@@ -338,7 +346,7 @@ impl Kernel {
             Generated(FileGenerator::Text(text)) => text.to_owned(),
             Generated(FileGenerator::OfNode(generate)) => generate(self),
             Generated(FileGenerator::OfThread(generate, _)) if inode < FIRST_TASK => {
-                generate(self, self.process_id())
+                generate(self, self.caller.process.id())
             }
             Generated(FileGenerator::OfThread(generate, thread)) => generate(self, thread),
             _ => return,
@@ -348,7 +356,7 @@ impl Kernel {
 
     /// Returns the inode of the process's executable. That of a function is the test, from which backtraces take names.
     pub(super) fn executable(&mut self) -> Option<InodeId> {
-        if let Some(image) = &self.space.image {
+        if let Some(image) = &self.caller.process.space.image {
             return Some(image.inode);
         }
         if !self.files.inodes.contains_key(&EXECUTABLE) {

@@ -30,7 +30,8 @@ const LIMITS: [(&str, &str); 16] = [
 
 pub(super) fn thread_ids(kernel: &Kernel) -> Vec<i32> {
     kernel
-        .program
+        .caller
+        .process
         .threads
         .records()
         .filter(|(_, record)| record.is_running())
@@ -39,20 +40,21 @@ pub(super) fn thread_ids(kernel: &Kernel) -> Vec<i32> {
 }
 
 fn virtual_size(kernel: &Kernel) -> u64 {
-    RESIDENT + kernel.space.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
+    RESIDENT
+        + kernel.caller.process.space.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
 }
 
 pub(super) fn name(kernel: &mut Kernel, id: i32) -> String {
-    let name = kernel.program.threads.by_id(id).map_or(&[][..], |thread| kernel.thread_name(thread));
+    let name = kernel.caller.process.threads.by_id(id).map_or(&[][..], |thread| kernel.thread_name(thread));
     format!("{}\n", String::from_utf8_lossy(name))
 }
 
 pub(super) fn stat(kernel: &mut Kernel, id: i32) -> String {
     let (name, ticks, threads) =
         (name(kernel, id), kernel.processor_time() / CLOCK_TICK, thread_ids(kernel).len());
-    let ProcessIds { parent, group, session, .. } = kernel.program.process.ids;
+    let ProcessIds { parent, group, session, .. } = kernel.caller.process.attributes.ids;
     let (size, resident, limit) =
-        (virtual_size(kernel), RESIDENT / PAGE as u64, kernel.soft_limit(RLIMIT_RSS));
+        (virtual_size(kernel), RESIDENT / PAGE as u64, kernel.caller.soft_limit(RLIMIT_RSS));
     format!(
         "{id} ({}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0 {threads} 0 0 {size} {resident} {limit}{}\n",
         name.trim_end(),
@@ -66,8 +68,9 @@ pub(super) fn memory(kernel: &mut Kernel) -> String {
 }
 
 pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
-    let (name, umask, ids) = (name(kernel, id), kernel.program.files.umask, format!("\t{USER_ID}").repeat(4));
-    let ProcessIds { own, parent, .. } = kernel.program.process.ids;
+    let (name, umask, ids) =
+        (name(kernel, id), kernel.caller.process.umask, format!("\t{USER_ID}").repeat(4));
+    let ProcessIds { own, parent, .. } = kernel.caller.process.attributes.ids;
     let (size, locked) = (virtual_size(kernel), kernel.locked_memory(&MAPPED) as u64);
     let memory =
         [("Peak", size), ("Size", size), ("Lck", locked), ("HWM", RESIDENT), ("RSS", RESIDENT), ("Swap", 0)];
@@ -78,9 +81,9 @@ pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
         "Name:\t{name}Umask:\t{umask:04o}\nState:\tR (running)\nTgid:\t{own}\nPid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\n\
          Uid:{ids}\nGid:{ids}\nFDSize:\t{}\nGroups:\t\n{memory}Threads:\t{}\nSigQ:\t0/{}\n{sets}\
          Cpus_allowed:\t3\nCpus_allowed_list:\t0-1\n",
-        kernel.program.descriptors.capacity(),
+        kernel.caller.process.descriptors.capacity(),
         thread_ids(kernel).len(),
-        kernel.soft_limit(RLIMIT_SIGPENDING),
+        kernel.caller.soft_limit(RLIMIT_SIGPENDING),
     )
 }
 
@@ -90,6 +93,7 @@ pub(super) fn limits(kernel: &mut Kernel) -> String {
     };
     let rows = (0..).zip(LIMITS).map(|(resource, (name, unit))| {
         let [soft, hard] = kernel
+            .caller
             .limits(resource)
             .map(|limit| if limit == RLIM_INFINITY { "unlimited".into() } else { limit.to_string() });
         row(&format!("Max {name}"), &soft, &hard, unit)
@@ -99,10 +103,12 @@ pub(super) fn limits(kernel: &mut Kernel) -> String {
 
 /// Lists the heap, the main stack, the program's own mappings, and the executable under a path that backtraces can open.
 pub(super) fn maps(kernel: &mut Kernel) -> String {
-    let fixed = [kernel.space.heap_range(), kernel.space.stack_of(0)].into_iter().zip(["[heap]", "[stack]"]);
+    let fixed = [kernel.caller.process.space.heap_range(), kernel.caller.process.space.stack_of(0)]
+        .into_iter()
+        .zip(["[heap]", "[stack]"]);
     let fixed = fixed
         .map(|(range, name)| format!("{:x}-{:x} rw-p 00000000 00:00 0 {name}\n", range.start, range.end));
-    let own = kernel.space.mappings.regions().map(|region| {
+    let own = kernel.caller.process.space.mappings.regions().map(|region| {
         let letters = [(PROT_READ, "r"), (PROT_WRITE, "w"), (PROT_EXEC, "x")];
         let access =
             letters.map(|(bit, letter)| if region.protection & bit != 0 { letter } else { "-" }).concat();
@@ -123,7 +129,7 @@ pub(super) fn maps(kernel: &mut Kernel) -> String {
     if kernel.runs_image() {
         return own.collect();
     }
-    let (code, number) = (kernel.space.executable_extent(), inode_number(super::EXECUTABLE));
+    let (code, number) = (kernel.caller.process.space.executable_extent(), inode_number(super::EXECUTABLE));
     let executable = format!("{:x}-{:x} r-xp 00000000 08:01 {number} /proc/self/exe\n", code.start, code.end);
     fixed.chain(own).chain([executable]).collect()
 }
