@@ -1,20 +1,12 @@
 //! The date on which a run begins.
 
 use crate::Cluster;
+use crate::kernel::settings::RunCalendar;
 use seedfast_sim::{Fault, Schedule, WALL_EPOCH};
 use std::time::UNIX_EPOCH;
 
 /// The beginning of the year 2200 in seconds. Later dates leave too little room in 64 bits of nanoseconds.
 const LATEST: u64 = 7_258_118_400;
-
-/// What the kernels know about the wall clocks of a run.
-#[derive(Default)]
-pub(crate) struct RunCalendar {
-    /// What they add to the world's wall clocks, in nanoseconds.
-    pub(crate) offset: i64,
-    /// Whether the schedule steps any of them.
-    pub(crate) has_steps: bool,
-}
 
 impl Cluster {
     /// Sets the wall clocks at the beginning of a run, in UTC: `"2027-03-01"` or `"2027-03-01T23:59:55Z"`. The default is

@@ -2,19 +2,18 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
-use crate::kernel::file_system::FileSystem;
+use crate::kernel::file_system::{CrashRules, FileSystem};
+use crate::kernel::settings::crashes::AimedCrash;
 use crate::platform::function::sys_start::ProgramMain;
 use seedfast_harness::sampler::generic::FaultMix;
 use seedfast_harness::sampler::{Draw, Draws};
 use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::process::Termination;
 
 /// The probability that a seed with crashes has one in a first start, and that a crash has one in its recovery.
 const FIRST_START_PERCENT: u64 = 40;
 const RECOVERY_PERCENT: u64 = 30;
-const NEXT_START: &str = " in the next start";
 
 /// The settings of a cluster that concern crashes.
 #[derive(Default)]
@@ -26,42 +25,10 @@ pub(crate) struct CrashSettings {
     pub(crate) audits: BTreeMap<&'static str, ProgramMain>,
 }
 
-/// A command of a schedule, such as `kill after 3` or `power off after 0 in the next start`.
-#[derive(Clone, Copy)]
-pub(crate) struct AimedCrash {
-    pub(crate) loss: Loss,
-    /// The number of changes to files that precede it. For a power loss, syncs count too.
-    pub(crate) changes: u8,
-    pub(crate) is_for_next_start: bool,
-}
-
-impl AimedCrash {
-    pub(crate) fn parse(command: &str) -> Option<Self> {
-        let (verb, count) = command.strip_suffix(NEXT_START).unwrap_or(command).split_once(" after ")?;
-        let loss = [Loss::Process, Loss::Power].into_iter().find(|loss| Self::verb(*loss) == verb)?;
-        Some(AimedCrash {
-            loss,
-            changes: count.parse().ok()?,
-            is_for_next_start: command.ends_with(NEXT_START),
-        })
-    }
-
-    fn verb(loss: Loss) -> &'static str {
-        if loss == Loss::Power { "power off" } else { "kill" }
-    }
-
-    /// Draws a crash for a start, which makes a few changes in some programs and dozens in others.
-    fn in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> Self {
-        let most = draw.one_of(&[4, 8, 16, 64]);
-        AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start }
-    }
-}
-
-impl fmt::Display for AimedCrash {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let start = if self.is_for_next_start { NEXT_START } else { "" };
-        write!(to, "{} after {}{start}", Self::verb(self.loss), self.changes)
-    }
+/// Draws a crash for a start, which makes a few changes in some programs and dozens in others.
+fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> AimedCrash {
+    let most = draw.one_of(&[4, 8, 16, 64]);
+    AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start }
 }
 
 fn command(at: u64, target: Target, command: impl ToString) -> Timed {
@@ -69,6 +36,16 @@ fn command(at: u64, target: Target, command: impl ToString) -> Timed {
 }
 
 impl Cluster {
+    /// Selects what a power loss can leave of files; by default everything that POSIX allows.
+    pub fn file_system(mut self, file_system: FileSystem) -> Self {
+        self.crashes.file_system = file_system;
+        self.changed()
+    }
+
+    pub(crate) fn crash_rules(&self, file_system: FileSystem) -> CrashRules {
+        CrashRules::of(file_system, self.syncs_names)
+    }
+
     /// Audits the disks of the server that was added last. When the faults and all clients have ended, each instance is
     /// killed, and `main` runs in its place, with its files, arguments and variables. It has to succeed, like a client.
     ///
@@ -121,12 +98,12 @@ impl Cluster {
         let (mut draw, mut commands) = (draws.of("starts"), Vec::new());
         if draw.percent(FIRST_START_PERCENT) && !self.crashes.spares_first_start {
             let (_, target, loss) = draw.one_of(&crashes);
-            commands.push(command(1, target, AimedCrash::in_start(loss, false, &mut draw)));
+            commands.push(command(1, target, crash_in_start(loss, false, &mut draw)));
         }
         for &(at, target, _) in &crashes {
             if draw.percent(RECOVERY_PERCENT) {
                 let (.., loss) = draw.one_of(&crashes);
-                commands.push(command(at, target, AimedCrash::in_start(loss, true, &mut draw)));
+                commands.push(command(at, target, crash_in_start(loss, true, &mut draw)));
             }
         }
         schedule.faults.splice(0..0, commands);

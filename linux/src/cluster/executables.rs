@@ -1,6 +1,7 @@
 //! The part of a cluster's description that concerns executables and the files of the machine.
 
 use crate::cluster::{Cluster, ProgramSpec, strings};
+use crate::kernel::settings::VisiblePath;
 use crate::kernel::{ProgramRole, WORKING_DIRECTORY};
 use crate::platform::executable::format::ExecutableFormat;
 use crate::platform::function::sys_start::ProgramMain;
@@ -12,35 +13,6 @@ use std::sync::{Mutex, PoisonError};
 
 /// The variable `PATH` of an executable, unless the test sets it.
 pub(crate) const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// What every executable sees of the machine.
-pub(crate) const SYSTEM_PATHS: [&str; 9] = [
-    "/bin",
-    "/etc/alternatives",
-    "/etc/ld.so.cache",
-    "/etc/protocols",
-    "/etc/services",
-    "/lib",
-    "/lib64",
-    "/sbin",
-    "/usr",
-];
-
-/// A file or a directory of the machine that nodes can read.
-pub(crate) struct VisiblePath {
-    pub(crate) on_node: PathBuf,
-    pub(crate) on_machine: PathBuf,
-}
-
-impl VisiblePath {
-    fn in_place(path: PathBuf) -> Self {
-        VisiblePath { on_node: path.clone(), on_machine: path }
-    }
-
-    /// Returns the machine's path for one of a node, if that lies within this.
-    pub(crate) fn translate(&self, path: &Path) -> Option<PathBuf> {
-        Some(self.on_machine.iter().chain(path.strip_prefix(&self.on_node).ok()?).collect())
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct ExecutableSettings {

@@ -1,7 +1,7 @@
 //! Finds the shared libraries of a cluster's executables before any run, with the machine's own dynamic loader.
 
-use crate::cluster::executables::SYSTEM_PATHS;
 use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::settings::SYSTEM_PATHS;
 use crate::platform::executable::format::ExecutableFormat;
 use crate::platform::function::sys_start::ProgramMain;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,5 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
-pub(crate) mod antithesis;
 pub(crate) mod boot;
 pub(crate) mod calendar;
 pub(crate) mod certificates;
@@ -12,6 +11,7 @@ pub(crate) mod explain;
 pub mod file;
 pub(crate) mod history;
 pub(crate) mod libraries;
+mod limits;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
 pub(crate) mod readiness;

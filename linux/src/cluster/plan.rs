@@ -3,8 +3,8 @@
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::ProgramScene;
-use crate::cluster::switches::{PREEMPT, SwitchPlan};
 use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
+use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
     ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
 };
@@ -220,7 +220,7 @@ impl Cluster {
                 has_write_back: plan.workload[WRITE_BACK] > 0,
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(self.crashes.file_system).into(),
-                crash_points: crate::cluster::crash_points::CrashPointPlan::of(plan)?,
+                crash_points: crate::kernel::settings::crashes::CrashPointPlan::of(plan)?,
             },
             supervision: SupervisionRules {
                 readiness: self.readiness(&nodes),

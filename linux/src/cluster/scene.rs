@@ -1,8 +1,8 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
-use crate::cluster::antithesis;
 use crate::cluster::history::RecordedHistory;
 use crate::cluster::{Cluster, RunObserver};
+use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::sys_space::leave_nodes;
 use seedfast_boundary::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};

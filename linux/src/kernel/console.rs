@@ -55,7 +55,7 @@ impl Kernel {
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
                 self.out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
                 if kind == ANTITHESIS
-                    && let Some(probe) = crate::cluster::antithesis::probe(line)
+                    && let Some(probe) = crate::kernel::antithesis::probe(line)
                 {
                     self.out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
                 }

@@ -1,7 +1,7 @@
 //! Numbers the crash points of a server, offers them to an exploration, and crashes at those that the plan names.
 
 use super::{CallResult, Kernel, ProgramRole};
-use crate::cluster::crash_points::crash_command;
+use crate::kernel::settings::crashes::crash_command;
 use seedfast_boundary::ObservationKind;
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::scope::OFFERED_CRASH;

@@ -1,7 +1,5 @@
 //! The file systems whose behaviour in a power loss can be simulated.
 
-use crate::cluster::Cluster;
-
 /// The crash model of the nodes' files. `docs/simulating/crashes.md` compares them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -78,23 +76,15 @@ impl CrashRules {
     };
     const BTRFS: Self =
         CrashRules { names_on_sync: NamesOnSync::OwnPath, copies_on_write: true, ..Self::XFS };
-}
 
-impl Cluster {
-    /// Selects what a power loss can leave of files; by default everything that POSIX allows.
-    pub fn file_system(mut self, file_system: FileSystem) -> Self {
-        self.crashes.file_system = file_system;
-        self.changed()
-    }
-
-    pub(crate) fn crash_rules(&self, file_system: FileSystem) -> CrashRules {
+    pub(crate) fn of(file_system: FileSystem, syncs_names: bool) -> CrashRules {
         let rules = match file_system {
             FileSystem::Posix => CrashRules { exposes_stale_data: true, ..CrashRules::default() },
             FileSystem::Ext4 => CrashRules::EXT4,
             FileSystem::Xfs => CrashRules::XFS,
             FileSystem::Btrfs => CrashRules::BTRFS,
         };
-        match self.syncs_names {
+        match syncs_names {
             true => CrashRules {
                 names_on_sync: NamesOnSync::All,
                 orders_names: true,

@@ -9,6 +9,7 @@
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
 //! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
 
+pub(crate) mod antithesis;
 mod arguments;
 mod caller;
 mod calls;
@@ -28,6 +29,7 @@ mod process;
 mod processes;
 mod readiness;
 mod ring;
+pub(crate) mod settings;
 mod signals;
 mod sockets;
 mod supervisor;
@@ -44,10 +46,9 @@ pub(crate) use network::{
     NetworkInterface, NetworkSettings, PortDirectory, describe, encode_address, node_address,
 };
 pub(crate) use readiness::{ReadySign, RunReadiness};
+pub(crate) use settings::{ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules};
 pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
-pub(crate) use supervisor::{
-    ClusterState, FileSettings, NodeSetup, ProgramEvent, ProgramRole, SupervisionRules,
-};
+pub(crate) use supervisor::ProgramEvent;
 pub(crate) use time::{is_in_page, read_clock};
 
 use crate::platform::sys_space::AddressSpace;

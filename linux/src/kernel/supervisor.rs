@@ -1,16 +1,11 @@
 //! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
 
 use super::CallStop::{self, Ended};
-use super::{CallResult, Kernel, PortDirectory, SystemCall, pseudo};
-use crate::cluster::crashes::AimedCrash;
-use crate::kernel::file_system::{CrashRules, FileSystem};
-use std::path::PathBuf;
+use super::settings::crashes::{AimedCrash, LAST_POINT};
+use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
-use crate::platform::function::sys_start::{Launch, PANICKED};
+use crate::platform::function::sys_start::PANICKED;
 use seedfast_sim::{Formatted, Loss, Violation};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
-use std::rc::Rc;
 
 const MILLI: u64 = 1_000_000;
 /// The interval in which a program that waits for the heal checks for it.
@@ -21,14 +16,6 @@ const READINESS_POLL: u64 = 10 * MILLI;
 const GRACE: u64 = 2_000 * MILLI;
 /// The number of failures after the heal from which a program counts as unable to run.
 const CRASH_LOOP: u32 = 5;
-
-/// When a program starts, and whether faults strike it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProgramRole {
-    Server,
-    Client,
-    AfterHeal,
-}
 
 /// A change of a node's program, other than its preparation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,104 +30,6 @@ impl ProgramEvent {
         let has_ended = notice.starts_with(b"exited ") || notice.starts_with(b"killed ");
         (notice == b"started").then_some(Self::Started).or(has_ended.then_some(Self::Ended))
     }
-}
-
-/// What a node runs.
-pub(crate) struct NodeSetup {
-    pub(crate) node: u8,
-    pub(crate) role: ProgramRole,
-    /// `None` if the plan leaves this node without a program.
-    pub(crate) launch: Option<Rc<Launch>>,
-    /// What has to succeed once on a new disk before `launch`.
-    pub(crate) preparation: Option<Rc<Launch>>,
-    /// What takes the place of `preparation` once a disk was lost.
-    pub(crate) preparation_after_loss: Option<Rc<Launch>>,
-    /// What replaces a server at the end of the run, until it has.
-    pub(crate) audit: Option<Rc<Launch>>,
-    /// The paths and contents of the files that exist from the beginning.
-    pub(crate) files: Vec<(String, Vec<u8>)>,
-}
-
-/// What the kernels of one run share with each other and with the scene.
-#[derive(Default)]
-pub(crate) struct ClusterState {
-    /// The host name of each node.
-    pub(crate) names: Vec<String>,
-    pub(crate) files: FileSettings,
-    pub(crate) supervision: SupervisionRules,
-    pub(crate) calendar: crate::cluster::calendar::RunCalendar,
-    pub(crate) network: super::NetworkSettings,
-    pub(crate) ports: RefCell<PortDirectory>,
-    /// The probability that TCP cuts the data of a write in two.
-    pub(crate) split_percent: u64,
-    pub(crate) switches: crate::cluster::switches::SwitchPlan,
-    pub(crate) is_healed: Cell<bool>,
-    /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
-    pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
-    pub(crate) findings: RunFindings,
-    /// The kernels, which the scene owns.
-    pub(crate) kernels: RefCell<Vec<std::rc::Weak<RefCell<Kernel>>>>,
-}
-
-impl ClusterState {
-    /// Takes over what a boot has changed.
-    pub(crate) fn take_progress(&self, boot: &ClusterState) {
-        self.supervision.readiness.pending.swap(&boot.supervision.readiness.pending);
-        self.ports.swap(&boot.ports);
-        self.unfinished.swap(&boot.unfinished);
-        self.findings.executed.swap(&boot.findings.executed);
-        self.findings.declared.swap(&boot.findings.declared);
-        self.findings.place.swap(&boot.findings.place);
-        self.findings.core_error.swap(&boot.findings.core_error);
-    }
-}
-
-/// When programs start, and which of their failures end the run.
-#[derive(Default)]
-pub(crate) struct SupervisionRules {
-    /// The time for which clients let the servers start, in nanoseconds.
-    pub(crate) warm_up: u64,
-    pub(crate) readiness: super::RunReadiness,
-    /// The time from the end of a program to its restart, in nanoseconds.
-    pub(crate) restart_delay: u64,
-    pub(crate) allows_panics: bool,
-    /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
-    pub(crate) allows_crash_loops: bool,
-    pub(crate) growth: super::diagnosis::GrowthLimits,
-}
-
-/// What the file systems of all nodes have in common.
-#[derive(Default)]
-pub(crate) struct FileSettings {
-    /// The files and directories of the machine that the test makes visible.
-    pub(crate) machine_paths: Vec<crate::cluster::executables::VisiblePath>,
-    /// The certificates that the test adds to the roots of every node, in PEM format.
-    pub(crate) root_certificates: String,
-    /// Whether written data can reach the disk without a sync.
-    pub(crate) has_write_back: bool,
-    pub(crate) file_system: FileSystem,
-    pub(crate) crash_rules: Cell<CrashRules>,
-    pub(crate) crash_points: crate::cluster::crash_points::CrashPointPlan,
-}
-
-/// What a run reports beside its trace.
-#[derive(Default)]
-pub(crate) struct RunFindings {
-    /// The files of the machine that were executed or mapped as code.
-    pub(crate) executed: RefCell<BTreeSet<PathBuf>>,
-    /// The `sometimes` assertions that programs have declared.
-    pub(crate) declared: RefCell<BTreeSet<String>>,
-    /// The first node whose program was stopped, and the place in its code. It depends on the debug information and, for a
-    /// loop, on the real time, so it is kept out of the trace.
-    pub(crate) place: RefCell<Option<(u8, String)>>,
-    /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
-    pub(crate) is_tainted: Cell<bool>,
-    /// The locks of each node that a repetition of the run has to watch, to decide whether there is a deadlock.
-    pub(crate) suspect_locks: RefCell<Vec<(usize, Vec<super::diagnosis::LockAddress>)>>,
-    /// Why the core file for a debugger could not be written.
-    pub(crate) core_error: RefCell<Option<String>>,
-    /// What power losses took that ext4 would have kept.
-    pub(crate) losses_beyond_ext4: RefCell<Vec<String>>,
 }
 
 #[derive(Default)]
@@ -268,7 +157,7 @@ impl Kernel {
         let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
         match (signal, AimedCrash::parse(&command)) {
             (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
-            _ if command == crate::cluster::crash_points::LAST_POINT => _ = self.pass_crash_point(),
+            _ if command == LAST_POINT => _ = self.pass_crash_point(),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {

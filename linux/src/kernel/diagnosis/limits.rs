@@ -1,7 +1,6 @@
 //! Judges descriptors, threads and memory that grow beyond a limit, and names the code that created them.
 
 use super::stacks::StackId;
-use crate::Cluster;
 use crate::kernel::processes::FIRST_PROCESS;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use libc::{SYS_brk, SYS_clone, SYS_mmap, SYS_mprotect, SYS_mremap};
@@ -15,33 +14,9 @@ const ORIGINS: usize = 3;
 /// What no process may exceed.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct GrowthLimits {
-    descriptors: Option<usize>,
-    threads: Option<usize>,
-    memory: Option<usize>,
-}
-
-impl Cluster {
-    /// Fails a run in which any program has more open descriptors than this while its threads wait. The report names the
-    /// lines that opened them.
-    pub fn max_descriptors(mut self, descriptors: usize) -> Self {
-        self.growth.descriptors = Some(descriptors);
-        self.changed()
-    }
-
-    /// Fails a run in which any program has more threads than this, including those that have ended and were neither
-    /// joined nor detached. The report names the lines that spawned them.
-    pub fn max_threads(mut self, threads: usize) -> Self {
-        self.growth.threads = Some(threads);
-        self.changed()
-    }
-
-    /// Fails a run in which any program has allocated more bytes than this while its threads wait. The report names the
-    /// lines at which the heap grew. A function needs the default global allocator. Each process of an executable counts
-    /// its private, writable, anonymous mappings, without stacks.
-    pub fn max_memory(mut self, bytes: usize) -> Self {
-        self.growth.memory = Some(bytes);
-        self.changed()
-    }
+    pub(crate) descriptors: Option<usize>,
+    pub(crate) threads: Option<usize>,
+    pub(crate) memory: Option<usize>,
 }
 
 /// Returns stacks, each with the amount of a resource that it created.

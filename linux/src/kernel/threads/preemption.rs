@@ -10,7 +10,7 @@ use crate::kernel::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
 
-use crate::cluster::switches::{SwitchTrigger, ThreadSwitch};
+use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
 use crate::platform::processor::sites::{CodeOrigin, CodeSite, SiteKind};
 use seedfast_boundary::random::{Random, mix};
 use std::cell::Cell;
