@@ -22,6 +22,7 @@ mod parallel;
 mod python;
 mod shell;
 mod spec;
+mod suites;
 mod torture;
 mod traces;
 
@@ -58,6 +59,8 @@ enum DevelopmentTask {
     Crates(crates::CratesArgs),
     /// Installs Redis, etcd and PostgreSQL, and runs the cluster files (examples/executables/README.md)
     Executables(executables::ExecutablesArgs),
+    /// Runs the tests of other projects on Linux and in the model, and compares them (docs/internals/executables.md)
+    Suites(suites::SuitesArgs),
     /// Lints Python files and checks their types (needs Python with venv)
     Python,
     /// Lints JavaScript files and checks their types (needs npm)
@@ -138,6 +141,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Examples => ci::examples(),
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
+        DevelopmentTask::Suites(args) => suites::run(&args),
         DevelopmentTask::Python => python::run(),
         DevelopmentTask::Javascript => javascript::run(),
         DevelopmentTask::Interface(args) => interface::run(&args),
