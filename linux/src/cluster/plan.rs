@@ -227,6 +227,7 @@ impl Cluster {
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
                 allows_panics: self.allows_panics,
+                checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,
             },

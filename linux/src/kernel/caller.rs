@@ -1,5 +1,6 @@
 //! The side of a call that belongs to its caller: the process, its memory, its clock, and the call's progress.
 
+use super::descriptors::ObjectId;
 use super::processes::NodeProcess;
 use super::{Awaited, CallResult, CallState, CallStop};
 use crate::platform::function::sys_thread::ClockPage;
@@ -16,6 +17,8 @@ pub(super) struct Caller {
     pub(super) scratch: Vec<u8>,
     /// The bytes on their way from one object to another, as in `splice`.
     pub(super) staged: Vec<u8>,
+    /// The objects that [`Awaited::Polled`] stands for.
+    pub(super) polled: Vec<ObjectId>,
 }
 
 impl Caller {
@@ -26,6 +29,7 @@ impl Caller {
             turn: 0,
             scratch: Vec::new(),
             staged: Vec::new(),
+            polled: Vec::new(),
         }
     }
 

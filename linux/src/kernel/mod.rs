@@ -1,10 +1,11 @@
 //! The simulated kernel of one node: a model of Linux that turns system calls into outputs of the world.
 //!
 //! A turn passes one input to the kernel and runs the program's threads until all of them wait. Exactly one thread
-//! runs at a time, and another is drawn only when it waits.
+//! runs at a time, and another is drawn when it waits or is preempted.
 //!
-//! A call that cannot complete returns [`CallStop::Wait`], and is attempted again from its beginning whenever anything
-//! has changed. What it has done so far is in its [`CallState`]. There are no wait queues, so no wake-up can be lost.
+//! A call that cannot complete returns [`CallStop::Wait`] with what it awaits, and joins the queue of that event. It is
+//! attempted again from its beginning after the event, at its deadline, or for a signal. What it has done so far is in its
+//! [`CallState`].
 //!
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
 //! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
@@ -216,6 +217,7 @@ impl Kernel {
         (self.turn.began, clock.budget) = (clock.monotonic, CALLS_PER_TURN);
         if step != 0 {
             self.follow_clock_step(step);
+            self.wake_timed_calls();
         }
         match input {
             Input::Start(start) => {
@@ -240,7 +242,7 @@ impl Kernel {
         // It does not matter here whether a signal ends the program.
         let _ = self.expire_timers();
         self.supervise();
-        self.objects.has_changed = true;
+        self.objects.wakeups.request_round();
         self.run_threads();
         self.switch_to(processes::FIRST_PROCESS);
         self.check_ready_port();

@@ -17,6 +17,7 @@ use super::network::SocketObject;
 use super::poll::{EpollObject, READABLE, WRITABLE};
 use super::ring::RingObject;
 use super::unix::{UnixName, UnixSocket};
+use super::waits::{QueuedThread, WaitQueue, Wakeups};
 use super::{CallResult, Kernel};
 use crate::kernel::{Awaited, Caller};
 use libc::*;
@@ -97,6 +98,9 @@ pub(super) struct OpenObject {
     pub(super) references: u32,
     /// The process that opened it. The operations of a ring use its memory.
     pub(super) creator: i32,
+    waiters: WaitQueue,
+    /// The instances of `epoll` that watch it, once for each watch.
+    watched_by: Vec<ObjectId>,
 }
 
 impl OpenObject {
@@ -139,13 +143,12 @@ pub(super) struct ObjectTable {
     /// Who receives `SIGIO` for an object.
     pub(super) owners: BTreeMap<ObjectId, super::signals::notification::ObjectOwner>,
 
-    /// The timers and rings, which make progress without a call.
+    /// The timers, rings and descriptors of processes, which become ready without a call on them.
     pub(super) active: Vec<ObjectId>,
     pub(super) watchers: super::files::WatcherList,
     /// The last sequence number. They order the events that `epoll` reports.
-    sequence: u64,
-    /// Whether a call that waits might complete now.
-    pub(super) has_changed: bool,
+    pub(super) sequence: u64,
+    pub(super) wakeups: Wakeups,
 }
 
 impl ProcessDescriptors {
@@ -216,7 +219,7 @@ impl ObjectTable {
     /// Creates an object to which nothing refers yet.
     pub(super) fn create(&mut self, caller: &Caller, kind: ObjectKind, flags: i32) -> ObjectId {
         let id = self.next_id();
-        if matches!(kind, ObjectKind::Timer { .. } | ObjectKind::Ring(_)) {
+        if matches!(kind, ObjectKind::Timer { .. } | ObjectKind::Process(_) | ObjectKind::Ring(_)) {
             self.active.push(id);
         }
         let status = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NONBLOCK);
@@ -234,6 +237,8 @@ impl ObjectTable {
             edges: 0,
             woken: [0; 2],
             references: 0,
+            waiters: WaitQueue::default(),
+            watched_by: Vec::new(),
             creator: caller.process.attributes.ids.own,
         }));
         id
@@ -272,8 +277,40 @@ impl ObjectTable {
 
     /// Lets the calls that await an event be attempted again.
     #[inline]
-    pub(super) fn notify(&mut self, _event: Awaited) {
-        self.has_changed = true;
+    pub(super) fn notify(&mut self, event: Awaited) {
+        match event {
+            Awaited::Object(id) => self.notify_object(id),
+            event => self.wakeups.notify(event),
+        }
+    }
+
+    /// Wakes the waiters of an object and of the instances of `epoll` that watch it, which form no cycle.
+    fn notify_object(&mut self, id: ObjectId) {
+        let Some(Some(object)) = self.objects.get_mut(id) else { return };
+        self.wakeups.wake_all(&mut object.waiters);
+        let mut index = 0;
+        while let Some(&epoll) = self.peek(id).and_then(|object| object.watched_by.get(index)) {
+            self.notify_object(epoll);
+            index += 1;
+        }
+    }
+
+    /// Notes that an instance of `epoll` has begun or ceased to watch an object.
+    pub(super) fn set_watched(&mut self, id: ObjectId, epoll: ObjectId, is_watched: bool) {
+        let Ok(OpenObject { watched_by, .. }) = self.get(id) else { return };
+        if is_watched {
+            watched_by.push(epoll);
+        } else if let Some(index) = watched_by.iter().position(|watcher| *watcher == epoll) {
+            watched_by.swap_remove(index);
+        }
+    }
+
+    /// Lets a thread wait for the next change of an object.
+    #[inline]
+    pub(super) fn join(&mut self, id: ObjectId, waiter: QueuedThread) {
+        if let Ok(object) = self.get(id) {
+            object.waiters.join(waiter);
+        }
     }
 
     #[inline]
@@ -344,6 +381,8 @@ impl Kernel {
         table.descriptors[fd as usize] = None;
         table.first_free = table.first_free.min(fd as usize);
         self.drop_process_locks(id);
+        // A `poll` of another thread reports the descriptor as invalid.
+        self.objects.notify(Awaited::Object(id));
         self.release(id);
         Ok(0)
     }
@@ -387,15 +426,18 @@ impl Kernel {
     }
 
     fn destroy(&mut self, id: ObjectId) {
+        self.objects.notify(Awaited::Object(id));
         let Some(object) = self.objects.objects[id].take() else { return };
         self.objects.active.retain(|active| *active != id);
         self.notify_close(id, object.flags);
         self.release_inode(id);
-        self.objects.notify(Awaited::Object(id));
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),
             ObjectKind::Unix(socket) => self.close_unix(*socket),
             ObjectKind::Watcher(_) => self.close_watcher(id),
+            ObjectKind::Epoll(epoll) => {
+                epoll.objects().for_each(|watched| self.objects.set_watched(watched, id, false))
+            }
             ObjectKind::Pipe(end) => self.close_pipe(id, &end),
             ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
             _ => {}

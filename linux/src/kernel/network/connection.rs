@@ -427,6 +427,6 @@ impl Kernel {
             after = Excluded(key);
             self.flush(slot);
         }
-        self.objects.has_changed
+        self.objects.wakeups.needs_round()
     }
 }

@@ -259,7 +259,7 @@ impl Kernel {
             }
             RemoteEnd::Node(_) => {
                 self.network.loopback.push_back((kind, frame.to_vec()));
-                self.objects.has_changed = true;
+                self.objects.wakeups.request_round();
                 self.out.pool().recycle(frame);
             }
         }

@@ -66,6 +66,13 @@ pub(in crate::kernel) struct EpollObject {
     ready: Vec<(usize, PolledState)>,
 }
 
+impl EpollObject {
+    /// Returns the object of each watch.
+    pub(in crate::kernel) fn objects(&self) -> impl Iterator<Item = ObjectId> {
+        self.watches.iter().map(|watch| watch.object)
+    }
+}
+
 impl Kernel {
     fn open_epoll(&mut self, flags: i32) -> CallResult {
         self.objects.open(&mut self.caller, ObjectKind::Epoll(EpollObject::default()), flags)
@@ -171,6 +178,9 @@ impl Kernel {
                 watches[index] = EpollWatch { queued: watches[index].queued.or(new.queued), ..new }
             }
             (EPOLL_CTL_DEL, Some(index)) => _ = watches.remove(index),
+        }
+        if operation != EPOLL_CTL_MOD {
+            self.objects.set_watched(object, epoll, operation == EPOLL_CTL_ADD);
         }
         if is_ready {
             self.objects.wake(epoll, READABLE);

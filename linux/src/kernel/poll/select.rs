@@ -57,23 +57,17 @@ impl Kernel {
         self.caller.put(time, [left / SECOND, left % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
     }
 
-    fn polled(&mut self) -> &mut Vec<(i32, u32)> {
-        &mut self.caller.process.threads.get(self.caller.process.signals.caller).image.polled
-    }
-
     fn events_of(&mut self, fd: i32, interest: u32) -> Option<u32> {
-        if self.runs_image() && fd >= 0 {
-            self.polled().push((fd, interest));
-        }
-        let now = self.caller.now();
-        Some(self.poll_object(self.caller.object_id(fd).ok()?, interest, now)?.events)
+        let id = self.caller.object_id(fd).ok()?;
+        self.caller.polled.push(id);
+        Some(self.poll_object(id, interest, self.caller.now())?.events)
     }
 
     fn poll(&mut self, array: usize, count: u32, timeout: Option<u64>) -> CallResult {
         if u64::from(count) > self.caller.soft_limit(RLIMIT_NOFILE) {
             return Err(Errno(EINVAL));
         }
-        self.polled().clear();
+        self.caller.polled.clear();
         let mut ready = 0;
         for entry in (0..count as usize).map(|index| array + index * size_of::<pollfd>()) {
             let fd = self.caller.get_u32(entry)? as i32;
@@ -89,7 +83,7 @@ impl Kernel {
         let count = usize::try_from(count)
             .map_err(|_| Errno(EINVAL))?
             .min(self.caller.process.descriptors.capacity());
-        self.polled().clear();
+        self.caller.polled.clear();
         let (mut results, mut ready) = (Vec::new(), 0);
         for (set, interest) in sets.into_iter().zip(SELECTED).filter(|(set, _)| *set != 0) {
             let asked = self.caller.bytes(set, count.next_multiple_of(64) / 8)?.to_vec();

@@ -68,8 +68,11 @@ impl Kernel {
         self.caller.process.signals.restore_default(SIGPIPE);
         self.watch_program();
         let main = self.create_image_thread(None).expect("the main thread can be created");
-        self.caller.process.threads.get(main).state =
-            ThreadState::Waiting(SystemCall::new(pseudo::EXECUTE, &[]), CallState::default());
+        self.caller.process.threads.set_state(
+            main,
+            ThreadState::Waiting(SystemCall::new(pseudo::EXECUTE, &[]), CallState::default()),
+        );
+        self.wake_thread(main);
     }
 
     fn execute_launch(&mut self, thread: usize) -> CallResult {

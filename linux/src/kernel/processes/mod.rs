@@ -155,49 +155,31 @@ impl Kernel {
         ids
     }
 
-    /// Lets every process take its signals and attempt its waiting calls.
-    pub(super) fn advance_processes(&mut self) {
-        for ProcessIds { own, .. } in self.live_processes() {
-            if !self.program.processes.is_suspended(own)
-                && self.switch_to(own)
-                && self.expire_timers().and_then(|()| self.apply_default_actions()).is_ok()
-            {
-                self.advance_rings();
-                self.attempt_waiting();
-            }
-        }
-    }
-
-    /// Returns the id, the threads and the timers of each process that is not suspended.
-    fn active_processes(&self) -> impl Iterator<Item = (i32, &ThreadTable, &SignalTimers)> + Clone {
-        let processes = &self.program.processes;
-        let NodeProcess { threads, timers, .. } = &*self.caller.process;
-        let parked =
-            processes.parked.iter().map(|other| (other.attributes.ids.own, &other.threads, &other.timers));
-        parked
-            .chain([(self.caller.process.id(), threads, timers)])
-            .filter(|(id, ..)| !processes.is_suspended(*id))
+    /// Returns the processes that are not suspended.
+    pub(super) fn active_processes(&self) -> impl Iterator<Item = &NodeProcess> + Clone {
+        self.processes().filter(|process| !self.program.processes.is_suspended(process.id()))
     }
 
     /// Switches to one of the processes that have a ready thread, and returns whether there is any.
     pub(super) fn draw_process(&mut self) -> bool {
-        let ready = self.active_processes().filter(|(_, threads, _)| threads.has_ready());
-        let mut ready: Vec<i32> = ready.map(|(id, ..)| id).collect();
+        let ready = self.active_processes().filter(|process| !process.threads.ready().is_empty());
+        let mut ready: Vec<i32> = ready.map(NodeProcess::id).collect();
         // The order of the parked ones depends on switches, of which a diagnostic replay has more.
         ready.sort_unstable();
         let drawn = if ready.len() > 1 { self.random.below(ready.len() as u64) as usize } else { 0 };
         ready.get(drawn).is_some_and(|id| self.switch_to(*id))
     }
 
-    /// Returns when the first waiting call or timer of any process is due.
+    /// Returns when the first waiting call or timer of a process is due.
+    #[inline]
+    pub(super) fn process_deadline(&self, process: &NodeProcess) -> Option<u64> {
+        earlier(process.threads.next_attempt(), self.timers_deadline(&process.timers))
+    }
+
+    /// Returns the same for all processes.
     #[inline]
     pub(super) fn processes_deadline(&self) -> Option<u64> {
-        let deadline =
-            |threads: &ThreadTable, timers| earlier(threads.next_attempt(), self.timers_deadline(timers));
-        if !self.has_other_processes() {
-            return deadline(&self.caller.process.threads, &self.caller.process.timers);
-        }
-        self.active_processes().filter_map(|(_, threads, timers)| deadline(threads, timers)).min()
+        self.active_processes().filter_map(|process| self.process_deadline(process)).min()
     }
 
     /// Discards all processes, without closing what they have open.

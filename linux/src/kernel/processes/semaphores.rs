@@ -223,7 +223,7 @@ impl Kernel {
             let Some((index, error)) = completed else { return };
             let SemaphoreRequest { process, thread, .. } = waiters.remove(index);
             self.in_process(process, |kernel| {
-                kernel.caller.process.threads.get(thread).state = ThreadState::Ready(-i64::from(error))
+                kernel.caller.process.threads.set_state(thread, ThreadState::Ready(-i64::from(error)))
             });
         }
     }

@@ -171,7 +171,7 @@ impl Kernel {
             self.program.processes.loans.push(ParentLoan { parent, child, has_memory, thread: lent });
         }
         // Either process may run first, so the caller returns to the scheduler.
-        self.caller.process.threads.get(thread).state = ThreadState::Ready(child.into());
+        self.caller.process.threads.set_state(thread, ThreadState::Ready(child.into()));
         Err(Ended)
     }
 
@@ -196,6 +196,6 @@ impl Kernel {
                 kernel.caller.process.space.return_thread(*thread);
             }
         });
-        self.objects.has_changed = true;
+        self.objects.wakeups.request_round();
     }
 }

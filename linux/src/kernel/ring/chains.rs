@@ -192,7 +192,7 @@ impl Kernel {
     /// the program is still running.
     #[inline]
     pub(in crate::kernel) fn run_task_work(&mut self) -> bool {
-        if self.objects.has_changed && !self.objects.active.is_empty() {
+        if self.objects.wakeups.needs_round() && !self.objects.active.is_empty() {
             self.advance_rings();
         }
         self.supervisor.is_running

@@ -91,6 +91,8 @@ pub(crate) struct SupervisionRules {
     /// The time from the end of a program to its restart, in nanoseconds.
     pub(crate) restart_delay: u64,
     pub(crate) allows_panics: bool,
+    /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
+    pub(crate) checks_wakeups: bool,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub(crate) allows_crash_loops: bool,
     pub(crate) growth: super::diagnosis::GrowthLimits,

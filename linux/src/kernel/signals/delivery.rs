@@ -91,6 +91,15 @@ impl Kernel {
         willing.find(|(_, own)| sent.thread_id.is_none_or(|id| id == own.id)).map(|(thread, _)| thread)
     }
 
+    /// Wakes the threads that have to take the pending signals.
+    pub(in crate::kernel) fn wake_recipients(&mut self) {
+        for index in 0..self.caller.process.signals.pending.len() {
+            if let Some(thread) = self.recipient(&self.caller.process.signals.pending[index]) {
+                self.wake_thread(thread);
+            }
+        }
+    }
+
     pub(super) fn has_signal_for(&self, thread: usize) -> bool {
         self.caller.process.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
     }
@@ -149,7 +158,7 @@ impl Kernel {
     /// Ends a call that waits, and returns its result.
     fn interrupt(&mut self, call: &SystemCall, action: SignalAction) -> i64 {
         self.release_held();
-        self.caller.process.threads.get(self.caller.process.signals.caller).futex = None;
+        self.caller.process.threads.set_futex(self.caller.process.signals.caller, None);
         if self.caller.call.transferred > 0 && TRANSFERS.contains(&call.number) {
             return self.caller.call.transferred as i64;
         }

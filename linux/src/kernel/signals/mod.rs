@@ -10,7 +10,7 @@ pub(super) use system_calls::CALLS;
 
 use super::CallStop::Errno;
 use super::descriptors::ObjectKind;
-use super::{CallResult, Kernel};
+use super::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -141,7 +141,8 @@ impl Kernel {
         if sent.number >= FIRST_REAL_TIME || !pending.iter().any(is_same) {
             pending.push(sent);
         }
-        self.objects.has_changed = true;
+        self.objects.notify(Awaited::Signal);
+        self.wake_recipients();
         for id in self.caller.open_descriptors().map(|(_, id)| id).collect::<Vec<_>>() {
             if self.objects.get(id).is_ok_and(|object| matches!(object.kind, ObjectKind::Signals(_))) {
                 self.objects.edge(id);
@@ -230,8 +231,10 @@ impl Kernel {
     }
 
     fn replace_mask(&mut self, thread: usize, mask: u64) -> u64 {
+        let former =
+            std::mem::replace(&mut self.caller.process.threads.get(thread).mask, mask & !UNBLOCKABLE);
         // Another thread may have to take a pending signal now.
-        self.objects.has_changed |= self.caller.process.signals.has_pending();
-        std::mem::replace(&mut self.caller.process.threads.get(thread).mask, mask & !UNBLOCKABLE)
+        self.wake_recipients();
+        former
     }
 }

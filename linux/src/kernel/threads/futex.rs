@@ -1,6 +1,6 @@
 //! Futexes. Sources: `futex(2)`, `get_robust_list(2)`.
 
-use super::{ThreadRecord, ThreadState};
+use super::{ThreadState, ThreadTable};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
@@ -49,19 +49,20 @@ calls! { |kernel, thread|
 }
 
 /// The identity of a futex. A private and a shared one at the same address do not wake each other.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FutexIdentity {
+    Private(usize),
+    /// A shared futex in memory that no other process has.
+    Local(usize),
+    /// The identity of its memory and its offset there. Other processes may have it too, at any address.
+    Mapped(usize, u64),
+}
+
+/// A futex as one process names it.
 #[derive(Clone, Copy)]
 pub(in crate::kernel) struct FutexKey {
     pub(in crate::kernel) address: usize,
-    is_private: bool,
-    /// The identity of its memory and its offset there, if other processes may have it too, at any address.
-    shared: Option<(usize, u64)>,
-}
-
-impl PartialEq for FutexKey {
-    fn eq(&self, other: &Self) -> bool {
-        (self.is_private, self.shared) == (other.is_private, other.shared)
-            && (self.shared.is_some() || self.address == other.address)
-    }
+    pub(super) identity: FutexIdentity,
 }
 
 /// A thread's entry in the queue of a futex.
@@ -70,7 +71,7 @@ pub(in crate::kernel) struct FutexWait {
     pub(in crate::kernel) key: FutexKey,
     bitset: u32,
     /// The entry with the lowest ticket is first.
-    ticket: u64,
+    pub(super) ticket: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -83,11 +84,14 @@ enum FutexTimeout {
 impl Kernel {
     #[inline]
     fn futex_key(&self, address: usize, is_private: bool) -> FutexKey {
-        FutexKey {
-            address,
-            is_private,
-            shared: if is_private { None } else { self.caller.process.space.mappings.shared_place(address) },
-        }
+        let identity = if is_private {
+            FutexIdentity::Private(address)
+        } else if let Some((memory, offset)) = self.caller.process.space.mappings.shared_place(address) {
+            FutexIdentity::Mapped(memory, offset)
+        } else {
+            FutexIdentity::Local(address)
+        };
+        FutexKey { address, identity }
     }
 
     /// Reports the end of a thread to the one that joins it.
@@ -181,32 +185,38 @@ impl Kernel {
             FutexTimeout::At(clock, reading) => self.wait_until(Awaited::Handover, clock, reading),
         };
         if waited.is_ok() {
-            self.caller.process.threads.get(thread).futex = None;
+            self.caller.process.threads.set_futex(thread, None);
         }
         waited.and(Err(Errno(ETIMEDOUT)))
     }
 
     fn enqueue_waiter(&mut self, thread: usize, key: FutexKey, bitset: u32) {
         self.program.futex_waits += 1;
-        self.caller.process.threads.get(thread).futex =
-            Some(FutexWait { key, bitset, ticket: self.program.futex_waits });
+        let wait = FutexWait { key, bitset, ticket: self.program.futex_waits };
+        self.caller.process.threads.set_futex(thread, Some(wait));
     }
 
-    /// Returns the threads that wait for a futex, in all processes that have it.
-    fn waiters(&mut self, key: FutexKey, bitset: u32) -> impl Iterator<Item = &mut ThreadRecord> {
-        let others = if key.shared.is_some() { &mut self.program.processes.parked[..] } else { &mut [] };
-        let others = others.iter_mut().flat_map(|other| &mut other.threads.slots);
-        let records = self.caller.process.threads.slots.iter_mut().chain(others).flatten();
-        records.filter(move |record| {
-            record.futex.as_ref().is_some_and(|wait| wait.key == key && wait.bitset & bitset != 0)
-        })
+    /// Returns the first thread in the queue of a futex that `is_wanted` selects, of all processes that have the futex.
+    fn first_waiter(
+        &mut self,
+        key: FutexKey,
+        is_wanted: impl Fn(&FutexWait) -> bool,
+    ) -> Option<(&mut ThreadTable, usize, FutexWait)> {
+        let is_mapped = matches!(key.identity, FutexIdentity::Mapped(..));
+        let others = if is_mapped { &mut self.program.processes.parked[..] } else { &mut [] };
+        let firsts = others.iter_mut().chain([&mut self.caller.process]).filter_map(|process| {
+            let (thread, wait) =
+                process.threads.futex_queue(key.identity).find(|(_, wait)| is_wanted(wait))?;
+            Some((&mut process.threads, thread, wait))
+        });
+        firsts.min_by_key(|(.., wait)| wait.ticket)
     }
 
     /// Wakes the first thread of a queue, and returns its id.
     fn wake_first(&mut self, key: FutexKey, bitset: u32) -> Option<i32> {
-        let record = self.waiters(key, bitset).min_by_key(|record| record.futex.map(|wait| wait.ticket))?;
-        (record.state, record.futex) = (ThreadState::Ready(0), None);
-        Some(record.id)
+        let (threads, thread, _) = self.first_waiter(key, |wait| wait.bitset & bitset != 0)?;
+        threads.set_state(thread, ThreadState::Ready(0));
+        threads.id_of(thread)
     }
 
     fn wake_waiters(&mut self, key: FutexKey, bitset: u32, most: i32) -> i64 {
@@ -215,15 +225,16 @@ impl Kernel {
 
     fn requeue(&mut self, from: FutexKey, to: FutexKey, most: u32) -> i64 {
         let last = self.program.futex_waits;
-        let mut moved: Vec<_> = self.waiters(from, ANY).flat_map(|record| &mut record.futex).collect();
-        moved.sort_by_key(|wait| wait.ticket);
-        moved.truncate(most as usize);
-        let count = moved.len();
-        for (wait, ticket) in moved.into_iter().zip(last + 1..) {
-            (wait.key, wait.ticket) = (to, ticket);
+        let mut moved = 0;
+        // Both futexes may be the same, so a thread with a new ticket must not move again.
+        while moved < u64::from(most)
+            && let Some((threads, thread, wait)) = self.first_waiter(from, |wait| wait.ticket <= last)
+        {
+            moved += 1;
+            threads.set_futex(thread, Some(FutexWait { key: to, ticket: last + moved, ..wait }));
         }
-        self.program.futex_waits += count as u64;
-        count as i64
+        self.program.futex_waits += moved;
+        moved as i64
     }
 
     /// Applies the encoded operation of `FUTEX_WAKE_OP` to a word, and compares its former value.

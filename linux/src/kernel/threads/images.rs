@@ -1,9 +1,8 @@
 //! What differs for the threads of executables and of child processes. Source: `set_tid_address(2)`.
 
-use super::{ThreadRecord, ThreadTable};
 use crate::kernel::arguments::Address;
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
+use crate::kernel::{CallResult, Kernel, pseudo};
 use libc::*;
 
 /// A thread in an endless loop is held for this many nanoseconds plus half of its wait so far. Proving the loop again
@@ -24,21 +23,9 @@ calls! { |kernel, thread|
 pub(in crate::kernel) struct ImageThread {
     /// The address of a futex that is cleared and woken at its end, or 0.
     pub(in crate::kernel) id_word: usize,
-    /// The descriptors and events for which it waits in `poll` or `select`.
-    pub(in crate::kernel) polled: Vec<(i32, u32)>,
     /// The time for which it has been held in an endless loop, and the turn in which the last hold ended.
     looped: u64,
     released_in: u64,
-}
-
-impl ThreadTable {
-    /// Returns the table of a process whose only thread continues this one, under the same number and another id.
-    pub(in crate::kernel) fn fork(&mut self, thread: usize, id: i32) -> Self {
-        let parent = self.get(thread);
-        let mut slots = Vec::from_iter((0..thread).map(|_| None));
-        slots.push(Some(ThreadRecord { id, handle: parent.handle, is_detached: true, ..parent.inherited() }));
-        ThreadTable { slots, ..ThreadTable::default() }
-    }
 }
 
 impl Kernel {
@@ -83,27 +70,5 @@ impl Kernel {
         let hold = FIRST_LOOP_HOLD + waited / 2;
         own.looped = waited + hold;
         Err(self.caller.pause(hold))
-    }
-
-    /// Whether another attempt of a call would certainly wait again. It would read the call's arguments, for which the
-    /// simulator has to migrate to the process.
-    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
-    pub(super) fn keeps_waiting(&self, thread: usize, call: &SystemCall, state: &CallState) -> bool {
-        let now = self.caller.process.space.monotonic();
-        let is_due = state.paused.is_some() || state.deadline.is_some_and(|deadline| deadline <= now);
-        let is_idle = |(fd, interest): &(i32, u32)| {
-            let polled =
-                self.caller.path_object_id(*fd).ok().and_then(|id| self.poll_object(id, *interest, now));
-            polled.is_some_and(|polled| polled.events == 0)
-        };
-        match call.number {
-            _ if is_due || self.caller.process.signals.has_pending() => false,
-            SYS_futex | SYS_nanosleep | SYS_clock_nanosleep | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => true,
-            SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 => self.caller.process.threads.slots[thread]
-                .iter()
-                .flat_map(|record| &record.image.polled)
-                .all(is_idle),
-            _ => false,
-        }
     }
 }

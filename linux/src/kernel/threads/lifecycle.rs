@@ -34,7 +34,7 @@ calls! { |kernel, thread|
     pseudo::END_THREAD(result: Dependent) => kernel.end_thread(thread, result, 0);
     pseudo::DISCARD_THREAD(handle: Address) => {
         let child = kernel.caller.process.threads.by_handle(handle)?;
-        kernel.caller.process.threads.slots[child] = None;
+        kernel.caller.process.threads.remove(child);
         Ok(0)
     };
     pseudo::CANCEL() => Err(Refused("the cancellation of a thread (`pthread_cancel`)"));
@@ -97,9 +97,8 @@ impl Kernel {
     /// Returns an unused number, if the process may have another thread.
     pub(super) fn free_thread(&self) -> CallResult<usize> {
         let table = &self.caller.process.threads;
-        let running = table.records().filter(|(_, record)| record.is_running()).count();
-        let thread = table.slots.iter().position(Option::is_none).unwrap_or(table.slots.len());
-        if thread < THREADS && (running as u64) < self.caller.soft_limit(RLIMIT_NPROC) {
+        let thread = table.first_free();
+        if thread < THREADS && (table.running() as u64) < self.caller.soft_limit(RLIMIT_NPROC) {
             Ok(thread)
         } else {
             Err(Errno(EAGAIN))
@@ -109,13 +108,12 @@ impl Kernel {
     pub(super) fn add_thread(&mut self, thread: usize, parent: Option<usize>) -> &mut ThreadRecord {
         let (id, table) = (self.program.processes.take_id(), &mut self.caller.process.threads);
         let inherited = parent.map(|parent| table.get(parent).inherited()).unwrap_or_default();
-        table.slots.resize_with(table.slots.len().max(thread + 1), || None);
-        table.slots[thread].insert(ThreadRecord { id, ..inherited })
+        table.insert(thread, ThreadRecord { id, ..inherited })
     }
 
     /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
     pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
-        let record = self.caller.process.threads.slots[thread].as_ref();
+        let record = self.caller.process.threads.peek(thread);
         record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
     }
 
@@ -145,7 +143,7 @@ impl Kernel {
             let deadline = self.caller.get_time(deadline)?.ok_or(Wait(Awaited::Thread(thread)))?;
             return self.wait_until(Awaited::Thread(thread), clock, deadline).and(Err(Errno(ETIMEDOUT)));
         };
-        threads.slots[thread] = None;
+        threads.remove(thread);
         if to != 0 {
             self.caller.put_value(to, result)?;
         }
@@ -156,9 +154,7 @@ impl Kernel {
         let thread = self.caller.process.threads.by_handle(handle)?;
         match self.caller.process.threads.get(thread) {
             ThreadRecord { is_detached: true, .. } => return Err(Errno(EINVAL)),
-            ThreadRecord { state: ThreadState::Ended(_), .. } => {
-                self.caller.process.threads.slots[thread] = None
-            }
+            ThreadRecord { state: ThreadState::Ended(_), .. } => self.caller.process.threads.remove(thread),
             record => record.is_detached = true,
         }
         Ok(0)
@@ -173,9 +169,10 @@ impl Kernel {
         let _ = self.abandon_mutexes(thread);
         self.clear_id_word(thread);
         match self.caller.process.threads.get(thread) {
-            ThreadRecord { is_detached: true, .. } => self.caller.process.threads.slots[thread] = None,
-            record => record.state = ThreadState::Ended(result),
+            ThreadRecord { is_detached: true, .. } => self.caller.process.threads.remove(thread),
+            _ => self.caller.process.threads.set_state(thread, ThreadState::Ended(result)),
         }
+        self.wake_recipients();
         self.objects.notify(Awaited::Thread(thread));
         Err(Ended)
     }

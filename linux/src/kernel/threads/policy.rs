@@ -194,8 +194,7 @@ impl Kernel {
     ) -> impl Iterator<Item = &mut SchedulingAttributes> {
         let (own, group) =
             (self.caller.process.threads.get(caller).id, self.caller.process.attributes.ids.group);
-        let running =
-            self.caller.process.threads.slots.iter_mut().flatten().filter(|record| record.is_running());
+        let running = self.caller.process.threads.records_mut().filter(|record| record.is_running());
         let chosen = running.filter(move |record| match scope {
             PriorityScope::PRIO_PROCESS => record.id == if id == 0 { own } else { id },
             PriorityScope::PRIO_PGRP => id == 0 || id == group,

@@ -333,7 +333,7 @@ impl Kernel {
     pub(super) fn hold_thread(&mut self, thread: usize, call: SystemCall, nanos: u64) -> Option<i64> {
         self.caller.call = CallState::default();
         self.caller.pause(nanos);
-        self.caller.process.threads.get(thread).state = ThreadState::Waiting(call, self.caller.call);
+        self.caller.process.threads.set_state(thread, ThreadState::Waiting(call, self.caller.call));
         None
     }
 

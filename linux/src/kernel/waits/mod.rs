@@ -1,5 +1,10 @@
 //! What a call that cannot complete awaits, and what it has done so far.
 
+mod queues;
+mod rounds;
+
+pub(super) use queues::{QueuedThread, WaitQueue, Wakeups};
+
 use super::descriptors::ObjectId;
 
 /// The event that a waiting call needs. Every wait also ends at its deadline, and most end at a signal.
