@@ -39,7 +39,7 @@ calls! { |kernel, _|
     /// The resident memory is constant, and the counters are zero.
     SYS_getrusage(scope: UsageScope, to: Address) => kernel.put_usage(scope, to);
     SYS_times(to: Address) => {
-        let used = kernel.processor_time() / CLOCK_TICK;
+        let used = kernel.caller.processor_time() / CLOCK_TICK;
         if to != 0 {
             kernel.caller.put_fields(to, size_of::<tms>(), &[(0, &used.to_ne_bytes())])?;
         }
@@ -83,7 +83,9 @@ impl Kernel {
 
     fn put_usage(&mut self, scope: UsageScope, to: usize) -> CallResult {
         let (used, resident) = match scope {
-            UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => (self.processor_time(), RESIDENT >> 10),
+            UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => {
+                (self.caller.processor_time(), RESIDENT >> 10)
+            }
             UsageScope::RUSAGE_CHILDREN => (0, 0),
         };
         self.caller.put_fields(

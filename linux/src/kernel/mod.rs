@@ -8,7 +8,7 @@
 //! [`CallState`].
 //!
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
-//! outputs of a turn, so it changes files only at the beginning of a later turn ([`Kernel::commit_point`]).
+//! outputs of a turn, so it changes files only at the beginning of a later turn (`FileCall::commit_point`).
 
 pub(crate) mod antithesis;
 mod arguments;
@@ -119,7 +119,6 @@ struct RunningProgram {
     futex_waits: u64,
     /// The incomplete last line of each kind of console.
     lines: [Vec<u8>; 3],
-    files: files::ProgramFiles,
 }
 
 /// The state of the current turn.
@@ -234,7 +233,7 @@ impl Kernel {
             }
             // An operation of a process that has crashed may complete after the restart.
             Input::Completed { op, result } if op.incarnation == self.turn.incarnation => {
-                self.disk_completed(&result)
+                self.with_files(|call| call.disk_completed(&result))
             }
             Input::Control(command) => self.command(&command.bytes),
             _ => {}
@@ -246,7 +245,7 @@ impl Kernel {
         self.run_threads();
         self.switch_to(processes::FIRST_PROCESS);
         self.check_ready_port();
-        self.submit_to_disk();
+        self.files.submit_to_disk(self.turn.incarnation, &mut self.out);
         self.set_timer();
         self.watch_turn_end();
         std::mem::swap(&mut self.out, out);

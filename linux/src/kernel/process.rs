@@ -160,11 +160,11 @@ impl Kernel {
         match option {
             O::PR_SET_NAME => {
                 let name = self.caller.string(word)?;
-                self.set_thread_name(thread, &name[..name.len().min(NAME - 1)]);
+                self.caller.set_thread_name(thread, &name[..name.len().min(NAME - 1)]);
                 Ok(0)
             }
             O::PR_GET_NAME => {
-                let name = self.thread_name(thread).to_vec();
+                let name = self.caller.thread_name(thread).to_vec();
                 self.caller.put_fields(word, NAME, &[(0, &name)])
             }
             O::PR_GET_PDEATHSIG => put_stored(self, O::PR_SET_PDEATHSIG),

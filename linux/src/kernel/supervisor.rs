@@ -45,7 +45,7 @@ pub(super) struct Supervisor {
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
     /// The crash that awaits the running program, and the one for its next start.
-    crash: Option<AimedCrash>,
+    pub(super) crash: Option<AimedCrash>,
     next_crash: Option<AimedCrash>,
     /// When the warm-up ends, if this is the node's first incarnation.
     warm_up_ends: u64,
@@ -95,7 +95,7 @@ impl Kernel {
     /// Discards what a loss of power destroys.
     pub(crate) fn lose_power(&mut self) {
         self.network.lose_power();
-        self.lose_unsynced_changes();
+        self.with_files(|call| call.lose_unsynced_changes());
     }
 
     /// Replaces a disk that was lost, and returns the contents of the new one.
@@ -124,7 +124,7 @@ impl Kernel {
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
             self.supervisor.crash = self.supervisor.next_crash.take();
-            let is_due = !self.files.is_prepared && !self.supervisor.has_prepared;
+            let is_due = !self.files.is_prepared() && !self.supervisor.has_prepared;
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
             self.start_main_thread(preparation.unwrap_or(launch));
@@ -157,7 +157,7 @@ impl Kernel {
         let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
         match (signal, AimedCrash::parse(&command)) {
             (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
-            _ if command == LAST_POINT => _ = self.pass_crash_point(),
+            _ if command == LAST_POINT => self.with_files(|call| call.pass_crash_point()),
             _ if !self.supervisor.is_running => {}
             (Some(signal @ 1..=64), _) => {
                 if matches!(signal.into(), libc::SIGTERM | libc::SIGINT) {
@@ -176,20 +176,6 @@ impl Kernel {
         }
     }
 
-    /// Counts a change to the files that is about to happen, and crashes if the schedule asked for that.
-    pub(super) fn count_change(&mut self) -> CallResult<()> {
-        self.pass_crash_point()?;
-        let Some(crash) = self.supervisor.crash.as_mut().filter(|_| !self.cluster.is_healed.get()) else {
-            return Ok(());
-        };
-        if crash.changes > 0 {
-            crash.changes -= 1;
-            return Ok(());
-        }
-        let loss = crash.loss;
-        Err(self.crash_in_call(loss))
-    }
-
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
         let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
         // Clients expect the servers to be up after the warm-up.
@@ -197,15 +183,6 @@ impl Kernel {
             self.supervisor.start_at = Some(self.caller.now());
         }
         stop
-    }
-
-    /// Counts a sync that has begun. Only for a power loss does that differ from the time after it.
-    pub(super) fn count_sync(&mut self) -> CallResult<()> {
-        if self.supervisor.crash.is_some_and(|crash| crash.loss == Loss::Power) {
-            self.count_change()
-        } else {
-            self.pass_crash_point()
-        }
     }
 
     /// Loses the power within a call. The world can crash a node only between outputs, and most changes have none.
@@ -229,7 +206,9 @@ impl Kernel {
         let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
         let was_function = !self.runs_image();
         let has_detached = status == 0 && !was_asked && !was_preparing && self.leaves_daemon();
-        self.files.is_prepared |= was_preparing && status == 0;
+        if was_preparing && status == 0 {
+            self.files.mark_prepared();
+        }
         if was_preparing {
             // The start goes on with the program itself.
             self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
@@ -282,7 +261,7 @@ impl Kernel {
 
     fn end_program(&mut self, restarts: bool) {
         self.flush_console();
-        self.release_files();
+        self.with_files(|call| call.release_files());
         self.close_all();
         self.discard_processes();
         let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);

@@ -144,10 +144,10 @@ impl Kernel {
             | Command::F_SETLKW
             | Command::F_OFD_GETLK
             | Command::F_OFD_SETLK
-            | Command::F_OFD_SETLKW => self.lock_record(id, command as i32, argument),
+            | Command::F_OFD_SETLKW => self.with_files(|call| call.lock_record(id, command as i32, argument)),
             Command::F_GETPIPE_SZ => match self.objects.get(id)?.kind {
                 ObjectKind::Console(_) => Ok(PIPE_CAPACITY as i64),
-                _ => Ok(self.pipe_of(id)?.borrow().capacity as i64),
+                _ => Ok(self.objects.pipe_of(id)?.borrow().capacity as i64),
             },
             Command::F_SETPIPE_SZ => self.resize_pipe(id, number as u32),
             Command::F_SETOWN => self.set_object_owner(id, number),
@@ -164,8 +164,8 @@ impl Kernel {
             // The commands that would set a signal or a lease are refused.
             Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),
             Command::F_GETLEASE => Ok(F_UNLCK.into()),
-            Command::F_GET_SEALS => self.seals(id),
-            Command::F_ADD_SEALS => self.add_seals(id, argument),
+            Command::F_GET_SEALS => self.files.seals(id),
+            Command::F_ADD_SEALS => self.with_files(|call| call.add_seals(id, argument)),
         }
     }
 
@@ -224,8 +224,9 @@ impl Kernel {
     fn file_ioctl(&mut self, id: ObjectId, request: u32) -> CallResult<i32> {
         match FileRequest::decode(request as usize)? {
             FileRequest::FIONREAD => {
-                let (position, length) = self.file_cursor(id).map_err(|_| Errno(ENOTTY))?;
-                Ok(length.wrapping_sub(*position) as i32)
+                let (position, length) =
+                    self.with_files(|call| call.file_cursor(id)).map_err(|_| Errno(ENOTTY))?;
+                Ok(length.wrapping_sub(position) as i32)
             }
             FileRequest::FS_IOC_GETFLAGS => Ok(FS_EXTENT_FL),
             _ => Err(Errno(EOPNOTSUPP)),

@@ -1,39 +1,13 @@
 //! How objects that are no files appear in reports, in `fstat` and in `/proc`.
 
-use super::{ObjectId, ObjectKind};
+use super::{ObjectId, ObjectKind, ObjectTable};
 use crate::kernel::Kernel;
 use crate::kernel::console::ConsoleKind;
 use libc::{S_IFCHR, S_IFIFO, S_IFSOCK};
 
-impl Kernel {
+impl ObjectTable {
     fn kind_of(&self, id: ObjectId) -> Option<&ObjectKind> {
-        self.objects.peek(id).map(|object| &object.kind)
-    }
-
-    /// Describes an object in the user's terms.
-    pub(in crate::kernel) fn describe_object(&self, id: ObjectId) -> String {
-        let Some(kind) = self.kind_of(id) else { return "a closed descriptor".into() };
-        match kind {
-            ObjectKind::File(open) => self.path_of(open.inode),
-            ObjectKind::Zero { is_full } => if *is_full { "/dev/full" } else { "/dev/zero" }.into(),
-            ObjectKind::Console(ConsoleKind::Output) => "standard output".into(),
-            ObjectKind::Console(ConsoleKind::Errors) => "standard error".into(),
-            ObjectKind::Console(_) => "the device for observations".into(),
-            ObjectKind::Null => "/dev/null".into(),
-            ObjectKind::Random => "/dev/urandom".into(),
-            ObjectKind::Socket(socket) => self.describe_socket(socket),
-            ObjectKind::Pipe(_) if self.fifo_inode(id).is_some() => "a FIFO".into(),
-            ObjectKind::Pipe(_) => "a pipe".into(),
-            ObjectKind::Unix(socket) => socket.describe(),
-            ObjectKind::Netlink(_) => "a netlink socket".into(),
-            ObjectKind::Counter(_) => "an eventfd".into(),
-            ObjectKind::Timer { .. } => "a timerfd".into(),
-            ObjectKind::Signals(_) => "a signalfd".into(),
-            ObjectKind::Watcher(_) => "an inotify instance".into(),
-            ObjectKind::Process(id) => format!("a pidfd of process {id}"),
-            ObjectKind::Epoll(_) => "an epoll instance".into(),
-            ObjectKind::Ring(_) => "an io_uring".into(),
-        }
+        self.peek(id).map(|object| &object.kind)
     }
 
     /// Returns the type and the permissions of an object that is no file.
@@ -68,8 +42,37 @@ impl Kernel {
             Some(ObjectKind::Process(_)) => "pidfd",
             Some(ObjectKind::Epoll(_)) => "eventpoll",
             Some(ObjectKind::Ring(_)) => "io_uring",
-            _ => return self.describe_object(id),
+            // The only device without an inode is the standard input.
+            _ => return "/dev/null".into(),
         };
         format!("anon_inode:[{class}]")
+    }
+}
+
+impl Kernel {
+    /// Describes an object in the user's terms.
+    pub(in crate::kernel) fn describe_object(&self, id: ObjectId) -> String {
+        let Some(kind) = self.objects.kind_of(id) else { return "a closed descriptor".into() };
+        match kind {
+            ObjectKind::File(open) => self.files.path_of(open.inode()),
+            ObjectKind::Zero { is_full } => if *is_full { "/dev/full" } else { "/dev/zero" }.into(),
+            ObjectKind::Console(ConsoleKind::Output) => "standard output".into(),
+            ObjectKind::Console(ConsoleKind::Errors) => "standard error".into(),
+            ObjectKind::Console(_) => "the device for observations".into(),
+            ObjectKind::Null => "/dev/null".into(),
+            ObjectKind::Random => "/dev/urandom".into(),
+            ObjectKind::Socket(socket) => self.describe_socket(socket),
+            ObjectKind::Pipe(_) if self.objects.fifo_inode(id).is_some() => "a FIFO".into(),
+            ObjectKind::Pipe(_) => "a pipe".into(),
+            ObjectKind::Unix(socket) => socket.describe(),
+            ObjectKind::Netlink(_) => "a netlink socket".into(),
+            ObjectKind::Counter(_) => "an eventfd".into(),
+            ObjectKind::Timer { .. } => "a timerfd".into(),
+            ObjectKind::Signals(_) => "a signalfd".into(),
+            ObjectKind::Watcher(_) => "an inotify instance".into(),
+            ObjectKind::Process(id) => format!("a pidfd of process {id}"),
+            ObjectKind::Epoll(_) => "an epoll instance".into(),
+            ObjectKind::Ring(_) => "an io_uring".into(),
+        }
     }
 }

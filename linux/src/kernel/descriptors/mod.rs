@@ -145,7 +145,6 @@ pub(super) struct ObjectTable {
 
     /// The timers, rings and descriptors of processes, which become ready without a call on them.
     pub(super) active: Vec<ObjectId>,
-    pub(super) watchers: super::files::WatcherList,
     /// The last sequence number. They order the events that `epoll` reports.
     pub(super) sequence: u64,
     pub(super) wakeups: Wakeups,
@@ -380,7 +379,7 @@ impl Kernel {
         let table = &mut self.caller.process.descriptors;
         table.descriptors[fd as usize] = None;
         table.first_free = table.first_free.min(fd as usize);
-        self.drop_process_locks(id);
+        self.with_files(|call| call.drop_process_locks(id));
         // A `poll` of another thread reports the descriptor as invalid.
         self.objects.notify(Awaited::Object(id));
         self.release(id);
@@ -429,12 +428,11 @@ impl Kernel {
         self.objects.notify(Awaited::Object(id));
         let Some(object) = self.objects.objects[id].take() else { return };
         self.objects.active.retain(|active| *active != id);
-        self.notify_close(id, object.flags);
-        self.release_inode(id);
+        self.with_files(|call| call.release_object(id, object.flags));
         match object.kind {
             ObjectKind::Socket(socket) => self.close_socket(&socket),
             ObjectKind::Unix(socket) => self.close_unix(*socket),
-            ObjectKind::Watcher(_) => self.close_watcher(id),
+            ObjectKind::Watcher(_) => self.files.close_watcher(id),
             ObjectKind::Epoll(epoll) => {
                 epoll.objects().for_each(|watched| self.objects.set_watched(watched, id, false))
             }

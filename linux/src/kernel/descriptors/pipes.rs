@@ -3,13 +3,13 @@
 //! As in Linux, a pipe holds a number of pages rather than of bytes. A write continues the last page only if its odd
 //! bytes fit there, which makes writes of up to `PIPE_BUF` bytes atomic.
 
-use super::{IoBuffers, LARGE_FILE, ObjectId, ObjectKind};
+use super::{IoBuffers, LARGE_FILE, ObjectId, ObjectKind, ObjectTable};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{Address, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READABLE, WRITABLE, when};
-use crate::kernel::{Awaited, CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult, Caller, Kernel};
 use libc::*;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -103,9 +103,9 @@ impl PipeEnd {
     }
 }
 
-impl Kernel {
+impl ObjectTable {
     fn pipe_end(&self, id: ObjectId) -> CallResult<&PipeEnd> {
-        match self.objects.peek(id).map(|object| &object.kind) {
+        match self.peek(id).map(|object| &object.kind) {
             Some(ObjectKind::Pipe(end)) => Ok(end),
             _ => Err(Errno(EBADF)),
         }
@@ -120,51 +120,47 @@ impl Kernel {
     }
 
     fn new_pipe(&self, fifo: Option<InodeId>) -> SharedPipe {
-        let number = self.objects.next_id();
+        let number = self.next_id();
         Rc::new(RefCell::new(PipeBuffer { capacity: PIPE_CAPACITY, number, fifo, ..PipeBuffer::default() }))
     }
 
-    fn create_end(&mut self, pipe: &SharedPipe, flags: i32) -> ObjectId {
+    fn create_end(&mut self, caller: &Caller, pipe: &SharedPipe, flags: i32) -> ObjectId {
         let (mode, mut unpaired_at) = (flags & O_ACCMODE, None);
         let PipeBuffer { readers, writers, .. } = &mut *pipe.borrow_mut();
         for (side, is_own) in [(readers, mode != O_WRONLY), (writers, mode != O_RDONLY)] {
             if is_own {
-                side.ends.push(self.objects.next_id());
+                side.ends.push(self.next_id());
                 side.opened += 1;
             } else if side.ends.is_empty() {
                 unpaired_at = Some(side.opened);
             }
         }
-        self.objects.notify(Awaited::FifoPeer);
-        self.objects.create(
-            &self.caller,
-            ObjectKind::Pipe(PipeEnd { pipe: pipe.clone(), mode, unpaired_at }),
-            flags,
-        )
-    }
-
-    fn open_pipe(&mut self, to: usize, flags: PipeFlags) -> CallResult {
-        self.caller.put_free_pair(to)?;
-        let pipe = self.new_pipe(None);
-        for status in [O_RDONLY | flags.bits() & !O_DIRECT, O_WRONLY | flags.bits()] {
-            let id = self.create_end(&pipe, status);
-            self.objects.add_descriptor(&mut self.caller, id, 0, flags.has(O_CLOEXEC))?;
-        }
-        Ok(0)
+        self.notify(Awaited::FifoPeer);
+        self.create(caller, ObjectKind::Pipe(PipeEnd { pipe: pipe.clone(), mode, unpaired_at }), flags)
     }
 
     /// Opens another end of a pipe, by its path in `/proc/self/fd`.
-    pub(in crate::kernel) fn reopen_pipe(&mut self, id: ObjectId, flags: i32) -> CallResult {
-        let end = self.create_end(&self.pipe_of(id)?, flags | LARGE_FILE);
-        self.objects.add_descriptor(&mut self.caller, end, 0, flags & O_CLOEXEC != 0)
+    pub(in crate::kernel) fn reopen_pipe(
+        &mut self,
+        caller: &mut Caller,
+        id: ObjectId,
+        flags: i32,
+    ) -> CallResult {
+        let end = self.create_end(caller, &self.pipe_of(id)?, flags | LARGE_FILE);
+        self.add_descriptor(caller, end, 0, flags & O_CLOEXEC != 0)
     }
 
     /// Opens a FIFO. Without `O_NONBLOCK`, that waits until its other side is opened too.
-    pub(in crate::kernel) fn open_fifo(&mut self, inode: InodeId, flags: i32) -> CallResult {
-        let id = match self.caller.call.held {
+    pub(in crate::kernel) fn open_fifo(
+        &mut self,
+        caller: &mut Caller,
+        inode: InodeId,
+        flags: i32,
+    ) -> CallResult {
+        let id = match caller.call.held {
             Some((_, id)) => id,
             None => {
-                let open = (0..self.objects.next_id()).rfind(|id| self.fifo_inode(*id) == Some(inode));
+                let open = (0..self.next_id()).rfind(|id| self.fifo_inode(*id) == Some(inode));
                 let pipe = open.map_or_else(|| Ok(self.new_pipe(Some(inode))), |id| self.pipe_of(id))?;
                 if flags & O_ACCMODE == O_ACCMODE || flags & O_DIRECT != 0 {
                     return Err(Errno(EINVAL));
@@ -174,14 +170,26 @@ impl Kernel {
                 {
                     return Err(Errno(ENXIO));
                 }
-                self.create_end(&pipe, flags | LARGE_FILE)
+                self.create_end(caller, &pipe, flags | LARGE_FILE)
             }
         };
-        self.objects.hold(&mut self.caller, None, id);
+        self.hold(caller, None, id);
         if flags & O_NONBLOCK == 0 && !self.pipe_end(id)?.was_paired() {
             return Err(Wait(Awaited::FifoPeer));
         }
-        self.objects.add_descriptor(&mut self.caller, id, 0, flags & O_CLOEXEC != 0)
+        self.add_descriptor(caller, id, 0, flags & O_CLOEXEC != 0)
+    }
+}
+
+impl Kernel {
+    fn open_pipe(&mut self, to: usize, flags: PipeFlags) -> CallResult {
+        self.caller.put_free_pair(to)?;
+        let pipe = self.objects.new_pipe(None);
+        for status in [O_RDONLY | flags.bits() & !O_DIRECT, O_WRONLY | flags.bits()] {
+            let id = self.objects.create_end(&self.caller, &pipe, status);
+            self.objects.add_descriptor(&mut self.caller, id, 0, flags.has(O_CLOEXEC))?;
+        }
+        Ok(0)
     }
 
     pub(super) fn close_pipe(&mut self, id: ObjectId, end: &PipeEnd) {
@@ -194,7 +202,7 @@ impl Kernel {
     }
 
     pub(super) fn read_pipe(&mut self, id: ObjectId, buffers: IoBuffers, most: usize) -> CallResult {
-        let pipe = self.pipe_of(id)?;
+        let pipe = self.objects.pipe_of(id)?;
         let count = self.peek_pipe(&pipe.borrow(), buffers, most)?;
         self.consume_pipe(&mut pipe.borrow_mut(), count as usize);
         Ok(count)
@@ -238,7 +246,7 @@ impl Kernel {
         if left == 0 {
             return Ok(0);
         }
-        let (pipe, is_packet) = (self.pipe_of(id)?, self.objects.get(id)?.flags & O_DIRECT != 0);
+        let (pipe, is_packet) = (self.objects.pipe_of(id)?, self.objects.get(id)?.flags & O_DIRECT != 0);
         let (mut pipe, odd) = (pipe.borrow_mut(), left % PIPE_BUF);
         let fits =
             pipe.pages.back().is_some_and(|last| !last.is_packet && last.bytes.len() + odd <= PIPE_BUF);
@@ -262,7 +270,7 @@ impl Kernel {
     }
 
     pub(super) fn resize_pipe(&mut self, id: ObjectId, wanted: u32) -> CallResult {
-        let pipe = self.pipe_of(id)?;
+        let pipe = self.objects.pipe_of(id)?;
         let mut pipe = pipe.borrow_mut();
         let capacity = PIPE_BUF.max(wanted.checked_next_power_of_two().ok_or(Errno(EINVAL))? as usize);
         if capacity > LARGEST_CAPACITY {

@@ -64,7 +64,7 @@ impl Kernel {
 
     fn offset_of_end(&mut self, end: SpliceEnd) -> CallResult<Option<u64>> {
         match end.offset {
-            0 => Ok(self.file_cursor(end.id).ok().map(|(position, _)| *position)),
+            0 => Ok(self.with_files(|call| call.file_cursor(end.id)).ok().map(|(position, _)| position)),
             address => {
                 u64::try_from(self.caller.get_word(address)? as i64).map(Some).map_err(|_| Errno(EINVAL))
             }
@@ -75,11 +75,12 @@ impl Kernel {
     fn move_bytes(&mut self, from: SpliceEnd, to: SpliceEnd, most: usize, consumes: bool) -> CallResult {
         let (from_at, to_at) = (self.offset_of_end(from)?, self.offset_of_end(to)?);
         // The target of a socket is a pipe, which takes all that fits. So reading may consume these bytes.
-        let room = self.pipe_of(to.id).map_or(Ok(LONGEST_TRANSFER), |pipe| pipe.borrow().check_room());
+        let room =
+            self.objects.pipe_of(to.id).map_or(Ok(LONGEST_TRANSFER), |pipe| pipe.borrow().check_room());
         if room == Err(Errno(EPIPE)) {
             self.raise_sigpipe();
         }
-        let (most, source) = (most.min(room?), self.pipe_of(from.id).ok());
+        let (most, source) = (most.min(room?), self.objects.pipe_of(from.id).ok());
         let staged = match &source {
             Some(pipe) => self.peek_pipe(&pipe.borrow(), Staged(most), most),
             None => self.read_object(from.id, Staged(most), from_at),
@@ -95,7 +96,7 @@ impl Kernel {
         for (end, at) in [(from, from_at), (to, to_at)] {
             match (at.map(|at| at + count as u64), end.offset) {
                 (None, _) => {}
-                (Some(next), 0) => *self.file_cursor(end.id)?.0 = next,
+                (Some(next), 0) => self.with_files(|call| call.set_position(end.id, next))?,
                 (Some(next), address) => self.caller.put_value(address, next)?,
             }
         }
@@ -130,14 +131,18 @@ impl Kernel {
 
     fn copy_file_range(&mut self, from: SpliceArgument, to: SpliceArgument, most: usize) -> CallResult {
         let (source, target) = (self.caller.object_id(from.0)?, self.caller.object_id(to.0)?);
-        let (length, _) = (self.file_cursor(source)?.1, self.file_cursor(target)?);
+        let (length, _) = (
+            self.with_files(|call| call.file_cursor(source))?.1,
+            self.with_files(|call| call.file_cursor(target))?,
+        );
         if self.objects.get(target)?.flags & O_APPEND != 0 {
             return Err(Errno(EBADF));
         }
         let (from, to) = (self.splice_end(from, false)?, self.splice_end(to, true)?);
         let (from_at, to_at) = (self.offset_of_end(from)?.unwrap_or(0), self.offset_of_end(to)?.unwrap_or(0));
         let count = length.saturating_sub(from_at).min(most as u64);
-        if self.open_inode(source)?.inode == self.open_inode(target)?.inode && from_at.abs_diff(to_at) < count
+        if self.files.inode_of_object(source) == self.files.inode_of_object(target)
+            && from_at.abs_diff(to_at) < count
         {
             return Err(Errno(EINVAL));
         }
@@ -157,7 +162,7 @@ impl Kernel {
             return Ok(0);
         }
         let (from, to) = (self.splice_end(from, false)?, self.splice_end(to, true)?);
-        let is_valid = match (self.pipe_of(from.id), self.pipe_of(to.id)) {
+        let is_valid = match (self.objects.pipe_of(from.id), self.objects.pipe_of(to.id)) {
             (Ok(source), Ok(target)) => !Rc::ptr_eq(&source, &target),
             _ if consumes => from.is_pipe || to.is_pipe,
             _ => from.is_pipe && to.is_pipe,
@@ -170,8 +175,8 @@ impl Kernel {
             return result;
         }
         // Whether a socket waits depends on its own mode, and whether a pipe does on the flag and on both pipes.
-        let is_empty = self.pipe_of(from.id).is_ok_and(|pipe| pipe.borrow().unread() == 0);
-        let is_full = self.pipe_of(to.id).is_ok_and(|pipe| pipe.borrow().check_room().is_err());
+        let is_empty = self.objects.pipe_of(from.id).is_ok_and(|pipe| pipe.borrow().unread() == 0);
+        let is_full = self.objects.pipe_of(to.id).is_ok_and(|pipe| pipe.borrow().check_room().is_err());
         if !is_empty && !is_full {
             return self.blocking(if from.is_pipe { to.id } else { from.id }, from.is_pipe, result);
         }

@@ -192,7 +192,7 @@ impl Kernel {
             ObjectKind::Console(_) | ObjectKind::Null => {}
             ObjectKind::Zero { .. } => self.caller.scratch.resize(most, 0),
             ObjectKind::Random => self.caller.scratch.resize_with(most, || self.random.next() as u8),
-            ObjectKind::File(_) => self.read_file(id, buffers, at)?,
+            ObjectKind::File(_) => self.with_files(|call| call.read_file(id, buffers, at))?,
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) if most == 0 => {}
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) => {
                 return self.try_receive(
@@ -223,7 +223,7 @@ impl Kernel {
         let object = self.objects.get(id)?;
         match object.kind {
             _ if !object.is_writable() => Err(Errno(EBADF)),
-            ObjectKind::File(_) => self.write_file(id, buffers, at, flags),
+            ObjectKind::File(_) => self.with_files(|call| call.write_file(id, buffers, at, flags)),
             ObjectKind::Zero { is_full: true } => Err(Errno(ENOSPC)),
             ObjectKind::Zero { .. } | ObjectKind::Null | ObjectKind::Random => Ok(length as i64),
             ObjectKind::Console(console) => {

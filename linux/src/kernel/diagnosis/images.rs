@@ -53,7 +53,7 @@ impl Kernel {
             .filter(|region| region.protection & PROT_EXEC != 0)?;
         let (source, offset) =
             (region.source.as_ref()?, region.offset + (address - region.range.start) as u64);
-        Some(CodePlace { path: self.path_of(source.inode), offset, file: source.pages.clone() })
+        Some(CodePlace { path: self.files.path_of(source.inode), offset, file: source.pages.clone() })
     }
 
     /// Whether a thread is loading libraries. Those calls would fill the report of every script.

@@ -156,10 +156,14 @@ impl Kernel {
 
     /// Returns `main`, or the name of a thread with its ordinal.
     fn thread_label(&mut self, thread: usize) -> String {
-        match (self.caller.process.threads.get(thread).id - PROCESS_ID as i32, self.thread_name(thread)) {
+        match (
+            self.caller.process.threads.get(thread).id - PROCESS_ID as i32,
+            self.caller.thread_name(thread),
+        ) {
             (0, _) => "main".to_owned(),
             (ordinal, name)
-                if name == self.thread_name(0) && i64::from(self.caller.process.id()) == PROCESS_ID =>
+                if name == self.caller.thread_name(0)
+                    && i64::from(self.caller.process.id()) == PROCESS_ID =>
             {
                 format!("#{ordinal}")
             }

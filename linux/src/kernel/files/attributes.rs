@@ -1,42 +1,41 @@
 //! Extended attributes, of which a program without privileges can set those that begin with `user.`. Source: `xattr(7)`.
 
-use super::InodeId;
 use super::inodes::Mount;
 use super::paths::{LONGEST_NAME, ResolvedFile};
+use super::{FileCall, InodeId, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Fd, Length, flags};
-use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
 flags! {
     struct AttributeFlags { modelled: [XATTR_CREATE, XATTR_REPLACE], otherwise: EINVAL }
 }
 
-calls! { |kernel, _|
+file_calls! { |call|
     /// Access control lists are refused.
     SYS_setxattr(path: Address, name: Address, from: Address, length: Length, flags: AttributeFlags) =>
-        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_attribute(file, name, (from, length), flags));
+        call.find((AT_FDCWD, path), 0).and_then(|file| call.set_attribute(file, name, (from, length), flags));
     SYS_lsetxattr(path: Address, name: Address, from: Address, length: Length, flags: AttributeFlags) =>
-        kernel.find_link(path).and_then(|file| kernel.set_attribute(file, name, (from, length), flags));
+        call.find_link(path).and_then(|file| call.set_attribute(file, name, (from, length), flags));
     SYS_fsetxattr(fd: Fd, name: Address, from: Address, length: Length, flags: AttributeFlags) =>
-        kernel.set_attribute(kernel.open_file(fd)?, name, (from, length), flags);
+        call.set_attribute(call.open_file(fd)?, name, (from, length), flags);
     SYS_getxattr(path: Address, name: Address, to: Address, room: Length) =>
-        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.get_attribute(file, name, to, room));
+        call.find((AT_FDCWD, path), 0).and_then(|file| call.get_attribute(file, name, to, room));
     SYS_lgetxattr(path: Address, name: Address, to: Address, room: Length) =>
-        kernel.find_link(path).and_then(|file| kernel.get_attribute(file, name, to, room));
+        call.find_link(path).and_then(|file| call.get_attribute(file, name, to, room));
     SYS_fgetxattr(fd: Fd, name: Address, to: Address, room: Length) =>
-        kernel.get_attribute(kernel.open_file(fd)?, name, to, room);
+        call.get_attribute(call.open_file(fd)?, name, to, room);
     SYS_listxattr(path: Address, to: Address, room: Length) =>
-        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.list_attributes(file, to, room));
+        call.find((AT_FDCWD, path), 0).and_then(|file| call.list_attributes(file, to, room));
     SYS_llistxattr(path: Address, to: Address, room: Length) =>
-        kernel.find_link(path).and_then(|file| kernel.list_attributes(file, to, room));
-    SYS_flistxattr(fd: Fd, to: Address, room: Length) => kernel.list_attributes(kernel.open_file(fd)?, to, room);
+        call.find_link(path).and_then(|file| call.list_attributes(file, to, room));
+    SYS_flistxattr(fd: Fd, to: Address, room: Length) => call.list_attributes(call.open_file(fd)?, to, room);
     SYS_removexattr(path: Address, name: Address) =>
-        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.remove_attribute(file, name));
+        call.find((AT_FDCWD, path), 0).and_then(|file| call.remove_attribute(file, name));
     SYS_lremovexattr(path: Address, name: Address) =>
-        kernel.find_link(path).and_then(|file| kernel.remove_attribute(file, name));
-    SYS_fremovexattr(fd: Fd, name: Address) => kernel.remove_attribute(kernel.open_file(fd)?, name);
+        call.find_link(path).and_then(|file| call.remove_attribute(file, name));
+    SYS_fremovexattr(fd: Fd, name: Address) => call.remove_attribute(call.open_file(fd)?, name);
 }
 
 /// Maximum length of a value on any file system.
@@ -45,7 +44,7 @@ const LONGEST_VALUE: usize = 1 << 16;
 const ROOM: usize = 4_060;
 const OVERHEAD: usize = 16;
 
-impl Kernel {
+impl FileCall<'_> {
     fn find_link(&mut self, path: usize) -> CallResult<ResolvedFile> {
         self.find((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW)
     }

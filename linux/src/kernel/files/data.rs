@@ -1,13 +1,13 @@
 //! The calls that read and write the contents of files.
 
-use super::InodeId;
 use super::inodes::InodeKind;
 use super::store::{DiskTask, FileEditor, PAGE, PageBytes, SECTOR, WHOLE_FILE, pages_of};
+use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Length, Offset, choices};
-use crate::kernel::calls::calls;
+use crate::kernel::crash_points::CrashCounter;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
-use crate::kernel::{CallPhase, CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult};
 use libc::*;
 use std::ops::Range;
 
@@ -28,12 +28,12 @@ choices! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_lseek(fd: Fd, offset: Offset, origin: Dependent) with [SeekOrigin] => kernel.seek(fd, offset, origin);
+file_calls! { |call|
+    SYS_lseek(fd: Fd, offset: Offset, origin: Dependent) with [SeekOrigin] => call.seek(fd, offset, origin);
     /// Reads of dropped pages show damage of the disk, and what a failed sync has lost.
     SYS_fadvise64(fd: Fd, at: Offset, length: Offset, advice: Dependent) with [FileAdvice] =>
-        kernel.advise_file(fd, at, length, advice);
-    SYS_readahead(fd: Fd, at: Offset, length: Length) => kernel.read_ahead(fd, at, length);
+        call.advise_file(fd, at, length, advice);
+    SYS_readahead(fd: Fd, at: Offset, length: Length) => call.read_ahead(fd, at, length);
 }
 
 /// Returns the bytes that a call means, for which a length of 0 stands for the rest of the file.
@@ -41,7 +41,25 @@ fn range_or_rest(at: u64, length: u64) -> Range<u64> {
     at..if length == 0 { WHOLE_FILE.end } else { at.saturating_add(length).min(WHOLE_FILE.end) }
 }
 
-impl Kernel {
+impl NodeFiles {
+    /// Writes what a mapping holds of a page. Returns whether that differs from the cache.
+    pub(in crate::kernel) fn store_mapped_page(
+        &mut self,
+        inode: InodeId,
+        page: u64,
+        bytes: &PageBytes,
+    ) -> bool {
+        let store = &mut self.store;
+        let bytes = &bytes[..store.length(inode).saturating_sub(page * PAGE).min(PAGE) as usize];
+        let differs = !store.page(inode, page).starts_with(bytes);
+        if differs {
+            store.edit(inode, &mut self.names.clock).write(page * PAGE, bytes);
+        }
+        differs
+    }
+}
+
+impl FileCall<'_> {
     /// Returns the inode and the status flags of a regular file that is open.
     pub(super) fn regular_file(&mut self, id: ObjectId) -> CallResult<(InodeId, i32)> {
         let (inode, flags) = (self.open_inode(id)?.inode, self.objects.get(id)?.flags);
@@ -49,10 +67,15 @@ impl Kernel {
     }
 
     /// Returns the position and the length of a regular file that is open.
-    pub(in crate::kernel) fn file_cursor(&mut self, id: ObjectId) -> CallResult<(&mut u64, u64)> {
+    pub(in crate::kernel) fn file_cursor(&mut self, id: ObjectId) -> CallResult<(u64, u64)> {
         let (inode, _) = self.regular_file(id)?;
         let length = self.files.length(inode);
-        Ok((&mut self.open_inode(id)?.position, length))
+        Ok((self.open_inode(id)?.position, length))
+    }
+
+    pub(in crate::kernel) fn set_position(&mut self, id: ObjectId, position: u64) -> CallResult<()> {
+        self.open_inode(id)?.position = position;
+        Ok(())
     }
 
     /// Returns when a call may change the file system: in a later turn than its first attempt, because only then have
@@ -60,7 +83,7 @@ impl Kernel {
     /// full disk.
     pub(in crate::kernel) fn commit_point(&mut self, allocates: bool) -> CallResult<()> {
         if matches!(self.caller.call.phase, CallPhase::AtCommitPoint | CallPhase::Syncing { .. }) {
-            return self.count_change();
+            return self.pass(CrashCounter::count_change);
         }
         self.caller.call.phase = CallPhase::AtCommitPoint;
         Err(if allocates { self.wait_for_disk(DiskTask::Journal) } else { self.caller.pause(CHANGE) })
@@ -75,26 +98,10 @@ impl Kernel {
     ) {
         self.collect_mapped(inode, bytes.clone());
         edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.caller.scratch);
-        self.refresh_mapped(inode, bytes);
+        self.files.refresh_mapped(inode, bytes);
         self.touch(inode);
         self.notify_use(inode, IN_MODIFY);
         self.files.inode_mut(inode).drop_set_id_bits();
-    }
-
-    /// Writes what a mapping holds of a page. Returns whether that differs from the cache.
-    pub(in crate::kernel) fn store_mapped_page(
-        &mut self,
-        inode: InodeId,
-        page: u64,
-        bytes: &PageBytes,
-    ) -> bool {
-        let store = &mut self.files.store;
-        let bytes = &bytes[..store.length(inode).saturating_sub(page * PAGE).min(PAGE) as usize];
-        let differs = !store.page(inode, page).starts_with(bytes);
-        if differs {
-            store.edit(inode, &mut self.files.names.clock).write(page * PAGE, bytes);
-        }
-        differs
     }
 
     /// Returns when the pages of a range are in the cache.
@@ -173,9 +180,7 @@ impl Kernel {
             return self.report_sync_error(id).map(|_| written.into());
         }
         let ((inode, flags), length) = (self.regular_file(id)?, self.caller.length_of(buffers)? as u64);
-        if let Some(thread) = self.thread_named_by(inode) {
-            self.caller.gather(buffers, length as usize)?;
-            self.set_thread_name(thread, &self.caller.scratch.clone());
+        if self.write_generated(inode, buffers)? {
             return Ok(length as i64);
         }
         if length == 0 {
@@ -193,12 +198,12 @@ impl Kernel {
         if !self.files.store.has_memory_for(length) {
             return Err(Refused("an amount of data in files (over 2 GiB on one node)"));
         }
-        self.check_seals(inode, bytes.end.max(self.files.store.length(inode)), true)?;
+        self.files.check_seals(inode, bytes.end.max(self.files.store.length(inode)), true)?;
         self.load_edges(inode, &bytes)?;
         let pages = pages_of(&bytes);
         let is_copied = self.cluster.files.crash_rules.get().copies_on_write
             && self.files.store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
-        self.commit_point(self.needs_space(inode, &bytes)? || is_copied)?;
+        self.commit_point(self.files.needs_space(inode, &bytes)? || is_copied)?;
         let written = self.caller.gather(buffers, (bytes.end - start) as usize)?;
         self.edit_file(inode, bytes.clone(), |file, data| {
             file.write(start, data);
@@ -221,7 +226,7 @@ impl Kernel {
         let (id, origin) = (self.caller.object_id(fd)?, SeekOrigin::decode(origin)?);
         let ObjectKind::File(open) = &self.objects.get(id)?.kind else {
             // Devices and objects without an inode accept the call, and have no position.
-            let is_stream = matches!(self.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK);
+            let is_stream = matches!(self.objects.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK);
             return if is_stream { Err(Errno(ESPIPE)) } else { Ok(0) };
         };
         let (inode, position) = (open.inode, open.position);
@@ -255,7 +260,7 @@ impl Kernel {
 
     fn advise_file(&mut self, fd: i32, at: i64, length: i64, advice: usize) -> CallResult {
         let id = self.caller.object_id(fd)?;
-        if self.object_mode(id) & S_IFMT == S_IFIFO {
+        if self.objects.object_mode(id) & S_IFMT == S_IFIFO {
             return Err(Errno(ESPIPE));
         }
         let bytes = range_or_rest(at.max(0) as u64, u64::try_from(length).map_err(|_| Errno(EINVAL))?);
@@ -265,7 +270,7 @@ impl Kernel {
             // Pages that the range covers only in part stay, except for the last of the file.
             let first = bytes.start.div_ceil(PAGE);
             let end = if bytes.end >= self.files.store.length(inode) { u64::MAX } else { bytes.end / PAGE };
-            if self.drop_mapped_copy(inode) {
+            if self.files.drop_mapped_copy(inode) {
                 self.files.store.evict(inode, first..end.max(first));
             }
         }

@@ -3,14 +3,13 @@
 //! A call checks its names again after its commit point, because other threads have run in between. Where several
 //! errors apply, the checks have the order of Linux.
 
-use super::InodeId;
 use super::inodes::{Inode, InodeKind, LinkTarget, Mount};
 use super::paths::{PathArgument, PathTarget, ResolveFlags};
 use super::status::inode_number;
+use super::{FileCall, InodeId, NodeFiles, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
-use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use seedfast_boundary::random::Random;
 use std::mem::offset_of;
@@ -21,26 +20,26 @@ flags! {
     struct RenameFlags { modelled: [RENAME_NOREPLACE, RENAME_EXCHANGE], refused: [RENAME_WHITEOUT], otherwise: EINVAL }
 }
 
-calls! { |kernel, _|
-    SYS_mkdir(path: Address, mode: Unsigned) => kernel.make((AT_FDCWD, path), InodeKind::Directory, mode);
-    SYS_mkdirat(fd: Fd, path: Address, mode: Unsigned) => kernel.make((fd, path), InodeKind::Directory, mode);
-    SYS_mknod(path: Address, mode: Unsigned) => kernel.make((AT_FDCWD, path), special_kind(mode)?, mode);
-    SYS_mknodat(fd: Fd, path: Address, mode: Unsigned) => kernel.make((fd, path), special_kind(mode)?, mode);
-    SYS_symlink(text: Address, path: Address) => kernel.make_link(text, (AT_FDCWD, path));
-    SYS_symlinkat(text: Address, fd: Fd, path: Address) => kernel.make_link(text, (fd, path));
-    SYS_link(from: Address, to: Address) => kernel.link((AT_FDCWD, from), (AT_FDCWD, to), HardLinkFlags::default());
+file_calls! { |call|
+    SYS_mkdir(path: Address, mode: Unsigned) => call.make((AT_FDCWD, path), InodeKind::Directory, mode);
+    SYS_mkdirat(fd: Fd, path: Address, mode: Unsigned) => call.make((fd, path), InodeKind::Directory, mode);
+    SYS_mknod(path: Address, mode: Unsigned) => call.make((AT_FDCWD, path), special_kind(mode)?, mode);
+    SYS_mknodat(fd: Fd, path: Address, mode: Unsigned) => call.make((fd, path), special_kind(mode)?, mode);
+    SYS_symlink(text: Address, path: Address) => call.make_link(text, (AT_FDCWD, path));
+    SYS_symlinkat(text: Address, fd: Fd, path: Address) => call.make_link(text, (fd, path));
+    SYS_link(from: Address, to: Address) => call.link((AT_FDCWD, from), (AT_FDCWD, to), HardLinkFlags::default());
     SYS_linkat(from_fd: Fd, from: Address, to_fd: Fd, to: Address, flags: HardLinkFlags) =>
-        kernel.link((from_fd, from), (to_fd, to), flags);
-    SYS_unlink(path: Address) => kernel.remove((AT_FDCWD, path), false);
-    SYS_rmdir(path: Address) => kernel.remove((AT_FDCWD, path), true);
-    SYS_unlinkat(fd: Fd, path: Address, flags: UnlinkFlags) => kernel.remove((fd, path), flags.has(AT_REMOVEDIR));
-    SYS_rename(from: Address, to: Address) => kernel.rename((AT_FDCWD, from), (AT_FDCWD, to), RenameFlags::default());
+        call.link((from_fd, from), (to_fd, to), flags);
+    SYS_unlink(path: Address) => call.remove((AT_FDCWD, path), false);
+    SYS_rmdir(path: Address) => call.remove((AT_FDCWD, path), true);
+    SYS_unlinkat(fd: Fd, path: Address, flags: UnlinkFlags) => call.remove((fd, path), flags.has(AT_REMOVEDIR));
+    SYS_rename(from: Address, to: Address) => call.rename((AT_FDCWD, from), (AT_FDCWD, to), RenameFlags::default());
     SYS_renameat(from_fd: Fd, from: Address, to_fd: Fd, to: Address) =>
-        kernel.rename((from_fd, from), (to_fd, to), RenameFlags::default());
+        call.rename((from_fd, from), (to_fd, to), RenameFlags::default());
     SYS_renameat2(from_fd: Fd, from: Address, to_fd: Fd, to: Address, flags: RenameFlags) =>
-        kernel.rename((from_fd, from), (to_fd, to), flags);
+        call.rename((from_fd, from), (to_fd, to), flags);
     /// The seed decides the order of the entries.
-    SYS_getdents64(fd: Fd, to: Address, room: Unsigned) => kernel.list(fd, to, room as usize);
+    SYS_getdents64(fd: Fd, to: Address, room: Unsigned) => call.list(fd, to, room as usize);
 }
 
 /// Maximum number of names of a file, as on ext4.
@@ -66,17 +65,36 @@ fn position_of(name: &[u8], salt: u64) -> u64 {
     2 + (name.chunks(8).fold(salt, |hash, chunk| Random::from_seed(hash ^ word(chunk)).next()) >> 2)
 }
 
-impl Kernel {
+impl NodeFiles {
     fn check_changeable(&self, directory: InodeId) -> CallResult<()> {
-        if self.files.is_removed(directory) {
+        if self.is_removed(directory) {
             return Err(Errno(ENOENT));
         }
-        self.files.inode(directory).check_access(W_OK | X_OK)
+        self.inode(directory).check_access(W_OK | X_OK)
     }
 
+    fn is_same_mount(&self, first: InodeId, second: InodeId) -> bool {
+        self.inode(first).mount == self.inode(second).mount
+    }
+
+    /// Checks that an inode can be taken from a directory.
+    fn check_detachable(&self, directory: InodeId, inode: InodeId) -> CallResult<()> {
+        self.check_changeable(directory)?;
+        if self.is_same_mount(directory, inode) { Ok(()) } else { Err(Errno(EBUSY)) }
+    }
+
+    /// Whether a directory is `ancestor` or lies below it.
+    fn is_within(&self, directory: InodeId, ancestor: InodeId) -> bool {
+        let parent = |directory: &InodeId| self.names.entry_of(*directory).map(|(parent, _)| *parent);
+        self.is_directory(ancestor)
+            && std::iter::successors(Some(directory), parent).any(|above| above == ancestor)
+    }
+}
+
+impl FileCall<'_> {
     /// Returns when an entry may be added to a directory.
     fn prepare_entry(&mut self, directory: InodeId) -> CallResult<()> {
-        self.check_changeable(directory)?;
+        self.files.check_changeable(directory)?;
         self.commit_point(self.files.inode(directory).mount == Mount::Disk)
     }
 
@@ -158,16 +176,14 @@ impl Kernel {
         if inode.file_type() == S_IFSOCK { Ok(id) } else { Err(Errno(ECONNREFUSED)) }
     }
 
-    fn is_same_mount(&self, first: InodeId, second: InodeId) -> bool {
-        self.files.inode(first).mount == self.files.inode(second).mount
-    }
-
     fn link(&mut self, from: PathArgument, to: PathArgument, flags: HardLinkFlags) -> CallResult {
         let following = if flags.has(AT_SYMLINK_FOLLOW) { 0 } else { AT_SYMLINK_NOFOLLOW };
         let (file, target) = (self.find(from, flags.bits() | following)?, self.look_up(to)?);
         Self::check_vacant(&target, false)?;
-        let inode =
-            file.inode().filter(|inode| self.is_same_mount(*inode, target.directory)).ok_or(Errno(EXDEV))?;
+        let inode = file
+            .inode()
+            .filter(|inode| self.files.is_same_mount(*inode, target.directory))
+            .ok_or(Errno(EXDEV))?;
         self.files.inode(inode).check_owner()?;
         match self.files.names.links(inode) {
             _ if self.files.is_directory(inode) => return Err(Errno(EPERM)),
@@ -180,12 +196,6 @@ impl Kernel {
         Ok(0)
     }
 
-    /// Checks that an inode can be taken from a directory.
-    fn check_detachable(&self, directory: InodeId, inode: InodeId) -> CallResult<()> {
-        self.check_changeable(directory)?;
-        if self.is_same_mount(directory, inode) { Ok(()) } else { Err(Errno(EBUSY)) }
-    }
-
     /// Checks that an inode can be removed or replaced by a call that expects a directory, or anything else.
     fn check_removable(
         &mut self,
@@ -193,7 +203,7 @@ impl Kernel {
         inode: InodeId,
         expects_directory: bool,
     ) -> CallResult<()> {
-        self.check_detachable(directory, inode)?;
+        self.files.check_detachable(directory, inode)?;
         match (self.files.is_directory(inode), expects_directory) {
             (true, false) => Err(Errno(EISDIR)),
             (false, true) => Err(Errno(ENOTDIR)),
@@ -217,26 +227,20 @@ impl Kernel {
         Ok(0)
     }
 
-    /// Whether a directory is `ancestor` or lies below it.
-    fn is_within(&self, directory: InodeId, ancestor: InodeId) -> bool {
-        let parent = |directory: &InodeId| self.files.names.entry_of(*directory).map(|(parent, _)| *parent);
-        self.files.is_directory(ancestor)
-            && std::iter::successors(Some(directory), parent).any(|above| above == ancestor)
-    }
-
     fn rename(&mut self, from: PathArgument, to: PathArgument, flags: RenameFlags) -> CallResult {
         let (exchanges, keeps) = (flags.has(RENAME_EXCHANGE), flags.has(RENAME_NOREPLACE));
         let fail_if = |is_wrong: bool, error| if is_wrong { Err(Errno(error)) } else { Ok(()) };
         fail_if(exchanges && keeps, EINVAL)?;
         let (from, to) = (self.look_up(from)?, self.look_up(to)?);
-        fail_if(!self.is_same_mount(from.directory, to.directory), EXDEV)?;
+        fail_if(!self.files.is_same_mount(from.directory, to.directory), EXDEV)?;
         fail_if(!from.is_ordinary(), EBUSY)?;
         fail_if(!to.is_ordinary(), if keeps { EEXIST } else { EBUSY })?;
         let moved = from.inode.ok_or(Errno(ENOENT))?;
         fail_if(keeps && to.inode.is_some(), EEXIST)?;
         let returned = if exchanges { Some(to.inode.ok_or(Errno(ENOENT))?) } else { None };
-        fail_if(self.is_within(to.directory, moved), EINVAL)?;
-        let replaces_ancestor = to.inode.is_some_and(|replaced| self.is_within(from.directory, replaced));
+        fail_if(self.files.is_within(to.directory, moved), EINVAL)?;
+        let replaces_ancestor =
+            to.inode.is_some_and(|replaced| self.files.is_within(from.directory, replaced));
         fail_if(replaces_ancestor, if exchanges { EINVAL } else { ENOTEMPTY })?;
         let moves_directory = self.files.is_directory(moved);
         fail_if(from.has_slash && !moves_directory, ENOTDIR)?;
@@ -244,9 +248,9 @@ impl Kernel {
         if to.inode == from.inode {
             return Ok(0);
         }
-        self.check_detachable(from.directory, moved)?;
+        self.files.check_detachable(from.directory, moved)?;
         match to.inode {
-            Some(other) if exchanges => self.check_detachable(to.directory, other)?,
+            Some(other) if exchanges => self.files.check_detachable(to.directory, other)?,
             Some(replaced) => self.check_removable(to.directory, replaced, moves_directory)?,
             None => {}
         }
@@ -268,7 +272,8 @@ impl Kernel {
             self.import_all(directory);
         }
         let (salt, is_numbered) = (self.files.salt, self.files.inode(directory).mount == Mount::Proc);
-        let mut entries = vec![(0, b".".to_vec(), directory), (1, b"..".to_vec(), self.parent(directory))];
+        let mut entries =
+            vec![(0, b".".to_vec(), directory), (1, b"..".to_vec(), self.files.parent(directory))];
         entries.extend(self.children(directory).into_iter().map(|(name, inode)| {
             (if is_numbered { inode_number(inode) } else { position_of(&name, salt) }, name, inode)
         }));
@@ -279,8 +284,11 @@ impl Kernel {
 
     fn list(&mut self, fd: i32, to: usize, room: usize) -> CallResult {
         let id = self.caller.object_id(fd)?;
-        let directory =
-            self.inode_of_object(id).filter(|inode| self.files.is_directory(*inode)).ok_or(Errno(ENOTDIR))?;
+        let directory = self
+            .files
+            .inode_of_object(id)
+            .filter(|inode| self.files.is_directory(*inode))
+            .ok_or(Errno(ENOTDIR))?;
         if self.files.is_removed(directory) {
             return Err(Errno(ENOENT));
         }

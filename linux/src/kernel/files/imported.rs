@@ -3,15 +3,14 @@
 //! A name of the machine enters the node's tree when it is first looked up, unless the node has that name itself. It
 //! belongs to root, and the real file is only ever opened for reading. Its inode number and its times are the model's.
 
-use super::InodeId;
 use super::inodes::{Inode, InodeKind, LinkTarget, Mount, SECOND};
 use super::names::EntryKey;
 use super::store::WHOLE_FILE;
 use super::system::FileGenerator;
+use super::{FileCall, InodeId, NodeFiles};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::memory::MappingSource;
 use crate::kernel::settings::SYSTEM_PATHS;
-use crate::kernel::{CallResult, Kernel};
 use crate::platform::executable::format::ExecutableFormat;
 use crate::platform::sys_mappings::SharedPages;
 use libc::*;
@@ -28,14 +27,21 @@ const RESOLVER_FILES: [(&str, &str); 2] = [
 ];
 
 #[derive(Default)]
-pub(in crate::kernel) struct MachineView {
+pub(super) struct MachineView {
     /// Whether [`SYSTEM_PATHS`] are visible, which they are once the node has started a child or an executable.
-    pub(in crate::kernel) shows_system: bool,
+    shows_system: bool,
     /// The names that were looked up on the machine. One that the node has removed must not return.
     examined: BTreeSet<EntryKey>,
 }
 
-impl Kernel {
+impl NodeFiles {
+    /// Makes [`SYSTEM_PATHS`] visible.
+    pub(in crate::kernel) fn show_system_paths(&mut self) {
+        self.machine.shows_system = true;
+    }
+}
+
+impl FileCall<'_> {
     fn visible_paths(&self) -> impl Iterator<Item = &Path> {
         let system = if self.files.machine.shows_system { &SYSTEM_PATHS[..] } else { &[] };
         system
@@ -49,7 +55,7 @@ impl Kernel {
         self.visible_paths()
             .next()
             .filter(|_| !matches!(self.files.inode(directory).mount, Mount::Proc | Mount::Sys))?;
-        Some(OsString::from_vec(self.absolute_path(directory)).into())
+        Some(OsString::from_vec(self.files.absolute_path(directory)).into())
     }
 
     fn is_visible(&self, path: &Path) -> bool {
@@ -160,12 +166,5 @@ impl Kernel {
             self.caller.scratch.clone()
         });
         Ok((inode, format.ok_or(Errno(ENOEXEC))?))
-    }
-
-    /// Opens an [executable file](Self::executable_file) for the loader's mappings.
-    pub(in crate::kernel) fn open_executable(&mut self, inode: InodeId) -> CallResult<MappingSource> {
-        let fd = self.open_descriptor(inode, O_RDONLY)? as i32;
-        let source = self.open_mapping(self.caller.object_id(fd)?, false, false);
-        self.close_descriptor(fd).and(source)
     }
 }

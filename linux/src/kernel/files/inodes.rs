@@ -2,10 +2,10 @@
 
 use super::names::{EntryKey, ROOT};
 use super::system::FileGenerator;
-use super::{InodeId, NodeFiles};
+use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::console::ConsoleKind;
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::{CallResult, USER_ID};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -195,7 +195,7 @@ impl NodeFiles {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     /// Notes a change of the contents of a file or directory.
     pub(super) fn touch(&mut self, inode: InodeId) {
         let times = &mut self.change_inode(inode).times;

@@ -2,12 +2,11 @@
 //!
 //! The locks of `flock` are independent of the others. Sources: `flock(2)`, `fcntl_locking(2)`.
 
-use super::InodeId;
+use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::{CallArgument, Fd, choices, flags};
-use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{Awaited, CallResult, Kernel};
+use crate::kernel::{Awaited, CallResult};
 use libc::*;
 use std::mem::offset_of;
 use std::ops::Range;
@@ -21,8 +20,8 @@ choices! {
     enum LockOrigin { modelled: [SEEK_SET, SEEK_CUR, SEEK_END], otherwise: EINVAL }
 }
 
-calls! { |kernel, _|
-    SYS_flock(fd: Fd, operation: FlockOperation) => kernel.lock_file(fd, operation);
+file_calls! { |call|
+    SYS_flock(fd: Fd, operation: FlockOperation) => call.lock_file(fd, operation);
 }
 
 /// The end of a lock that covers a file however long it grows.
@@ -97,16 +96,16 @@ impl LockTable {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     fn lock_target(&mut self, id: ObjectId) -> LockTarget {
-        match self.inode_of_object(id) {
+        match self.files.inode_of_object(id) {
             Some(inode) => LockTarget::File(inode),
-            None => LockTarget::Anonymous(self.object_inode_number(id)),
+            None => LockTarget::Anonymous(self.objects.object_inode_number(id)),
         }
     }
 
     fn acquire_lock(&mut self, lock: FileLock, waits: bool) -> CallResult {
-        let locks = &mut self.program.files.locks;
+        let locks = &mut self.files.program.locks;
         if locks.first(|held| held.conflicts_with(&lock)).is_some() {
             return Err(if waits { Wait(Awaited::FileLock) } else { Errno(EAGAIN) });
         }
@@ -119,7 +118,7 @@ impl Kernel {
     }
 
     fn drop_locks(&mut self, is_dropped: impl Fn(&FileLock) -> bool) {
-        let locks = &mut self.program.files.locks.0;
+        let locks = &mut self.files.program.locks.0;
         if locks.extract_if(.., |held| is_dropped(held)).count() > 0 {
             self.objects.notify(Awaited::FileLock);
         }
@@ -127,7 +126,7 @@ impl Kernel {
 
     /// Drops the record locks of the process on a file, as the close of any of its descriptors does.
     pub(in crate::kernel) fn drop_process_locks(&mut self, id: ObjectId) {
-        if !self.program.files.locks.0.is_empty()
+        if !self.files.program.locks.0.is_empty()
             && self.objects.get(id).is_ok_and(|open| open.flags & O_PATH == 0)
         {
             let target = self.lock_target(id);
@@ -162,7 +161,7 @@ impl Kernel {
         let base = match LockOrigin::decode(origin.into())? {
             LockOrigin::SEEK_SET => 0,
             LockOrigin::SEEK_CUR => self.open_inode(id).map_or(0, |open| open.position),
-            LockOrigin::SEEK_END => self.inode_of_object(id).map_or(0, |inode| self.files.size(inode)),
+            LockOrigin::SEEK_END => self.files.inode_of_object(id).map_or(0, |inode| self.files.size(inode)),
         };
         let start = start.checked_add(base as i64).ok_or(Errno(EOVERFLOW))?;
         let start = u64::try_from(start).map_err(|_| Errno(EINVAL))?;
@@ -197,7 +196,7 @@ impl Kernel {
     }
 
     fn test_lock(&mut self, lock: &FileLock, to: usize) -> CallResult {
-        let found = self.program.files.locks.first(|held| match lock.kind {
+        let found = self.files.program.locks.first(|held| match lock.kind {
             LockType::F_UNLCK => held.owner == lock.owner && held.overlaps(lock),
             _ => held.conflicts_with(lock),
         });

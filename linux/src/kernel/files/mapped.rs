@@ -5,13 +5,13 @@
 //! they could be observed: before a read, a write, a sync, and the end of a mapping, of the program or of the power.
 //! From there on they are unsynced writes like any other.
 
-use super::InodeId;
 use super::inodes::{InodeKind, Mount};
 use super::store::{PAGE, WHOLE_FILE, pages_of};
+use super::{FileCall, InodeId, NodeFiles};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::memory::MappingSource;
-use crate::kernel::{CallResult, Kernel};
 use crate::platform::sys_mappings::SharedPages;
 use libc::*;
 use std::ops::Range;
@@ -28,7 +28,38 @@ pub(super) struct MappedFile {
     has_stores: bool,
 }
 
-impl Kernel {
+impl NodeFiles {
+    /// Notes that a shared mapping becomes writable, if it may.
+    pub(in crate::kernel) fn expect_stores(&mut self, source: &MappingSource) -> CallResult<()> {
+        self.mapped.get_mut(&source.inode).filter(|_| source.may_write).ok_or(Errno(EACCES))?.has_stores =
+            true;
+        self.program.stores_to_files = true;
+        Ok(())
+    }
+
+    /// Drops the copy of a file before its pages leave the cache. Returns false if it is mapped, so that they stay.
+    pub(super) fn drop_mapped_copy(&mut self, inode: InodeId) -> bool {
+        self.mapped.retain(|own, file| *own != inode || file.mappings > 0);
+        !self.mapped.contains_key(&inode)
+    }
+
+    /// Shows mappings the length of a file and the pages of a range, after a call has changed them.
+    pub(super) fn refresh_mapped(&mut self, inode: InodeId, bytes: Range<u64>) {
+        let Some(MappedFile { pages: copy, .. }) = self.mapped.get(&inode) else { return };
+        let (store, changed) = (&self.store, pages_of(&bytes));
+        let (length, mut next) = (store.length(inode), changed.start);
+        copy.set_length(length);
+        let end = changed.end.min(length.div_ceil(PAGE));
+        for page in store.written_pages(inode, changed.start).take_while(|page| *page < end) {
+            copy.clear(next * PAGE..page * PAGE);
+            copy.write(page * PAGE, &store.page(inode, page)[..(length - page * PAGE).min(PAGE) as usize]);
+            next = page + 1;
+        }
+        copy.clear(next * PAGE..end * PAGE);
+    }
+}
+
+impl FileCall<'_> {
     /// Prepares an open file for a mapping, which keeps it open.
     pub(in crate::kernel) fn open_mapping(
         &mut self,
@@ -36,7 +67,7 @@ impl Kernel {
         is_shared: bool,
         writes: bool,
     ) -> CallResult<MappingSource> {
-        let inode = self.inode_of_object(object).ok_or(Errno(ENODEV))?;
+        let inode = self.files.inode_of_object(object).ok_or(Errno(ENODEV))?;
         let file = self.files.inode(inode);
         let is_sealed = file.seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0;
         let pages = match file.kind {
@@ -50,7 +81,7 @@ impl Kernel {
         let may_write = is_shared && !is_sealed && self.objects.get(object)?.is_writable();
         let source = MappingSource { object, inode, pages, may_write };
         if is_shared && writes {
-            self.expect_stores(&source)?;
+            self.files.expect_stores(&source)?;
         }
         self.objects.retain(object);
         Ok(source)
@@ -64,41 +95,17 @@ impl Kernel {
         self.load(inode, WHOLE_FILE)?;
         let pages = Rc::new(SharedPages::new().ok_or(Refused("more mapped files than `ulimit -Hn` allows"))?);
         self.files.mapped.insert(inode, MappedFile { pages: pages.clone(), mappings: 1, has_stores: false });
-        self.refresh_mapped(inode, WHOLE_FILE);
+        self.files.refresh_mapped(inode, WHOLE_FILE);
         Ok(pages)
     }
 
-    /// Whether threads have to wait for the next turn. A crash may drop the outputs of this one, but not a later store.
-    #[inline]
-    pub(in crate::kernel) fn has_outputs_before_stores(&self) -> bool {
-        self.program.files.stores_to_files && !self.out.outputs().is_empty()
-    }
-
-    /// Notes that a shared mapping becomes writable, if it may.
-    pub(in crate::kernel) fn expect_stores(&mut self, source: &MappingSource) -> CallResult<()> {
-        self.files
-            .mapped
-            .get_mut(&source.inode)
-            .filter(|_| source.may_write)
-            .ok_or(Errno(EACCES))?
-            .has_stores = true;
-        self.program.files.stores_to_files = true;
-        Ok(())
-    }
-
+    /// Ends a mapping. Its object is still to be released.
     pub(in crate::kernel) fn close_mapping(&mut self, source: &MappingSource) {
         self.collect_mapped(source.inode, WHOLE_FILE);
         if let Some(file) = self.files.mapped.get_mut(&source.inode) {
             file.mappings -= 1;
             file.has_stores &= file.mappings > 0;
         }
-        self.release(source.object);
-    }
-
-    /// Drops the copy of a file before its pages leave the cache. Returns false if it is mapped, so that they stay.
-    pub(super) fn drop_mapped_copy(&mut self, inode: InodeId) -> bool {
-        self.files.mapped.retain(|own, file| *own != inode || file.mappings > 0);
-        !self.files.mapped.contains_key(&inode)
     }
 
     /// Brings the stores to the pages of a range into the cache.
@@ -115,7 +122,7 @@ impl Kernel {
                 batch.resize(((next - first).min(BATCH) * PAGE) as usize, 0);
                 copy.read(first * PAGE, &mut batch);
                 for (page, contents) in (first..).zip(batch.as_chunks().0) {
-                    if self.store_mapped_page(inode, page, contents) {
+                    if self.files.store_mapped_page(inode, page, contents) {
                         self.touch(inode);
                     }
                 }
@@ -127,20 +134,5 @@ impl Kernel {
         for inode in self.files.mapped.keys().copied().collect::<Vec<_>>() {
             self.collect_mapped(inode, WHOLE_FILE);
         }
-    }
-
-    /// Shows mappings the length of a file and the pages of a range, after a call has changed them.
-    pub(super) fn refresh_mapped(&mut self, inode: InodeId, bytes: Range<u64>) {
-        let Some(MappedFile { pages: copy, .. }) = self.files.mapped.get(&inode) else { return };
-        let (store, changed) = (&self.files.store, pages_of(&bytes));
-        let (length, mut next) = (store.length(inode), changed.start);
-        copy.set_length(length);
-        let end = changed.end.min(length.div_ceil(PAGE));
-        for page in store.written_pages(inode, changed.start).take_while(|page| *page < end) {
-            copy.clear(next * PAGE..page * PAGE);
-            copy.write(page * PAGE, &store.page(inode, page)[..(length - page * PAGE).min(PAGE) as usize]);
-            next = page + 1;
-        }
-        copy.clear(next * PAGE..end * PAGE);
     }
 }

@@ -1,13 +1,12 @@
 //! The calls that change the permissions, the owner, the times, the seals or, by its path, the length of a file.
 
-use super::InodeId;
 use super::inodes::{Inode, InodeKind, Mount, SECOND};
 use super::paths::{PathArgument, ResolvedFile};
+use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, CallArgument, Fd, Offset, Unsigned, flags};
-use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::{CallResult, USER_ID};
 use libc::*;
 
 flags! {
@@ -19,28 +18,28 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_umask(mask: Unsigned) => Ok(std::mem::replace(&mut kernel.caller.process.umask, mask & 0o777).into());
-    SYS_chmod(path: Address, mode: Unsigned) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_mode(file, mode));
-    SYS_fchmod(fd: Fd, mode: Unsigned) => kernel.set_mode(kernel.open_file(fd)?, mode);
+file_calls! { |call|
+    SYS_umask(mask: Unsigned) => Ok(std::mem::replace(&mut call.caller.process.umask, mask & 0o777).into());
+    SYS_chmod(path: Address, mode: Unsigned) => call.find((AT_FDCWD, path), 0).and_then(|file| call.set_mode(file, mode));
+    SYS_fchmod(fd: Fd, mode: Unsigned) => call.set_mode(call.open_file(fd)?, mode);
     SYS_fchmodat(fd: Fd, path: Address, mode: Unsigned) =>
-        kernel.find((fd, path), 0).and_then(|file| kernel.set_mode(file, mode));
+        call.find((fd, path), 0).and_then(|file| call.set_mode(file, mode));
     SYS_fchmodat2(fd: Fd, path: Address, mode: Unsigned, flags: PathFlags) =>
-        kernel.find((fd, path), flags.bits()).and_then(|file| kernel.set_mode(file, mode));
+        call.find((fd, path), flags.bits()).and_then(|file| call.set_mode(file, mode));
     /// A program has no privilege, so it cannot give a file away.
     SYS_chown(path: Address, user: Unsigned, group: Unsigned) =>
-        kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.set_owner(file, [user, group]));
+        call.find((AT_FDCWD, path), 0).and_then(|file| call.set_owner(file, [user, group]));
     SYS_lchown(path: Address, user: Unsigned, group: Unsigned) =>
-        kernel.find((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW).and_then(|file| kernel.set_owner(file, [user, group]));
-    SYS_fchown(fd: Fd, user: Unsigned, group: Unsigned) => kernel.set_owner(kernel.open_file(fd)?, [user, group]);
+        call.find((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW).and_then(|file| call.set_owner(file, [user, group]));
+    SYS_fchown(fd: Fd, user: Unsigned, group: Unsigned) => call.set_owner(call.open_file(fd)?, [user, group]);
     SYS_fchownat(fd: Fd, path: Address, user: Unsigned, group: Unsigned, flags: PathFlags) =>
-        kernel.find((fd, path), flags.bits()).and_then(|file| kernel.set_owner(file, [user, group]));
+        call.find((fd, path), flags.bits()).and_then(|file| call.set_owner(file, [user, group]));
     SYS_utimensat(fd: Fd, path: Address, times: Address, flags: PathFlags) =>
-        kernel.set_times((fd, path), flags.bits(), times, TimeLayout::Timespec);
-    SYS_futimesat(fd: Fd, path: Address, times: Address) => kernel.set_times((fd, path), 0, times, TimeLayout::Timeval);
-    SYS_utimes(path: Address, times: Address) => kernel.set_times((AT_FDCWD, path), 0, times, TimeLayout::Timeval);
-    SYS_utime(path: Address, times: Address) => kernel.set_times((AT_FDCWD, path), 0, times, TimeLayout::Seconds);
-    SYS_truncate(path: Address, length: Offset) => kernel.truncate_path(path, length);
+        call.set_times((fd, path), flags.bits(), times, TimeLayout::Timespec);
+    SYS_futimesat(fd: Fd, path: Address, times: Address) => call.set_times((fd, path), 0, times, TimeLayout::Timeval);
+    SYS_utimes(path: Address, times: Address) => call.set_times((AT_FDCWD, path), 0, times, TimeLayout::Timeval);
+    SYS_utime(path: Address, times: Address) => call.set_times((AT_FDCWD, path), 0, times, TimeLayout::Seconds);
+    SYS_truncate(path: Address, length: Offset) => call.truncate_path(path, length);
 }
 
 /// The earliest and the latest second that ext4 can store.
@@ -60,7 +59,29 @@ enum TimeChange {
     To(i128),
 }
 
-impl Kernel {
+impl NodeFiles {
+    fn sealable(&self, id: ObjectId) -> CallResult<InodeId> {
+        let is_in_memory = |inode: &InodeId| {
+            matches!(self.inode(*inode), Inode { mount: Mount::Memory, kind: InodeKind::File, .. })
+        };
+        self.inode_of_object(id).filter(is_in_memory).ok_or(Errno(EINVAL))
+    }
+
+    pub(in crate::kernel) fn seals(&self, id: ObjectId) -> CallResult {
+        Ok(self.inode(self.sealable(id)?).seals.into())
+    }
+
+    /// Checks that the seals of a file allow it this length and, if `writes`, other contents.
+    pub(super) fn check_seals(&self, inode: InodeId, length: u64, writes: bool) -> CallResult<()> {
+        let seals = self.inode(inode).seals;
+        let is_broken = (writes && seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0)
+            || (seals & F_SEAL_GROW != 0 && length > self.size(inode))
+            || (seals & F_SEAL_SHRINK != 0 && length < self.size(inode));
+        if is_broken { Err(Errno(EPERM)) } else { Ok(()) }
+    }
+}
+
+impl FileCall<'_> {
     /// Returns an inode when its metadata may change.
     pub(super) fn commit_metadata(&mut self, inode: InodeId) -> CallResult<&mut Inode> {
         self.commit_point(false)?;
@@ -156,22 +177,11 @@ impl Kernel {
         self.truncate_inode(id, length).map(|()| 0)
     }
 
-    fn sealable(&self, id: ObjectId) -> CallResult<InodeId> {
-        let is_in_memory = |inode: &InodeId| {
-            matches!(self.files.inode(*inode), Inode { mount: Mount::Memory, kind: InodeKind::File, .. })
-        };
-        self.inode_of_object(id).filter(is_in_memory).ok_or(Errno(EINVAL))
-    }
-
-    pub(in crate::kernel) fn seals(&self, id: ObjectId) -> CallResult {
-        Ok(self.files.inode(self.sealable(id)?).seals.into())
-    }
-
     pub(in crate::kernel) fn add_seals(&mut self, id: ObjectId, word: usize) -> CallResult {
         if self.objects.get(id)?.flags & O_ACCMODE == O_RDONLY {
             return Err(Errno(EPERM));
         }
-        let (seals, inode) = (FileSeals::decode(word)?, self.sealable(id)?);
+        let (seals, inode) = (FileSeals::decode(word)?, self.files.sealable(id)?);
         let held = &mut self.files.inode_mut(inode).seals;
         if *held & F_SEAL_SEAL != 0 {
             return Err(Errno(EPERM));
@@ -181,14 +191,5 @@ impl Kernel {
         }
         *held |= seals.bits();
         Ok(0)
-    }
-
-    /// Checks that the seals of a file allow it this length and, if `writes`, other contents.
-    pub(super) fn check_seals(&self, inode: InodeId, length: u64, writes: bool) -> CallResult<()> {
-        let seals = self.files.inode(inode).seals;
-        let is_broken = (writes && seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0)
-            || (seals & F_SEAL_GROW != 0 && length > self.files.size(inode))
-            || (seals & F_SEAL_SHRINK != 0 && length < self.files.size(inode));
-        if is_broken { Err(Errno(EPERM)) } else { Ok(()) }
     }
 }

@@ -4,6 +4,7 @@
 //! The metadata in [`inodes`] is durable at once.
 
 mod attributes;
+mod call;
 mod data;
 mod directories;
 mod imported;
@@ -27,12 +28,13 @@ pub(super) use names::InodeId;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
 pub(super) use system::HOME;
-pub(super) use watches::{FileWatcher, WatcherList};
+pub(super) use watches::FileWatcher;
 
+use super::CallResult;
 use super::CallStop::Errno;
 use super::calls::CallEntry;
 use super::descriptors::{ObjectId, ObjectKind};
-use super::{CallResult, Kernel};
+use call::{FileCall, file_calls};
 use inodes::{FileTimes, Inode};
 use names::Namespace;
 use seedfast_sim::Formatted;
@@ -55,20 +57,27 @@ pub(crate) const WORKING_DIRECTORY: &str = "/srv";
 
 /// A file or a directory that is open.
 pub(super) struct OpenInode {
-    pub(super) inode: InodeId,
+    inode: InodeId,
     position: u64,
     /// The number of failed syncs that it does not have to report.
     seen_errors: u32,
 }
 
+impl OpenInode {
+    pub(super) fn inode(&self) -> InodeId {
+        self.inode
+    }
+}
+
 /// The state that concerns files and ends with the program.
 #[derive(Default)]
-pub(super) struct ProgramFiles {
+struct ProgramFiles {
+    watchers: watches::WatcherList,
     locks: locks::LockTable,
     /// Whether it has had a shared writable mapping of a file, through which it changes files without a call.
     stores_to_files: bool,
     /// Whether a call of an executable has failed with `EIO` or `ENOSPC`.
-    pub(super) has_met_disk_error: bool,
+    has_met_disk_error: bool,
 }
 
 #[derive(Default)]
@@ -85,19 +94,64 @@ pub(super) struct NodeFiles {
     formatted_at: i128,
     salt: u64,
     power_losses: u64,
-    pub(super) machine: imported::MachineView,
+    program: ProgramFiles,
+    machine: imported::MachineView,
     /// Whether the preparation of the node has succeeded on this disk.
-    pub(super) is_prepared: bool,
+    is_prepared: bool,
 }
 
-impl Kernel {
-    /// Replaces the file system with that of a new node, and returns the contents of its disk.
-    pub(crate) fn format(&mut self) -> Formatted {
-        self.files = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
-        self.setup.files.iter().for_each(|(path, contents)| self.files.install(path, contents));
-        self.files.store.formatted()
+impl NodeFiles {
+    /// Replaces the file system with a new one that holds these files, and returns the contents of its disk.
+    fn format(&mut self, files: &[(String, Vec<u8>)]) -> Formatted {
+        *self = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
+        files.iter().for_each(|(path, contents)| self.install(path, contents));
+        self.store.formatted()
     }
 
+    pub(super) fn is_prepared(&self) -> bool {
+        self.is_prepared
+    }
+
+    pub(super) fn mark_prepared(&mut self) {
+        self.is_prepared = true;
+    }
+
+    /// Discards the locks and the watches of a program that has ended.
+    pub(super) fn discard_program(&mut self) {
+        self.program = ProgramFiles::default();
+    }
+
+    /// Notes what a call of an executable returns.
+    #[inline]
+    pub(super) fn note_result(&mut self, result: i64) {
+        self.program.has_met_disk_error |=
+            result == -i64::from(libc::EIO) || result == -i64::from(libc::ENOSPC);
+    }
+
+    pub(super) fn has_met_disk_error(&self) -> bool {
+        self.program.has_met_disk_error
+    }
+
+    /// Removes what a directory in memory holds, as a power loss does.
+    fn empty_directory(&mut self, directory: InodeId) {
+        let entries: Vec<_> =
+            self.names.entries(directory).map(|(name, inode)| (name.to_vec(), inode)).collect();
+        for (name, inode) in entries {
+            self.empty_directory(inode);
+            self.names.set(&(directory, name), None);
+            self.reclaim_if_unused(inode);
+        }
+    }
+
+    /// Returns the paths and the lengths of the files of the program and of the test.
+    pub(super) fn list_files(&self) -> Vec<(String, u64)> {
+        let NodeFiles { inodes, names, store, .. } = self;
+        let regular = inodes.iter().filter(|(_, inode)| matches!(inode.kind, inodes::InodeKind::File));
+        regular.filter_map(|(id, _)| Some((names.path_of(*id)?, store.length(*id)))).collect()
+    }
+}
+
+impl FileCall<'_> {
     /// Completes a new file system at its first boot, when the clock and the seed are known.
     fn finish_format(&mut self) {
         if self.files.salt == 0 {
@@ -107,28 +161,10 @@ impl Kernel {
         }
     }
 
-    /// Removes what a directory in memory holds, as a power loss does.
-    fn empty_directory(&mut self, directory: InodeId) {
-        let entries: Vec<_> =
-            self.files.names.entries(directory).map(|(name, inode)| (name.to_vec(), inode)).collect();
-        for (name, inode) in entries {
-            self.empty_directory(inode);
-            self.files.names.set(&(directory, name), None);
-            self.files.reclaim_if_unused(inode);
-        }
-    }
-
-    pub(super) fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
+    fn open_inode(&mut self, id: ObjectId) -> CallResult<&mut OpenInode> {
         match &mut self.objects.get(id)?.kind {
             ObjectKind::File(open) => Ok(open),
             _ => Err(Errno(libc::EINVAL)),
         }
-    }
-
-    /// Returns the paths and the lengths of the files of the program and of the test.
-    pub(super) fn list_files(&self) -> Vec<(String, u64)> {
-        let NodeFiles { inodes, names, store, .. } = &self.files;
-        let regular = inodes.iter().filter(|(_, inode)| matches!(inode.kind, inodes::InodeKind::File));
-        regular.filter_map(|(id, _)| Some((names.path_of(*id)?, store.length(*id)))).collect()
     }
 }

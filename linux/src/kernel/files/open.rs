@@ -1,14 +1,13 @@
 //! The calls that open files, and what happens when the last reference to an open file goes. Source: `open(2)`.
 
-use super::inodes::{CharacterDevice, Inode, InodeKind, Mount};
+use super::inodes::{Inode, InodeKind, Mount};
 use super::names::ROOT;
 use super::paths::{LONGEST_NAME, PathArgument, ResolveFlags, ResolvedFile};
-use super::{InodeId, OpenInode};
+use super::{FileCall, InodeId, OpenInode, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Unsigned, flags};
-use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
 /// The kernel's value. That of libc is 0 on this processor.
@@ -33,19 +32,19 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
+file_calls! { |call|
     SYS_open(path: Address, flags: OpenFlags, mode: Unsigned) =>
-        kernel.open((AT_FDCWD, path), flags, mode, ResolveFlags::default());
+        call.open((AT_FDCWD, path), flags, mode, ResolveFlags::default());
     SYS_openat(fd: Fd, path: Address, flags: OpenFlags, mode: Unsigned) =>
-        kernel.open((fd, path), flags, mode, ResolveFlags::default());
+        call.open((fd, path), flags, mode, ResolveFlags::default());
     SYS_openat2(fd: Fd, path: Address, how: Address, size: Length) with [OpenFlags, ResolveFlags] =>
-        kernel.open_with_rules((fd, path), how, size);
+        call.open_with_rules((fd, path), how, size);
     SYS_creat(path: Address, mode: Unsigned) =>
-        kernel.open((AT_FDCWD, path), OpenFlags((O_CREAT | O_WRONLY | O_TRUNC) as u32), mode, ResolveFlags::default());
-    SYS_memfd_create(name: Address, flags: MemoryFileFlags) => kernel.create_memory_file(name, flags);
+        call.open((AT_FDCWD, path), OpenFlags((O_CREAT | O_WRONLY | O_TRUNC) as u32), mode, ResolveFlags::default());
+    SYS_memfd_create(name: Address, flags: MemoryFileFlags) => call.create_memory_file(name, flags);
 }
 
-impl Kernel {
+impl FileCall<'_> {
     fn open_with_rules(&mut self, path: PathArgument, how: usize, size: usize) -> CallResult {
         let extension = size.checked_sub(size_of::<open_how>()).ok_or(Errno(EINVAL))?;
         if size > crate::platform::sys_space::PAGE
@@ -137,20 +136,11 @@ impl Kernel {
 
     pub(super) fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
         let fd = match self.files.inode(inode).kind {
-            InodeKind::Fifo if flags & O_PATH == 0 => self.open_fifo(inode, flags)?,
-            InodeKind::Device(device) if flags & O_PATH == 0 => {
-                let kind = match device {
-                    CharacterDevice::Null => ObjectKind::Null,
-                    CharacterDevice::Zero => ObjectKind::Zero { is_full: false },
-                    CharacterDevice::Full => ObjectKind::Zero { is_full: true },
-                    CharacterDevice::Random | CharacterDevice::Urandom => ObjectKind::Random,
-                    CharacterDevice::Console(console) => ObjectKind::Console(console),
-                };
-                self.objects.open(&mut self.caller, kind, flags)?
-            }
+            InodeKind::Fifo if flags & O_PATH == 0 => self.objects.open_fifo(self.caller, inode, flags)?,
+            InodeKind::Device(device) if flags & O_PATH == 0 => self.open_device(device, flags)?,
             _ => {
                 let open = OpenInode { inode, position: 0, seen_errors: self.files.store.open(inode) };
-                self.objects.open(&mut self.caller, ObjectKind::File(open), flags)?
+                self.objects.open(self.caller, ObjectKind::File(open), flags)?
             }
         };
         self.files.opened.insert(self.caller.path_object_id(fd as i32)?, inode);
@@ -163,14 +153,14 @@ impl Kernel {
 
     /// Opens the object behind a link of `/proc/self/fd`, such as `/dev/stdout`.
     fn reopen(&mut self, id: ObjectId, flags: OpenFlags) -> CallResult {
-        let is_pipe = self.object_mode(id) & S_IFMT == S_IFIFO;
+        let is_pipe = self.objects.object_mode(id) & S_IFMT == S_IFIFO;
         let kind = match self.objects.get(id)?.kind {
             ObjectKind::Console(console) => ObjectKind::Console(console),
             ObjectKind::Null => ObjectKind::Null,
-            _ if is_pipe => return self.reopen_pipe(id, flags.bits()),
+            _ if is_pipe => return self.objects.reopen_pipe(self.caller, id, flags.bits()),
             _ => return Err(Errno(ENXIO)),
         };
-        self.objects.open(&mut self.caller, kind, flags.bits())
+        self.objects.open(self.caller, kind, flags.bits())
     }
 
     fn create_unnamed(&mut self, directory: InodeId, flags: OpenFlags, mode: u32) -> CallResult<InodeId> {
@@ -198,7 +188,12 @@ impl Kernel {
     }
 
     /// Releases the locks and the inode of an object whose last descriptor and mapping are gone.
-    pub(in crate::kernel) fn release_inode(&mut self, id: ObjectId) {
+    pub(in crate::kernel) fn release_object(&mut self, id: ObjectId, flags: i32) {
+        self.notify_close(id, flags);
+        self.release_inode(id);
+    }
+
+    fn release_inode(&mut self, id: ObjectId) {
         self.drop_locks_of_object(id);
         if let Some(inode) = self.files.opened.remove(&id) {
             self.files.inode_mut(inode).opens -= 1;

@@ -2,12 +2,11 @@
 
 use super::inodes::{InodeKind, LinkTarget};
 use super::names::{EntryKey, ROOT};
-use super::{InodeId, WORKING_DIRECTORY};
+use super::{FileCall, InodeId, NodeFiles, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Length, Signed, flags};
-use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
 flags! {
@@ -18,12 +17,12 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_readlink(path: Address, to: Address, room: Signed) => kernel.read_link((AT_FDCWD, path), to, room);
-    SYS_readlinkat(fd: Fd, path: Address, to: Address, room: Signed) => kernel.read_link((fd, path), to, room);
-    SYS_getcwd(to: Address, room: Length) => kernel.working_directory(to, room);
-    SYS_chdir(path: Address) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.change_directory(file));
-    SYS_fchdir(fd: Fd) => kernel.change_directory(kernel.file_of(kernel.caller.path_object_id(fd)?));
+file_calls! { |call|
+    SYS_readlink(path: Address, to: Address, room: Signed) => call.read_link((AT_FDCWD, path), to, room);
+    SYS_readlinkat(fd: Fd, path: Address, to: Address, room: Signed) => call.read_link((fd, path), to, room);
+    SYS_getcwd(to: Address, room: Length) => call.working_directory(to, room);
+    SYS_chdir(path: Address) => call.find((AT_FDCWD, path), 0).and_then(|file| call.change_directory(file));
+    SYS_fchdir(fd: Fd) => call.change_directory(call.files.file_of(call.caller.path_object_id(fd)?));
 }
 
 /// Maximum length of a name in a directory.
@@ -77,46 +76,65 @@ struct PathWalk {
     links_left: u32,
 }
 
-impl Kernel {
-    pub(super) fn get_path(&mut self, address: usize) -> CallResult<Vec<u8>> {
-        let path = self.caller.string(address)?;
-        if path.len() < PATH_MAX as usize { Ok(path) } else { Err(Errno(ENAMETOOLONG)) }
-    }
-
+impl NodeFiles {
     pub(in crate::kernel) fn inode_of_object(&self, id: ObjectId) -> Option<InodeId> {
-        self.files.opened.get(&id).copied()
+        self.opened.get(&id).copied()
     }
 
     pub(super) fn file_of(&self, id: ObjectId) -> ResolvedFile {
         self.inode_of_object(id).map_or(ResolvedFile::Anonymous(id), ResolvedFile::Inode)
     }
 
-    /// Returns the file of a descriptor that was not opened with `O_PATH`.
-    pub(super) fn open_file(&self, fd: i32) -> CallResult<ResolvedFile> {
-        Ok(self.file_of(self.caller.object_id(fd)?))
-    }
-
-    fn origin(&self, fd: i32) -> CallResult<ResolvedFile> {
-        match fd {
-            AT_FDCWD => Ok(ResolvedFile::Inode(self.caller.process.working_directory)),
-            _ => Ok(self.file_of(self.caller.path_object_id(fd)?)),
-        }
-    }
-
     pub(super) fn parent(&self, directory: InodeId) -> InodeId {
-        self.files.last_entry(directory).map_or(ROOT, |(parent, _)| *parent)
+        self.last_entry(directory).map_or(ROOT, |(parent, _)| *parent)
     }
 
     fn check_searchable(&self, directory: InodeId) -> CallResult<()> {
-        let inode = self.files.inode(directory);
+        let inode = self.inode(directory);
         if inode.file_type() == S_IFDIR { inode.check_access(X_OK) } else { Err(Errno(ENOTDIR)) }
     }
 
+    pub(super) fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
+        let entries = std::iter::successors(self.last_entry(inode), |(parent, _)| self.last_entry(*parent));
+        // After a power loss, the former entries of lost directories may form a cycle.
+        let entries = entries.take(PATH_MAX as usize);
+        let path = entries.fold(Vec::new(), |below, (_, name)| [b"/", &name[..], &below].concat());
+        match path.is_empty() {
+            _ if self.is_removed(inode) => [&path[..], b" (deleted)"].concat(),
+            true => b"/".to_vec(),
+            false => path,
+        }
+    }
+
+    /// Returns the path of an inode as `/proc/self/fd` shows it.
+    pub(in crate::kernel) fn path_of(&self, inode: InodeId) -> String {
+        String::from_utf8_lossy(&self.absolute_path(inode)).into_owned()
+    }
+}
+
+impl FileCall<'_> {
+    pub(super) fn get_path(&mut self, address: usize) -> CallResult<Vec<u8>> {
+        let path = self.caller.string(address)?;
+        if path.len() < PATH_MAX as usize { Ok(path) } else { Err(Errno(ENAMETOOLONG)) }
+    }
+
+    /// Returns the file of a descriptor that was not opened with `O_PATH`.
+    pub(super) fn open_file(&self, fd: i32) -> CallResult<ResolvedFile> {
+        Ok(self.files.file_of(self.caller.object_id(fd)?))
+    }
+
+    pub(super) fn origin(&self, fd: i32) -> CallResult<ResolvedFile> {
+        match fd {
+            AT_FDCWD => Ok(ResolvedFile::Inode(self.caller.process.working_directory)),
+            _ => Ok(self.files.file_of(self.caller.path_object_id(fd)?)),
+        }
+    }
+
     fn step(&mut self, walk: &PathWalk, directory: InodeId, name: &[u8]) -> CallResult<Option<InodeId>> {
-        self.check_searchable(directory)?;
+        self.files.check_searchable(directory)?;
         let found = match name {
             b"" | b"." => Some(directory),
-            b".." if directory != walk.root => Some(self.parent(directory)),
+            b".." if directory != walk.root => Some(self.files.parent(directory)),
             b".." if walk.rules.has(RESOLVE_BENEATH) => return Err(Errno(EXDEV)),
             b".." => Some(directory),
             _ if name.len() > LONGEST_NAME => return Err(Errno(ENAMETOOLONG)),
@@ -164,19 +182,14 @@ impl Kernel {
             return Err(Errno(ELOOP));
         }
         walk.links_left = walk.links_left.checked_sub(1).ok_or(Errno(ELOOP))?;
-        let fd = match link.clone() {
-            _ if is_magic && walk.rules.has(RESOLVE_BENEATH | RESOLVE_IN_ROOT) => return Err(Errno(EXDEV)),
-            LinkTarget::Descriptor(fd) => fd,
-            LinkTarget::WorkingDirectory => AT_FDCWD,
-            LinkTarget::Executable => {
-                return Ok(PathTarget { inode: Some(self.executable().ok_or(Errno(ENOENT))?), ..from });
-            }
+        match link.clone() {
             LinkTarget::Path(path) => {
                 let target = self.walk(walk, from.directory, &path, true)?;
-                return Ok(PathTarget { has_slash: target.has_slash || from.has_slash, ..target });
+                Ok(PathTarget { has_slash: target.has_slash || from.has_slash, ..target })
             }
-        };
-        Ok(PathTarget { inode: self.origin(fd)?.inode().or(from.inode), ..from })
+            _ if walk.rules.has(RESOLVE_BENEATH | RESOLVE_IN_ROOT) => Err(Errno(EXDEV)),
+            magic => Ok(PathTarget { inode: self.follow_magic(&magic)?.inode().or(from.inode), ..from }),
+        }
     }
 
     /// Resolves a path whose last component need not exist.
@@ -204,11 +217,13 @@ impl Kernel {
     }
 
     /// Returns the file at the end of a resolution.
-    pub(super) fn existing(&self, target: &PathTarget, follows: bool) -> CallResult<ResolvedFile> {
+    pub(super) fn existing(&mut self, target: &PathTarget, follows: bool) -> CallResult<ResolvedFile> {
         let inode = target.inode.ok_or(Errno(ENOENT))?;
         match self.files.inode(inode).kind {
             _ if target.has_slash && !self.files.is_directory(inode) => Err(Errno(ENOTDIR)),
-            InodeKind::Link(LinkTarget::Descriptor(fd)) if follows => self.origin(fd),
+            InodeKind::Link(ref link @ LinkTarget::Descriptor(..)) if follows => {
+                self.follow_magic(&link.clone())
+            }
             _ => Ok(ResolvedFile::Inode(inode)),
         }
     }
@@ -229,46 +244,6 @@ impl Kernel {
         self.existing(&target, follows)
     }
 
-    pub(super) fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
-        let entries =
-            std::iter::successors(self.files.last_entry(inode), |(parent, _)| self.files.last_entry(*parent));
-        // After a power loss, the former entries of lost directories may form a cycle.
-        let entries = entries.take(PATH_MAX as usize);
-        let path = entries.fold(Vec::new(), |below, (_, name)| [b"/", &name[..], &below].concat());
-        match path.is_empty() {
-            _ if self.files.is_removed(inode) => [&path[..], b" (deleted)"].concat(),
-            true => b"/".to_vec(),
-            false => path,
-        }
-    }
-
-    /// Returns the path of an inode as `/proc/self/fd` shows it.
-    pub(in crate::kernel) fn path_of(&self, inode: InodeId) -> String {
-        String::from_utf8_lossy(&self.absolute_path(inode)).into_owned()
-    }
-
-    fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
-        let file = match link {
-            LinkTarget::Path(path) => return Ok(path.to_vec()),
-            LinkTarget::Executable if self.runs_image() => {
-                ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
-            }
-            LinkTarget::Executable => {
-                return Ok(format!(
-                    "{WORKING_DIRECTORY}/{}",
-                    self.caller.process.space.launch().arguments[0]
-                )
-                .into());
-            }
-            LinkTarget::Descriptor(fd) => self.origin(*fd)?,
-            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD)?,
-        };
-        Ok(match file {
-            ResolvedFile::Inode(inode) => self.absolute_path(inode),
-            ResolvedFile::Anonymous(id) => self.object_link(id).into(),
-        })
-    }
-
     fn read_link(&mut self, path: PathArgument, to: usize, room: i32) -> CallResult {
         if room <= 0 {
             return Err(Errno(EINVAL));
@@ -286,7 +261,7 @@ impl Kernel {
     fn working_directory(&mut self, to: usize, room: usize) -> CallResult {
         self.files.plant_tree();
         let directory = self.caller.process.working_directory;
-        let mut path = self.absolute_path(directory);
+        let mut path = self.files.absolute_path(directory);
         path.push(0);
         match path.len() {
             _ if self.files.is_removed(directory) => Err(Errno(ENOENT)),
@@ -298,7 +273,7 @@ impl Kernel {
 
     fn change_directory(&mut self, file: ResolvedFile) -> CallResult {
         let directory = file.inode().ok_or(Errno(ENOTDIR))?;
-        self.check_searchable(directory)?;
+        self.files.check_searchable(directory)?;
         self.caller.process.working_directory = directory;
         Ok(0)
     }

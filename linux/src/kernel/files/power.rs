@@ -1,9 +1,8 @@
 //! A loss of power, and the account of what it took from which file.
 
-use super::NodeFiles;
 use super::names::NameLoss;
 use super::store::{FileLoss, PAGE, PowerCut};
-use crate::kernel::Kernel;
+use super::{FileCall, NodeFiles};
 
 /// Maximum number of lines in the account of one power loss.
 const LONGEST_ACCOUNT: usize = 12;
@@ -35,22 +34,22 @@ impl FileLoss {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     /// Draws what a power loss leaves of the files.
     pub(in crate::kernel) fn lose_unsynced_changes(&mut self) {
         self.release_files();
         self.files.power_losses += 1;
-        self.empty_directory(super::system::SHARED_MEMORY);
-        let NodeFiles { names, store, .. } = &mut self.files;
+        self.files.empty_directory(super::system::SHARED_MEMORY);
+        let NodeFiles { names, store, .. } = self.files;
         let mut stamps: Vec<_> = names.unsynced_stamps().chain(store.journalled_stamps()).collect();
         stamps.retain(|stamp| *stamp >= names.journal);
         stamps.sort_unstable();
         let mut cut = PowerCut {
             rules: self.cluster.files.crash_rules.get(),
             key: self.random.next(),
-            journal: PowerCut::first_lost(&stamps, &mut self.random),
+            journal: PowerCut::first_lost(&stamps, self.random),
             has_write_back: self.cluster.files.has_write_back,
-            loses_everything: std::mem::take(&mut self.crash_points.loses_everything),
+            loses_everything: self.crashes.take_total_loss(),
         };
         if cut.loses_everything {
             cut.journal = stamps.first().copied().unwrap_or(cut.journal);
@@ -62,7 +61,7 @@ impl Kernel {
         for loss in store.lose_power(&cut, names) {
             lines.extend(names.path_of(loss.inode).map(|path| (loss.describe(&path), loss.exceeds_ext4)));
         }
-        let host = &self.cluster.names[usize::from(self.setup.node)];
+        let host = &self.cluster.names[usize::from(self.node.setup.node)];
         let harsh = lines.iter().filter(|(_, exceeds_ext4)| *exceeds_ext4);
         let findings = &self.cluster.findings.losses_beyond_ext4;
         findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {line}")));
@@ -71,13 +70,11 @@ impl Kernel {
         store.account.extend((omitted > 0).then(|| format!("and {omitted} more")));
     }
 
-    /// Prepares the file system after a crash, and logs what was lost.
-    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
+    /// Prepares the file system after a crash, and returns the account of what was lost.
+    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<String> {
         self.release_files();
         self.finish_format();
         self.files.store.abandon_tasks(is_same_incarnation);
-        for line in std::mem::take(&mut self.files.store.account) {
-            self.notice(format_args!("power loss: {line}"));
-        }
+        std::mem::take(&mut self.files.store.account)
     }
 }

@@ -1,15 +1,15 @@
 //! The calls that set the lengths of files, and that allocate, free and report space.
 
-use super::InodeId;
+use super::call::FileEffect;
 use super::data::LONGEST_FILE;
 use super::inodes::Mount;
 use super::names::ROOT;
 use super::paths::ResolvedFile;
 use super::store::{CAPACITY, PAGE, WHOLE_FILE};
+use super::{FileCall, InodeId, NodeFiles, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Offset, flags};
-use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use seedfast_boundary::Range as DiskRange;
 use std::mem::offset_of;
@@ -34,29 +34,38 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_ftruncate(fd: Fd, length: Offset) => kernel.truncate_open_file(fd, length);
+file_calls! { |call|
+    SYS_ftruncate(fd: Fd, length: Offset) => call.truncate_open_file(fd, length);
     /// As on ext4 with an ordinary disk, unsharing and `FALLOC_FL_WRITE_ZEROES` fail with `EOPNOTSUPP`.
     SYS_fallocate(fd: Fd, mode: Dependent, at: Offset, length: Offset) with [AllocationMode] =>
-        kernel.allocate_file(fd, mode, at, length);
+        call.allocate_file(fd, mode, at, length);
     /// The file system has 128 GiB.
-    SYS_fstatfs(fd: Fd, to: Address) => kernel.mount_status(kernel.file_of(kernel.caller.path_object_id(fd)?), to);
+    SYS_fstatfs(fd: Fd, to: Address) => call.mount_status(call.files.file_of(call.caller.path_object_id(fd)?), to);
 }
 
-impl Kernel {
+impl NodeFiles {
+    /// Returns whether a range of a file needs more space, if there is enough.
+    pub(super) fn needs_space(&self, inode: InodeId, bytes: &Range<u64>) -> CallResult<bool> {
+        let needed = self.store.unallocated(inode, bytes);
+        if needed > self.store.free_pages() { Err(Errno(ENOSPC)) } else { Ok(needed > 0) }
+    }
+
+    /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
+    pub(super) fn offsets_in_file(&self, path: &str, range: DiskRange) -> Option<Vec<DiskRange>> {
+        let mut names = path.split('/').filter(|name| !name.is_empty());
+        let inode = names.try_fold(ROOT, |directory, name| self.names.get(directory, name.as_bytes()))?;
+        self.store.offsets_in(inode, range)
+    }
+}
+
+impl FileCall<'_> {
     /// Checks that a file may grow to a length, and returns the maximum.
     pub(super) fn check_length(&mut self, length: u64) -> CallResult<u64> {
         let limit = self.caller.soft_limit(RLIMIT_FSIZE);
         if length > limit {
-            self.signal_caller(SIGXFSZ);
+            self.effect = Some(FileEffect::Signal(SIGXFSZ));
         }
         Some(limit.min(LONGEST_FILE)).filter(|most| length <= *most).ok_or(Errno(EFBIG))
-    }
-
-    /// Returns whether a range of a file needs more space, if there is enough.
-    pub(super) fn needs_space(&self, inode: InodeId, bytes: &Range<u64>) -> CallResult<bool> {
-        let needed = self.files.store.unallocated(inode, bytes);
-        if needed > self.files.store.free_pages() { Err(Errno(ENOSPC)) } else { Ok(needed > 0) }
     }
 
     pub(super) fn truncate_inode(&mut self, inode: InodeId, length: u64) -> CallResult<()> {
@@ -64,7 +73,7 @@ impl Kernel {
         if length > old_length {
             self.check_length(length)?;
         }
-        self.check_seals(inode, length, false)?;
+        self.files.check_seals(inode, length, false)?;
         let bytes = length.min(old_length)..length.max(old_length);
         self.load_edges(inode, &bytes)?;
         self.commit_point(false)?;
@@ -101,7 +110,11 @@ impl Kernel {
             return Err(Errno(EBADF));
         }
         let Ok((inode, flags)) = self.regular_file(id) else {
-            return Err(Errno(if self.object_mode(id) & S_IFMT == S_IFIFO { ESPIPE } else { ENODEV }));
+            return Err(Errno(if self.objects.object_mode(id) & S_IFMT == S_IFIFO {
+                ESPIPE
+            } else {
+                ENODEV
+            }));
         };
         let bytes = at as u64..at as u64 + length as u64;
         match is_shift {
@@ -122,14 +135,18 @@ impl Kernel {
         let (allocates, old_length) = (!mode.has(FALLOC_FL_PUNCH_HOLE), self.files.store.length(inode));
         let clears = mode.has(FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
         let grows = !mode.has(FALLOC_FL_KEEP_SIZE) && bytes.end > old_length;
-        self.check_seals(inode, if allocates { bytes.end.max(old_length) } else { old_length }, clears)?;
+        self.files.check_seals(
+            inode,
+            if allocates { bytes.end.max(old_length) } else { old_length },
+            clears,
+        )?;
         if grows {
             self.check_length(bytes.end)?;
         }
         if clears {
             self.load_edges(inode, bytes)?;
         }
-        self.commit_point(allocates && self.needs_space(inode, bytes)?)?;
+        self.commit_point(allocates && self.files.needs_space(inode, bytes)?)?;
         self.edit_file(inode, bytes.start.min(old_length)..bytes.end, |file, _| {
             if clears {
                 file.punch(bytes);
@@ -160,14 +177,6 @@ impl Kernel {
         Ok(())
     }
 
-    /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
-    pub(crate) fn offsets_in_file(&self, path: &str, range: DiskRange) -> Option<Vec<DiskRange>> {
-        let mut names = path.split('/').filter(|name| !name.is_empty());
-        let inode =
-            names.try_fold(ROOT, |directory, name| self.files.names.get(directory, name.as_bytes()))?;
-        self.files.store.offsets_in(inode, range)
-    }
-
     pub(super) fn mount_status(&mut self, file: ResolvedFile, to: usize) -> CallResult {
         let magic = match file {
             ResolvedFile::Inode(inode) => match self.files.inode(inode).mount {
@@ -176,7 +185,7 @@ impl Kernel {
                 Mount::Proc => PROC_SUPER_MAGIC,
                 Mount::Sys => SYSFS_MAGIC,
             },
-            ResolvedFile::Anonymous(id) => match self.object_mode(id) & S_IFMT {
+            ResolvedFile::Anonymous(id) => match self.objects.object_mode(id) & S_IFMT {
                 S_IFIFO => PIPEFS_MAGIC,
                 S_IFSOCK => SOCKFS_MAGIC,
                 S_IFCHR => TMPFS_MAGIC,

@@ -1,12 +1,11 @@
 //! The calls that report on a file: `stat`, `statx`, `statfs` and `access`.
 
-use super::InodeId;
 use super::inodes::{CharacterDevice, FileTimes, InodeKind, Mount, SECOND};
 use super::paths::{PathArgument, ResolvedFile};
+use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
-use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::{CallResult, USER_ID};
 use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::mem::offset_of;
@@ -25,19 +24,19 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_stat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), 0, to);
-    SYS_lstat(path: Address, to: Address) => kernel.status_at((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW, to);
-    SYS_fstat(fd: Fd, to: Address) => kernel.put_status(kernel.file_of(kernel.caller.path_object_id(fd)?), to);
-    SYS_newfstatat(fd: Fd, path: Address, to: Address, flags: StatFlags) => kernel.status_at((fd, path), flags.bits(), to);
+file_calls! { |call|
+    SYS_stat(path: Address, to: Address) => call.status_at((AT_FDCWD, path), 0, to);
+    SYS_lstat(path: Address, to: Address) => call.status_at((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW, to);
+    SYS_fstat(fd: Fd, to: Address) => call.put_status(call.files.file_of(call.caller.path_object_id(fd)?), to);
+    SYS_newfstatat(fd: Fd, path: Address, to: Address, flags: StatFlags) => call.status_at((fd, path), flags.bits(), to);
     /// `stx_mask` reports the basic fields, the mount, and on request the time of birth and the alignment of `O_DIRECT`.
     SYS_statx(fd: Fd, path: Address, flags: StatFlags, mask: Unsigned, to: Address) =>
-        kernel.extended_status((fd, path), flags, mask, to);
-    SYS_statfs(path: Address, to: Address) => kernel.find((AT_FDCWD, path), 0).and_then(|file| kernel.mount_status(file, to));
-    SYS_access(path: Address, wanted: AccessWanted) => kernel.access((AT_FDCWD, path), wanted, 0);
-    SYS_faccessat(fd: Fd, path: Address, wanted: AccessWanted) => kernel.access((fd, path), wanted, 0);
+        call.extended_status((fd, path), flags, mask, to);
+    SYS_statfs(path: Address, to: Address) => call.find((AT_FDCWD, path), 0).and_then(|file| call.mount_status(file, to));
+    SYS_access(path: Address, wanted: AccessWanted) => call.access((AT_FDCWD, path), wanted, 0);
+    SYS_faccessat(fd: Fd, path: Address, wanted: AccessWanted) => call.access((fd, path), wanted, 0);
     SYS_faccessat2(fd: Fd, path: Address, wanted: AccessWanted, flags: AccessFlags) =>
-        kernel.access((fd, path), wanted, flags.bits());
+        call.access((fd, path), wanted, flags.bits());
 }
 
 /// The unit of `st_blocks`, and the alignment that `O_DIRECT` needs.
@@ -83,12 +82,12 @@ fn device_number(device: CharacterDevice) -> u64 {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     fn file_status(&mut self, file: ResolvedFile) -> FileStatus {
         let id = match file {
             ResolvedFile::Inode(inode) => inode,
             ResolvedFile::Anonymous(id) => {
-                let (number, mode) = (self.object_inode_number(id), self.object_mode(id));
+                let (number, mode) = (self.objects.object_inode_number(id), self.objects.object_mode(id));
                 let times = FileTimes::at(self.files.formatted_at);
                 // The only device without an inode is the standard input.
                 let special = if mode & S_IFMT == S_IFCHR { device_number(CharacterDevice::Null) } else { 0 };
@@ -210,7 +209,9 @@ impl Kernel {
     fn access(&mut self, path: PathArgument, wanted: AccessWanted, flags: i32) -> CallResult {
         match self.find(path, flags)? {
             ResolvedFile::Inode(inode) => self.files.inode(inode).check_access(wanted.bits()).map(|()| 0),
-            ResolvedFile::Anonymous(id) if wanted.has(!(self.object_mode(id) >> 6)) => Err(Errno(EACCES)),
+            ResolvedFile::Anonymous(id) if wanted.has(!(self.objects.object_mode(id) >> 6)) => {
+                Err(Errno(EACCES))
+            }
             ResolvedFile::Anonymous(_) => Ok(0),
         }
     }

@@ -1,12 +1,12 @@
 //! The calls that make changes durable.
 
-use super::InodeId;
 use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
+use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{self, Errno};
 use crate::kernel::arguments::{Fd, Offset, flags};
-use crate::kernel::calls::calls;
+use crate::kernel::crash_points::CrashCounter;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallPhase, CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult};
 use libc::*;
 use std::ops::Range;
 
@@ -17,18 +17,18 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
+file_calls! { |call|
     /// A failure is reported once to each open file. The next sync succeeds, although data may be lost.
-    SYS_fsync(fd: Fd) => kernel.sync(kernel.caller.object_id(fd)?, false);
-    SYS_fdatasync(fd: Fd) => kernel.sync(kernel.caller.object_id(fd)?, true);
-    SYS_sync() => kernel.wait_for_sync(None, WHOLE_FILE, false).map(|()| 0);
-    SYS_syncfs(fd: Fd) => kernel.sync_file_system(fd);
+    SYS_fsync(fd: Fd) => call.sync(call.caller.object_id(fd)?, false);
+    SYS_fdatasync(fd: Fd) => call.sync(call.caller.object_id(fd)?, true);
+    SYS_sync() => call.wait_for_sync(None, WHOLE_FILE, false).map(|()| 0);
+    SYS_syncfs(fd: Fd) => call.sync_file_system(fd);
     /// As on Linux, it makes nothing durable.
     SYS_sync_file_range(fd: Fd, at: Offset, length: Offset, flags: WriteBackFlags) =>
-        kernel.write_back(fd, at, length, flags);
+        call.write_back(fd, at, length, flags);
 }
 
-impl Kernel {
+impl FileCall<'_> {
     /// Continues the call in [`CallPhase::Syncing`] when a sync of one inode, or of all, has ended.
     pub(super) fn start_sync(
         &mut self,
@@ -43,7 +43,7 @@ impl Kernel {
         self.caller.call.phase = CallPhase::Syncing { written: 0 };
         let before = self.files.names.clock;
         let wait = self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }));
-        self.count_sync().err().unwrap_or(wait)
+        self.pass(CrashCounter::count_sync).err().unwrap_or(wait)
     }
 
     fn wait_for_sync(

@@ -1,13 +1,12 @@
 //! Reports what happens to files and directories. Source: `inotify(7)`.
 
-use super::InodeId;
 use super::paths::PathTarget;
+use super::{FileCall, InodeId, NodeFiles, file_calls};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Signed, flags};
-use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::poll::READABLE;
-use crate::kernel::{CallResult, Kernel};
 use libc::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,12 +22,12 @@ flags! {
     }
 }
 
-calls! { |kernel, _|
-    SYS_inotify_init() => kernel.open_watcher(WatcherFlags::default());
-    SYS_inotify_init1(flags: WatcherFlags) => kernel.open_watcher(flags);
+file_calls! { |call|
+    SYS_inotify_init() => call.open_watcher(WatcherFlags::default());
+    SYS_inotify_init1(flags: WatcherFlags) => call.open_watcher(flags);
     /// A file with several names is always reported under the same one.
-    SYS_inotify_add_watch(fd: Fd, path: Address, mask: WatchMask) => kernel.add_watch(kernel.caller.object_id(fd)?, path, mask.0);
-    SYS_inotify_rm_watch(fd: Fd, number: Signed) => kernel.remove_watch(kernel.caller.object_id(fd)?, number);
+    SYS_inotify_add_watch(fd: Fd, path: Address, mask: WatchMask) => call.add_watch(call.caller.object_id(fd)?, path, mask.0);
+    SYS_inotify_rm_watch(fd: Fd, number: Signed) => call.remove_watch(call.caller.object_id(fd)?, number);
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +65,7 @@ impl WatchEvent<'_> {
 
 /// The instances of inotify that a program has open.
 #[derive(Default)]
-pub(in crate::kernel) struct WatcherList {
+pub(super) struct WatcherList {
     objects: Vec<ObjectId>,
     last_cookie: u32,
 }
@@ -127,17 +126,28 @@ impl FileWatcher {
     }
 }
 
-impl Kernel {
-    fn open_watcher(&mut self, flags: WatcherFlags) -> CallResult {
-        let id = self.objects.next_id();
-        let fd = self.objects.open(&mut self.caller, ObjectKind::Watcher(Box::default()), flags.bits())?;
-        self.objects.get(id)?.flags = O_RDONLY;
-        self.objects.watchers.objects.push(id);
-        Ok(fd)
+impl NodeFiles {
+    pub(in crate::kernel) fn close_watcher(&mut self, id: ObjectId) {
+        self.program.watchers.objects.retain(|own| *own != id);
     }
 
-    pub(in crate::kernel) fn close_watcher(&mut self, id: ObjectId) {
-        self.objects.watchers.objects.retain(|own| *own != id);
+    #[inline]
+    fn has_watchers(&self) -> bool {
+        !self.program.watchers.objects.is_empty()
+    }
+
+    fn event_about(&self, inode: InodeId, mask: u32) -> WatchEvent<'static> {
+        WatchEvent::of(if self.is_directory(inode) { mask | IN_ISDIR } else { mask })
+    }
+}
+
+impl FileCall<'_> {
+    fn open_watcher(&mut self, flags: WatcherFlags) -> CallResult {
+        let id = self.objects.next_id();
+        let fd = self.objects.open(self.caller, ObjectKind::Watcher(Box::default()), flags.bits())?;
+        self.objects.get(id)?.flags = O_RDONLY;
+        self.files.program.watchers.objects.push(id);
+        Ok(fd)
     }
 
     fn watcher(&mut self, id: ObjectId) -> CallResult<&mut FileWatcher> {
@@ -179,29 +189,21 @@ impl Kernel {
         Ok(0)
     }
 
-    #[inline]
-    fn has_watchers(&self) -> bool {
-        !self.objects.watchers.objects.is_empty()
-    }
-
     fn post_event(&mut self, watched: InodeId, event: WatchEvent<'_>) {
-        for id in self.objects.watchers.objects.clone() {
+        for id in self.files.program.watchers.objects.clone() {
             if self.watcher(id).is_ok_and(|watcher| watcher.report(watched, event)) {
                 self.objects.wake(id, READABLE);
             }
         }
     }
 
-    fn event_about(&self, inode: InodeId, mask: u32) -> WatchEvent<'static> {
-        WatchEvent::of(if self.files.is_directory(inode) { mask | IN_ISDIR } else { mask })
-    }
-
     /// Reports a use of an inode to the watches of its directory, and to its own.
     pub(super) fn notify_use(&mut self, inode: InodeId, mask: u32) {
-        if !self.has_watchers() {
+        if !self.files.has_watchers() {
             return;
         }
-        let event = WatchEvent { is_unlinked: self.files.is_removed(inode), ..self.event_about(inode, mask) };
+        let event =
+            WatchEvent { is_unlinked: self.files.is_removed(inode), ..self.files.event_about(inode, mask) };
         if let Some((directory, name)) = self.files.last_entry(inode).cloned() {
             self.post_event(directory, WatchEvent { name: &name, ..event });
         }
@@ -209,10 +211,10 @@ impl Kernel {
     }
 
     /// Reports the end of an object that was opened with `flags`, before its inode is released.
-    pub(in crate::kernel) fn notify_close(&mut self, id: ObjectId, flags: i32) {
-        if self.has_watchers()
+    pub(super) fn notify_close(&mut self, id: ObjectId, flags: i32) {
+        if self.files.has_watchers()
             && flags & O_PATH == 0
-            && let Some(inode) = self.inode_of_object(id)
+            && let Some(inode) = self.files.inode_of_object(id)
         {
             self.notify_use(
                 inode,
@@ -222,7 +224,7 @@ impl Kernel {
     }
 
     pub(super) fn notify_if_deleted(&mut self, inode: InodeId) {
-        if self.has_watchers() && self.files.inode(inode).opens == 0 && self.files.is_removed(inode) {
+        if self.files.has_watchers() && self.files.inode(inode).opens == 0 && self.files.is_removed(inode) {
             self.post_event(inode, WatchEvent::of(IN_DELETE_SELF));
         }
     }
@@ -230,7 +232,7 @@ impl Kernel {
     /// Reports entries that have changed together. Each target still has its former inode.
     pub(super) fn notify_entries(&mut self, entries: &[(&PathTarget, Option<InodeId>)]) {
         match *entries {
-            _ if !self.has_watchers() => {}
+            _ if !self.files.has_watchers() => {}
             [(target, new)] => {
                 let Some(inode) = new.or(target.inode) else { return };
                 if !self.files.is_directory(inode) {
@@ -238,7 +240,7 @@ impl Kernel {
                     self.post_event(inode, WatchEvent::of(IN_ATTRIB));
                 }
                 self.notify_if_deleted(inode);
-                let event = self.event_about(inode, if new.is_some() { IN_CREATE } else { IN_DELETE });
+                let event = self.files.event_about(inode, if new.is_some() { IN_CREATE } else { IN_DELETE });
                 self.post_event(target.directory, WatchEvent { name: &target.name, ..event });
             }
             [(from, None), (to, _)] => self.notify_move(from, to, to.inode),
@@ -252,16 +254,16 @@ impl Kernel {
 
     fn notify_move(&mut self, from: &PathTarget, to: &PathTarget, replaced: Option<InodeId>) {
         let Some(inode) = from.inode else { return };
-        self.objects.watchers.last_cookie += 1;
-        let cookie = self.objects.watchers.last_cookie;
+        self.files.program.watchers.last_cookie += 1;
+        let cookie = self.files.program.watchers.last_cookie;
         for (target, mask) in [(from, IN_MOVED_FROM), (to, IN_MOVED_TO)] {
             self.post_event(
                 target.directory,
-                WatchEvent { name: &target.name, cookie, ..self.event_about(inode, mask) },
+                WatchEvent { name: &target.name, cookie, ..self.files.event_about(inode, mask) },
             );
         }
         if let Some(replaced) = replaced {
-            self.post_event(replaced, self.event_about(replaced, IN_ATTRIB));
+            self.post_event(replaced, self.files.event_about(replaced, IN_ATTRIB));
         }
         self.post_event(inode, WatchEvent::of(IN_MOVE_SELF));
         if let Some(replaced) = replaced {

@@ -91,7 +91,7 @@ impl Kernel {
     /// Makes the instructions of a file's mapping trap whose results would differ from run to run.
     pub(super) fn patch_code(&mut self, region: &MappedRegion) -> CallResult<()> {
         let Some(source) = &region.source else { return Ok(()) };
-        self.note_executed(&source.pages);
+        self.with_files(|call| call.note_executed(&source.pages));
         let (offsets, mapped) = (emulated_instructions(&source.pages), region.bytes_of_file());
         for near in offsets.chunk_by(|first, second| first / PAGE == second / PAGE) {
             if mapped.contains(&(near[0] as u64)) {

@@ -174,7 +174,9 @@ impl Kernel {
                 _ if offset < 0 || offset.checked_add(range.len() as i64).is_none() => {
                     return Err(Errno(EOVERFLOW));
                 }
-                _ => source = Some(Rc::new(self.open_mapping(id, is_shared, writes)?)),
+                _ => {
+                    source = Some(Rc::new(self.with_files(|call| call.open_mapping(id, is_shared, writes))?))
+                }
             }
         }
         let (protection, offset) = (protection.bits(), if source.is_some() { offset as u64 } else { 0 });
@@ -221,7 +223,8 @@ impl Kernel {
     fn remove_regions(&mut self, range: &Range<usize>) {
         for region in self.caller.process.space.mappings.remove(range) {
             if let Some(source) = region.source.and_then(Rc::into_inner) {
-                self.close_mapping(&source);
+                self.with_files(|call| call.close_mapping(&source));
+                self.release(source.object);
             }
         }
     }
@@ -261,7 +264,7 @@ impl Kernel {
             .within(&range)
             .filter(|part| part.is_shared && protection.has(PROT_WRITE));
         for source in shared.filter_map(|part| part.source).collect::<Vec<_>>() {
-            self.expect_stores(&source)?;
+            self.files.expect_stores(&source)?;
         }
         match self.area()? {
             area if area.contains(&range) || area.is_heap(&range) => {

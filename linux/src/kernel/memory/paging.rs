@@ -4,7 +4,7 @@ use super::{MappedRegion, pages};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Length, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallPhase, CallResult, Kernel};
+use crate::kernel::{CallPhase, CallResult, Caller, Kernel};
 use crate::platform::sys_mappings::MAPPED;
 use crate::platform::sys_space::PAGE;
 use libc::*;
@@ -83,6 +83,18 @@ fn check_advice(part: &MappedRegion, advice: MemoryAdvice) -> CallResult<()> {
     })
 }
 
+impl Caller {
+    pub(in crate::kernel) fn locked_memory(&self, range: &Range<usize>) -> usize {
+        self.process
+            .space
+            .mappings
+            .within(range)
+            .filter(|part| part.is_locked)
+            .map(|part| part.range.len())
+            .sum()
+    }
+}
+
 impl Kernel {
     fn advise_memory(&mut self, range: Range<usize>, advice: MemoryAdvice) -> CallResult {
         self.caller.process.space.mappings.within(&range).try_for_each(|part| check_advice(&part, advice))?;
@@ -101,7 +113,7 @@ impl Kernel {
             MemoryAdvice::MADV_REMOVE => {
                 for part in self.caller.process.space.mappings.within(&range).collect::<Vec<_>>() {
                     if let Some(source) = &part.source {
-                        self.punch_hole(source.inode, &part.bytes_of_file())?;
+                        self.with_files(|call| call.punch_hole(source.inode, &part.bytes_of_file()))?;
                     }
                 }
                 self.discard_pages(&range, MADV_REMOVE)?;
@@ -140,9 +152,11 @@ impl Kernel {
             match part.source.as_ref().filter(|source| source.may_write) {
                 _ if flags.has(MS_INVALIDATE) && part.is_locked => return Err(Errno(EBUSY)),
                 Some(source) if flags.has(MS_SYNC) => {
-                    _ = self.sync_range(source.inode, part.bytes_of_file())?
+                    _ = self.with_files(|call| call.sync_range(source.inode, part.bytes_of_file()))?
                 }
-                Some(source) => self.collect_mapped(source.inode, part.bytes_of_file()),
+                Some(source) => {
+                    self.with_files(|call| call.collect_mapped(source.inode, part.bytes_of_file()))
+                }
                 None => {}
             }
             self.caller.call.transferred = part.range.end - range.start;
@@ -168,24 +182,13 @@ impl Kernel {
         Ok(0)
     }
 
-    pub(in crate::kernel) fn locked_memory(&self, range: &Range<usize>) -> usize {
-        self.caller
-            .process
-            .space
-            .mappings
-            .within(range)
-            .filter(|part| part.is_locked)
-            .map(|part| part.range.len())
-            .sum()
-    }
-
     pub(super) fn may_lock(&self, bytes: usize) -> bool {
-        (self.locked_memory(&MAPPED) + bytes) as u64 <= self.caller.soft_limit(RLIMIT_MEMLOCK)
+        (self.caller.locked_memory(&MAPPED) + bytes) as u64 <= self.caller.soft_limit(RLIMIT_MEMLOCK)
     }
 
     fn lock_memory(&mut self, at: usize, length: usize, is_locked: bool) -> CallResult {
         let range = pages(at - at % PAGE, length.saturating_add(at % PAGE), ENOMEM)?;
-        if is_locked && !self.may_lock(range.len() - self.locked_memory(&range)) {
+        if is_locked && !self.may_lock(range.len() - self.caller.locked_memory(&range)) {
             return Err(Errno(if self.caller.soft_limit(RLIMIT_MEMLOCK) == 0 { EPERM } else { ENOMEM }));
         }
         self.check_mapped(&range)?;

@@ -84,7 +84,7 @@ impl Kernel {
             && self.runs_image()
             && !self.cluster.supervision.allows_panics
             // That is how databases stop when they cannot write their log.
-            && !(signal == SIGABRT && self.program.files.has_met_disk_error)
+            && !(signal == SIGABRT && self.files.has_met_disk_error())
         {
             return self.crashed(signal);
         }

@@ -131,7 +131,7 @@ impl Kernel {
         flags: i32,
         start: &mut ProgramStart,
     ) -> CallResult<(InodeId, ElfProgram)> {
-        let mut found = self.executable_file(fd, &start.path, flags)?;
+        let mut found = self.with_files(|call| call.executable_file(fd, &start.path, flags))?;
         let mut path =
             if start.path.is_empty() { format!("/dev/fd/{fd}").into() } else { start.path.clone() };
         for _ in 0..=MOST_SCRIPTS {
@@ -141,18 +141,18 @@ impl Kernel {
             };
             let script = std::mem::replace(&mut path, words[0].clone());
             start.arguments.splice(..start.arguments.len().min(1), words.into_iter().chain([script]));
-            found = self.executable_file(AT_FDCWD, &path, 0)?;
+            found = self.with_files(|call| call.executable_file(AT_FDCWD, &path, 0))?;
         }
         Err(Errno(ELOOP))
     }
 
     fn execute(&mut self, thread: usize, fd: i32, flags: i32, mut start: ProgramStart) -> CallResult {
-        self.files.machine.shows_system = true;
+        self.files.show_system_paths();
         let (inode, program) = self.find_program(fd, flags, &mut start)?;
         let loader = match program
             .interpreter
             .as_ref()
-            .map(|path| self.executable_file(AT_FDCWD, path, 0))
+            .map(|path| self.with_files(|call| call.executable_file(AT_FDCWD, path, 0)))
             .transpose()?
         {
             Some((inode, ExecutableFormat::Elf(loader))) => Some((inode, loader)),
@@ -179,7 +179,8 @@ impl Kernel {
 
         self.caller.process.threads =
             self.caller.process.threads.fork(thread, self.caller.process.attributes.ids.own);
-        self.set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
+        self.caller
+            .set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
         self.caller.process.signals.forget_handlers();
         self.caller.process.timers.keep_only_interval_timers();
         self.close_descriptors(true);

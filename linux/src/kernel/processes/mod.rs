@@ -186,6 +186,7 @@ impl Kernel {
     pub(crate) fn discard_processes(&mut self) {
         self.program = RunningProgram::default();
         self.objects = ObjectTable::default();
+        self.files.discard_program();
         self.caller.process = NodeProcess::first(self.caller.process.space.on_same_node());
     }
 }

@@ -137,7 +137,7 @@ impl Kernel {
         let (parent, child) = (self.caller.process.id(), self.program.processes.take_id());
         let (has_memory, is_function) = (request.flags.has(CLONE_VM), !self.runs_image());
         self.report_clone(child, request)?;
-        self.files.machine.shows_system = true;
+        self.files.show_system_paths();
         let lent = is_function.then(|| self.caller.process.space.lend_thread(thread, has_memory));
         let mappings = if has_memory {
             std::mem::take(&mut self.caller.process.space.mappings)

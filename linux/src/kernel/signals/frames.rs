@@ -42,7 +42,7 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Runs a thread of an executable, whose last call returned `result`, until its next call.
     pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
-        self.program.files.has_met_disk_error |= result == -i64::from(EIO) || result == -i64::from(ENOSPC);
+        self.files.note_result(result);
         if result == INTERRUPTED
             && let Some(entry) = self.caller.process.signals.entering.remove(&thread)
             && self.push_frame(thread, entry).is_err()

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
-use crate::kernel::{Awaited, CallResult, Kernel, pseudo};
+use crate::kernel::{Awaited, CallResult, Caller, Kernel, pseudo};
 use crate::platform::function::sys_stack::StackRequest;
 use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
 use crate::platform::sys_space::{PAGE, THREADS};
@@ -43,7 +43,7 @@ calls! { |kernel, thread|
         if name.len() >= NAME {
             return Err(Errno(ERANGE));
         }
-        kernel.set_thread_name(named, &name);
+        kernel.caller.set_thread_name(named, &name);
         Ok(0)
     };
     pseudo::GET_NAME(handle: Address, to: Address, room: Length) => {
@@ -60,6 +60,21 @@ calls! { |kernel, thread|
     };
 }
 
+impl Caller {
+    /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
+    pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
+        let record = self.process.threads.peek(thread);
+        record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
+    }
+
+    /// Sets the name of a thread to the first 15 bytes of `name`.
+    pub(in crate::kernel) fn set_thread_name(&mut self, thread: usize, name: &[u8]) {
+        let (stored, length) = (&mut self.process.threads.get(thread).name, name.len().min(NAME - 1));
+        stored.fill(0);
+        stored[..length].copy_from_slice(&name[..length]);
+    }
+}
+
 impl Kernel {
     /// Loads a program and creates its main thread.
     pub(in crate::kernel) fn start_main_thread(&mut self, launch: Rc<Launch>) {
@@ -71,7 +86,7 @@ impl Kernel {
         self.watch_program();
         let stack = StackRequest { top: None, length: DEFAULT_STACK };
         let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
-        self.set_thread_name(main, launch.arguments[0].as_bytes());
+        self.caller.set_thread_name(main, launch.arguments[0].as_bytes());
     }
 
     /// Returns the number of the new thread. Numbers are used again, but ids are not.
@@ -109,19 +124,6 @@ impl Kernel {
         let (id, table) = (self.program.processes.take_id(), &mut self.caller.process.threads);
         let inherited = parent.map(|parent| table.get(parent).inherited()).unwrap_or_default();
         table.insert(thread, ThreadRecord { id, ..inherited })
-    }
-
-    /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
-    pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
-        let record = self.caller.process.threads.peek(thread);
-        record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
-    }
-
-    /// Sets the name of a thread to the first 15 bytes of `name`.
-    pub(in crate::kernel) fn set_thread_name(&mut self, thread: usize, name: &[u8]) {
-        let (stored, length) = (&mut self.caller.process.threads.get(thread).name, name.len().min(NAME - 1));
-        stored.fill(0);
-        stored[..length].copy_from_slice(&name[..length]);
     }
 
     fn join(&mut self, caller: usize, handle: usize, to: usize, clock: i32, deadline: usize) -> CallResult {

@@ -61,7 +61,7 @@ flags! {
 calls! { |kernel, _|
     /// Computation takes no simulated time. The clocks of processor time advance by 10 µs with each reading.
     SYS_clock_gettime(clock: AnyClock, to: Address) => {
-        let reading = if is_in_page(clock) { read_page(kernel.caller.clock(), clock) } else { kernel.processor_time() };
+        let reading = if is_in_page(clock) { read_page(kernel.caller.clock(), clock) } else { kernel.caller.processor_time() };
         kernel.caller.put_duration(to, reading, NANO)
     };
     /// The coarse clocks are as exact as the others.
@@ -151,15 +151,15 @@ impl Caller {
         self.put(address, [nanos / SECOND, nanos % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
             .map(|()| 0)
     }
+
+    /// Reads the program's processor time, in nanoseconds.
+    pub(super) fn processor_time(&mut self) -> u64 {
+        self.process.attributes.processor_time += PROCESSOR_STEP;
+        self.process.attributes.processor_time
+    }
 }
 
 impl Kernel {
-    /// Reads the program's processor time, in nanoseconds.
-    pub(super) fn processor_time(&mut self) -> u64 {
-        self.caller.process.attributes.processor_time += PROCESSOR_STEP;
-        self.caller.process.attributes.processor_time
-    }
-
     /// Returns when a clock has this reading, even if it steps meanwhile.
     pub(super) fn wait_until(&mut self, awaited: Awaited, clock: i32, due: u64) -> CallResult<()> {
         let left = self.caller.until(clock, due);

@@ -187,12 +187,15 @@ impl Kernel {
         let (path, socket) = (decode_path(address)?, self.unix(id)?);
         let (kind, is_bound) = (socket.options.kind, !socket.path.is_empty());
         let (name, path) = match path {
-            [1..=u8::MAX, ..] if is_bound && self.find_socket_file(path).is_ok() => {
+            [1..=u8::MAX, ..] if is_bound && self.with_files(|call| call.find_socket_file(path)).is_ok() => {
                 return Err(Errno(EADDRINUSE));
             }
             _ if is_bound => return Err(Errno(EINVAL)),
             [0, ..] => (UnixName::Abstract(kind, path.to_vec()), path.to_vec()),
-            _ => (UnixName::File(self.create_socket_file(path)?), [path, &[0]].concat()),
+            _ => (
+                UnixName::File(self.with_files(|call| call.create_socket_file(path))?),
+                [path, &[0]].concat(),
+            ),
         };
         if *self.objects.unix_names.entry(name.clone()).or_insert(id) != id {
             return Err(Errno(EADDRINUSE));
@@ -217,7 +220,7 @@ impl Kernel {
         let kind = self.unix(from)?.options.kind;
         let name = match decode_path(address)? {
             name @ [0, ..] => UnixName::Abstract(kind, name.to_vec()),
-            path => UnixName::File(self.find_socket_file(path)?),
+            path => UnixName::File(self.with_files(|call| call.find_socket_file(path))?),
         };
         if self.unix(from)?.passes_credentials() {
             self.autobind(from)?;

@@ -7,10 +7,10 @@ use super::file::{DiskBlock, RegularFile};
 use super::image::{FileChange, PageVersion};
 use super::{FileStore, PAGE, SECTOR, pages_of};
 use crate::kernel::files::names::ChangeStamp;
-use crate::kernel::files::{InodeId, NodeFiles};
-use crate::kernel::{Awaited, CallStop, Kernel};
+use crate::kernel::files::{FileCall, InodeId, NodeFiles};
+use crate::kernel::{Awaited, CallStop};
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{Completion, DeviceId, Durability, Failure, OperationId, Step};
+use seedfast_boundary::{Completion, DeviceId, Durability, Failure, Incarnation, OperationId, Outbox, Step};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Range, RangeInclusive};
 
@@ -66,6 +66,37 @@ pub(super) struct DiskQueue {
 }
 
 impl NodeFiles {
+    /// Starts the next task, if the disk is idle.
+    pub(in crate::kernel) fn submit_to_disk(&mut self, incarnation: Incarnation, out: &mut Outbox) {
+        let store = &mut self.store;
+        if store.disk.started.is_some() {
+            return;
+        }
+        let Some((task, ticket)) = store.disk.waiting.pop_front() else { return };
+        let (op, device) = (OperationId { incarnation, number: 0 }, DeviceId(0));
+        match task {
+            DiskTask::Load(inode, first) => out.read(op, device, store.plan_read(inode, first, READ_AHEAD)),
+            DiskTask::LoadOne(inode, page) => out.read(op, device, store.plan_read(inode, page, 1)),
+            DiskTask::Drain => out.submit(op, device, vec![Step::Drain], Durability::Visible),
+            DiskTask::Journal => {
+                let mut chain = out.chain();
+                chain.push(Step::Write { at: 0, buffer: out.pool().copy_from(&[0; SECTOR as usize]) });
+                out.submit(op, device, chain, Durability::Visible);
+            }
+            DiskTask::Sync(ref request) => {
+                store.plan_writes(request);
+                let mut chain = out.chain();
+                for run in store.disk.writes.chunk_by(|write, next| write.block + 1 == next.block) {
+                    let mut buffer = out.buffer();
+                    run.iter().for_each(|write| buffer.extend_from_slice(write.version.bytes()));
+                    chain.push(Step::Write { at: u64::from(run[0].block) * PAGE, buffer: buffer.freeze() });
+                }
+                out.submit(op, device, chain, Durability::Durable);
+            }
+        }
+        store.disk.started = Some((task, ticket));
+    }
+
     pub(in crate::kernel) fn take_result(&mut self, ticket: u64) -> Option<Result<(), i32>> {
         self.store.disk.results.remove(&ticket)
     }
@@ -153,7 +184,7 @@ impl FileStore {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     /// Continues the call when a task of the disk has succeeded, and fails it otherwise.
     pub(in crate::kernel) fn wait_for_disk(&mut self, task: DiskTask) -> CallStop {
         let FileStore { disk, files, .. } = &mut self.files.store;
@@ -164,37 +195,6 @@ impl Kernel {
         self.caller.call.ticket = Some(disk.tickets);
         disk.waiting.push_back((task, self.caller.call.ticket));
         CallStop::Wait(Awaited::Disk)
-    }
-
-    /// Starts the next task, if the disk is idle.
-    pub(in crate::kernel) fn submit_to_disk(&mut self) {
-        let (store, out) = (&mut self.files.store, &mut self.out);
-        if store.disk.started.is_some() {
-            return;
-        }
-        let Some((task, ticket)) = store.disk.waiting.pop_front() else { return };
-        let (op, device) = (OperationId { incarnation: self.turn.incarnation, number: 0 }, DeviceId(0));
-        match task {
-            DiskTask::Load(inode, first) => out.read(op, device, store.plan_read(inode, first, READ_AHEAD)),
-            DiskTask::LoadOne(inode, page) => out.read(op, device, store.plan_read(inode, page, 1)),
-            DiskTask::Drain => out.submit(op, device, vec![Step::Drain], Durability::Visible),
-            DiskTask::Journal => {
-                let mut chain = out.chain();
-                chain.push(Step::Write { at: 0, buffer: out.pool().copy_from(&[0; SECTOR as usize]) });
-                out.submit(op, device, chain, Durability::Visible);
-            }
-            DiskTask::Sync(ref request) => {
-                store.plan_writes(request);
-                let mut chain = out.chain();
-                for run in store.disk.writes.chunk_by(|write, next| write.block + 1 == next.block) {
-                    let mut buffer = out.buffer();
-                    run.iter().for_each(|write| buffer.extend_from_slice(write.version.bytes()));
-                    chain.push(Step::Write { at: u64::from(run[0].block) * PAGE, buffer: buffer.freeze() });
-                }
-                out.submit(op, device, chain, Durability::Durable);
-            }
-        }
-        store.disk.started = Some((task, ticket));
     }
 
     pub(in crate::kernel) fn disk_completed(&mut self, completion: &Completion) {
@@ -221,7 +221,8 @@ impl Kernel {
     /// Applies the result of a sync. As on Linux, the loss of dirty pages is recorded in their file, from where each
     /// descriptor reports it, and any other failure goes only to the caller.
     fn sync_completed(&mut self, request: &SyncRequest, completion: &Completion) -> Result<(), i32> {
-        let (NodeFiles { store, names, .. }, rules) = (&mut self.files, self.cluster.files.crash_rules.get());
+        let (NodeFiles { store, names, .. }, rules) =
+            (&mut *self.files, self.cluster.files.crash_rules.get());
         for PageWrite { inode, page, version, .. } in store.disk.writes.drain(..) {
             if let Some(block) = store.files.get_mut(&inode).and_then(|file| file.blocks.get_mut(&page)) {
                 block.holds = (*completion == Completion::Done).then_some(version);
@@ -232,7 +233,7 @@ impl Kernel {
             let mut is_recorded = request.inode.is_none();
             for (_, file) in store.files.range_mut(request.inodes()) {
                 if !file.dirty(&request.bytes, request.before).is_empty() {
-                    file.fail_sync(request, !rules.copies_on_write, &mut self.random);
+                    file.fail_sync(request, !rules.copies_on_write, self.random);
                     is_recorded = true;
                 }
             }

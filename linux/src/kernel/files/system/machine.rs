@@ -1,7 +1,7 @@
 //! The contents of the files that describe a node. Sources: `proc(5)`, `hosts(5)`, `tzfile(5)`.
 
 use super::process::thread_ids;
-use crate::kernel::Kernel;
+use crate::kernel::files::FileCall;
 use crate::kernel::files::inodes::{Mount, SECOND};
 use crate::kernel::machine::{CLOCK_TICK, MEMORY, RESIDENT};
 use crate::kernel::network::node_address;
@@ -9,28 +9,30 @@ use seedfast_boundary::random::Random;
 
 const PROCESSORS: u64 = 2;
 
-pub(super) fn host_name(kernel: &mut Kernel) -> String {
-    format!("{}\n", kernel.cluster.names[usize::from(kernel.setup.node)])
+pub(super) fn host_name(call: &mut FileCall<'_>) -> String {
+    format!("{}\n", call.cluster.names[usize::from(call.node.setup.node)])
 }
 
-pub(super) fn hosts(kernel: &mut Kernel) -> String {
-    let nodes = kernel.cluster.names.iter().zip(0..).map(|(name, node)| match name.rsplit_once('-') {
+pub(super) fn hosts(call: &mut FileCall<'_>) -> String {
+    let nodes = call.cluster.names.iter().zip(0..).map(|(name, node)| match name.rsplit_once('-') {
         // An executable resolves the name of a program here.
-        Some((program, _)) if kernel.runs_image() => format!("{} {name} {program}\n", node_address(node)),
+        Some((program, _)) if call.caller.process.space.image.is_some() => {
+            format!("{} {name} {program}\n", node_address(node))
+        }
         _ => format!("{} {name}\n", node_address(node)),
     });
     format!("127.0.0.1 localhost\n{}", nodes.collect::<String>())
 }
 
 /// Returns UTC in version 2 of the format, which has the header and the data twice: one type of time, and its name.
-pub(super) fn time_zone(_: &mut Kernel) -> String {
+pub(super) fn time_zone(_: &mut FileCall<'_>) -> String {
     let header = format!("TZif2{}\0\0\0\x01\0\0\0\x04", "\0".repeat(15 + 4 * 4));
     format!("{header}\0\0\0\0\0\0UTC\0").repeat(2) + "\nUTC0\n"
 }
 
 /// Returns the certificates of the test behind one whose key was discarded, because libraries reject an empty store.
-pub(super) fn root_certificates(kernel: &mut Kernel) -> String {
-    [include_str!("root.pem"), &kernel.cluster.files.root_certificates].concat()
+pub(super) fn root_certificates(call: &mut FileCall<'_>) -> String {
+    [include_str!("root.pem"), &call.cluster.files.root_certificates].concat()
 }
 
 pub(super) fn uuid(random: &mut Random) -> String {
@@ -38,15 +40,15 @@ pub(super) fn uuid(random: &mut Random) -> String {
     format!("{a:08x}-{b:04x}-4{c:03x}-8{d:03x}-{e:012x}\n")
 }
 
-pub(super) fn machine_id(kernel: &mut Kernel) -> String {
-    uuid(&mut Random::from_seed(kernel.files.salt)).replace('-', "")
+pub(super) fn machine_id(call: &mut FileCall<'_>) -> String {
+    uuid(&mut Random::from_seed(call.files.salt)).replace('-', "")
 }
 
-pub(super) fn boot_id(kernel: &mut Kernel) -> String {
-    uuid(&mut Random::from_seed(!kernel.files.salt ^ kernel.files.power_losses))
+pub(super) fn boot_id(call: &mut FileCall<'_>) -> String {
+    uuid(&mut Random::from_seed(!call.files.salt ^ call.files.power_losses))
 }
 
-pub(super) fn processors(_: &mut Kernel) -> String {
+pub(super) fn processors(_: &mut FileCall<'_>) -> String {
     let describe = |number| {
         format!(
             "processor\t: {number}\nvendor_id\t: GenuineIntel\nmodel name\t: Simulated processor\ncpu MHz\t\t: 1000.000\n\
@@ -57,7 +59,7 @@ pub(super) fn processors(_: &mut Kernel) -> String {
     (0..PROCESSORS).map(describe).collect()
 }
 
-pub(super) fn memory(_: &mut Kernel) -> String {
+pub(super) fn memory(_: &mut FileCall<'_>) -> String {
     let free = MEMORY - RESIDENT;
     let used = [
         ("MemTotal", MEMORY),
@@ -72,29 +74,29 @@ pub(super) fn memory(_: &mut Kernel) -> String {
     amounts.map(|(name, bytes)| format!("{:<16}{:>8} kB\n", format!("{name}:"), bytes >> 10)).collect()
 }
 
-pub(super) fn load(kernel: &mut Kernel) -> String {
-    let ids = thread_ids(kernel);
+pub(super) fn load(call: &mut FileCall<'_>) -> String {
+    let ids = thread_ids(call);
     format!("0.00 0.00 0.00 1/{} {}\n", ids.len(), ids.iter().max().unwrap_or(&1))
 }
 
 /// Returns `/proc/stat`. Computation takes no simulated time, so the processors were always idle.
-pub(super) fn activity(kernel: &mut Kernel) -> String {
+pub(super) fn activity(call: &mut FileCall<'_>) -> String {
     let (idle, booted) =
-        (kernel.caller.now() / CLOCK_TICK, i128::from(kernel.caller.clock().wall_offset) / SECOND);
+        (call.caller.now() / CLOCK_TICK, i128::from(call.caller.clock().wall_offset) / SECOND);
     let each: String =
         (0..PROCESSORS).map(|number| format!("cpu{number} 0 0 0 {idle} 0 0 0 0 0 0\n")).collect();
     let all = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * PROCESSORS);
     format!("{all}{each}intr 0\nctxt 0\nbtime {booted}\nprocesses 2\nprocs_running 1\nprocs_blocked 0\n")
 }
 
-pub(super) fn uptime(kernel: &mut Kernel) -> String {
-    let [up, idle] = [1, PROCESSORS].map(|factor| factor * kernel.caller.now() / CLOCK_TICK);
+pub(super) fn uptime(call: &mut FileCall<'_>) -> String {
+    let [up, idle] = [1, PROCESSORS].map(|factor| factor * call.caller.now() / CLOCK_TICK);
     format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
 }
 
 /// Returns each file system with its source, its path and its type.
-fn mount_table(kernel: &Kernel) -> [(Mount, &'static str, &'static str, &'static str); 4] {
-    let disk = match kernel.cluster.files.file_system.magic() {
+fn mount_table(call: &FileCall<'_>) -> [(Mount, &'static str, &'static str, &'static str); 4] {
+    let disk = match call.cluster.files.file_system.magic() {
         libc::XFS_SUPER_MAGIC => "xfs",
         libc::BTRFS_SUPER_MAGIC => "btrfs",
         _ => "ext4",
@@ -107,14 +109,14 @@ fn mount_table(kernel: &Kernel) -> [(Mount, &'static str, &'static str, &'static
     ]
 }
 
-pub(super) fn mounts(kernel: &mut Kernel) -> String {
-    mount_table(kernel)
+pub(super) fn mounts(call: &mut FileCall<'_>) -> String {
+    mount_table(call)
         .map(|(_, source, path, kind)| format!("{source} {path} {kind} rw,relatime 0 0\n"))
         .concat()
 }
 
-pub(super) fn mount_details(kernel: &mut Kernel) -> String {
-    let lines = mount_table(kernel).map(|(mount, source, path, kind)| {
+pub(super) fn mount_details(call: &mut FileCall<'_>) -> String {
+    let lines = mount_table(call).map(|(mount, source, path, kind)| {
         let (id, parent) = (mount as u64, Mount::Disk as u64);
         format!(
             "{id} {parent} {}:{} / {path} rw,relatime - {kind} {source} rw\n",

@@ -8,30 +8,39 @@ mod process;
 
 use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
 use super::names::ROOT;
-use super::{InodeId, NodeFiles};
+use super::paths::ResolvedFile;
+use super::{FileCall, InodeId, NodeFiles, WORKING_DIRECTORY};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
+use crate::kernel::descriptors::{IoBuffers, ObjectKind};
 use crate::kernel::machine::RELEASE;
-use crate::kernel::{Kernel, PROCESS_ID};
+use crate::kernel::{CallResult, PROCESS_ID};
 use crate::platform::executable::format::has_magic;
 use InodeKind::{Device, Directory, Generated, Link};
+use libc::{AT_FDCWD, ENOENT};
 use std::borrow::Cow;
+
+/// What the generated files show of the node, beside its files and the caller.
+pub(super) struct NodeView<'a> {
+    pub(super) setup: &'a crate::kernel::NodeSetup,
+}
 
 /// Writes the contents of a file.
 #[derive(Clone, Copy)]
 pub(super) enum FileGenerator {
     Text(&'static str),
-    OfNode(fn(&mut Kernel) -> String),
+    OfNode(fn(&mut FileCall<'_>) -> String),
     /// The contents concern the thread with this id.
     OfThread(ThreadReport, i32),
 }
 
-type ThreadReport = fn(&mut Kernel, i32) -> String;
+type ThreadReport = fn(&mut FileCall<'_>, i32) -> String;
 
 const fn text(text: &'static str) -> InodeKind {
     Generated(FileGenerator::Text(text))
 }
 
-const fn of_node(generate: fn(&mut Kernel) -> String) -> InodeKind {
+const fn of_node(generate: fn(&mut FileCall<'_>) -> String) -> InodeKind {
     Generated(FileGenerator::OfNode(generate))
 }
 
@@ -63,7 +72,7 @@ const INODES_PER_TASK: usize = 1 + THREAD_FILES.len();
 /// The index of an entry is its inode.
 const TREE: &[(&str, InodeKind)] = &[
     ("", Directory),
-    (super::WORKING_DIRECTORY, Directory),
+    (WORKING_DIRECTORY, Directory),
     ("/proc/1000/fd", Directory),
     ("/proc/1000/task", Directory),
     ("/dev/shm", Directory),
@@ -125,16 +134,10 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/proc/version", of_node(|_| format!("Linux version {RELEASE} (seedfast) #1 SMP\n"))),
     ("/proc/1000", Directory),
     ("/proc/1000/cgroup", text("0::/\n")),
-    (
-        "/proc/1000/cmdline",
-        of_node(|kernel| kernel.caller.process.space.launch().arguments.join("\0") + "\0"),
-    ),
+    ("/proc/1000/cmdline", of_node(|call| call.caller.process.space.launch().arguments.join("\0") + "\0")),
     ("/proc/1000/comm", of_main_thread(process::name)),
     ("/proc/1000/cwd", Link(LinkTarget::WorkingDirectory)),
-    (
-        "/proc/1000/environ",
-        of_node(|kernel| kernel.caller.process.space.launch().environment.join("\0") + "\0"),
-    ),
+    ("/proc/1000/environ", of_node(|call| call.caller.process.space.launch().environment.join("\0") + "\0")),
     ("/proc/1000/exe", Link(LinkTarget::Executable)),
     ("/proc/1000/limits", of_node(process::limits)),
     ("/proc/1000/maps", of_node(process::maps)),
@@ -156,7 +159,7 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/proc/sys/kernel/pid_max", text("4194304\n")),
     ("/proc/sys/kernel/random", Directory),
     ("/proc/sys/kernel/random/boot_id", of_node(machine::boot_id)),
-    ("/proc/sys/kernel/random/uuid", of_node(|kernel| machine::uuid(&mut kernel.random))),
+    ("/proc/sys/kernel/random/uuid", of_node(|call| machine::uuid(call.random))),
     ("/proc/sys/net", Directory),
     ("/proc/sys/net/core", Directory),
     ("/proc/sys/net/core/somaxconn", text("4096\n")),
@@ -262,7 +265,7 @@ impl NodeFiles {
     }
 }
 
-impl Kernel {
+impl FileCall<'_> {
     /// Creates the entries that a directory should have by now.
     fn update_directory(&mut self, directory: InodeId) {
         match directory {
@@ -334,8 +337,62 @@ impl Kernel {
         current.map(|(name, inode)| (name.to_vec(), inode)).collect()
     }
 
+    /// Opens a device, and returns the descriptor.
+    pub(super) fn open_device(&mut self, device: CharacterDevice, flags: i32) -> CallResult {
+        let kind = match device {
+            CharacterDevice::Null => ObjectKind::Null,
+            CharacterDevice::Zero => ObjectKind::Zero { is_full: false },
+            CharacterDevice::Full => ObjectKind::Zero { is_full: true },
+            CharacterDevice::Random | CharacterDevice::Urandom => ObjectKind::Random,
+            CharacterDevice::Console(console) => ObjectKind::Console(console),
+        };
+        self.objects.open(self.caller, kind, flags)
+    }
+
+    /// Returns what `readlink` reports.
+    pub(super) fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
+        let file = match link {
+            LinkTarget::Path(path) => return Ok(path.to_vec()),
+            LinkTarget::Executable if self.caller.process.space.image.is_some() => {
+                ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
+            }
+            LinkTarget::Executable => {
+                return Ok(format!(
+                    "{WORKING_DIRECTORY}/{}",
+                    self.caller.process.space.launch().arguments[0]
+                )
+                .into());
+            }
+            LinkTarget::Descriptor(fd) => self.origin(*fd)?,
+            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD)?,
+        };
+        Ok(match file {
+            ResolvedFile::Inode(inode) => self.files.absolute_path(inode),
+            ResolvedFile::Anonymous(id) => self.objects.object_link(id).into(),
+        })
+    }
+
+    /// Returns where a link leads that has no path.
+    pub(super) fn follow_magic(&mut self, link: &LinkTarget) -> CallResult<ResolvedFile> {
+        match link {
+            LinkTarget::Descriptor(fd) => self.origin(*fd),
+            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD),
+            LinkTarget::Executable => self.executable().map(ResolvedFile::Inode).ok_or(Errno(ENOENT)),
+            LinkTarget::Path(_) => unreachable!("a path is walked"),
+        }
+    }
+
+    /// Takes a write to a file that changes the kernel's state. Returns false for any other file.
+    pub(super) fn write_generated(&mut self, inode: InodeId, buffers: IoBuffers) -> CallResult<bool> {
+        let Some(thread) = self.thread_named_by(inode) else { return Ok(false) };
+        let length = self.caller.length_of(buffers)?;
+        self.caller.gather(buffers, length)?;
+        self.caller.set_thread_name(thread, &self.caller.scratch.clone());
+        Ok(true)
+    }
+
     /// Returns the thread that a write to a file renames, which is how glibc names another thread.
-    pub(super) fn thread_named_by(&self, inode: InodeId) -> Option<usize> {
+    fn thread_named_by(&self, inode: InodeId) -> Option<usize> {
         let index = inode.checked_sub(FIRST_TASK).filter(|index| index % INODES_PER_TASK == NAME_FILE)?;
         self.caller.process.threads.by_id((index / INODES_PER_TASK) as i32).ok()
     }

@@ -1,9 +1,10 @@
 //! The contents of the files in `/proc/self`. Source: `proc(5)`.
 
+use crate::kernel::USER_ID;
+use crate::kernel::files::FileCall;
 use crate::kernel::files::status::inode_number;
 use crate::kernel::machine::{CLOCK_TICK, RESIDENT};
 use crate::kernel::processes::ProcessIds;
-use crate::kernel::{Kernel, USER_ID};
 use crate::platform::sys_mappings::MAPPED;
 use crate::platform::sys_space::PAGE;
 use libc::*;
@@ -28,9 +29,8 @@ const LIMITS: [(&str, &str); 16] = [
     ("realtime timeout", "us"),
 ];
 
-pub(super) fn thread_ids(kernel: &Kernel) -> Vec<i32> {
-    kernel
-        .caller
+pub(super) fn thread_ids(call: &FileCall<'_>) -> Vec<i32> {
+    call.caller
         .process
         .threads
         .records()
@@ -39,22 +39,23 @@ pub(super) fn thread_ids(kernel: &Kernel) -> Vec<i32> {
         .collect()
 }
 
-fn virtual_size(kernel: &Kernel) -> u64 {
+fn virtual_size(call: &FileCall<'_>) -> u64 {
     RESIDENT
-        + kernel.caller.process.space.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
+        + call.caller.process.space.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
 }
 
-pub(super) fn name(kernel: &mut Kernel, id: i32) -> String {
-    let name = kernel.caller.process.threads.by_id(id).map_or(&[][..], |thread| kernel.thread_name(thread));
+pub(super) fn name(call: &mut FileCall<'_>, id: i32) -> String {
+    let name =
+        call.caller.process.threads.by_id(id).map_or(&[][..], |thread| call.caller.thread_name(thread));
     format!("{}\n", String::from_utf8_lossy(name))
 }
 
-pub(super) fn stat(kernel: &mut Kernel, id: i32) -> String {
+pub(super) fn stat(call: &mut FileCall<'_>, id: i32) -> String {
     let (name, ticks, threads) =
-        (name(kernel, id), kernel.processor_time() / CLOCK_TICK, thread_ids(kernel).len());
-    let ProcessIds { parent, group, session, .. } = kernel.caller.process.attributes.ids;
+        (name(call, id), call.caller.processor_time() / CLOCK_TICK, thread_ids(call).len());
+    let ProcessIds { parent, group, session, .. } = call.caller.process.attributes.ids;
     let (size, resident, limit) =
-        (virtual_size(kernel), RESIDENT / PAGE as u64, kernel.caller.soft_limit(RLIMIT_RSS));
+        (virtual_size(call), RESIDENT / PAGE as u64, call.caller.soft_limit(RLIMIT_RSS));
     format!(
         "{id} ({}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0 {threads} 0 0 {size} {resident} {limit}{}\n",
         name.trim_end(),
@@ -62,16 +63,15 @@ pub(super) fn stat(kernel: &mut Kernel, id: i32) -> String {
     )
 }
 
-pub(super) fn memory(kernel: &mut Kernel) -> String {
-    let [size, resident] = [virtual_size(kernel), RESIDENT].map(|bytes| bytes / PAGE as u64);
+pub(super) fn memory(call: &mut FileCall<'_>) -> String {
+    let [size, resident] = [virtual_size(call), RESIDENT].map(|bytes| bytes / PAGE as u64);
     format!("{size} {resident} 0 0 0 {resident} 0\n")
 }
 
-pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
-    let (name, umask, ids) =
-        (name(kernel, id), kernel.caller.process.umask, format!("\t{USER_ID}").repeat(4));
-    let ProcessIds { own, parent, .. } = kernel.caller.process.attributes.ids;
-    let (size, locked) = (virtual_size(kernel), kernel.locked_memory(&MAPPED) as u64);
+pub(super) fn status(call: &mut FileCall<'_>, id: i32) -> String {
+    let (name, umask, ids) = (name(call, id), call.caller.process.umask, format!("\t{USER_ID}").repeat(4));
+    let ProcessIds { own, parent, .. } = call.caller.process.attributes.ids;
+    let (size, locked) = (virtual_size(call), call.caller.locked_memory(&MAPPED) as u64);
     let memory =
         [("Peak", size), ("Size", size), ("Lck", locked), ("HWM", RESIDENT), ("RSS", RESIDENT), ("Swap", 0)];
     let memory = memory.map(|(name, bytes)| format!("Vm{name}:\t{:>8} kB\n", bytes >> 10)).concat();
@@ -81,18 +81,18 @@ pub(super) fn status(kernel: &mut Kernel, id: i32) -> String {
         "Name:\t{name}Umask:\t{umask:04o}\nState:\tR (running)\nTgid:\t{own}\nPid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\n\
          Uid:{ids}\nGid:{ids}\nFDSize:\t{}\nGroups:\t\n{memory}Threads:\t{}\nSigQ:\t0/{}\n{sets}\
          Cpus_allowed:\t3\nCpus_allowed_list:\t0-1\n",
-        kernel.caller.process.descriptors.capacity(),
-        thread_ids(kernel).len(),
-        kernel.caller.soft_limit(RLIMIT_SIGPENDING),
+        call.caller.process.descriptors.capacity(),
+        thread_ids(call).len(),
+        call.caller.soft_limit(RLIMIT_SIGPENDING),
     )
 }
 
-pub(super) fn limits(kernel: &mut Kernel) -> String {
+pub(super) fn limits(call: &mut FileCall<'_>) -> String {
     let row = |name: &str, soft: &str, hard: &str, unit: &str| {
         format!("{name:<25} {soft:<20} {hard:<20} {unit:<10}\n")
     };
     let rows = (0..).zip(LIMITS).map(|(resource, (name, unit))| {
-        let [soft, hard] = kernel
+        let [soft, hard] = call
             .caller
             .limits(resource)
             .map(|limit| if limit == RLIM_INFINITY { "unlimited".into() } else { limit.to_string() });
@@ -102,19 +102,19 @@ pub(super) fn limits(kernel: &mut Kernel) -> String {
 }
 
 /// Lists the heap, the main stack, the program's own mappings, and the executable under a path that backtraces can open.
-pub(super) fn maps(kernel: &mut Kernel) -> String {
-    let fixed = [kernel.caller.process.space.heap_range(), kernel.caller.process.space.stack_of(0)]
+pub(super) fn maps(call: &mut FileCall<'_>) -> String {
+    let fixed = [call.caller.process.space.heap_range(), call.caller.process.space.stack_of(0)]
         .into_iter()
         .zip(["[heap]", "[stack]"]);
     let fixed = fixed
         .map(|(range, name)| format!("{:x}-{:x} rw-p 00000000 00:00 0 {name}\n", range.start, range.end));
-    let own = kernel.caller.process.space.mappings.regions().map(|region| {
+    let own = call.caller.process.space.mappings.regions().map(|region| {
         let letters = [(PROT_READ, "r"), (PROT_WRITE, "w"), (PROT_EXEC, "x")];
         let access =
             letters.map(|(bit, letter)| if region.protection & bit != 0 { letter } else { "-" }).concat();
         let file = region.source.as_ref().map_or("00000000 00:00 0 ".into(), |source| {
             let (device, path) =
-                (kernel.files.inode(source.inode).mount as u64, kernel.path_of(source.inode));
+                (call.files.inode(source.inode).mount as u64, call.files.path_of(source.inode));
             format!(
                 "{:08x} {:02x}:{:02x} {} {path}",
                 region.offset,
@@ -126,10 +126,10 @@ pub(super) fn maps(kernel: &mut Kernel) -> String {
         let sharing = if region.is_shared { 's' } else { 'p' };
         format!("{:x}-{:x} {access}{sharing} {file}\n", region.range.start, region.range.end)
     });
-    if kernel.runs_image() {
+    if call.caller.process.space.image.is_some() {
         return own.collect();
     }
-    let (code, number) = (kernel.caller.process.space.executable_extent(), inode_number(super::EXECUTABLE));
+    let (code, number) = (call.caller.process.space.executable_extent(), inode_number(super::EXECUTABLE));
     let executable = format!("{:x}-{:x} r-xp 00000000 08:01 {number} /proc/self/exe\n", code.start, code.end);
     fixed.chain(own).chain([executable]).collect()
 }
