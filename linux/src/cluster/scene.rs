@@ -11,6 +11,9 @@ use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
 use std::cell::RefCell;
 use std::rc::Rc;
 
+// Reports decode these observations too.
+const _: () = assert!(VIOLATION.0 == seedfast_campaign::VIOLATION.0);
+
 /// One incarnation of a node.
 struct NodeProcess(Rc<RefCell<Kernel>>);
 

@@ -5,6 +5,7 @@ use crate::cluster::Cluster;
 use crate::cluster::explain;
 use crate::cluster::scene::ProgramScene;
 use crate::cluster::switches;
+use crate::kernel::diagnosis::CorePaths;
 use crate::kernel::diagnosis::LockAddress;
 use crate::kernel::file_system::FileSystem;
 use crate::kernel::{ClusterState, Kernel};
@@ -106,7 +107,10 @@ impl Cluster {
             state.findings.is_tainted.set(true);
             for (kernel, node) in kernels.iter().zip(0..) {
                 let step = hindsight.stop.filter(|(stopped, _)| *stopped == node).map(|(_, step)| step);
-                kernel.borrow_mut().begin_diagnosis(step, core_files.clone(), environment);
+                let paths = core_files
+                    .as_ref()
+                    .map(|files| CorePaths { core: files.core(), executable: files.executable() });
+                kernel.borrow_mut().begin_diagnosis(step, paths, environment);
             }
         }
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));

@@ -2,13 +2,14 @@
 
 use super::Kernel;
 use seedfast_boundary::ObservationKind;
-pub(crate) use seedfast_campaign::VIOLATION;
 use std::fmt;
 use std::io::Write;
 
 /// The beginning of the lines that the kernel logs.
 pub(crate) const NOTICE: &str = "[seedfast] ";
 
+/// A violation that the kernel detected: the invariant and what happened, separated by a line break.
+pub(crate) const VIOLATION: ObservationKind = ObservationKind(252);
 /// A line of JSON that the Antithesis SDK wrote.
 pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(251);
 /// The file to which that SDK is configured to write.

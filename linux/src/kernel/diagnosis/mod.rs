@@ -20,15 +20,21 @@ pub(crate) use locks::{LockAddress, LockWatch};
 use super::descriptors::ObjectId;
 use super::{CallResult, CallStop, Kernel, NOTICE, PROCESS_ID, SystemCall, VIOLATION, pseudo};
 use seedfast_boundary::{ObservationKind, Output};
-use seedfast_campaign::CoreFiles;
 use seedfast_sim::explanation::{ActionKind, ProgramAction, SourceFrame};
 use stacks::{StackId, StackTable};
 use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
 
 /// Maximum number of actions that are kept for a node. The oldest are discarded.
 const MOST_ACTIONS: usize = 100_000;
 /// Number of calls that transfer nothing after which such calls are left out, until their thread makes progress.
 const FRUITLESS_SHOWN: u64 = 200;
+
+/// Where a process of an executable and its program are written for a debugger.
+pub(crate) struct CorePaths {
+    pub(crate) core: PathBuf,
+    pub(crate) executable: PathBuf,
+}
 
 /// An action, before its time and its lines of code are looked up.
 pub(crate) struct RecordedAction {
@@ -94,7 +100,7 @@ pub(crate) struct NodeDiagnosis {
     /// The step after which a debugger takes over.
     stop_after: Option<u64>,
     /// Where an executable is written at that step.
-    core_files: Option<CoreFiles>,
+    core_files: Option<CorePaths>,
     /// The number of this turn's outputs that were searched for log lines.
     scanned: usize,
     /// The stack and the step of the latest panic or crash.
@@ -117,7 +123,7 @@ impl Kernel {
     pub(crate) fn begin_diagnosis(
         &mut self,
         stop_after: Option<u64>,
-        core_files: Option<CoreFiles>,
+        core_files: Option<CorePaths>,
         environment: &[(String, String)],
     ) {
         if let Some(launch) = self.setup.launch.as_mut().and_then(std::rc::Rc::get_mut) {
@@ -238,7 +244,7 @@ impl Kernel {
         {
             self.cluster.findings.core_error.replace(Some(format!(
                 "cannot write {} ({why}); set TMPDIR to another directory",
-                files.core().display()
+                files.core.display()
             )));
         }
     }

@@ -4,10 +4,10 @@
 
 use super::MappedRegion;
 use crate::kernel::Kernel;
+use crate::kernel::diagnosis::CorePaths;
 use crate::platform::executable::sys_shared::PageMap;
 use crate::platform::sys_space::PAGE;
 use libc::*;
-use seedfast_campaign::CoreFiles;
 use std::fs::File;
 use std::io;
 use std::mem::offset_of;
@@ -88,14 +88,14 @@ fn is_dumped(region: &MappedRegion) -> bool {
 
 impl Kernel {
     /// Writes the current process, with `thread` as the one that the debugger selects.
-    pub(in crate::kernel) fn dump_core(&mut self, thread: usize, files: &CoreFiles) -> io::Result<()> {
+    pub(in crate::kernel) fn dump_core(&mut self, thread: usize, files: &CorePaths) -> io::Result<()> {
         self.provide_executable(files)?;
         let notes = self.core_notes(thread);
         let regions = Vec::from_iter(
             self.caller.process.space.mappings.regions().filter(|own| is_dumped(own)).cloned(),
         );
         let (file, mut headers) = (
-            File::options().write(true).create_new(true).mode(0o600).open(files.core())?,
+            File::options().write(true).create_new(true).mode(0o600).open(&files.core)?,
             file_header(1 + regions.len()),
         );
         let notes_offset = headers.len() + (1 + regions.len()) * size_of::<Elf64_Phdr>();
@@ -111,16 +111,16 @@ impl Kernel {
     }
 
     /// Links to the executable, or copies one that exists only on the node's disk.
-    fn provide_executable(&self, files: &CoreFiles) -> io::Result<()> {
+    fn provide_executable(&self, files: &CorePaths) -> io::Result<()> {
         let inode = self.caller.process.space.image.as_ref().map(|image| image.inode);
         let mut sources =
             self.caller.process.space.mappings.regions().filter_map(|region| region.source.as_ref());
         let Some(program) = sources.find(|source| Some(source.inode) == inode) else { return Ok(()) };
         match program.pages.machine_path() {
-            Some(path) => symlink(path, files.executable()),
+            Some(path) => symlink(path, &files.executable),
             None => program
                 .pages
-                .with_bytes(|bytes| Some(std::fs::write(files.executable(), bytes)))
+                .with_bytes(|bytes| Some(std::fs::write(&files.executable, bytes)))
                 .unwrap_or(Ok(())),
         }
     }
