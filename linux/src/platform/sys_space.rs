@@ -9,7 +9,7 @@ pub(crate) mod sys_inspect;
 
 use crate::kernel::{CallStop, MappingTable, SystemCall, pseudo};
 use crate::platform::executable::ProcessImage;
-use crate::platform::function::sys_heap::{__libc_free, __libc_malloc, NodeHeap};
+use crate::platform::function::sys_heap::{NodeHeap, is_global_allocator};
 use crate::platform::function::sys_patch::{CodePatches, countdowns_offset};
 use crate::platform::function::sys_pthread::KeyTable;
 use crate::platform::function::sys_stack::{StackRequest, ThreadSlot};
@@ -83,15 +83,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
         map(SIMULATED, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|why| {
             format!("16 TiB of addresses cannot be reserved for the nodes ({why}): remove any limit of `ulimit -v`, and {}", sys_traps::NEEDS_A_KERNEL)
         })?;
-        // glibc returns the block that was freed last.
-        // That needs room in glibc's cache, so the block has to come from there: an earlier one fills the cache, and it is
-        // not zeroed, because the optimiser would then call `calloc`, which bypasses the cache.
-        __libc_free(__libc_malloc(200));
-        let first = std::hint::black_box(Box::into_raw(Box::<[u8; 200]>::new_uninit()));
-        drop(Box::from_raw(first));
-        let second = __libc_malloc(200);
-        __libc_free(second);
-        crate::platform::function::sys_libc::prepare();
+        crate::platform::function::sys_libc::prepare()?;
         let statics = Statics::new();
         let simulator = Registers { stack: 0, tls: sys_thread::tls_base() };
         let loader = Box::into_raw(Box::new(Loader {
@@ -109,7 +101,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
             stacks: BTreeMap::new(),
             has_heap: 0,
             has_mappings: 0,
-            swaps_always: first.cast() != second,
+            swaps_always: !is_global_allocator(),
         }));
         LOADER.set(loader);
         sys_traps::install(&raw mut (*loader).control.selector)?;

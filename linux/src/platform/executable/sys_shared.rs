@@ -32,6 +32,11 @@ const MAIN_STACK: usize = 8 << 20;
 /// Inaccessible memory of up to this length guards a stack. More is the reserve of an allocator.
 const LONGEST_GUARD: usize = 4 * PAGE;
 const WRITABLE: usize = (libc::PROT_READ | libc::PROT_WRITE) as usize;
+/// Removes the pages with which glibc 2.42 guards its stacks. They cannot be read, but the page map lists them as swapped.
+const MADV_GUARD_REMOVE: usize = 103;
+/// What an allocator calls, by these names or through `syscall`.
+const ALLOCATOR_CALLS: [i64; 5] =
+    [libc::SYS_mmap, libc::SYS_munmap, libc::SYS_mremap, libc::SYS_mprotect, libc::SYS_madvise];
 
 struct ArenaHeader {
     heap: NodeHeap,
@@ -147,6 +152,7 @@ unsafe extern "C" fn move_ranges(pages: usize) -> ! {
             };
             if *is_anonymous {
                 raw_call(libc::SYS_mprotect, [range.start, range.len(), WRITABLE, 0, 0, 0]);
+                raw_call(libc::SYS_madvise, [range.start, range.len(), MADV_GUARD_REMOVE, 0, 0, 0]);
                 pages.for_each_touched(range.clone(), &mut copy);
             } else {
                 range.clone().step_by(PAGE).for_each(copy);
@@ -183,7 +189,13 @@ pub(super) unsafe fn share() -> io::Result<()> {
 }
 
 /// Serves a call of the simulator's allocator, unless it concerns private memory.
-unsafe fn serve(number: i64, [at, length, third, flags, ..]: [usize; 6]) -> Option<i64> {
+///
+/// # Safety
+/// The arguments must be valid for the call.
+pub(crate) unsafe fn serve_allocator(number: i64, [at, length, third, flags, ..]: [usize; 6]) -> Option<i64> {
+    if !IS_SHARED.get() || !ALLOCATOR_CALLS.contains(&number) {
+        return None;
+    }
     // SAFETY: the memory is shared, and the allocator owns the range that it passes.
     unsafe {
         let placement = flags as i32 & (MAP_ANONYMOUS | MAP_FIXED | MAP_FIXED_NOREPLACE);
@@ -207,6 +219,7 @@ unsafe fn serve(number: i64, [at, length, third, flags, ..]: [usize; 6]) -> Opti
             libc::SYS_mmap => None,
             libc::SYS_munmap => Some(clear()),
             libc::SYS_madvise if third as i32 == MADV_DONTNEED => Some(clear()),
+            // The pages would move in one process only. An allocator copies them instead.
             libc::SYS_mremap => Some((-libc::ENOMEM).into()),
             _ => Some(0),
         }
@@ -219,7 +232,7 @@ macro_rules! allocator_calls {
         unsafe extern "C" fn $name(a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> i64 {
             // SAFETY: the caller keeps the contract of libc's function. A simulated thread has a flag of its own.
             unsafe {
-                match if IS_SHARED.get() { serve(libc::$number, [a, b, c, d, e, f]) } else { None } {
+                match serve_allocator(libc::$number, [a, b, c, d, e, f]) {
                     Some(result) => with_errno(result),
                     None => real!($name)(a, b, c, d, e, f),
                 }

@@ -16,11 +16,11 @@ use std::ops::Range;
 use std::ptr;
 
 unsafe extern "C" {
-    pub(crate) fn __libc_malloc(size: usize) -> *mut c_void;
+    fn __libc_malloc(size: usize) -> *mut c_void;
     fn __libc_calloc(count: usize, size: usize) -> *mut c_void;
     fn __libc_realloc(pointer: *mut c_void, size: usize) -> *mut c_void;
     fn __libc_memalign(alignment: usize, size: usize) -> *mut c_void;
-    pub(crate) fn __libc_free(pointer: *mut c_void);
+    fn __libc_free(pointer: *mut c_void);
 }
 
 /// The alignment of every allocation, and the length of the header in front of it.
@@ -140,6 +140,20 @@ impl NodeHeap {
             self.allocated = self.allocated.saturating_sub(length);
         }
     }
+}
+
+/// Whether Rust's global allocator is `malloc`. The caller must be the only thread of a job that has not run anything.
+pub(crate) fn is_global_allocator() -> bool {
+    /// Blocks in glibc's caches count as used, but none of them is this long.
+    const PROBE: usize = 5 << 20;
+    let in_use = || {
+        // SAFETY: the call takes no memory.
+        let statistics = unsafe { libc::mallinfo() };
+        statistics.uordblks.wrapping_add(statistics.hblkhd)
+    };
+    let before = in_use();
+    let _block = std::hint::black_box(Vec::<u8>::with_capacity(PROBE));
+    in_use().wrapping_sub(before) >= PROBE as c_int
 }
 
 /// Returns the heap for a request that was made by the code at `caller`, or `None` for that of glibc.

@@ -7,7 +7,8 @@ use crate::platform::function::sys_names::{names, real, simulate, vdso, with_err
 use crate::platform::function::sys_start::{PendingDestructor, destroy_thread_locals};
 use crate::platform::function::sys_thread::{Destructor, current};
 use crate::platform::sys_space::PAGE;
-use std::ffi::{c_char, c_int, c_void};
+use std::borrow::Cow;
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ptr;
 
 unsafe extern "C" {
@@ -69,34 +70,89 @@ unsafe fn generate() -> i64 {
     value.into()
 }
 
-/// Makes the libc of a job pass on at once what a program prints, and read clocks with system calls, which are trapped.
+/// Returns the sentence for a glibc that lacks a property which `docs/internals/machine.md` lists.
+pub(crate) fn unsupported_glibc(difference: &str) -> String {
+    format!(
+        "Seedfast cannot run programs with glibc {}, because {difference}: use a newer Seedfast, or a container with \
+         glibc 2.36 to 2.43",
+        glibc_version()
+    )
+}
+
+fn glibc_version() -> Cow<'static, str> {
+    // SAFETY: the string is a constant.
+    unsafe { CStr::from_ptr(libc::gnu_get_libc_version()) }.to_string_lossy()
+}
+
+/// Makes the libc of a job pass on at once what a program prints, and use system calls, which are trapped, instead of
+/// the vDSO.
 ///
 /// # Safety
 /// The caller must be the only thread of the process.
-pub(crate) unsafe fn prepare() {
-    /// Asks `dladdr1` for the entry of the symbol table.
-    const RTLD_DL_SYMENT: c_int = 1;
-    // SAFETY: only words of the loader's table are changed that point to a function of the vDSO, and glibc takes null
-    // there for a kernel without that function.
+pub(crate) unsafe fn prepare() -> Result<(), String> {
+    // SAFETY: this is the caller's promise. No random byte is requested.
     unsafe {
         libc::setvbuf(stdout, ptr::null_mut(), libc::_IONBF, 0);
+        // Older versions have no such table. They use the vDSO only for clocks, and such a reading is refused.
+        if bypass_vdso() == 0 && vdso() != 0 && &*glibc_version() >= "2.31" {
+            return Err(unsupported_glibc("its calls of the vDSO cannot be redirected"));
+        }
+        // glibc maps memory at a thread's first call, which later would exist in one process of the job only.
+        libc::getrandom(ptr::null_mut(), 0, libc::GRND_NONBLOCK);
+    }
+    Ok(())
+}
+
+/// Replaces the loader's pointers to the functions of the vDSO that show the real machine, and returns their number.
+///
+/// # Safety
+/// As for [`prepare`].
+unsafe fn bypass_vdso() -> usize {
+    /// Asks `dladdr1` for the entry of the symbol table.
+    const RTLD_DL_SYMENT: c_int = 1;
+    let mut replaced = 0;
+    // SAFETY: only words of the loader's table are changed that point to a known function of the vDSO.
+    unsafe {
         let table = libc::dlsym(libc::RTLD_DEFAULT, c"_rtld_global_ro".as_ptr());
-        let (mut info, mut symbol) = (std::mem::zeroed(), ptr::null_mut());
-        // Without the table, a reading through the vDSO is still noticed and refused.
+        let mut info = std::mem::zeroed();
+        let mut symbol = ptr::null_mut();
         if libc::dladdr1(table, &mut info, &mut symbol, RTLD_DL_SYMENT) == 0 || symbol.is_null() {
-            return;
+            return 0;
         }
         let words = (*symbol.cast::<libc::Elf64_Sym>()).st_size as usize / size_of::<usize>();
         for word in (0..words).map(|index| table.cast::<*mut c_void>().add(index)) {
-            let is_function =
-                libc::dladdr(*word, &mut info) != 0 && info.dli_saddr == *word && info.dli_fbase != *word;
-            let page = word.map_addr(|address| address / PAGE * PAGE).cast();
-            if is_function
-                && info.dli_fbase.addr() == vdso()
-                && libc::mprotect(page, PAGE, libc::PROT_READ | libc::PROT_WRITE) == 0
-            {
-                *word = ptr::null_mut();
+            let is_symbol = libc::dladdr(*word, &mut info) != 0 && info.dli_saddr == *word;
+            if !is_symbol || info.dli_sname.is_null() || info.dli_fbase.addr() != vdso() {
+                continue;
             }
+            let name = CStr::from_ptr(info.dli_sname).to_bytes();
+            let replacement = match name.strip_prefix(b"__vdso_").unwrap_or(name) {
+                // At each call, glibc takes null for a kernel without the function.
+                b"clock_gettime" | b"clock_getres" | b"gettimeofday" | b"time" | b"getcpu" => ptr::null_mut(),
+                // This one it tests only when it starts.
+                b"getrandom" => getrandom_by_call as *mut c_void,
+                _ => continue,
+            };
+            let page = word.map_addr(|address| address / PAGE * PAGE).cast();
+            if libc::mprotect(page, PAGE, libc::PROT_READ | libc::PROT_WRITE) == 0 {
+                *word = replacement;
+                replaced += 1;
+            }
+        }
+    }
+    replaced
+}
+
+/// Stands in for the vDSO's `getrandom`. The call comes from the code of libc, so that the thread is not preempted.
+///
+/// # Safety
+/// The contract is that of the system call.
+unsafe extern "C" fn getrandom_by_call(to: usize, length: usize, flags: u32) -> i64 {
+    // SAFETY: this is the caller's promise.
+    unsafe {
+        match real!(syscall)(libc::SYS_getrandom as usize, to, length, flags as usize, 0, 0) {
+            -1 => (-*libc::__errno_location()).into(),
+            count => count,
         }
     }
 }

@@ -8,6 +8,7 @@
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
 use crate::kernel::{SystemCall, pseudo};
+use crate::platform::executable::sys_shared::serve_allocator;
 use crate::platform::function::sys_start::destroy_later;
 use crate::platform::function::sys_statics::environ;
 use crate::platform::function::sys_thread::{Destructor, Fiber, call, current, raw_call};
@@ -150,7 +151,11 @@ unsafe extern "C" fn syscall(number: i64, a: usize, b: usize, c: usize, d: usize
     let (fiber, arguments) = (current(), [a, b, c, d, e, f]);
     // SAFETY: the caller keeps the contract of the system call.
     with_errno(unsafe {
-        if fiber.is_null() { raw_call(number, arguments) } else { simulate(fiber, number, &arguments) }
+        if fiber.is_null() {
+            serve_allocator(number, arguments).unwrap_or_else(|| raw_call(number, arguments))
+        } else {
+            simulate(fiber, number, &arguments)
+        }
     })
 }
 

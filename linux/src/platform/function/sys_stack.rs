@@ -1,6 +1,7 @@
 //! The stack and the control block of a simulated thread. A job keeps them for one thread after another.
 #![expect(unsafe_code, reason = "stacks are mapped, and glibc's control blocks are written")]
 
+use crate::platform::function::sys_names::{LibcFunction, real};
 use crate::platform::function::sys_thread::{Registers, raw_call, tls_base};
 use crate::platform::sys_space::{PAGE, map};
 use std::ffi::c_void;
@@ -44,12 +45,19 @@ struct Adoption {
     robust_list: [usize; 2],
     /// The real kernel clears it when the thread has ended.
     is_running: AtomicU32,
+    /// glibc's own `getrandom`.
+    getrandom: Option<LibcFunction>,
 }
 
 extern "C" fn report_and_exit(adoption: *mut c_void) -> *mut c_void {
     let adoption = adoption.cast::<Adoption>();
     // SAFETY: `adopt` keeps the value until the flag is cleared, and does not read the other fields before.
     unsafe {
+        // Since version 2.41, a thread's first call takes a state from a pool that all nodes share. A simulated thread
+        // would map that pool in the memory of its node.
+        if let Some(getrandom) = (*adoption).getrandom {
+            getrandom(0, 0, libc::GRND_NONBLOCK as usize, 0, 0, 0);
+        }
         (*adoption).registers =
             Registers { stack: (&raw const adoption).addr() & !(PAGE - 1), tls: tls_base() };
         let (list, flag) =
@@ -78,6 +86,7 @@ impl ThreadSlot {
         unsafe {
             map(memory.clone(), WRITABLE, libc::MAP_FIXED | libc::MAP_STACK).ok()?;
             let (mut attributes, mut thread) = (std::mem::zeroed(), 0);
+            (*adoption).getrandom = Some(real!(getrandom));
             libc::pthread_attr_init(&mut attributes);
             libc::pthread_attr_setstack(&mut attributes, memory.start as *mut c_void, memory.len());
             if libc::pthread_create(&mut thread, &attributes, report_and_exit, adoption.cast()) != 0 {
