@@ -47,6 +47,8 @@ unpadded!(libc::iovec, libc::pollfd, libc::epoll_event, libc::timespec, libc::ti
 plain!(libc::rusage);
 
 // Files.
+unpadded!(linux_raw_sys::general::open_how);
+plain!(libc::dirent64, libc::flock, libc::statx, linux_raw_sys::general::fsxattr);
 plain!(libc::stat);
 
 // Sockets.

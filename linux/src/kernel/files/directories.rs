@@ -7,11 +7,13 @@ use super::inodes::{Inode, InodeKind, LinkTarget, Mount};
 use super::paths::{PathArgument, PathTarget, ResolveFlags};
 use super::status::inode_number;
 use super::{FileCall, InodeId, NodeFiles, file_calls};
-use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
+use crate::kernel::{CallPhase, CallResult};
+use crate::platform::sys_plain;
 use libc::*;
 use seedfast_boundary::random::Random;
+use seedfast_boundary::requires;
 use std::mem::offset_of;
 
 flags! {
@@ -100,6 +102,7 @@ impl FileCall<'_> {
 
     /// Sets the inodes of entries atomically. `None` removes an entry.
     fn set_entries(&mut self, entries: &[(&PathTarget, Option<InodeId>)]) {
+        requires!("files", self.caller.call.phase != CallPhase::New, "names change before the commit point");
         let changes = entries.iter().map(|(target, inode)| (target.entry(), *inode));
         match self.files.inode(entries[0].0.directory).mount {
             Mount::Disk => self.files.names.change(changes.collect()),
@@ -302,17 +305,15 @@ impl FileCall<'_> {
                 return if written == 0 { Err(Errno(EINVAL)) } else { Ok(written as i64) };
             }
             let next = entries.peek().map_or(END_OF_DIRECTORY, |(position, ..)| *position);
-            let fields = [
-                (offset_of!(dirent64, d_ino), &inode_number(inode).to_ne_bytes()[..]),
-                (offset_of!(dirent64, d_off), &next.to_ne_bytes()),
-                (offset_of!(dirent64, d_reclen), &(length as u16).to_ne_bytes()),
-                (
-                    offset_of!(dirent64, d_type),
-                    &[(self.files.inode(inode).file_type() >> S_IFMT.trailing_zeros()) as u8],
-                ),
-                (offset_of!(dirent64, d_name), &name),
-            ];
-            self.caller.put_fields(to + written, length, &fields)?;
+            let mut record = [0; size_of::<dirent64>()];
+            sys_plain::encode(&mut record, |to: &mut dirent64| {
+                to.d_ino = inode_number(inode);
+                to.d_off = next as i64;
+                to.d_reclen = length as u16;
+                to.d_type = (self.files.inode(inode).file_type() >> S_IFMT.trailing_zeros()) as u8;
+                to.d_name.iter_mut().zip(&name).for_each(|(to, byte)| *to = *byte as c_char);
+            });
+            self.caller.put(to + written, record.get(..length).ok_or(Errno(EIO))?)?;
             self.open_inode(id)?.position = next;
             written += length;
         }

@@ -8,7 +8,6 @@ use crate::kernel::arguments::{CallArgument, Fd, choices, flags};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::{Awaited, CallResult};
 use libc::*;
-use std::mem::offset_of;
 use std::ops::Range;
 
 flags! {
@@ -153,12 +152,10 @@ impl FileCall<'_> {
         self.acquire_lock(FileLock { target, owner, kind, bytes: 0..UNBOUNDED }, !operation.has(LOCK_NB))
     }
 
-    /// Reads the range of a `struct flock`.
-    fn locked_bytes(&mut self, id: ObjectId, address: usize) -> CallResult<Range<u64>> {
-        let origin = u16::from_ne_bytes(self.caller.get(address + offset_of!(flock, l_whence))?);
-        let start = self.caller.get_word(address + offset_of!(flock, l_start))? as i64;
-        let length = self.caller.get_word(address + offset_of!(flock, l_len))? as i64;
-        let base = match LockOrigin::decode(origin.into())? {
+    /// Returns the range of a `struct flock`.
+    fn locked_bytes(&mut self, id: ObjectId, request: &flock) -> CallResult<Range<u64>> {
+        let flock { l_start: start, l_len: length, .. } = *request;
+        let base = match LockOrigin::decode(request.l_whence as usize)? {
             LockOrigin::SEEK_SET => 0,
             LockOrigin::SEEK_CUR => self.open_inode(id).map_or(0, |open| open.position),
             LockOrigin::SEEK_END => self.files.inode_of_object(id).map_or(0, |inode| self.files.size(inode)),
@@ -179,14 +176,15 @@ impl FileCall<'_> {
         command: i32,
         address: usize,
     ) -> CallResult {
-        let kind = LockType::decode(u16::from_ne_bytes(self.caller.get(address)?).into())?;
+        let request: flock = self.caller.get(address)?;
+        let kind = LockType::decode(request.l_type as usize)?;
         let owner = match command {
             F_GETLK | F_SETLK | F_SETLKW => LockOwner::Process(self.caller.process.id()),
-            _ if self.caller.get_u32(address + offset_of!(flock, l_pid))? != 0 => return Err(Errno(EINVAL)),
+            _ if request.l_pid != 0 => return Err(Errno(EINVAL)),
             _ => LockOwner::OpenFile(id),
         };
         let lock =
-            FileLock { target: self.lock_target(id), owner, kind, bytes: self.locked_bytes(id, address)? };
+            FileLock { target: self.lock_target(id), owner, kind, bytes: self.locked_bytes(id, &request)? };
         match (command, kind, self.objects.get(id)?.flags & O_ACCMODE) {
             (F_GETLK, LockType::F_UNLCK, _) => Err(Errno(EINVAL)),
             (F_GETLK | F_OFD_GETLK, ..) => self.test_lock(&lock, address),
@@ -205,12 +203,12 @@ impl FileCall<'_> {
         };
         let length = if bytes.end == UNBOUNDED { 0 } else { bytes.end - bytes.start };
         let process = if let LockOwner::Process(id) = owner { id } else { -1 };
-        let fields = [
-            (offset_of!(flock, l_type), &(kind as u16).to_ne_bytes()[..]),
-            (offset_of!(flock, l_start), &bytes.start.to_ne_bytes()),
-            (offset_of!(flock, l_len), &length.to_ne_bytes()),
-            (offset_of!(flock, l_pid), &process.to_ne_bytes()),
-        ];
-        self.caller.put_fields(to, size_of::<flock>(), &fields)
+        self.caller.put_struct(to, |to: &mut flock| {
+            to.l_type = kind as i16;
+            to.l_start = bytes.start as i64;
+            to.l_len = length as i64;
+            to.l_pid = process;
+        })?;
+        Ok(0)
     }
 }

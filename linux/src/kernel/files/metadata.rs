@@ -119,11 +119,15 @@ impl FileCall<'_> {
     fn get_time_change(&mut self, pair: usize, index: usize, layout: TimeLayout) -> CallResult<TimeChange> {
         let (seconds, fraction) = match layout {
             _ if pair == 0 => return Ok(TimeChange::Now),
-            TimeLayout::Seconds => (self.caller.get_word(pair + 8 * index)?, 0),
-            _ => (
-                self.caller.get_word(pair + 16 * index)?,
-                self.caller.get_word(pair + 16 * index + 8)? as i64,
-            ),
+            TimeLayout::Seconds => (self.caller.get::<[time_t; 2]>(pair)?[index], 0),
+            TimeLayout::Timeval => {
+                let time = self.caller.get::<[timeval; 2]>(pair)?[index];
+                (time.tv_sec, time.tv_usec)
+            }
+            TimeLayout::Timespec => {
+                let time = self.caller.get::<[timespec; 2]>(pair)?[index];
+                (time.tv_sec, time.tv_nsec)
+            }
         };
         let nanos = match (layout, fraction) {
             (TimeLayout::Timespec, UTIME_NOW) => return Ok(TimeChange::Now),
@@ -133,7 +137,7 @@ impl FileCall<'_> {
             _ => return Err(Errno(EINVAL)),
         };
         let [earliest, latest] = TIME_LIMITS.map(|seconds| seconds * SECOND);
-        Ok(TimeChange::To((i128::from(seconds as i64) * SECOND + i128::from(nanos)).clamp(earliest, latest)))
+        Ok(TimeChange::To((i128::from(seconds) * SECOND + i128::from(nanos)).clamp(earliest, latest)))
     }
 
     fn set_times(

@@ -9,6 +9,8 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Unsigned, flags};
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use libc::*;
+use linux_raw_sys::general::open_how;
+use seedfast_boundary::invariant;
 
 /// The kernel's value. That of libc is 0 on this processor.
 const O_LARGEFILE: i32 = 0o100_000;
@@ -52,12 +54,11 @@ impl FileCall<'_> {
         {
             return Err(Errno(E2BIG));
         }
-        let (flags, mode, rules) =
-            (self.caller.get_word(how)?, self.caller.get_word(how + 8)?, self.caller.get_word(how + 16)?);
-        let has_high_bits = (flags | rules) > u32::MAX as usize;
+        let open_how { flags, mode, resolve } = self.caller.get(how)?;
+        let has_high_bits = (flags | resolve) > u32::MAX.into();
         // Unlike `open`, this call rejects what it does not use.
-        let (flags, rules) =
-            (OpenFlags::decode(flags).map_err(|_| Errno(EINVAL))?, ResolveFlags::decode(rules)?);
+        let flags = OpenFlags::decode(flags as usize).map_err(|_| Errno(EINVAL))?;
+        let rules = ResolveFlags::decode(resolve as usize)?;
         if has_high_bits
             || mode > if flags.has(O_CREAT | UNNAMED) { 0o7777 } else { 0 }
             || (flags.has(O_PATH) && flags.has(!PATH_FLAGS))
@@ -196,6 +197,11 @@ impl FileCall<'_> {
     fn release_inode(&mut self, id: ObjectId) {
         self.drop_locks_of_object(id);
         if let Some(inode) = self.files.opened.remove(&id) {
+            invariant!(
+                "files",
+                self.files.inode(inode).opens > 0,
+                "inode {inode} is closed more often than opened"
+            );
             self.files.inode_mut(inode).opens -= 1;
             if self.files.inode(inode).opens == 0 {
                 self.files.mapped.remove(&inode);

@@ -8,7 +8,6 @@ use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
 use crate::kernel::{CallResult, USER_ID};
 use crate::platform::sys_space::PAGE;
 use libc::*;
-use std::mem::offset_of;
 
 flags! {
     struct StatFlags {
@@ -65,9 +64,9 @@ struct FileStatus {
     times: FileTimes,
 }
 
-/// Returns a `timespec`, which is also a `statx_timestamp`.
-fn encode_time(time: i128) -> [u8; 16] {
-    (time.rem_euclid(SECOND) << 64 | i128::from(time.div_euclid(SECOND) as u64)).to_le_bytes()
+/// Returns the seconds and the nanoseconds of a time.
+fn split_time(time: i128) -> (i64, i64) {
+    (time.div_euclid(SECOND) as i64, time.rem_euclid(SECOND) as i64)
 }
 
 fn device_number(device: CharacterDevice) -> u64 {
@@ -148,22 +147,22 @@ impl FileCall<'_> {
 
     fn put_status(&mut self, file: ResolvedFile, to: usize) -> CallResult {
         let status = self.file_status(file);
-        let fields = [
-            (offset_of!(stat, st_dev), &status.device.to_ne_bytes()[..]),
-            (offset_of!(stat, st_ino), &status.number.to_ne_bytes()),
-            (offset_of!(stat, st_nlink), &status.links.to_ne_bytes()),
-            (offset_of!(stat, st_mode), &status.mode.to_ne_bytes()),
-            (offset_of!(stat, st_uid), &status.owner.to_ne_bytes()),
-            (offset_of!(stat, st_gid), &status.owner.to_ne_bytes()),
-            (offset_of!(stat, st_rdev), &status.special.to_ne_bytes()),
-            (offset_of!(stat, st_size), &status.size.to_ne_bytes()),
-            (offset_of!(stat, st_blksize), &PAGE.to_ne_bytes()),
-            (offset_of!(stat, st_blocks), &status.sectors.to_ne_bytes()),
-            (offset_of!(stat, st_atime), &encode_time(status.times.accessed)),
-            (offset_of!(stat, st_mtime), &encode_time(status.times.modified)),
-            (offset_of!(stat, st_ctime), &encode_time(status.times.changed)),
-        ];
-        self.caller.put_fields(to, size_of::<stat>(), &fields)
+        self.caller.put_struct(to, |to: &mut stat| {
+            to.st_dev = status.device;
+            to.st_ino = status.number;
+            to.st_nlink = status.links.into();
+            to.st_mode = status.mode;
+            to.st_uid = status.owner;
+            to.st_gid = status.owner;
+            to.st_rdev = status.special;
+            to.st_size = status.size as i64;
+            to.st_blksize = PAGE as i64;
+            to.st_blocks = status.sectors as i64;
+            (to.st_atime, to.st_atime_nsec) = split_time(status.times.accessed);
+            (to.st_mtime, to.st_mtime_nsec) = split_time(status.times.modified);
+            (to.st_ctime, to.st_ctime_nsec) = split_time(status.times.changed);
+        })?;
+        Ok(0)
     }
 
     fn extended_status(&mut self, path: PathArgument, flags: StatFlags, mask: u32, to: usize) -> CallResult {
@@ -181,29 +180,34 @@ impl FileCall<'_> {
         };
         let mask = STATX_BASIC_STATS | STATX_MNT_ID | mask & optional;
         let alignment = if mask & STATX_DIOALIGN != 0 { SECTOR } else { 0 };
-        let fields = [
-            (offset_of!(statx, stx_mask), &mask.to_ne_bytes()[..]),
-            (offset_of!(statx, stx_blksize), &(PAGE as u32).to_ne_bytes()),
-            (offset_of!(statx, stx_nlink), &status.links.to_ne_bytes()),
-            (offset_of!(statx, stx_uid), &status.owner.to_ne_bytes()),
-            (offset_of!(statx, stx_gid), &status.owner.to_ne_bytes()),
-            (offset_of!(statx, stx_mode), &(status.mode as u16).to_ne_bytes()),
-            (offset_of!(statx, stx_ino), &status.number.to_ne_bytes()),
-            (offset_of!(statx, stx_size), &status.size.to_ne_bytes()),
-            (offset_of!(statx, stx_blocks), &status.sectors.to_ne_bytes()),
-            (offset_of!(statx, stx_atime), &encode_time(status.times.accessed)),
-            (offset_of!(statx, stx_btime), &encode_time(status.times.created)),
-            (offset_of!(statx, stx_ctime), &encode_time(status.times.changed)),
-            (offset_of!(statx, stx_mtime), &encode_time(status.times.modified)),
-            (offset_of!(statx, stx_rdev_major), &major(status.special).to_ne_bytes()),
-            (offset_of!(statx, stx_rdev_minor), &minor(status.special).to_ne_bytes()),
-            (offset_of!(statx, stx_dev_major), &major(status.device).to_ne_bytes()),
-            (offset_of!(statx, stx_dev_minor), &minor(status.device).to_ne_bytes()),
-            (offset_of!(statx, stx_mnt_id), &status.device.to_ne_bytes()),
-            (offset_of!(statx, stx_dio_mem_align), &alignment.to_ne_bytes()),
-            (offset_of!(statx, stx_dio_offset_align), &alignment.to_ne_bytes()),
-        ];
-        self.caller.put_fields(to, size_of::<statx>(), &fields)
+        let set_time = |to: &mut statx_timestamp, time| {
+            let (seconds, nanos) = split_time(time);
+            to.tv_sec = seconds;
+            to.tv_nsec = nanos as u32;
+        };
+        self.caller.put_struct(to, |to: &mut statx| {
+            to.stx_mask = mask;
+            to.stx_blksize = PAGE as u32;
+            to.stx_nlink = status.links;
+            to.stx_uid = status.owner;
+            to.stx_gid = status.owner;
+            to.stx_mode = status.mode as u16;
+            to.stx_ino = status.number;
+            to.stx_size = status.size;
+            to.stx_blocks = status.sectors;
+            set_time(&mut to.stx_atime, status.times.accessed);
+            set_time(&mut to.stx_btime, status.times.created);
+            set_time(&mut to.stx_ctime, status.times.changed);
+            set_time(&mut to.stx_mtime, status.times.modified);
+            to.stx_rdev_major = major(status.special);
+            to.stx_rdev_minor = minor(status.special);
+            to.stx_dev_major = major(status.device);
+            to.stx_dev_minor = minor(status.device);
+            to.stx_mnt_id = status.device;
+            to.stx_dio_mem_align = alignment;
+            to.stx_dio_offset_align = alignment;
+        })?;
+        Ok(0)
     }
 
     fn access(&mut self, path: PathArgument, wanted: AccessWanted, flags: i32) -> CallResult {
