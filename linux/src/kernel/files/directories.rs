@@ -9,6 +9,7 @@ use super::status::inode_number;
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
+use crate::kernel::descriptors::ObjectId;
 use crate::kernel::{CallPhase, CallResult};
 use crate::platform::sys_plain;
 use libc::*;
@@ -164,10 +165,16 @@ impl FileCall<'_> {
     }
 
     /// Creates the file of a Unix socket, for `bind`.
-    pub(in crate::kernel) fn create_socket_file(&mut self, path: &[u8]) -> CallResult<InodeId> {
+    pub(in crate::kernel) fn create_socket_file(
+        &mut self,
+        socket: ObjectId,
+        path: &[u8],
+    ) -> CallResult<InodeId> {
+        // Here Linux applies the umask even under a default ACL.
+        let mode = self.anonymous_metadata(socket).0 & !self.caller.process.umask;
         match self.resolve_path(AT_FDCWD, path, false, ResolveFlags::default())? {
             PathTarget { inode: Some(_), .. } => Err(Errno(EADDRINUSE)),
-            target => self.create(&target, InodeKind::Socket, 0o777),
+            target => self.create(&target, InodeKind::Socket, mode),
         }
     }
 

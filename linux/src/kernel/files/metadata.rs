@@ -1,9 +1,9 @@
 //! The calls that change the permissions, the owner, the times, the seals or, by its path, the length of a file.
 
-use super::inodes::{Inode, InodeKind, Mount, SECOND};
+use super::inodes::{FileTimes, Inode, InodeKind, Mount, SECOND};
 use super::paths::{PathArgument, ResolvedFile};
 use super::{FileCall, InodeId, NodeFiles, file_calls};
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Offset, Unsigned, flags};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::{CallResult, USER_ID};
@@ -89,18 +89,48 @@ impl FileCall<'_> {
         Ok(self.change_inode(inode))
     }
 
+    /// Returns the mode and the times of an object that is in no directory.
+    pub(super) fn anonymous_metadata(&self, id: ObjectId) -> (u32, FileTimes) {
+        let mode = self.objects.object_mode(id);
+        match self.files.program.anonymous.get(&self.objects.object_inode_number(id)) {
+            Some(inode) => (mode & S_IFMT | inode.permissions, inode.times),
+            None => (mode, FileTimes::at(self.files.formatted_at)),
+        }
+    }
+
+    /// Like [`Self::commit_metadata`], but also for a pipe or a socket. No crash leaves those, so they change at once.
+    fn change_metadata(&mut self, file: ResolvedFile) -> CallResult<&mut Inode> {
+        let id = match file {
+            ResolvedFile::Inode(inode) => return self.commit_metadata(inode),
+            ResolvedFile::Anonymous(id) => id,
+        };
+        let mode = self.objects.object_mode(id);
+        let kind = match mode & S_IFMT {
+            // Objects such as eventfds share one inode.
+            0 => return Err(Errno(EOPNOTSUPP)),
+            S_IFSOCK => InodeKind::Socket,
+            _ => InodeKind::Fifo,
+        };
+        let initial = Inode::new(kind, Mount::Memory, mode & !S_IFMT, self.files.formatted_at);
+        let inode =
+            self.files.program.anonymous.entry(self.objects.object_inode_number(id)).or_insert(initial);
+        inode.times.changed = self.caller.wall_clock().into();
+        Ok(inode)
+    }
+
     fn set_mode(&mut self, file: ResolvedFile, mode: u32) -> CallResult {
-        let id = file.inode().ok_or(Refused("a change of the permissions of a pipe or socket"))?;
-        let inode = self.files.inode(id);
-        if inode.file_type() == S_IFLNK {
-            return Err(Errno(EOPNOTSUPP));
+        if let Some(inode) = file.inode().map(|id| self.files.inode(id)) {
+            if inode.file_type() == S_IFLNK {
+                return Err(Errno(EOPNOTSUPP));
+            }
+            inode.check_owner()?;
+            if inode.mount == Mount::Proc
+                || (inode.seals & F_SEAL_EXEC != 0 && (inode.permissions ^ mode) & 0o111 != 0)
+            {
+                return Err(Errno(EPERM));
+            }
         }
-        if inode.owner != USER_ID
-            || (inode.seals & F_SEAL_EXEC != 0 && (inode.permissions ^ mode) & 0o111 != 0)
-        {
-            return Err(Errno(EPERM));
-        }
-        self.commit_metadata(id)?.permissions = mode & 0o7777;
+        self.change_metadata(file)?.permissions = mode & 0o7777;
         Ok(0)
     }
 
@@ -109,9 +139,7 @@ impl FileCall<'_> {
         if ids.into_iter().any(|id| id != u32::MAX && (id, owner) != (USER_ID, USER_ID)) {
             return Err(Errno(EPERM));
         }
-        if let Some(inode) = file.inode() {
-            self.commit_metadata(inode)?.drop_set_id_bits();
-        }
+        self.change_metadata(file)?.drop_set_id_bits();
         Ok(0)
     }
 
@@ -154,12 +182,12 @@ impl FileCall<'_> {
             true => self.open_file(fd)?,
             false => self.find((fd, path), flags)?,
         };
-        let id = file.inode().ok_or(Refused("a change of the times of a pipe or socket"))?;
-        let inode = self.files.inode(id);
-        inode.check_owner().or_else(|stop| {
-            if changes == [TimeChange::Now; 2] { inode.check_access(W_OK) } else { Err(stop) }
-        })?;
-        let times = &mut self.commit_metadata(id)?.times;
+        if let Some(inode) = file.inode().map(|id| self.files.inode(id)) {
+            inode.check_owner().or_else(|stop| {
+                if changes == [TimeChange::Now; 2] { inode.check_access(W_OK) } else { Err(stop) }
+            })?;
+        }
+        let times = &mut self.change_metadata(file)?.times;
         for (time, change) in [&mut times.accessed, &mut times.modified].into_iter().zip(changes) {
             match change {
                 TimeChange::Keep => {}

@@ -74,6 +74,8 @@ impl OpenInode {
 struct ProgramFiles {
     watchers: watches::WatcherList,
     locks: locks::LockTable,
+    /// The pipes and sockets whose permissions or times were set, by their inode number.
+    anonymous: BTreeMap<u64, Inode>,
     /// Whether it has had a shared writable mapping of a file, through which it changes files without a call.
     stores_to_files: bool,
     /// Whether a call of an executable has failed with `EIO` or `ENOSPC`.

@@ -46,6 +46,13 @@ file_calls! { |call|
     SYS_memfd_create(name: Address, flags: MemoryFileFlags) => call.create_memory_file(name, flags);
 }
 
+impl OpenFlags {
+    fn needed_access(self) -> i32 {
+        let reading = if self.bits() & O_ACCMODE == O_WRONLY { 0 } else { R_OK };
+        reading | if self.has(O_ACCMODE | O_TRUNC) { W_OK } else { 0 }
+    }
+}
+
 impl FileCall<'_> {
     fn open_with_rules(&mut self, path: PathArgument, how: usize, size: usize) -> CallResult {
         let extension = size.checked_sub(size_of::<open_how>()).ok_or(Errno(EINVAL))?;
@@ -111,11 +118,10 @@ impl FileCall<'_> {
     /// Checks that an existing file may be opened, and truncates it if that is asked for.
     fn prepare_open(&mut self, id: InodeId, flags: OpenFlags) -> CallResult<()> {
         let inode = self.files.inode(id);
-        let reading = if flags.bits() & O_ACCMODE == O_WRONLY { 0 } else { R_OK };
         match inode.kind {
             InodeKind::Link(_) => return Err(Errno(ELOOP)),
             InodeKind::Directory if flags.has(O_ACCMODE | O_CREAT | O_TRUNC) => return Err(Errno(EISDIR)),
-            _ => inode.check_access(reading | if flags.has(O_ACCMODE | O_TRUNC) { W_OK } else { 0 })?,
+            _ => inode.check_access(flags.needed_access())?,
         }
         if flags.has(O_NOATIME) {
             inode.check_owner()?;
@@ -154,7 +160,11 @@ impl FileCall<'_> {
 
     /// Opens the object behind a link of `/proc/self/fd`, such as `/dev/stdout`.
     fn reopen(&mut self, id: ObjectId, flags: OpenFlags) -> CallResult {
-        let is_pipe = self.objects.object_mode(id) & S_IFMT == S_IFIFO;
+        let (mode, _) = self.anonymous_metadata(id);
+        if flags.needed_access() as u32 & !(mode >> 6) != 0 {
+            return Err(Errno(EACCES));
+        }
+        let is_pipe = mode & S_IFMT == S_IFIFO;
         let kind = match self.objects.get(id)?.kind {
             ObjectKind::Console(console) => ObjectKind::Console(console),
             ObjectKind::Null => ObjectKind::Null,

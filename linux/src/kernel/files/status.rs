@@ -86,8 +86,8 @@ impl FileCall<'_> {
         let id = match file {
             ResolvedFile::Inode(inode) => inode,
             ResolvedFile::Anonymous(id) => {
-                let (number, mode) = (self.objects.object_inode_number(id), self.objects.object_mode(id));
-                let times = FileTimes::at(self.files.formatted_at);
+                let number = self.objects.object_inode_number(id);
+                let (mode, times) = self.anonymous_metadata(id);
                 // The only device without an inode is the standard input.
                 let special = if mode & S_IFMT == S_IFCHR { device_number(CharacterDevice::Null) } else { 0 };
                 return FileStatus {
@@ -213,7 +213,7 @@ impl FileCall<'_> {
     fn access(&mut self, path: PathArgument, wanted: AccessWanted, flags: i32) -> CallResult {
         match self.find(path, flags)? {
             ResolvedFile::Inode(inode) => self.files.inode(inode).check_access(wanted.bits()).map(|()| 0),
-            ResolvedFile::Anonymous(id) if wanted.has(!(self.objects.object_mode(id) >> 6)) => {
+            ResolvedFile::Anonymous(id) if wanted.has(!(self.anonymous_metadata(id).0 >> 6)) => {
                 Err(Errno(EACCES))
             }
             ResolvedFile::Anonymous(_) => Ok(0),

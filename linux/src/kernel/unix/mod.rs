@@ -193,7 +193,7 @@ impl Kernel {
             _ if is_bound => return Err(Errno(EINVAL)),
             [0, ..] => (UnixName::Abstract(kind, path.to_vec()), path.to_vec()),
             _ => (
-                UnixName::File(self.with_files(|call| call.create_socket_file(path))?),
+                UnixName::File(self.with_files(|call| call.create_socket_file(id, path))?),
                 [path, &[0]].concat(),
             ),
         };
