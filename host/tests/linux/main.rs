@@ -12,6 +12,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_attributes;
 mod sys_children;
 mod sys_contents;
 mod sys_descriptors;
@@ -55,6 +56,7 @@ fn main() -> std::process::ExitCode {
         sys_socket_extras::CASES,
         sys_netlink::CASES,
         // Files and memory.
+        sys_attributes::CASES,
         sys_contents::CASES,
         sys_files::CASES,
         sys_memory::CASES,

@@ -25,7 +25,7 @@ cases![
 ];
 
 /// Gives up the privileges of root, which the model does not have.
-unsafe fn become_ordinary() {
+pub unsafe fn become_ordinary() {
     if geteuid() == 0 {
         assert_eq!([chown(path("."), 1000, 1000), setgroups(0, null()), setgid(1000), setuid(1000)], [0; 4]);
     }

@@ -5,11 +5,12 @@ use super::{ObjectId, ObjectKind};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
+use crate::kernel::files::FileRequest;
 use crate::kernel::network::SocketRequest;
 use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
-// libc lacks these constants of `linux/fcntl.h` and `linux/fs.h`.
+// libc lacks these constants of `linux/fcntl.h`.
 const F_OWNER_PID: i32 = 1;
 const F_OWNER_PGRP: i32 = 2;
 const F_SETSIG: i32 = 10;
@@ -21,8 +22,6 @@ const F_DUPFD_QUERY: i32 = 1_027;
 const F_CREATED_QUERY: i32 = 1_028;
 const F_GET_RW_HINT: i32 = 1_035;
 const F_SET_RW_HINT: i32 = 1_036;
-const FS_IOC_FIEMAP: u32 = 0xc020_660b;
-const FS_EXTENT_FL: i32 = 0x8_0000;
 
 /// The flags that `F_SETFL` changes. Linux ignores all others.
 const SETTABLE: i32 = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME | O_ASYNC;
@@ -51,11 +50,6 @@ choices! {
 
     /// The requests of `ioctl` that every kind of object has.
     enum GenericRequest { modelled: [FIONBIO, FIOCLEX, FIONCLEX, FIOASYNC] }
-
-    enum FileRequest {
-        modelled: [FIONREAD, FS_IOC_GETFLAGS, FS_IOC_GETVERSION, FS_IOC_SETFLAGS, FS_IOC_FIEMAP, FICLONE, FICLONERANGE],
-        refused: [FIOQSIZE],
-    }
 }
 
 calls! { |kernel, _|
@@ -70,7 +64,7 @@ calls! { |kernel, _|
         if fd == new { Err(Errno(EINVAL)) } else { kernel.duplicate_to(fd, new, flags.has(O_CLOEXEC)) };
     SYS_fcntl(fd: Fd, command: Dependent, word: Dependent) with [FileCommand, StatusFlags] =>
         kernel.fcntl(fd, command, word);
-    /// No descriptor is a terminal or a block device. Files have no generations, attributes, clones or extent maps
+    /// No descriptor is a terminal or a block device. As on ext4, files cannot be cloned
     /// (`EOPNOTSUPP`). With `FIOASYNC`, `SIGIO` arrives once the running thread waits.
     SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest, SocketRequest] =>
         kernel.ioctl(fd, request as u32, word);
@@ -213,23 +207,15 @@ impl Kernel {
             }
             (ObjectKind::Console(_), FIONREAD) => 0,
             (ObjectKind::Watcher(watcher), FIONREAD) => watcher.unread() as i32,
-            (ObjectKind::File(_), FIONREAD | FIOQSIZE) => self.file_ioctl(id, request)?,
-            (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => self.file_ioctl(id, request)?,
+            (ObjectKind::File(_), FIONREAD | FIOQSIZE) => {
+                return self.with_files(|call| call.file_request(id, request, argument));
+            }
+            (ObjectKind::File(_) | ObjectKind::Random, _) if is_for_files => {
+                return self.with_files(|call| call.file_request(id, request, argument));
+            }
             (ObjectKind::Epoll(_) | ObjectKind::Random, _) => return Err(Errno(EINVAL)),
             _ => return Err(Errno(ENOTTY)),
         };
         self.caller.put_value(argument, value).map(|()| 0)
-    }
-
-    fn file_ioctl(&mut self, id: ObjectId, request: u32) -> CallResult<i32> {
-        match FileRequest::decode(request as usize)? {
-            FileRequest::FIONREAD => {
-                let (position, length) =
-                    self.with_files(|call| call.file_cursor(id)).map_err(|_| Errno(ENOTTY))?;
-                Ok(length.wrapping_sub(position) as i32)
-            }
-            FileRequest::FS_IOC_GETFLAGS => Ok(FS_EXTENT_FL),
-            _ => Err(Errno(EOPNOTSUPP)),
-        }
     }
 }

@@ -1,10 +1,12 @@
-//! Extended attributes, of which a program without privileges can set those that begin with `user.`. Source: `xattr(7)`.
+//! Extended attributes, of which a program without privileges can set ACLs and those that begin with `user.`.
+//! Source: `xattr(7)`.
 
-use super::inodes::Mount;
+use super::acl::{ACCESS_ACL, AccessList, DEFAULT_ACL};
+use super::inodes::{Inode, Mount};
 use super::paths::{LONGEST_NAME, ResolvedFile};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallResult;
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Length, flags};
 use libc::*;
 
@@ -13,7 +15,7 @@ flags! {
 }
 
 file_calls! { |call|
-    /// Access control lists are refused.
+    /// A program can set attributes in `user.`, and POSIX ACLs.
     SYS_setxattr(path: Address, name: Address, from: Address, length: Length, flags: AttributeFlags) =>
         call.find((AT_FDCWD, path), 0).and_then(|file| call.set_attribute(file, name, (from, length), flags));
     SYS_lsetxattr(path: Address, name: Address, from: Address, length: Length, flags: AttributeFlags) =>
@@ -44,6 +46,10 @@ const LONGEST_VALUE: usize = 1 << 16;
 const ROOM: usize = 4_060;
 const OVERHEAD: usize = 16;
 
+fn is_acl(name: &[u8]) -> bool {
+    matches!(name, ACCESS_ACL | DEFAULT_ACL)
+}
+
 impl FileCall<'_> {
     fn find_link(&mut self, path: usize) -> CallResult<ResolvedFile> {
         self.find((AT_FDCWD, path), AT_SYMLINK_NOFOLLOW)
@@ -56,19 +62,63 @@ impl FileCall<'_> {
             return Err(Errno(ERANGE));
         }
         let denial = Errno(if wanted == W_OK { EPERM } else { ENODATA });
-        let id = file.inode().ok_or(denial)?;
-        let inode = self.files.inode(id);
-        match name.strip_prefix(b"user.") {
-            None if name.starts_with(b"system.posix_acl_") => {
-                Err(if wanted == W_OK { Refused("an access control list") } else { denial })
-            }
-            None if name.starts_with(b"trusted.") || name.starts_with(b"security.") => Err(denial),
-            None => Err(Errno(EOPNOTSUPP)),
-            Some(_) if !matches!(inode.file_type(), S_IFREG | S_IFDIR) => Err(denial),
-            Some(_) if inode.mount == Mount::Proc => Err(Errno(EOPNOTSUPP)),
-            Some(b"") => Err(Errno(EINVAL)),
-            Some(_) => inode.check_access(wanted).map(|()| (id, name)),
+        let inode = file.inode().map(|id| self.files.inode(id));
+        let is_of_user = name.starts_with(b"user.");
+        let is_of_security = name.starts_with(b"security.");
+        if name.starts_with(b"trusted.") || (is_of_security && wanted == W_OK) {
+            return Err(denial);
         }
+        if is_of_user {
+            let inode = inode.filter(|inode| matches!(inode.file_type(), S_IFREG | S_IFDIR)).ok_or(denial)?;
+            if wanted == W_OK && inode.file_type() == S_IFDIR && inode.permissions & S_ISVTX != 0 {
+                inode.check_owner()?;
+            }
+            inode.check_access(wanted)?;
+        }
+        let is_supported = inode.is_some_and(|inode| match inode.mount {
+            Mount::Proc => false,
+            _ if is_acl(&name) => inode.mount != Mount::Sys && inode.file_type() != S_IFLNK,
+            _ => is_of_user || is_of_security,
+        });
+        let id = file.inode().filter(|_| is_supported).ok_or(Errno(EOPNOTSUPP))?;
+        if matches!(&name[..], b"user." | b"security.") { Err(Errno(EINVAL)) } else { Ok((id, name)) }
+    }
+
+    /// Sets or removes an attribute, and returns its inode.
+    fn store_attribute(
+        &mut self,
+        id: InodeId,
+        name: Vec<u8>,
+        value: Option<Vec<u8>>,
+    ) -> CallResult<&mut Inode> {
+        let others = self.files.inode(id).attributes.iter().filter(|(other, _)| **other != name);
+        let taken: usize = others.map(|(name, value)| OVERHEAD + name.len() + value.len()).sum();
+        if value.as_ref().is_some_and(|value| taken + OVERHEAD + name.len() + value.len() > ROOM) {
+            return Err(Errno(ENOSPC));
+        }
+        let inode = self.commit_metadata(id)?;
+        match value {
+            Some(value) => inode.attributes.insert(name, value),
+            None => inode.attributes.remove(&name),
+        };
+        Ok(inode)
+    }
+
+    /// Sets or removes an ACL. Whether there was one makes no difference, not even under `XATTR_CREATE`.
+    fn set_acl(&mut self, id: InodeId, name: Vec<u8>, list: Option<AccessList>) -> CallResult {
+        if name == DEFAULT_ACL && !self.files.is_directory(id) {
+            return if list.is_some() { Err(Errno(EACCES)) } else { Ok(0) };
+        }
+        self.files.inode(id).check_owner()?;
+        match list {
+            Some(list) if !list.is_valid() => return Err(Errno(EINVAL)),
+            Some(list) if name == ACCESS_ACL => {
+                let inode = self.store_attribute(id, name, list.is_extended().then(|| list.encode()))?;
+                inode.permissions = inode.permissions & !0o777 | list.mode();
+            }
+            _ => _ = self.store_attribute(id, name, list.map(|list| list.encode()))?,
+        }
+        Ok(0)
     }
 
     fn set_attribute(
@@ -82,17 +132,13 @@ impl FileCall<'_> {
             return Err(Errno(E2BIG));
         }
         let (inode, name) = self.attribute(file, name, W_OK)?;
-        let mut attributes = self.files.inode(inode).attributes.clone();
-        match attributes.insert(name, self.caller.bytes(from, length)?.to_vec()) {
-            Some(_) if flags.has(XATTR_CREATE) => return Err(Errno(EEXIST)),
-            None if flags.has(XATTR_REPLACE) => return Err(Errno(ENODATA)),
-            _ => {}
+        let value = self.caller.bytes(from, length)?.to_vec();
+        match self.files.inode(inode).attributes.contains_key(&name) {
+            _ if is_acl(&name) => self.set_acl(inode, name, AccessList::decode(&value)?),
+            true if flags.has(XATTR_CREATE) => Err(Errno(EEXIST)),
+            false if flags.has(XATTR_REPLACE) => Err(Errno(ENODATA)),
+            _ => self.store_attribute(inode, name, Some(value)).map(|_| 0),
         }
-        if attributes.iter().map(|(name, value)| OVERHEAD + name.len() + value.len()).sum::<usize>() > ROOM {
-            return Err(Errno(ENOSPC));
-        }
-        self.commit_metadata(inode)?.attributes = attributes;
-        Ok(0)
     }
 
     /// Returns the length of a value or list, and copies it unless there is no room at all.
@@ -107,8 +153,12 @@ impl FileCall<'_> {
 
     fn get_attribute(&mut self, file: ResolvedFile, name: usize, to: usize, room: usize) -> CallResult {
         let (inode, name) = self.attribute(file, name, R_OK)?;
-        let value = self.files.inode(inode).attributes.get(&name).ok_or(Errno(ENODATA))?.clone();
-        self.put_attribute(&value, to, room)
+        let inode = self.files.inode(inode);
+        let value = match is_acl(&name) {
+            true => inode.acl(&name).map(|list| list.encode()),
+            false => inode.attributes.get(&name).cloned(),
+        };
+        self.put_attribute(&value.ok_or(Errno(ENODATA))?, to, room)
     }
 
     fn list_attributes(&mut self, file: ResolvedFile, to: usize, room: usize) -> CallResult {
@@ -119,8 +169,10 @@ impl FileCall<'_> {
 
     fn remove_attribute(&mut self, file: ResolvedFile, name: usize) -> CallResult {
         let (inode, name) = self.attribute(file, name, W_OK)?;
+        if is_acl(&name) {
+            return self.set_acl(inode, name, None);
+        }
         self.files.inode(inode).attributes.get(&name).ok_or(Errno(ENODATA))?;
-        self.commit_metadata(inode)?.attributes.remove(&name);
-        Ok(0)
+        self.store_attribute(inode, name, None).map(|_| 0)
     }
 }

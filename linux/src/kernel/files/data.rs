@@ -186,7 +186,8 @@ impl FileCall<'_> {
         if length == 0 {
             return Ok(0);
         }
-        let (flags, position) = (flags | more, self.open_inode(id)?.position);
+        let flags = flags | more | self.files.inode(inode).implied_status();
+        let position = self.open_inode(id)?.position;
         let start =
             if flags & O_APPEND == 0 { at.unwrap_or(position) } else { self.files.store.length(inode) };
         // A write that crosses a limit is short, and the next one fails.

@@ -3,7 +3,7 @@
 //! A call checks its names again after its commit point, because other threads have run in between. Where several
 //! errors apply, the checks have the order of Linux.
 
-use super::inodes::{Inode, InodeKind, LinkTarget, Mount};
+use super::inodes::{InodeKind, LinkTarget, Mount};
 use super::paths::{PathArgument, PathTarget, ResolveFlags};
 use super::status::inode_number;
 use super::{FileCall, InodeId, NodeFiles, file_calls};
@@ -111,6 +111,7 @@ impl FileCall<'_> {
         }
         for (target, _) in entries {
             self.touch(target.directory);
+            self.sync_if_flagged(target.directory);
             if let Some(former) = target.inode {
                 self.change_inode(former).former_entry = Some(target.entry());
                 self.files.reclaim_if_unused(former);
@@ -127,14 +128,9 @@ impl FileCall<'_> {
         mode: u32,
     ) -> CallResult<InodeId> {
         self.prepare_entry(directory)?;
-        let (now, mode) = (self.caller.wall_clock().into(), mode & !self.caller.process.umask);
-        let parent = self.files.inode(directory);
-        let permissions = match kind {
-            InodeKind::Link(_) => 0o777,
-            InodeKind::Directory => mode & 0o1777 | parent.permissions & S_ISGID,
-            _ => mode & 0o7777,
-        };
-        Ok(self.files.add_inode(Inode::new(kind, parent.mount, permissions, now)))
+        let now = self.caller.wall_clock().into();
+        let inode = self.files.inode(directory).new_entry(kind, mode, self.caller.process.umask, now);
+        Ok(self.files.add_inode(inode))
     }
 
     fn check_vacant(target: &PathTarget, is_for_directory: bool) -> CallResult<()> {

@@ -7,6 +7,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::console::ConsoleKind;
 use crate::kernel::{CallResult, USER_ID};
 use libc::*;
+use linux_raw_sys::general::FS_NOATIME_FL;
 use std::collections::BTreeMap;
 
 pub(super) const SECOND: i128 = 1_000_000_000;
@@ -88,6 +89,8 @@ pub(super) struct Inode {
     /// Whether it is a directory of the initial tree whose entries have not been created yet.
     pub(super) is_unpopulated: bool,
     pub(super) seals: i32,
+    /// The flags that `chattr` has set.
+    pub(super) flags: u32,
 }
 
 impl Inode {
@@ -104,7 +107,21 @@ impl Inode {
             is_linkable: false,
             is_unpopulated: false,
             seals: F_SEAL_SEAL,
+            flags: 0,
         }
+    }
+
+    /// Returns a new inode for this directory, with what it inherits.
+    pub(super) fn new_entry(&self, kind: InodeKind, mode: u32, umask: u32, now: i128) -> Self {
+        let mut inode = Inode::new(kind, self.mount, 0o777, now);
+        inode.inherit_flags(self);
+        inode.permissions = match inode.kind {
+            InodeKind::Link(_) => return inode,
+            InodeKind::Directory => mode & 0o1777 | self.permissions & S_ISGID,
+            _ => mode & 0o7777,
+        };
+        inode.inherit_permissions(self, umask);
+        inode
     }
 
     /// The bits of `S_IFMT`.
@@ -213,8 +230,9 @@ impl FileCall<'_> {
     /// Notes a read, as the mount option `relatime` does.
     pub(super) fn note_access(&mut self, inode: InodeId, open_flags: i32) {
         let now = i128::from(self.caller.wall_clock());
-        let times = &mut self.files.inode_mut(inode).times;
+        let Inode { times, flags, .. } = self.files.inode_mut(inode);
         if open_flags & O_NOATIME == 0
+            && *flags & FS_NOATIME_FL == 0
             && times.accessed <= times.modified.max(times.changed).max(now - STALE_ACCESS)
         {
             times.accessed = now;

@@ -3,6 +3,7 @@
 //! A process crash loses nothing that a call has returned for. [`names`] and [`store`] state what a power loss leaves.
 //! The metadata in [`inodes`] is durable at once.
 
+mod acl;
 mod attributes;
 mod call;
 mod data;
@@ -16,6 +17,7 @@ mod names;
 mod open;
 mod paths;
 mod power;
+mod requests;
 mod space;
 mod status;
 mod store;
@@ -25,6 +27,7 @@ mod watches;
 
 pub(super) use data::CALLS as DATA_CALLS;
 pub(super) use names::InodeId;
+pub(super) use requests::FileRequest;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
 pub(super) use system::HOME;

@@ -42,6 +42,9 @@ file_calls! { |call|
 const SECTOR: u32 = 512;
 /// The length from which the text of a symbolic link needs a block on ext4.
 const LONG_LINK: u64 = 60;
+/// The flags of an inode that `statx` reports, under the same bits.
+const REPORTED_FLAGS: u64 =
+    (STATX_ATTR_COMPRESSED | STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND | STATX_ATTR_NODUMP) as u64;
 /// The device number of the objects that are in no directory.
 const ANONYMOUS_DEVICE: u64 = 14;
 
@@ -180,6 +183,7 @@ impl FileCall<'_> {
         };
         let mask = STATX_BASIC_STATS | STATX_MNT_ID | mask & optional;
         let alignment = if mask & STATX_DIOALIGN != 0 { SECTOR } else { 0 };
+        let flags = file.inode().map_or(0, |inode| self.files.inode(inode).flags);
         let set_time = |to: &mut statx_timestamp, time| {
             let (seconds, nanos) = split_time(time);
             to.tv_sec = seconds;
@@ -187,6 +191,8 @@ impl FileCall<'_> {
         };
         self.caller.put_struct(to, |to: &mut statx| {
             to.stx_mask = mask;
+            to.stx_attributes = u64::from(flags) & REPORTED_FLAGS;
+            to.stx_attributes_mask = if optional == 0 { 0 } else { REPORTED_FLAGS };
             to.stx_blksize = PAGE as u32;
             to.stx_nlink = status.links;
             to.stx_uid = status.owner;

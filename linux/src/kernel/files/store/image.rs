@@ -64,6 +64,10 @@ impl PageRanges {
         earlier.take_while(move |own| own.end > pages.start)
     }
 
+    pub(super) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
+        self.ends.iter().map(|(start, end)| *start..*end)
+    }
+
     /// Counts those of the pages that are not in the set.
     pub(super) fn missing(&self, pages: Range<u64>) -> u64 {
         let shared = |own: Range<u64>| own.end.min(pages.end) - own.start.max(pages.start);

@@ -231,6 +231,28 @@ impl FileStore {
         pages.map(|(page, _)| *page)
     }
 
+    /// Returns the runs of allocated pages in order, each with whether it was written.
+    pub(super) fn extents(&self, inode: InodeId) -> Vec<(Range<u64>, bool)> {
+        let mut extents: Vec<(Range<u64>, bool)> = Vec::new();
+        let mut add = |pages: Range<u64>, is_written| match extents.last_mut() {
+            _ if pages.is_empty() => {}
+            Some((last, was_written)) if last.end == pages.start && *was_written == is_written => {
+                last.end = pages.end
+            }
+            _ => extents.push((pages, is_written)),
+        };
+        for allocated in self.files.get(&inode).into_iter().flat_map(|file| file.visible.allocated.ranges()) {
+            let mut next = allocated.start;
+            for page in self.written_pages(inode, next).take_while(|page| *page < allocated.end) {
+                add(next..page, false);
+                next = page + 1;
+                add(page..next, true);
+            }
+            add(next..allocated.end, false);
+        }
+        extents
+    }
+
     pub(super) fn first_uncached(&self, inode: InodeId, bytes: &Range<u64>) -> Option<u64> {
         self.files.get(&inode)?.uncached.range(pages_of(bytes)).next().copied()
     }
