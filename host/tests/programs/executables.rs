@@ -34,6 +34,23 @@ fn a_script_runs_pipelines_in_simulated_time() {
 }
 
 #[test]
+fn a_link_in_usr_shows_the_configuration_of_a_package_and_no_more() {
+    let target = "/etc/pam.d/other";
+    let package = tempfile::tempdir().unwrap();
+    let links = [("file", target), ("directory", "/etc/default"), ("outside", "/etc/pam.d/../shells")];
+    for (name, to) in links {
+        std::os::unix::fs::symlink(to, package.path().join(name)).unwrap();
+    }
+    let script =
+        "cd /usr/package; for link in *; do test -e $link && stat -Lc '%n %u' $link; done; ls /etc/pam.d";
+    let cluster = || shell(script).machine_path_at(package.path(), "/usr/package");
+    assert_eq!(run(&cluster().file(target, ""), 1).printed(), ["file 1000", "other"]);
+    if Path::new(target).is_file() {
+        assert_eq!(run(&cluster(), 1).printed(), ["file 0", "other"]);
+    }
+}
+
+#[test]
 fn an_executable_reaches_a_function_by_its_name() {
     fn serve() {
         for stream in std::net::TcpListener::bind("0.0.0.0:80").unwrap().incoming() {

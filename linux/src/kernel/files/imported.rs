@@ -32,6 +32,21 @@ pub(super) struct MachineView {
     shows_system: bool,
     /// The names that were looked up on the machine. One that the node has removed must not return.
     examined: BTreeSet<EntryKey>,
+    /// The files in `/etc` that are visible because a link in `/usr` leads to them.
+    linked: Vec<PathBuf>,
+}
+
+/// Whether a link may show this file of the machine. Debian moves the editable files of a package, such as Java's
+/// `java.security`, to a directory in `/etc`. The machine's own settings, its trust and its secrets stay hidden.
+fn is_package_configuration(path: &Path) -> bool {
+    let Ok(within) = path.strip_prefix("/etc") else { return false };
+    let grants = |path: &Path, kind, bit| {
+        path.symlink_metadata().is_ok_and(|found| found.mode() & (S_IFMT | bit) == kind | bit)
+    };
+    within.iter().count() > 1
+        && !within.iter().any(|name| name == ".." || name == "ssl" || name == "pki")
+        && grants(path, S_IFREG, S_IROTH)
+        && path.ancestors().skip(1).all(|directory| grants(directory, S_IFDIR, S_IXOTH))
 }
 
 impl NodeFiles {
@@ -48,6 +63,7 @@ impl FileCall<'_> {
             .iter()
             .map(Path::new)
             .chain(self.cluster.files.machine_paths.iter().map(|visible| &*visible.on_node))
+            .chain(self.files.machine.linked.iter().map(PathBuf::as_path))
     }
 
     /// Returns the path of a directory, if anything of the machine can be in it.
@@ -106,10 +122,17 @@ impl FileCall<'_> {
         {
             return None;
         }
+        let is_of_package = path.starts_with("/usr");
         let inode = match is_visible {
             true => self.machine_inode(self.on_machine(path))?,
             false => Inode::new(InodeKind::Directory, Mount::Disk, 0o755, self.files.formatted_at),
         };
+        if is_of_package && let InodeKind::Link(LinkTarget::Path(target)) = &inode.kind {
+            let target = Path::new(OsStr::from_bytes(target));
+            if !self.is_visible(target) && is_package_configuration(target) {
+                self.files.machine.linked.push(target.into());
+            }
+        }
         let inode = self.files.add_inode(inode);
         self.files.names.install((directory, name.to_vec()), inode);
         Some(inode)
