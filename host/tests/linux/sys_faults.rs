@@ -66,6 +66,13 @@ pub const CASES: &[Litmus] = &[
         "f=on",
         "open(2): O_DSYNC covers its own write",
     ),
+    forbidden("file_with_sync_flag", || power_loss(flagged_file, &["f", "b"]), "f=oo b=", "chattr(1): S"),
+    forbidden(
+        "directory_with_sync_flag",
+        || power_loss(flagged_directory, &["a", "b"]),
+        "a=gone b=",
+        "chattr(1): D",
+    ),
     forbidden("allocated_space", || disk_errors(allocated_space), "ENOSPC", "posix_fallocate(3)"),
     forbidden("error_for_each_open", || disk_errors(two_opens), "EIO 0", "fsync(2): EIO, since Linux 4.13"),
     forbidden("space_is_reused", space_is_reused, "still taken", "unlink(2): the space is made available"),
@@ -121,6 +128,25 @@ fn power(change: fn() -> Result<()>) -> Cluster {
 
 fn new_pages(count: usize) -> Vec<u8> {
     vec![b'n'; count * PAGE]
+}
+
+fn set_flags(name: &str, flags: u32) -> Result<()> {
+    // SAFETY: the request reads one integer.
+    assert_eq!(unsafe { libc::ioctl(File::open(name)?.as_raw_fd(), libc::FS_IOC_SETFLAGS, &flags) }, 0);
+    Ok(())
+}
+
+fn flagged_file() -> Result<()> {
+    const FS_SYNC_FL: u32 = 0x8;
+    set_flags("f", FS_SYNC_FL)?;
+    overwrite()?;
+    fs::write("b", "")
+}
+
+fn flagged_directory() -> Result<()> {
+    const FS_DIRSYNC_FL: u32 = 0x1_0000;
+    set_flags(".", FS_DIRSYNC_FL)?;
+    two_names()
 }
 
 fn rewrite() -> Result<()> {
