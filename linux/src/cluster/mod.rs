@@ -12,6 +12,7 @@ pub mod file;
 pub(crate) mod history;
 pub(crate) mod libraries;
 mod limits;
+mod network;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
 pub(crate) mod readiness;

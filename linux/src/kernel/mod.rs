@@ -164,12 +164,12 @@ impl Kernel {
             caller: Caller::new(AddressSpace::new(setup.node)),
             objects: descriptors::ObjectTable::default(),
             files: files::NodeFiles::default(),
+            network: network::NetworkStack::new(setup.node, cluster.network),
             setup,
             cluster,
             program: RunningProgram::default(),
             supervisor: supervisor::Supervisor::default(),
             crash_points: crash_points::CrashPoints::default(),
-            network: network::NetworkStack::default(),
             turn: KernelTurn::default(),
 
             random: Random::from_seed(0),
@@ -224,12 +224,12 @@ impl Kernel {
                 self.turn.timer = None;
                 self.boot();
             }
-            Input::Receive { from, kind, frame, .. } => self.receive(from.0, kind, &frame),
-            Input::Request { connection, bytes, .. } => self.receive_from_client(connection, &bytes),
-            Input::Closed { connection } => self.lose_client(connection),
+            Input::Receive { from, kind, frame, .. } => self.sockets().receive(from.0, kind, frame),
+            Input::Request { connection, bytes, .. } => self.sockets().receive_from_client(connection, bytes),
+            Input::Closed { connection } => self.sockets().lose_client(connection),
             Input::Timer { .. } => {
                 self.turn.timer = None;
-                self.expire_connections();
+                self.sockets().expire_connections();
             }
             // An operation of a process that has crashed may complete after the restart.
             Input::Completed { op, result } if op.incarnation == self.turn.incarnation => {

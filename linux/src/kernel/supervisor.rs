@@ -82,7 +82,7 @@ impl Kernel {
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
         // A crash may have dropped the report of this node.
         self.cluster.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
-        self.reset_connections();
+        self.sockets().reset_connections();
         self.mount(false);
         let delay = match (self.turn.incarnation.0, self.setup.role) {
             (1, ProgramRole::Server) => 0,
@@ -190,7 +190,7 @@ impl Kernel {
         self.lose_power();
         // Its descriptors are not closed, so peers receive nothing.
         self.discard_processes();
-        self.reset_connections();
+        self.sockets().reset_connections();
         let stop = self.kill("a power loss");
         self.mount(true);
         stop

@@ -52,7 +52,13 @@ plain!(libc::dirent64, libc::flock, libc::statx, linux_raw_sys::general::fsxattr
 plain!(libc::stat);
 
 // Sockets.
-plain!(libc::msghdr);
+plain!(libc::msghdr, libc::sock_fprog, libc::sockaddr_nl, libc::group_req, libc::group_source_req);
+unpadded!(libc::sockaddr_in, libc::sockaddr_in6, libc::sockaddr_storage, libc::cmsghdr, libc::ucred);
+unpadded!(libc::in_addr, libc::in_pktinfo, libc::in6_pktinfo, libc::sock_extended_err, libc::sock_filter);
+unpadded!(libc::ip_mreq, libc::ip_mreqn, libc::ip_mreq_source, libc::ipv6_mreq, libc::linger, libc::nlmsghdr);
+unpadded!(linux_raw_sys::netlink::ifinfomsg, linux_raw_sys::netlink::ifaddrmsg);
+unpadded!(linux_raw_sys::netlink::rtmsg, linux_raw_sys::netlink::rtattr);
+unpadded!(super::socket_abi::InterfaceList, super::socket_abi::InterfaceRequest);
 
 // Rings.
 plain!(linux_raw_sys::io_uring::io_uring_params);

@@ -53,7 +53,7 @@ choices! {
 }
 
 calls! { |kernel, _|
-    SYS_close(fd: Fd) => kernel.linger(fd).and_then(|()| kernel.close_descriptor(fd));
+    SYS_close(fd: Fd) => kernel.sockets().linger(fd).and_then(|()| kernel.close_descriptor(fd));
     SYS_close_range(first: Unsigned, last: Unsigned, flags: CloseRangeFlags) => kernel.close_range(first, last, flags);
     SYS_dup(fd: Fd) => {
         let id = kernel.caller.path_object_id(fd)?;
@@ -203,7 +203,7 @@ impl Kernel {
             (ObjectKind::Unix(socket), FIONREAD) => socket.unread()? as i32,
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
             (kind, _) if kind.is_socket() => {
-                return self.socket_ioctl(id, request, argument);
+                return self.sockets().socket_ioctl(id, request, argument);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,
             (ObjectKind::Watcher(watcher), FIONREAD) => watcher.unread() as i32,

@@ -61,7 +61,7 @@ impl Kernel {
             ObjectKind::Console(_) => "the device for observations".into(),
             ObjectKind::Null => "/dev/null".into(),
             ObjectKind::Random => "/dev/urandom".into(),
-            ObjectKind::Socket(socket) => self.describe_socket(socket),
+            ObjectKind::Socket(socket) => self.network.describe_socket(socket, &self.cluster.names),
             ObjectKind::Pipe(_) if self.objects.fifo_inode(id).is_some() => "a FIFO".into(),
             ObjectKind::Pipe(_) => "a pipe".into(),
             ObjectKind::Unix(socket) => socket.describe(),

@@ -16,7 +16,7 @@ use super::files::OpenInode;
 use super::network::SocketObject;
 use super::poll::{EpollObject, READABLE, WRITABLE};
 use super::ring::RingObject;
-use super::unix::{UnixName, UnixSocket};
+use super::unix::{UnixDirectory, UnixSocket};
 use super::waits::{QueuedThread, WaitQueue, Wakeups};
 use super::{CallResult, Kernel};
 use crate::kernel::{Awaited, Caller};
@@ -138,8 +138,7 @@ pub(super) struct ProcessDescriptors {
 #[derive(Default)]
 pub(super) struct ObjectTable {
     pub(super) objects: Vec<Option<OpenObject>>,
-    /// The Unix sockets that are bound.
-    pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
+    pub(super) unix_sockets: UnixDirectory,
     /// Who receives `SIGIO` for an object.
     pub(super) owners: BTreeMap<ObjectId, super::signals::notification::ObjectOwner>,
 
@@ -430,8 +429,8 @@ impl Kernel {
         self.objects.active.retain(|active| *active != id);
         self.with_files(|call| call.release_object(id, object.flags));
         match object.kind {
-            ObjectKind::Socket(socket) => self.close_socket(&socket),
-            ObjectKind::Unix(socket) => self.close_unix(*socket),
+            ObjectKind::Socket(socket) => self.sockets().close_socket(&socket),
+            ObjectKind::Unix(socket) => self.close_unix(id, *socket),
             ObjectKind::Watcher(_) => self.files.close_watcher(id),
             ObjectKind::Epoll(epoll) => {
                 epoll.objects().for_each(|watched| self.objects.set_watched(watched, id, false))

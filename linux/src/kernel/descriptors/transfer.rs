@@ -53,8 +53,11 @@ impl Kernel {
         if !matches!(result, Err(Errno(EAGAIN))) || self.objects.get(id)?.is_nonblocking {
             return result;
         }
-        let timeout =
-            self.socket_options(id).ok().and_then(|options| options.timeouts[usize::from(is_write)]);
+        let timeout = self
+            .sockets()
+            .socket_options(id)
+            .ok()
+            .and_then(|options| options.timeouts[usize::from(is_write)]);
         self.caller.wait_at_most(Awaited::Object(id), timeout).and(result)
     }
 
@@ -87,7 +90,7 @@ impl Kernel {
         if flags.has(RWF_NOWAIT) {
             self.read_object(id, buffers, at)
         } else if self.objects.get(id)?.kind.is_socket() {
-            self.read_socket(id, buffers)
+            self.with_sockets(|call| call.read_socket(id, buffers))
         } else {
             let result = self.read_object(id, buffers, at);
             self.blocking(id, false, result)
@@ -112,7 +115,7 @@ impl Kernel {
             return self.write_once(id, buffers, at, flags);
         }
         match self.objects.get(id)?.kind.is_socket() && !flags.has(RWF_NOSIGNAL) {
-            true => self.write_socket(id, buffers),
+            true => self.with_sockets(|call| call.write_socket(id, buffers)),
             false => self.write_fully(id, buffers, flags),
         }
     }
@@ -129,7 +132,7 @@ impl Kernel {
         if self.objects.get(id)?.kind.is_socket() {
             let flags =
                 MessageFlags::decode(if flags.has(RWF_NOSIGNAL) { MSG_NOSIGNAL as usize } else { 0 })?;
-            return self.try_send(id, &OutgoingMessage::new(buffers, flags));
+            return self.with_sockets(|call| call.try_send(id, &OutgoingMessage::new(buffers, flags)));
         }
         let status = if flags.bits() == 0 { 0 } else { self.status_for_write(id, flags)? };
         let object = self.objects.get(id)?;
@@ -195,12 +198,9 @@ impl Kernel {
             ObjectKind::File(_) => self.with_files(|call| call.read_file(id, buffers, at))?,
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) if most == 0 => {}
             ObjectKind::Socket(_) | ObjectKind::Unix(_) | ObjectKind::Netlink(_) => {
-                return self.try_receive(
-                    id,
-                    buffers,
-                    MessageFlags::default(),
-                    &mut ReceivedMessage::default(),
-                );
+                return self.with_sockets(|call| {
+                    call.try_receive(id, buffers, MessageFlags::default(), &mut ReceivedMessage::default())
+                });
             }
             ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
             ObjectKind::Counter(counter) => {

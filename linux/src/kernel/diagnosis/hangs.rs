@@ -76,7 +76,9 @@ impl Kernel {
         let (tasks, now, host, mut sides) =
             (self.task_waits(), self.caller.now(), self.host_label(), Vec::new());
         for id in objects {
-            let (Some(ends), Some((ready, _))) = (self.connection_ends(id), self.readiness(id, now)) else {
+            let (Some(ends), Some((ready, _))) =
+                (self.network.connection_ends(&self.objects, id), self.readiness(id, now))
+            else {
                 continue;
             };
             let (object, diagnosis) = (self.describe_object(id), &*self.diagnosis());

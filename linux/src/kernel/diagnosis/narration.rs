@@ -53,7 +53,7 @@ impl Kernel {
 
     pub(super) fn about_to_close(&self, call: &SystemCall) -> Option<String> {
         let (id, _) = self.file_or_socket(call.arguments[0]).filter(|_| call.number == SYS_close)?;
-        self.connection_ends(id).map(|_| self.describe_object(id))
+        self.network.connection_ends(&self.objects, id).map(|_| self.describe_object(id))
     }
 
     /// Returns the name of a call and its object: `read of /data/wal`.

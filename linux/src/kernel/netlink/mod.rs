@@ -6,18 +6,19 @@ mod route;
 
 pub(super) use route::RouteRequest;
 
+use super::CallResult;
 use super::CallStop::{Errno, Refused};
 use super::arguments::{CallArgument, choices};
 use super::descriptors::{ObjectId, ObjectKind};
 use super::poll::{READABLE, WRITABLE, when};
 use super::sockets::{
-    EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketFlags,
-    SocketOperations, SocketOptions, TYPE_MASK,
+    EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall, SocketFlags,
+    SocketOptions, TYPE_MASK,
 };
-use super::{CallResult, Kernel};
+use crate::platform::sys_plain::{self, Unpadded, bytes_of};
 use libc::*;
+use linux_raw_sys::netlink::rtattr;
 use std::collections::VecDeque;
-use std::mem::offset_of;
 
 const HEADER: usize = size_of::<nlmsghdr>();
 const ALIGNMENT: usize = 4;
@@ -53,24 +54,10 @@ impl NetlinkOption {
     }
 }
 
-pub(super) const OPERATIONS: SocketOperations = SocketOperations {
-    options: |kernel, id| Ok(&mut kernel.netlink(id)?.options),
-    bind: Kernel::bind_netlink,
-    listen: |_, _, _| Err(Errno(EOPNOTSUPP)),
-    accept: |_, _, _| Err(Errno(EOPNOTSUPP)),
-    connect: |kernel, id, address| check_is_kernel(address).and_then(|()| kernel.ensure_netlink_port(id)),
-    shutdown: |_, _, _, _| Err(Errno(EOPNOTSUPP)),
-    name: |kernel, id, of_peer| {
-        Ok(if of_peer { NetlinkAddress::KERNEL } else { kernel.netlink(id)?.local }.encode())
-    },
-    send: Kernel::send_netlink,
-    receive: Kernel::receive_netlink,
-};
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct NetlinkAddress {
     port: i32,
-    groups: i32,
+    groups: u32,
 }
 
 impl NetlinkAddress {
@@ -78,19 +65,49 @@ impl NetlinkAddress {
     const KERNEL: Self = NetlinkAddress { port: 0, groups: 0 };
 
     fn decode(bytes: &[u8]) -> CallResult<Self> {
-        let fields = OptionValue(bytes);
-        if u16::from_ne_bytes(fields.field(0)?) != AF_NETLINK as u16 {
+        let address: sockaddr_nl = OptionValue(bytes).get()?;
+        if i32::from(address.nl_family) != AF_NETLINK {
             return Err(Errno(EINVAL));
         }
-        Ok(NetlinkAddress {
-            port: fields.int_at(offset_of!(sockaddr_nl, nl_pid))?,
-            groups: fields.int_at(offset_of!(sockaddr_nl, nl_groups))?,
-        })
+        Ok(NetlinkAddress { port: address.nl_pid as i32, groups: address.nl_groups })
     }
 
     fn encode(self) -> EncodedAddress {
-        [AF_NETLINK, self.port, self.groups].map(i32::to_ne_bytes).concat()
+        let mut bytes = vec![0; size_of::<sockaddr_nl>()];
+        sys_plain::encode(&mut bytes, |address: &mut sockaddr_nl| {
+            address.nl_family = AF_NETLINK as u16;
+            address.nl_pid = self.port as u32;
+            address.nl_groups = self.groups;
+        });
+        bytes
     }
+}
+
+/// Finds an attribute among those that follow the header `T`.
+fn attribute<T>(body: &[u8], wanted: u16) -> Option<OptionValue<'_>> {
+    let mut rest = body.get(size_of::<T>()..)?;
+    loop {
+        let header: rtattr = OptionValue(rest).get().ok()?;
+        let length = usize::from(header.rta_len);
+        let value = rest.get(size_of::<rtattr>()..length)?;
+        if header.rta_type == wanted {
+            return Some(OptionValue(value));
+        }
+        rest = rest.get(length.next_multiple_of(ALIGNMENT)..)?;
+    }
+}
+
+fn with_attributes(header: impl Unpadded, attributes: &[(u16, &[u8])]) -> Vec<u8> {
+    let mut body = bytes_of(&header).to_vec();
+    for (kind, value) in attributes {
+        body.extend(bytes_of(&rtattr {
+            rta_len: (size_of::<rtattr>() + value.len()) as u16,
+            rta_type: *kind,
+        }));
+        body.extend(*value);
+        body.resize(body.len().next_multiple_of(ALIGNMENT), 0);
+    }
+    body
 }
 
 fn check_is_kernel(address: &[u8]) -> CallResult<()> {
@@ -101,7 +118,7 @@ fn check_is_kernel(address: &[u8]) -> CallResult<()> {
 }
 
 pub(super) struct NetlinkSocket {
-    options: SocketOptions,
+    pub(super) options: SocketOptions,
     local: NetlinkAddress,
     received: VecDeque<Vec<u8>>,
 }
@@ -113,14 +130,19 @@ impl NetlinkSocket {
 
     /// Queues the responses to one message.
     fn respond(&mut self, request: &[u8], node: u8) -> CallResult<()> {
-        let (fields, port) = (OptionValue(request), self.local.port);
-        let half_at = |offset| fields.field(offset).map(u16::from_ne_bytes).map(i32::from);
-        let (kind, flags) =
-            (half_at(offset_of!(nlmsghdr, nlmsg_type))?, half_at(offset_of!(nlmsghdr, nlmsg_flags))?);
-        let sequence = fields.int_at(offset_of!(nlmsghdr, nlmsg_seq))?;
+        let header: nlmsghdr = OptionValue(request).get()?;
+        let kind = i32::from(header.nlmsg_type);
+        let flags = i32::from(header.nlmsg_flags);
+        let port = self.local.port;
         let message = |kind: i32, flags: i32, body: &[u8]| {
-            let header = [(HEADER + body.len()) as i32, flags << 16 | kind, sequence, port];
-            [header.map(i32::to_ne_bytes).as_flattened(), body].concat()
+            let header = nlmsghdr {
+                nlmsg_len: (HEADER + body.len()) as u32,
+                nlmsg_type: kind as u16,
+                nlmsg_flags: flags as u16,
+                nlmsg_seq: header.nlmsg_seq,
+                nlmsg_pid: port as u32,
+            };
+            [bytes_of(&header), body].concat()
         };
         let (body, mut error) = (&request[HEADER..], 0);
         // Linux only acknowledges any other message.
@@ -149,7 +171,7 @@ impl NetlinkSocket {
     }
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     fn netlink(&mut self, id: ObjectId) -> CallResult<&mut NetlinkSocket> {
         match &mut self.objects.get(id)?.kind {
             ObjectKind::Netlink(socket) => Ok(socket),
@@ -164,7 +186,7 @@ impl Kernel {
         }
         let options = SocketOptions::new(AF_NETLINK, kind, NetlinkProtocol::decode(protocol)? as i32);
         let socket = NetlinkSocket { options, local: NetlinkAddress::KERNEL, received: VecDeque::new() };
-        self.objects.open(&mut self.caller, ObjectKind::Netlink(Box::new(socket)), flags.bits())
+        self.objects.open(self.caller, ObjectKind::Netlink(Box::new(socket)), flags.bits())
     }
 
     fn is_netlink_port_used(&self, port: i32) -> bool {
@@ -181,7 +203,7 @@ impl Kernel {
         Ok(())
     }
 
-    fn bind_netlink(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+    pub(super) fn bind_netlink(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         let address = NetlinkAddress::decode(address)?;
         let former = self.netlink(id)?.local.port;
         match former {
@@ -194,8 +216,17 @@ impl Kernel {
         self.ensure_netlink_port(id)
     }
 
-    fn send_netlink(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
-        let (length, node) = (self.caller.length_of(message.buffers)?, self.setup.node);
+    pub(super) fn connect_netlink(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+        check_is_kernel(address)?;
+        self.ensure_netlink_port(id)
+    }
+
+    pub(super) fn netlink_address(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
+        Ok(if of_peer { NetlinkAddress::KERNEL } else { self.netlink(id)?.local }.encode())
+    }
+
+    pub(super) fn send_netlink(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
+        let (length, node) = (self.caller.length_of(message.buffers)?, self.network.node());
         match length {
             _ if message.flags.has(MSG_OOB) => return Err(Errno(EOPNOTSUPP)),
             0 => return Err(Errno(ENODATA)),
@@ -206,9 +237,9 @@ impl Kernel {
         self.caller.gather(message.buffers, length)?;
         let (bytes, mut at) = (self.caller.scratch.clone(), 0);
         // Linux ignores everything from the first message with a wrong length.
-        while let Ok(claimed) = OptionValue(&bytes).int_at(at)
+        while let Ok(header) = OptionValue(bytes.get(at..).unwrap_or_default()).get::<nlmsghdr>()
             && let Some(request) =
-                bytes[at..].get(..claimed as usize).filter(|request| request.len() >= HEADER)
+                bytes[at..].get(..header.nlmsg_len as usize).filter(|request| request.len() >= HEADER)
         {
             self.netlink(id)?.respond(request, node)?;
             at += request.len().next_multiple_of(ALIGNMENT);
@@ -217,10 +248,10 @@ impl Kernel {
         Ok(length as i64)
     }
 
-    fn receive_netlink(
+    pub(super) fn receive_netlink(
         &mut self,
         id: ObjectId,
-        _most: usize,
+
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {

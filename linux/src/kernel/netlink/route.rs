@@ -1,19 +1,14 @@
 //! The links, addresses and routes of a node, as bodies of netlink messages. Source: `rtnetlink(7)`.
 
-use super::ALIGNMENT;
+use super::{attribute, with_attributes};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::choices;
 use crate::kernel::sockets::OptionValue;
 use crate::kernel::{CallResult, NetworkInterface};
 use libc::*;
+use linux_raw_sys::netlink::{ifaddrmsg, ifinfomsg, rtmsg};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// The lengths of `rtattr`, `ifinfomsg` and `rtmsg`.
-const ATTRIBUTE_HEADER: usize = 4;
-const LINK_HEADER: usize = 16;
-const ROUTE_HEADER: usize = 12;
-/// The offset of the interface's index in `ifinfomsg` and `ifaddrmsg`, and of the table in `rtmsg`.
-const SELECTOR: usize = 4;
 const QUEUE_LENGTH: u32 = 1_000;
 
 choices! {
@@ -39,14 +34,13 @@ impl RouteRequest {
     /// Returns all entries of the family with which `body` begins. Only a strict socket's other fields select entries.
     pub(super) fn dump(self, body: &[u8], is_strict: bool, node: u8) -> CallResult<Vec<Vec<u8>>> {
         let [loopback, ethernet] = NetworkInterface::ALL;
-        let selector =
-            OptionValue(body).field::<4>(SELECTOR).ok().filter(|field| is_strict && *field != [0; 4]);
+        let filter = OptionValue(if is_strict { body } else { &[] });
         let mut entries = match self {
             Self::RTM_GETLINK => return Ok(vec![link(loopback, node), link(ethernet, node)]),
             Self::RTM_GETADDR => {
                 vec![ipv4_address(loopback, node), ipv4_address(ethernet, node), ipv6_address()]
             }
-            Self::RTM_GETROUTE if selector.is_some_and(|field| field != [RT_TABLE_MAIN, 0, 0, 0]) => {
+            Self::RTM_GETROUTE if !selects_main_table(filter.padded()) => {
                 return Err(Refused("a filter of `RTM_GETROUTE`"));
             }
             Self::RTM_GETROUTE => vec![route(ethernet, None, node)],
@@ -54,8 +48,8 @@ impl RouteRequest {
         if matches!(body[0].into(), AF_INET | AF_INET6) {
             entries.retain(|entry| entry[0] == body[0]);
         }
-        if let (Self::RTM_GETADDR, Some(index)) = (self, selector) {
-            entries.retain(|entry| entry[SELECTOR..].starts_with(&index));
+        if let (Self::RTM_GETADDR, ifaddrmsg { ifa_index: index @ 1.., .. }) = (self, filter.padded()) {
+            entries.retain(|entry| OptionValue(entry).padded::<ifaddrmsg>().ifa_index == index);
         }
         Ok(entries)
     }
@@ -64,18 +58,17 @@ impl RouteRequest {
     pub(super) fn look_up(self, body: &[u8], node: u8) -> CallResult<Vec<u8>> {
         match self {
             Self::RTM_GETLINK => {
-                let found =
-                    match (OptionValue(body).int_at(SELECTOR)?, attribute(body, LINK_HEADER, IFLA_IFNAME)) {
-                        (index @ 1.., _) => NetworkInterface::numbered(index),
-                        (_, name) => NetworkInterface::named(name.ok_or(Errno(EINVAL))?.name()),
-                    };
+                let request: ifinfomsg = OptionValue(body).get()?;
+                let found = match (request.ifi_index, attribute::<ifinfomsg>(body, IFLA_IFNAME)) {
+                    (index @ 1.., _) => NetworkInterface::numbered(index),
+                    (_, name) => NetworkInterface::named(name.ok_or(Errno(EINVAL))?.name()),
+                };
                 Ok(link(found.ok_or(Errno(ENODEV))?, node))
             }
             Self::RTM_GETADDR => Err(Refused("`RTM_GETADDR` without `NLM_F_DUMP`")),
             Self::RTM_GETROUTE if i32::from(body[0]) != AF_INET => Err(Errno(ENETUNREACH)),
             Self::RTM_GETROUTE => {
-                let to =
-                    attribute(body, ROUTE_HEADER, RTA_DST).map(|value| value.field::<4>(0)).transpose()?;
+                let to = attribute::<rtmsg>(body, RTA_DST).map(OptionValue::get::<[u8; 4]>).transpose()?;
                 let to = to.map_or(Ipv4Addr::LOCALHOST, Ipv4Addr::from);
                 let found =
                     NetworkInterface::ALL.into_iter().find(|one| to | !one.netmask() == one.broadcast());
@@ -85,26 +78,8 @@ impl RouteRequest {
     }
 }
 
-/// Finds an attribute among those from the offset `at` on.
-fn attribute(body: &[u8], mut at: usize, wanted: u16) -> Option<OptionValue<'_>> {
-    let half_at = |offset| OptionValue(body).field(offset).ok().map(u16::from_ne_bytes);
-    loop {
-        let length = usize::from(half_at(at)?);
-        let value = body.get(at + ATTRIBUTE_HEADER..at + length)?;
-        if half_at(at + 2)? == wanted {
-            return Some(OptionValue(value));
-        }
-        at += length.next_multiple_of(ALIGNMENT);
-    }
-}
-
-fn with_attributes(mut body: Vec<u8>, attributes: &[(u16, &[u8])]) -> Vec<u8> {
-    for (kind, value) in attributes {
-        body.extend([(ATTRIBUTE_HEADER + value.len()) as u16, *kind].map(u16::to_ne_bytes).as_flattened());
-        body.extend(*value);
-        body.resize(body.len().next_multiple_of(ALIGNMENT), 0);
-    }
-    body
+fn selects_main_table(filter: rtmsg) -> bool {
+    matches!(filter, rtmsg { rtm_table: 0 | RT_TABLE_MAIN, rtm_protocol: 0, rtm_scope: 0, rtm_type: 0, .. })
 }
 
 fn prefix_length(interface: NetworkInterface) -> u8 {
@@ -112,9 +87,16 @@ fn prefix_length(interface: NetworkInterface) -> u8 {
 }
 
 fn link(interface: NetworkInterface, node: u8) -> Vec<u8> {
-    let header = [i32::from(interface.hardware_type()) << 16, interface as i32, interface.flags(), 0];
+    let header = ifinfomsg {
+        ifi_family: AF_UNSPEC as u8,
+        __ifi_pad: 0,
+        ifi_type: interface.hardware_type(),
+        ifi_index: interface as i32,
+        ifi_flags: interface.flags() as u32,
+        ifi_change: 0,
+    };
     with_attributes(
-        header.map(i32::to_ne_bytes).concat(),
+        header,
         &[
             (IFLA_IFNAME, interface.name().to_bytes_with_nul()),
             (IFLA_TXQLEN, &QUEUE_LENGTH.to_ne_bytes()),
@@ -126,9 +108,14 @@ fn link(interface: NetworkInterface, node: u8) -> Vec<u8> {
     )
 }
 
-fn address_header(family: i32, prefix_length: u8, interface: NetworkInterface) -> Vec<u8> {
-    let scope = interface.select(RT_SCOPE_HOST, RT_SCOPE_UNIVERSE);
-    [[family as u8, prefix_length, IFA_F_PERMANENT as u8, scope], (interface as i32).to_ne_bytes()].concat()
+fn address_header(family: i32, prefix_length: u8, interface: NetworkInterface) -> ifaddrmsg {
+    ifaddrmsg {
+        ifa_family: family as u8,
+        ifa_prefixlen: prefix_length,
+        ifa_flags: IFA_F_PERMANENT as u8,
+        ifa_scope: interface.select(RT_SCOPE_HOST, RT_SCOPE_UNIVERSE),
+        ifa_index: interface as u32,
+    }
 }
 
 fn ipv4_address(interface: NetworkInterface, node: u8) -> Vec<u8> {
@@ -153,9 +140,19 @@ fn route(interface: NetworkInterface, to: Option<Ipv4Addr>, node: u8) -> Vec<u8>
     };
     let interface = if to == source { NetworkInterface::Loopback } else { interface };
     let kind = interface.select(RTN_LOCAL, RTN_UNICAST);
-    let header = [[AF_INET as u8, prefix, 0, 0], [RT_TABLE_MAIN, protocol, scope, kind], flags.to_ne_bytes()];
+    let header = rtmsg {
+        rtm_family: AF_INET as u8,
+        rtm_dst_len: prefix,
+        rtm_src_len: 0,
+        rtm_tos: 0,
+        rtm_table: RT_TABLE_MAIN,
+        rtm_protocol: protocol,
+        rtm_scope: scope,
+        rtm_type: kind,
+        rtm_flags: flags,
+    };
     with_attributes(
-        header.concat(),
+        header,
         &[
             (RTA_TABLE, &u32::from(RT_TABLE_MAIN).to_ne_bytes()),
             (RTA_DST, &to.octets()),

@@ -2,16 +2,15 @@
 //!
 //! Programs that were written for one machine bind and dial loopback addresses. So that they run unchanged, a socket on
 //! loopback is reachable from other nodes, and a loopback port that the node itself does not use leads to the one other
-//! node that does. [`Cluster::strict_loopback`] turns both off.
+//! node that does. `Cluster::strict_loopback` turns both off.
 
-use super::InternetSocket;
-use crate::Cluster;
+use super::{InternetSocket, NetworkStack};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::sockets::{EncodedAddress, OptionValue};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::{EncodedAddress, OptionValue, SocketCall};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::sampler::generic::FaultFamily;
 use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -22,21 +21,6 @@ pub(crate) struct NetworkSettings {
     pub(crate) has_strict_loopback: bool,
     /// Whether datagrams may overtake each other merely because their latencies differ.
     pub(crate) reorders: bool,
-}
-
-impl Cluster {
-    /// Confines loopback addresses to their host, as on Linux.
-    ///
-    /// By default, so that programs written for one machine work, a socket that is bound to `127.0.0.1` is reachable
-    /// from other hosts, and a loopback port leads to the one host that uses it.
-    pub fn strict_loopback(mut self) -> Self {
-        self.network.has_strict_loopback = true;
-        self.changed()
-    }
-
-    pub(crate) fn network_settings(&self) -> NetworkSettings {
-        NetworkSettings { reorders: self.families.contains(&FaultFamily::Messages), ..self.network }
-    }
 }
 
 /// The interfaces of every node, by index.
@@ -135,33 +119,56 @@ pub(super) fn is_group(ip: IpAddr) -> bool {
     ip.is_multicast() || is_broadcast(ip)
 }
 
+pub(super) fn encode_ipv4(ip: Ipv4Addr) -> in_addr {
+    in_addr { s_addr: ip.to_bits().to_be() }
+}
+
+pub(super) fn decode_ipv4(ip: in_addr) -> IpAddr {
+    Ipv4Addr::from_bits(u32::from_be(ip.s_addr)).into()
+}
+
 /// Encodes a `sockaddr_in` or a `sockaddr_in6`.
 pub(crate) fn encode_address(address: SocketAddr) -> EncodedAddress {
-    let port = address.port().to_be_bytes();
+    let port = address.port().to_be();
     match address.ip() {
-        IpAddr::V4(ip) => [&(AF_INET as u16).to_ne_bytes()[..], &port, &ip.octets(), &[0; 8]].concat(),
-        IpAddr::V6(ip) => {
-            [&(AF_INET6 as u16).to_ne_bytes()[..], &port, &[0; 4], &ip.octets(), &[0; 4]].concat()
-        }
+        IpAddr::V4(ip) => Vec::from(bytes_of(&sockaddr_in {
+            sin_family: AF_INET as u16,
+            sin_port: port,
+            sin_addr: encode_ipv4(ip),
+            sin_zero: [0; 8],
+        })),
+        IpAddr::V6(ip) => Vec::from(bytes_of(&sockaddr_in6 {
+            sin6_family: AF_INET6 as u16,
+            sin6_port: port,
+            sin6_flowinfo: 0,
+            sin6_addr: in6_addr { s6_addr: ip.octets() },
+            sin6_scope_id: 0,
+        })),
     }
 }
 
 pub(super) fn family_of(bytes: &[u8]) -> CallResult<i32> {
-    Ok(u16::from_ne_bytes(OptionValue(bytes).field(0)?).into())
+    Ok(OptionValue(bytes).get::<sa_family_t>()?.into())
 }
 
 /// Decodes a `sockaddr` that has to be of this domain.
 pub(super) fn decode_address(domain: i32, bytes: &[u8]) -> CallResult<SocketAddr> {
-    let fields = OptionValue(bytes);
-    let ip = match domain {
-        AF_INET if bytes.len() < size_of::<sockaddr_in>() => return Err(Errno(EINVAL)),
-        AF_INET => IpAddr::from(fields.field::<4>(4)?),
-        _ => IpAddr::from(fields.field::<16>(8)?).to_canonical(),
+    let (ip, port) = match domain {
+        AF_INET => {
+            let address: sockaddr_in = OptionValue(bytes).get()?;
+            (decode_ipv4(address.sin_addr), address.sin_port)
+        }
+        // The structure of RFC 2133 ends before the scope.
+        _ if bytes.len() < std::mem::offset_of!(sockaddr_in6, sin6_scope_id) => return Err(Errno(EINVAL)),
+        _ => {
+            let address: sockaddr_in6 = OptionValue(bytes).padded();
+            (IpAddr::from(address.sin6_addr.s6_addr).to_canonical(), address.sin6_port)
+        }
     };
     if family_of(bytes)? != domain {
         return Err(Errno(EAFNOSUPPORT));
     }
-    Ok(SocketAddr::new(ip, u16::from_be_bytes(fields.field(2)?)))
+    Ok(SocketAddr::new(ip, u16::from_be(port)))
 }
 
 impl InternetSocket {
@@ -213,15 +220,17 @@ pub(super) struct IpRoute {
     pub(super) interface: NetworkInterface,
 }
 
-impl Kernel {
+impl NetworkStack {
     /// Returns the interface that has an address.
     pub(super) fn interface_of(&self, ip: IpAddr) -> Option<NetworkInterface> {
-        let ethernet = (ip == node_address(self.setup.node)).then_some(NetworkInterface::Ethernet);
+        let ethernet = (ip == node_address(self.node)).then_some(NetworkInterface::Ethernet);
         ip.is_loopback().then_some(NetworkInterface::Loopback).or(ethernet)
     }
+}
 
+impl SocketCall<'_> {
     pub(super) fn route(&self, socket: &InternetSocket, to: SocketAddr) -> CallResult<IpRoute> {
-        let (ip, own, is_strict) = (to.ip(), self.setup.node, self.cluster.network.has_strict_loopback);
+        let (ip, own, is_strict) = (to.ip(), self.network.node, self.network.has_strict_loopback);
         let bound = Some(socket.local.ip()).filter(|ip| !ip.is_unspecified() && !is_group(*ip));
         let is_on_loopback = bound.is_some_and(|ip| ip.is_loopback());
         let (node, is_loopback) = if is_group(ip) {

@@ -7,16 +7,19 @@
 //! A connection is given up when Linux would give it up. Retransmissions are at most 16 s apart, where Linux backs off
 //! to two minutes, so that a correct program recovers within the time that a run allows after the heal.
 
+use super::activity::ActivityEntry;
 use super::http::HttpExchange;
-use super::{FROM_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, RemoteEnd, SECOND, SocketSlot, node_address};
-use crate::kernel::Kernel;
+use super::{
+    FROM_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, NetworkStack, RemoteEnd, SECOND, SocketSlot,
+    node_address,
+};
+use crate::kernel::earlier;
 use crate::kernel::poll::{READABLE, WRITABLE, when};
-use crate::kernel::sockets::SocketOptions;
+use crate::kernel::sockets::{SocketCall, SocketOptions};
 use libc::*;
 use seedfast_boundary::{ConnectionId, Instant, Kind};
 use seedfast_sim::stream::{Pipe, StreamChunk, flag};
 use std::net::SocketAddr;
-use std::ops::Bound::{Excluded, Unbounded};
 
 /// The number that stands for every client endpoint of the world in addresses. No node has it.
 const CLIENTS: u8 = 99;
@@ -84,9 +87,15 @@ pub(super) struct TcpConnection {
     pub(super) last_arrival: u64,
     /// Since when this end has been waiting for an acknowledgement that makes progress.
     stalled_since: Option<u64>,
-    /// The number of retransmissions and probes since the last arrival, and the time of the last one.
-    tries: u32,
-    last_try: u64,
+    retries: TcpRetries,
+    pub(super) activity: ActivityEntry,
+}
+
+/// The retransmissions and probes since the last arrival.
+#[derive(Default)]
+struct TcpRetries {
+    count: u32,
+    last_at: u64,
 }
 
 impl TcpConnection {
@@ -127,39 +136,46 @@ impl TcpConnection {
             // A peer that responds but has no room may do so for ever.
             (Some(since), None) => Some(since.max(self.last_arrival) + RETRANSMISSION_TIMEOUT),
             (None, _) if self.owner == ConnectionOwner::Kernel => Some(self.last_arrival + FIN_TIMEOUT),
-            (None, _) => self.timeouts.keep_alive.map(|[idle, interval, _]| match self.tries {
+            (None, _) => self.timeouts.keep_alive.map(|[idle, interval, _]| match self.retries.count {
                 0 => self.last_arrival + idle,
-                _ => self.last_try + interval,
+                _ => self.retries.last_at + interval,
             }),
         }
     }
 
     #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.pipe.deadline().map(Instant::as_nanos).into_iter().chain(self.timeout()).min()
+        earlier(self.pipe.deadline().map(Instant::as_nanos), self.timeout())
+    }
+
+    /// Whether keep-alive has sent a probe that got no response.
+    pub(super) fn is_probing(&self) -> bool {
+        self.stalled_since.is_none() && self.retries.count > 0
     }
 
     /// Whether keep-alive sends a further probe.
     fn may_probe(&self, now: u64) -> bool {
         match (self.timeouts.keep_alive, self.timeouts.user) {
             _ if self.stalled_since.is_some() || self.owner == ConnectionOwner::Kernel => false,
-            (_, Some(user)) => self.tries == 0 || now < self.last_arrival + user,
-            (keep_alive, None) => keep_alive.is_some_and(|[_, _, probes]| u64::from(self.tries) < probes),
+            (_, Some(user)) => self.retries.count == 0 || now < self.last_arrival + user,
+            (keep_alive, None) => {
+                keep_alive.is_some_and(|[_, _, probes]| u64::from(self.retries.count) < probes)
+            }
         }
     }
 
     /// Handles the timers that are due. Returns whether the connection has timed out.
-    fn expire(&mut self, now: u64) -> bool {
+    pub(super) fn expire(&mut self, now: u64) -> bool {
         let is_due = self.timeout().is_some_and(|at| at <= now);
         if is_due && !self.may_probe(now) {
             return true;
         }
         if is_due || self.pipe.response_due().is_some_and(|at| at.as_nanos() <= now) {
-            (self.tries, self.last_try) = (self.tries + 1, now);
+            self.retries = TcpRetries { count: self.retries.count + 1, last_at: now };
             self.pipe.retransmit(if self.pipe.opening {
-                self.tries.min(OPENING_BACKOFF)
+                self.retries.count.min(OPENING_BACKOFF)
             } else {
-                self.tries
+                self.retries.count
             });
         }
         false
@@ -174,7 +190,29 @@ impl InternetSocket {
     }
 }
 
-impl Kernel {
+impl NetworkStack {
+    /// Returns the source and the destination of a frame that opens a connection.
+    fn ends_of(&self, key: ConnectionKey, port: u16) -> Option<(SocketAddr, SocketAddr)> {
+        if key.host() != self.node {
+            return Some((
+                (node_address(key.host()), key.stream as u16).into(),
+                (node_address(self.node), port).into(),
+            ));
+        }
+        let opener = &self.sockets[*self.connections.get(&ConnectionKey { is_opener: true, ..key })?];
+        Some((opener.local, opener.peer?))
+    }
+
+    fn select_connections(
+        &mut self,
+        mut is_selected: impl FnMut(&mut TcpConnection) -> bool,
+    ) -> Vec<SocketSlot> {
+        let (slots, sockets) = (self.connections.values().copied(), &mut self.sockets);
+        slots.filter(|slot| sockets[*slot].open_connection().is_some_and(&mut is_selected)).collect()
+    }
+}
+
+impl SocketCall<'_> {
     pub(super) fn begin_connection(
         &mut self,
         slot: SocketSlot,
@@ -193,8 +231,8 @@ impl Kernel {
             timeouts: TcpTimeouts::default(),
             last_arrival: self.caller.now(),
             stalled_since: None,
-            tries: 0,
-            last_try: 0,
+            retries: TcpRetries::default(),
+            activity: ActivityEntry::Idle { timeout: None },
         });
         connection.configure(&self.network.sockets[slot].options);
         self.network.sockets[slot].connection = Some(connection);
@@ -233,7 +271,9 @@ impl Kernel {
         let (before, received, unacknowledged) = (phase(pipe), pipe.received(), pipe.unacknowledged());
         let was_writable = connection.is_writable(&socket.options);
         connection.pipe.arrive(&chunk, Instant::from_nanos(now));
-        (connection.last_arrival, connection.tries) = (now, 0);
+        connection.last_arrival = now;
+        connection.retries.count = 0;
+        self.network.activity.mark_busy(slot, connection);
         let pipe = &connection.pipe;
         if pipe.unacknowledged() < unacknowledged || !pipe.awaits_ack() {
             connection.stalled_since = pipe.awaits_ack().then_some(now);
@@ -241,10 +281,11 @@ impl Kernel {
         let events = when(phase(pipe) != before, READABLE | WRITABLE)
             | when(pipe.received() != received, READABLE)
             | when(!was_writable && connection.is_writable(&socket.options), WRITABLE);
-        if from == RemoteEnd::Node(self.setup.node) {
+        if from == RemoteEnd::Node(self.network.node) {
             connection.pipe.acknowledge(Instant::from_nanos(now));
             self.flush(slot);
         }
+        // Without an event, an acknowledgement may still end a `close` that lingers, or make some room for a `send`.
         self.wake_socket(slot, events);
     }
 
@@ -265,24 +306,11 @@ impl Kernel {
         true
     }
 
-    /// Returns the source and the destination of a frame that opens a connection.
-    fn ends_of(&self, key: ConnectionKey, port: u16) -> Option<(SocketAddr, SocketAddr)> {
-        if key.host() != self.setup.node {
-            return Some((
-                (node_address(key.host()), key.stream as u16).into(),
-                (node_address(self.setup.node), port).into(),
-            ));
-        }
-        let opener = &self.network.sockets
-            [*self.network.connections.get(&ConnectionKey { is_opener: true, ..key })?];
-        Some((opener.local, opener.peer?))
-    }
-
     fn open_or_refuse(&mut self, key: ConnectionKey, chunk: &StreamChunk<'_>) {
         if chunk.has(flag::OPEN)
             && !self.network.accepted.contains(&key)
-            && let Some((from, to)) = self.ends_of(key, chunk.port)
-            && let Some(listening) = self.receiver(false, from, to)
+            && let Some((from, to)) = self.network.ends_of(key, chunk.port)
+            && let Some(listening) = self.network.receiver(false, from, to)
         {
             let listener = &self.network.sockets[listening];
             if listener.accept_queue.len() > listener.backlog {
@@ -305,9 +333,8 @@ impl Kernel {
     }
 
     pub(super) fn send_reset(&mut self, key: ConnectionKey) {
-        self.transmit(key.peer, key.kind(), |_, frame| {
+        self.transmit(key.peer, key.kind(), |frame| {
             StreamChunk { flags: flag::RESET, stream: key.stream, ..StreamChunk::default() }.encode(frame);
-            true
         });
     }
 
@@ -319,11 +346,12 @@ impl Kernel {
         }
     }
 
-    fn end_connection(&mut self, slot: SocketSlot, error: Option<i32>) {
+    pub(super) fn end_connection(&mut self, slot: SocketSlot, error: Option<i32>) {
         let socket = &mut self.network.sockets[slot];
         (socket.options.error, socket.is_read_shut, socket.is_write_shut) = (error, true, true);
         let Some(connection) = socket.open_connection() else { return };
         connection.is_over = true;
+        self.network.activity.remove(slot, connection);
         self.network.connections.remove(&connection.key);
         if connection.owner != ConnectionOwner::Program {
             return self.network.remove(slot);
@@ -346,21 +374,14 @@ impl Kernel {
         self.flush(slot);
     }
 
-    fn select_connections(
-        &mut self,
-        mut is_selected: impl FnMut(&mut TcpConnection) -> bool,
-    ) -> Vec<SocketSlot> {
-        let (slots, sockets) = (self.network.connections.values().copied(), &mut self.network.sockets);
-        slots.filter(|slot| sockets[*slot].open_connection().is_some_and(&mut is_selected)).collect()
-    }
-
     /// Resets the connections that a listener has not handed to the program.
     pub(super) fn stop_listening(&mut self, listener: SocketSlot) {
         if !std::mem::take(&mut self.network.sockets[listener].options.is_listening) {
             return;
         }
-        for slot in
-            self.select_connections(|connection| connection.owner == ConnectionOwner::Handshake(listener))
+        for slot in self
+            .network
+            .select_connections(|connection| connection.owner == ConnectionOwner::Handshake(listener))
         {
             self.abort_connection(slot, ECONNRESET);
         }
@@ -372,40 +393,32 @@ impl Kernel {
 
     /// Resets the connections of a client whose path to this node is gone.
     pub(in crate::kernel) fn lose_client(&mut self, client: ConnectionId) {
-        for slot in self.select_connections(|connection| connection.key.peer == RemoteEnd::Client(client)) {
+        for slot in
+            self.network.select_connections(|connection| connection.key.peer == RemoteEnd::Client(client))
+        {
             self.end_connection(slot, Some(ECONNRESET));
         }
     }
 
-    pub(in crate::kernel) fn expire_connections(&mut self) {
-        let now = self.caller.now();
-        for slot in self.select_connections(|connection| connection.expire(now)) {
-            // Of the timers, only keep-alive sends a reset.
-            match self.network.sockets[slot].open_connection() {
-                Some(TcpConnection { stalled_since: None, tries: 1.., .. }) => {
-                    self.abort_connection(slot, ETIMEDOUT)
-                }
-                _ => self.end_connection(slot, Some(ETIMEDOUT)),
-            }
-        }
-        self.release_datagrams();
-    }
-
     /// Sends what a connection has to send now, and ends it if both halves are complete.
     pub(super) fn flush(&mut self, slot: SocketSlot) {
-        let Some(&mut TcpConnection { key, .. }) = self.network.sockets[slot].open_connection() else {
-            return;
-        };
-        let (now, split_percent) = (self.caller.now(), self.cluster.split_percent);
+        let Some(mut connection) = self.network.sockets[slot].open_connection() else { return };
+        self.network.activity.mark_busy(slot, connection);
+        let key = connection.key;
+        let now = self.caller.now();
+        let split_percent = self.cluster.split_percent;
         // Only the first chunk is cut, so that a write takes at most one frame more.
         let mut cut = (split_percent > 0 && self.random.below(100) < split_percent)
             .then(|| self.random.next() as usize);
-        while self.transmit(key.peer, key.kind(), |kernel, frame| {
-            let (cut, connection) = (cut.take(), kernel.network.sockets[slot].open_connection());
+        loop {
+            let frame = self.network.next_frame.get_or_insert_with(|| self.out.buffer());
             let shorten = |most| cut.map_or(most, |cut| 1 + cut % most);
-            connection.is_some_and(|one| one.pipe.emit(Instant::from_nanos(now), shorten, frame))
-        }) {}
-        let Some(connection) = self.network.sockets[slot].open_connection() else { return };
+            let has_chunk = connection.pipe.emit(Instant::from_nanos(now), shorten, frame);
+            let Some(frame) = self.network.next_frame.take_if(|_| has_chunk) else { break };
+            cut = None;
+            self.send_frame(key.peer, key.kind(), frame);
+            connection = self.network.sockets[slot].open_connection().expect("the frame is only queued");
+        }
         if connection.pipe.awaits_ack() {
             connection.stalled_since.get_or_insert(now);
         } else if connection.pipe.ended && connection.pipe.end_acknowledged {
@@ -414,19 +427,5 @@ impl Kernel {
             }
             self.end_connection(slot, None);
         }
-    }
-
-    /// Sends what all connections have to send. Returns whether a call that waits might complete because of that.
-    pub(in crate::kernel) fn flush_connections(&mut self) -> bool {
-        let mut after = Unbounded;
-        while let Some((&key, &slot)) =
-            self.network.connections.range((after, Unbounded)).find(|(_, slot)| {
-                self.network.sockets[**slot].connection.as_ref().is_some_and(|one| !one.pipe.is_idle())
-            })
-        {
-            after = Excluded(key);
-            self.flush(slot);
-        }
-        self.objects.wakeups.needs_round()
     }
 }

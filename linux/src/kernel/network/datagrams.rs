@@ -1,9 +1,11 @@
 //! The way of a datagram from one socket to others: frames, groups, queues, and errors that come back.
 
 use super::address::{IpRoute, is_group, mapped};
-use super::{DATAGRAM, MILLI, NetworkInterface, PORT_UNREACHABLE, RemoteEnd, SocketSlot, node_address};
-use crate::kernel::Kernel;
+use super::{
+    DATAGRAM, MILLI, NetworkInterface, NetworkStack, PORT_UNREACHABLE, RemoteEnd, SocketSlot, node_address,
+};
 use crate::kernel::poll::{READABLE, WRITABLE};
+use crate::kernel::sockets::SocketCall;
 use libc::*;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::{Reader, Write};
@@ -30,7 +32,7 @@ pub(super) struct Datagram {
 }
 
 impl Datagram {
-    fn encode(&self, number: u64, frame: &mut Vec<u8>) -> bool {
+    fn encode(&self, number: u64, frame: &mut Vec<u8>) {
         frame.u64(number);
         for address in [self.from, self.to] {
             frame.extend(mapped(address.ip()).octets());
@@ -39,7 +41,6 @@ impl Datagram {
         frame.extend([self.interface as u8, self.traffic_class, self.hop_limit]);
         frame.extend(&self.payload);
         frame.extend(xxh3_64(frame).to_le_bytes());
-        true
     }
 
     /// Returns a datagram and its number on its link, unless it is damaged.
@@ -124,9 +125,27 @@ impl DatagramOrder {
     }
 }
 
-impl Kernel {
+impl NetworkStack {
+    fn is_subscribed(&self, slot: SocketSlot, datagram: &Datagram) -> bool {
+        let (group, socket) = (datagram.to.ip(), &self.sockets[slot]);
+        let is_of_group = |one: &GroupMembership| (one.group, one.interface) == (group, datagram.interface);
+        let admits = |one: &GroupMembership| {
+            is_of_group(one) && one.source.is_none_or(|source| source == datagram.from.ip())
+        };
+        if socket.datagrams.memberships.iter().any(is_of_group) {
+            return socket.datagrams.memberships.iter().any(admits);
+        }
+        // By default a socket also receives the groups that other sockets of its host have joined.
+        let mut of_host = self.sockets.iter().flat_map(|other| &other.datagrams.memberships);
+        !group.is_multicast()
+            || (socket.options.setting(SOL_IP, IP_MULTICAST_ALL) != 0
+                && (group == ALL_HOSTS || of_host.any(admits)))
+    }
+}
+
+impl SocketCall<'_> {
     pub(super) fn route_datagram(&mut self, slot: SocketSlot, route: IpRoute, mut datagram: Datagram) {
-        let (own, to) = (self.setup.node, datagram.to.ip());
+        let (own, to) = (self.network.node, datagram.to.ip());
         if route.node != own {
             // Loopback addresses mean something else on the other node.
             datagram.from.set_ip(node_address(own).into());
@@ -144,7 +163,7 @@ impl Kernel {
         };
         for node in nodes.filter(|node| *node != own || !skips_own) {
             let number = *self.network.order.sent.entry(node).and_modify(|last| *last += 1).or_insert(1);
-            self.transmit(RemoteEnd::Node(node), DATAGRAM, |_, frame| datagram.encode(number, frame));
+            self.transmit(RemoteEnd::Node(node), DATAGRAM, |frame| datagram.encode(number, frame));
         }
         // Linux reports room whenever a datagram has left the buffer.
         self.wake_socket(slot, WRITABLE);
@@ -176,33 +195,20 @@ impl Kernel {
         let highest = self.network.order.delivered.entry(node).or_default();
         *highest = number.max(*highest);
         if is_group(datagram.to.ip()) {
-            let bound =
-                self.receivers(true, (datagram.from, datagram.to), datagram.interface).map(|(_, slot)| slot);
-            for slot in bound.filter(|slot| self.is_subscribed(*slot, &datagram)).collect::<Vec<_>>() {
+            let bound = self
+                .network
+                .receivers(true, (datagram.from, datagram.to), datagram.interface)
+                .map(|(_, slot)| slot);
+            for slot in bound.filter(|slot| self.network.is_subscribed(*slot, &datagram)).collect::<Vec<_>>()
+            {
                 self.queue_datagram(slot, datagram.clone());
             }
-        } else if let Some(slot) = self.receiver(true, datagram.from, datagram.to) {
+        } else if let Some(slot) = self.network.receiver(true, datagram.from, datagram.to) {
             self.queue_datagram(slot, datagram);
         } else {
             datagram.payload.truncate(QUOTED);
-            self.transmit(RemoteEnd::Node(node), PORT_UNREACHABLE, |_, frame| datagram.encode(number, frame));
+            self.transmit(RemoteEnd::Node(node), PORT_UNREACHABLE, |frame| datagram.encode(number, frame));
         }
-    }
-
-    fn is_subscribed(&self, slot: SocketSlot, datagram: &Datagram) -> bool {
-        let (group, socket) = (datagram.to.ip(), &self.network.sockets[slot]);
-        let is_of_group = |one: &GroupMembership| (one.group, one.interface) == (group, datagram.interface);
-        let admits = |one: &GroupMembership| {
-            is_of_group(one) && one.source.is_none_or(|source| source == datagram.from.ip())
-        };
-        if socket.datagrams.memberships.iter().any(is_of_group) {
-            return socket.datagrams.memberships.iter().any(admits);
-        }
-        // By default a socket also receives the groups that other sockets of its host have joined.
-        let mut of_host = self.network.sockets.iter().flat_map(|other| &other.datagrams.memberships);
-        !group.is_multicast()
-            || (socket.options.setting(SOL_IP, IP_MULTICAST_ALL) != 0
-                && (group == ALL_HOSTS || of_host.any(admits)))
     }
 
     fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
@@ -221,7 +227,7 @@ impl Kernel {
 
     pub(super) fn receive_unreachable(&mut self, frame: &[u8]) {
         let Some((_, datagram)) = Datagram::decode(frame) else { return };
-        let Some(slot) = self.receiver(true, datagram.to, datagram.from) else { return };
+        let Some(slot) = self.network.receiver(true, datagram.to, datagram.from) else { return };
         let socket = &mut self.network.sockets[slot];
         let (level, name) =
             if datagram.to.is_ipv4() { (SOL_IP, IP_RECVERR) } else { (SOL_IPV6, IPV6_RECVERR) };

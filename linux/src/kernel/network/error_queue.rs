@@ -1,19 +1,32 @@
 //! What a sender reads with `MSG_ERRQUEUE`: datagrams that were refused, and completions of `MSG_ZEROCOPY`.
 
 use super::{InternetSocket, SocketSlot};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::sockets::{MessageFlags, ReceivedMessage};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::{MessageFlags, ReceivedMessage, SocketCall};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use std::net::IpAddr;
 
-/// The origin, type, code and padding of a `sock_extended_err`.
-const IPV4_UNREACHABLE: [u8; 4] = [SO_EE_ORIGIN_ICMP, 3, 3, 0];
-const IPV6_UNREACHABLE: [u8; 4] = [SO_EE_ORIGIN_ICMP6, 1, 4, 0];
-const ZEROCOPY_COPIED: [u8; 4] = [5, 0, 1, 0];
+const IPV4_UNREACHABLE: sock_extended_err = extended_error(ECONNREFUSED, SO_EE_ORIGIN_ICMP, 3, 3);
+const IPV6_UNREACHABLE: sock_extended_err = extended_error(ECONNREFUSED, SO_EE_ORIGIN_ICMP6, 1, 4);
+const ZEROCOPY_COPIED: sock_extended_err = extended_error(0, SO_EE_ORIGIN_ZEROCOPY, 0, 1);
+const SO_EE_ORIGIN_ZEROCOPY: u8 = 5;
 /// The flags of `SO_TIMESTAMPING` that would queue a timestamp for each send.
 const ON_TRANSMISSION: u32 =
     SOF_TIMESTAMPING_TX_SOFTWARE | SOF_TIMESTAMPING_TX_SCHED | SOF_TIMESTAMPING_TX_ACK;
+
+const fn extended_error(error: i32, ee_origin: u8, ee_type: u8, ee_code: u8) -> sock_extended_err {
+    sock_extended_err {
+        ee_errno: error as u32,
+        ee_origin,
+        ee_type,
+        ee_code,
+        ee_pad: 0,
+        ee_info: 0,
+        ee_data: 0,
+    }
+}
 
 impl InternetSocket {
     #[inline]
@@ -27,7 +40,7 @@ impl InternetSocket {
             let (first, end) = (self.completed_sends.start, self.completed_sends.end);
             self.completed_sends.start = end;
             self.push_error(
-                [[0; 4], ZEROCOPY_COPIED, first.to_ne_bytes(), (end - 1).to_ne_bytes()],
+                sock_extended_err { ee_info: first, ee_data: end - 1, ..ZEROCOPY_COPIED },
                 None,
                 to,
             );
@@ -37,24 +50,24 @@ impl InternetSocket {
         self.datagrams.charged -= datagram.charge();
         self.options.error = self.datagrams.refused.front().map(|_| ECONNREFUSED);
         let cause = if datagram.to.is_ipv4() { IPV4_UNREACHABLE } else { IPV6_UNREACHABLE };
-        self.push_error([ECONNREFUSED.to_ne_bytes(), cause, [0; 4], [0; 4]], Some(datagram.to.ip()), to);
+        self.push_error(cause, Some(datagram.to.ip()), to);
         to.from = self.show(datagram.to);
         Ok(datagram.payload)
     }
 
     /// Appends a `sock_extended_err` and the address of the host that reported it.
-    fn push_error(&self, error: [[u8; 4]; 4], offender: Option<IpAddr>, to: &mut ReceivedMessage) {
+    fn push_error(&self, error: sock_extended_err, offender: Option<IpAddr>, to: &mut ReceivedMessage) {
         let (level, kind, length) = match self.options.domain {
             AF_INET => (SOL_IP, IP_RECVERR, size_of::<sockaddr_in>()),
             _ => (SOL_IPV6, IPV6_RECVERR, size_of::<sockaddr_in6>()),
         };
         let address = offender.map_or(vec![0; length], |ip| self.show((ip, 0).into()));
-        to.push_control(level, kind, &[error.as_flattened(), &address].concat());
+        to.push_control(level, kind, &[bytes_of(&error), &address].concat());
         to.flags |= MSG_ERRQUEUE;
     }
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     /// Ends a send of `count` bytes. They were copied, as Linux may do too, so the buffer is free at once.
     #[inline]
     pub(super) fn complete_send(

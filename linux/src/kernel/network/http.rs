@@ -7,7 +7,7 @@ const STATUS_LINE: usize = 12;
 #[derive(Default)]
 pub(super) struct HttpExchange {
     /// The method and the target; empty if no response is expected.
-    request: String,
+    request: Vec<u8>,
     response: Vec<u8>,
 }
 
@@ -20,20 +20,20 @@ impl HttpExchange {
             && let Some(request) = bytes[..end.saturating_sub(1)].strip_suffix(b" HTTP/1.")
         {
             self.request.clear();
-            self.request.push_str(&String::from_utf8_lossy(request));
+            self.request.extend_from_slice(request);
             self.response.clear();
         }
     }
 
     /// Calls `report` with the status and the request when the status has been read.
-    pub(super) fn read(&mut self, bytes: &[u8], report: impl FnOnce(&str, &str)) {
+    pub(super) fn read(&mut self, bytes: &[u8], report: impl FnOnce(&[u8], &[u8])) {
         if self.request.is_empty() {
             return;
         }
-        self.response.extend(bytes.iter().take(STATUS_LINE - self.response.len()));
+        self.response.extend_from_slice(&bytes[..bytes.len().min(STATUS_LINE - self.response.len())]);
         if self.response.len() == STATUS_LINE {
             if self.response.starts_with(b"HTTP/1.") {
-                report(&String::from_utf8_lossy(&self.response[9..]), &self.request);
+                report(&self.response[9..], &self.request);
             }
             self.request.clear();
         }
@@ -48,8 +48,8 @@ mod tests {
         exchange.written(b"POST /orders HTTP/1.1\r\nhost: shop\r\n\r\n");
         exchange.written(b"A body\r\n");
         for piece in ["HTTP/1.", "1 503 Service Unavailable\r\n", "HTTP/1.1 200 OK\r\n"] {
-            exchange.read(piece.as_bytes(), |status, request| reports.push(format!("{status} {request}")));
+            exchange.read(piece.as_bytes(), |status, request| reports.push([status, request].join(&b' ')));
         }
-        assert_eq!(reports, ["503 POST /orders"]);
+        assert_eq!(reports, [b"503 POST /orders"]);
     }
 }

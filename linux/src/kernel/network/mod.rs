@@ -2,6 +2,7 @@
 //!
 //! Frames within a host are delivered before the call that sent them returns, as on Linux, and no fault strikes them.
 
+mod activity;
 mod address;
 mod connection;
 mod datagrams;
@@ -18,15 +19,15 @@ pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
 pub(super) use queries::SocketRequest;
 pub(super) use udp::{Ipv4Control, Ipv6Control, SocketControl};
 
+use super::CallResult;
 use super::CallStop::Errno;
 use super::arguments::choices;
 use super::descriptors::{ObjectId, ObjectKind};
-use super::sockets::{SocketOperations, SocketOptions, SocketType};
-use super::{CallResult, Kernel};
+use super::sockets::{MessageFlags, SocketCall, SocketOptions, SocketType};
 use connection::{ConnectionKey, TcpConnection};
 use datagrams::{Datagram, DatagramOrder, DatagramQueues};
 use libc::*;
-use seedfast_boundary::{ConnectionId, GroupId, Kind, NodeId, PeerSet};
+use seedfast_boundary::{Buffer, BufferMut, ConnectionId, GroupId, Kind, NodeId, PeerSet};
 use seedfast_sim::stream::{StreamChunk, flag};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -59,20 +60,13 @@ enum RemoteEnd {
 }
 
 /// The position of a socket in the [`NetworkStack`].
-type SocketSlot = usize;
+pub(super) type SocketSlot = usize;
 
 /// What a descriptor holds. The socket itself exists before `accept` and after `close` too.
 #[derive(Clone, Copy)]
 pub(super) struct SocketObject {
-    slot: SocketSlot,
-    is_udp: bool,
-}
-
-impl SocketObject {
-    #[inline]
-    pub(super) fn operations(self) -> &'static SocketOperations {
-        if self.is_udp { &udp::OPERATIONS } else { &tcp::OPERATIONS }
-    }
+    pub(super) slot: SocketSlot,
+    pub(super) is_udp: bool,
 }
 
 /// A socket of TCP or UDP. Its addresses are canonical: one of IPv4 is mapped only when it is shown.
@@ -119,30 +113,48 @@ impl InternetSocket {
 
 #[derive(Default)]
 pub(super) struct NetworkStack {
+    node: u8,
+    has_strict_loopback: bool,
     sockets: Vec<InternetSocket>,
     free_slots: Vec<SocketSlot>,
     /// The connections that have not ended.
     connections: BTreeMap<ConnectionKey, SocketSlot>,
+    activity: activity::ConnectionActivity,
     ports: ports::PortTable,
-    loopback: VecDeque<(Kind, Vec<u8>)>,
+    loopback: VecDeque<(Kind, Buffer)>,
     /// Every connection that was accepted. Like the initial sequence numbers of TCP, this keeps late copies of frames
     /// from opening one a second time.
     accepted: BTreeSet<ConnectionKey>,
     /// Counts the streams and the ephemeral ports.
     opened: u64,
     order: DatagramOrder,
+    /// The buffer for the next chunk. Most attempts to emit one find nothing to send.
+    next_frame: Option<BufferMut>,
 }
 
 impl NetworkStack {
+    pub(super) fn new(node: u8, settings: NetworkSettings) -> Self {
+        NetworkStack { node, has_strict_loopback: settings.has_strict_loopback, ..Self::default() }
+    }
+
+    pub(super) fn node(&self) -> u8 {
+        self.node
+    }
+
+    #[inline]
+    pub(super) fn options(&mut self, slot: SocketSlot) -> &mut SocketOptions {
+        &mut self.sockets[slot].options
+    }
+
     pub(super) fn lose_power(&mut self) {
         self.connections.clear();
+        self.activity = activity::ConnectionActivity::default();
         self.ports = ports::PortTable::default();
     }
 
+    #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
-        let connections =
-            self.connections.values().filter_map(|slot| self.sockets[*slot].connection.as_ref());
-        connections.filter_map(|connection| connection.deadline()).chain(self.order.deadline()).min()
+        super::earlier(self.connections_deadline(), self.order.deadline())
     }
 
     fn insert(&mut self, socket: InternetSocket) -> SocketSlot {
@@ -159,6 +171,12 @@ impl NetworkStack {
         let socket = &mut self.sockets[slot];
         (socket.connection, socket.datagrams) = (None, DatagramQueues::default());
         self.free_slots.push(slot);
+    }
+
+    #[inline]
+    pub(super) fn socket_readiness(&self, object: &SocketObject) -> u32 {
+        let socket = &self.sockets[object.slot];
+        if object.is_udp { socket.datagram_readiness() } else { socket.stream_readiness() }
     }
 }
 
@@ -181,7 +199,7 @@ pub(crate) fn describe(kind: Kind, frame: &[u8]) -> Option<String> {
     })
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     #[inline]
     fn internet(&mut self, id: ObjectId) -> CallResult<(SocketSlot, &mut InternetSocket)> {
         let ObjectKind::Socket(SocketObject { slot, .. }) = self.objects.get(id)?.kind else {
@@ -218,7 +236,7 @@ impl Kernel {
     fn open_socket(&mut self, slot: SocketSlot, flags: i32) -> CallResult {
         self.network.sockets[slot].object = Some(self.objects.next_id());
         let is_udp = self.network.sockets[slot].is_udp();
-        self.objects.open(&mut self.caller, ObjectKind::Socket(SocketObject { slot, is_udp }), flags)
+        self.objects.open(self.caller, ObjectKind::Socket(SocketObject { slot, is_udp }), flags)
     }
 
     pub(super) fn close_socket(&mut self, &SocketObject { slot, .. }: &SocketObject) {
@@ -229,59 +247,59 @@ impl Kernel {
     }
 
     #[inline]
-    pub(super) fn socket_readiness(&self, object: &SocketObject) -> u32 {
-        let socket = &self.network.sockets[object.slot];
-        if object.is_udp { socket.datagram_readiness() } else { socket.stream_readiness() }
-    }
-
-    #[inline]
     fn wake_socket(&mut self, slot: SocketSlot, events: u32) {
         if let Some(id) = self.network.sockets[slot].object {
             self.objects.wake(id, events);
         }
     }
 
-    /// Sends the frame that `encode` writes, if it returns true.
-    fn transmit(
-        &mut self,
-        to: RemoteEnd,
-        kind: Kind,
-        encode: impl FnOnce(&mut Self, &mut Vec<u8>) -> bool,
-    ) -> bool {
+    /// Whether a transfer with these flags blocks.
+    fn may_wait(&self, slot: SocketSlot, flags: MessageFlags) -> bool {
+        let object = self.network.sockets[slot].object.and_then(|id| self.objects.peek(id));
+        !flags.has(MSG_DONTWAIT) && object.is_some_and(|object| !object.is_nonblocking)
+    }
+
+    /// Sends the frame that `encode` writes.
+    fn transmit(&mut self, to: RemoteEnd, kind: Kind, encode: impl FnOnce(&mut Vec<u8>)) {
         let mut frame = self.out.buffer();
-        let is_written = encode(self, &mut frame);
+        encode(&mut frame);
+        self.send_frame(to, kind, frame);
+    }
+
+    #[inline]
+    fn send_frame(&mut self, to: RemoteEnd, kind: Kind, frame: BufferMut) {
         let frame = frame.freeze();
         match to {
-            _ if !is_written => self.out.pool().recycle(frame),
             RemoteEnd::Client(connection) => self.out.respond(connection, frame),
-            RemoteEnd::Node(node) if node != self.setup.node => {
+            RemoteEnd::Node(node) if node != self.network.node => {
                 self.out.send(PeerSet::one(NodeId(node)), kind, GroupId(0), frame)
             }
             RemoteEnd::Node(_) => {
-                self.network.loopback.push_back((kind, frame.to_vec()));
+                self.network.loopback.push_back((kind, frame));
                 self.objects.wakeups.request_round();
-                self.out.pool().recycle(frame);
             }
         }
-        is_written
     }
 
+    #[inline]
     pub(super) fn deliver_loopback(&mut self) {
         while let Some((kind, frame)) = self.network.loopback.pop_front() {
-            self.receive(self.setup.node, kind, &frame);
+            self.receive(self.network.node, kind, frame);
         }
     }
 
-    pub(super) fn receive(&mut self, from: u8, kind: Kind, frame: &[u8]) {
+    pub(super) fn receive(&mut self, from: u8, kind: Kind, frame: Buffer) {
         match kind {
-            DATAGRAM => self.receive_datagram(from, frame),
-            PORT_UNREACHABLE => self.receive_unreachable(frame),
-            _ => self.receive_chunk(RemoteEnd::Node(from), kind, frame),
+            DATAGRAM => self.receive_datagram(from, &frame),
+            PORT_UNREACHABLE => self.receive_unreachable(&frame),
+            _ => self.receive_chunk(RemoteEnd::Node(from), kind, &frame),
         }
+        self.out.pool().recycle(frame);
     }
 
-    pub(super) fn receive_from_client(&mut self, connection: ConnectionId, frame: &[u8]) {
-        self.receive_chunk(RemoteEnd::Client(connection), FROM_OPENER, frame);
+    pub(super) fn receive_from_client(&mut self, connection: ConnectionId, frame: Buffer) {
+        self.receive_chunk(RemoteEnd::Client(connection), FROM_OPENER, &frame);
+        self.out.pool().recycle(frame);
     }
 
     /// Resets the connections of a process that has crashed, and discards its sockets.
@@ -289,6 +307,7 @@ impl Kernel {
         while let Some((key, _)) = self.network.connections.pop_first() {
             self.send_reset(key);
         }
+        self.network.activity = activity::ConnectionActivity::default();
         self.network.sockets.clear();
         self.network.free_slots.clear();
         self.network.ports.held.clear();

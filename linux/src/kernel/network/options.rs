@@ -1,16 +1,15 @@
 //! The options of TCP, UDP, IPv4 and IPv6.
 
-use super::address::decode_address;
+use super::address::{decode_address, decode_ipv4};
 use super::datagrams::GroupMembership;
-use super::{NetworkInterface, SocketSlot};
+use super::{NetworkInterface, NetworkStack, SocketSlot};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::choices;
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::sockets::{OptionValue, SocketOptions, decode_option};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::{OptionValue, SocketCall, SocketOptions, decode_option};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
-use std::mem::offset_of;
-use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 const CONGESTION_CONTROLS: [&str; 3] = ["cubic", "reno", "bbr"];
@@ -97,6 +96,11 @@ fn default_and_range(level: i32, name: i32) -> (i32, Option<RangeInclusive<i32>>
     }
 }
 
+/// Returns the index of the interface if the value is an `ip_mreqn`, and 0 if it is a shorter structure.
+fn index_in(value: OptionValue<'_>) -> i32 {
+    value.get().map_or(0, |request: ip_mreqn| request.imr_ifindex)
+}
+
 fn is_membership(level: i32, name: i32) -> bool {
     matches!(
         (level, name),
@@ -136,7 +140,82 @@ impl SocketOptions {
     }
 }
 
-impl Kernel {
+impl NetworkStack {
+    /// Returns the interface that a request names by its index or its address, if it names one.
+    fn chosen_interface(
+        &self,
+        address: in_addr,
+        index: i32,
+        error: i32,
+    ) -> CallResult<Option<NetworkInterface>> {
+        let found = match (index, address.s_addr) {
+            (0, INADDR_ANY) => return Ok(None),
+            (0, _) => self.interface_of(decode_ipv4(address)),
+            _ => NetworkInterface::numbered(index),
+        };
+        found.map(Some).ok_or(Errno(error))
+    }
+
+    fn change_membership(
+        &mut self,
+        slot: SocketSlot,
+        level: i32,
+        name: i32,
+        value: OptionValue<'_>,
+    ) -> CallResult<()> {
+        const ANY: in_addr = in_addr { s_addr: INADDR_ANY };
+        let (domain, error) = if level == SOL_IP { (AF_INET, EINVAL) } else { (AF_INET6, EADDRNOTAVAIL) };
+        let stored = |storage: sockaddr_storage| {
+            decode_address(domain, bytes_of(&storage)).map(|address| address.ip()).or(Err(Errno(error)))
+        };
+        let (group, address, index, source) = match name {
+            IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP => {
+                let request: ip_mreq = value.get()?;
+                (decode_ipv4(request.imr_multiaddr), request.imr_interface, index_in(value), None)
+            }
+            IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP => {
+                let request: ipv6_mreq = value.get()?;
+                (request.ipv6mr_multiaddr.s6_addr.into(), ANY, request.ipv6mr_interface as i32, None)
+            }
+            MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP => {
+                let request: group_req = value.get()?;
+                (stored(request.gr_group)?, ANY, request.gr_interface as i32, None)
+            }
+            MCAST_JOIN_SOURCE_GROUP | MCAST_LEAVE_SOURCE_GROUP => {
+                let request: group_source_req = value.get()?;
+                let source = stored(request.gsr_source)?;
+                (stored(request.gsr_group)?, ANY, request.gsr_interface as i32, Some(source))
+            }
+            _ => {
+                let request: ip_mreq_source = value.get()?;
+                let source = decode_ipv4(request.imr_sourceaddr);
+                (decode_ipv4(request.imr_multiaddr), request.imr_interface, 0, Some(source))
+            }
+        };
+        let interface = self.chosen_interface(address, index, ENODEV)?.unwrap_or(NetworkInterface::Ethernet);
+        let (membership, all) =
+            (GroupMembership { group, interface, source }, &mut self.sockets[slot].datagrams.memberships);
+        let joins = matches!(
+            name,
+            IP_ADD_MEMBERSHIP
+                | IPV6_ADD_MEMBERSHIP
+                | IP_ADD_SOURCE_MEMBERSHIP
+                | MCAST_JOIN_GROUP
+                | MCAST_JOIN_SOURCE_GROUP
+        );
+        match (joins, all.contains(&membership)) {
+            (true, _) if !group.is_multicast() => return Err(Errno(EINVAL)),
+            (true, true) => return Err(Errno(EADDRINUSE)),
+            (true, false) if group.is_ipv4() && all.len() >= MOST_MEMBERSHIPS => return Err(Errno(ENOBUFS)),
+            (true, false) => all.push(membership),
+            (false, true) => all.retain(|other| *other != membership),
+            (false, false) => return Err(Errno(EADDRNOTAVAIL)),
+        }
+        Ok(())
+    }
+}
+
+impl SocketCall<'_> {
     pub(in crate::kernel) fn set_protocol_option(
         &mut self,
         id: ObjectId,
@@ -156,7 +235,9 @@ impl Kernel {
         let (is_udp, (default, range)) = (socket.is_udp(), default_and_range(level, name));
         let number = match (level, name) {
             _ if is_membership(level, name) && !is_udp => return Err(Errno(EPROTO)),
-            _ if is_membership(level, name) => return self.change_membership(slot, level, name, value),
+            _ if is_membership(level, name) => {
+                return self.network.change_membership(slot, level, name, value);
+            }
             (SOL_TCP, TCP_INFO)
             | (SOL_IP, IP_MTU | SO_ORIGINAL_DST)
             | (SOL_IPV6, IPV6_MTU | IP6T_SO_ORIGINAL_DST) => return Err(Errno(ENOPROTOOPT)),
@@ -165,15 +246,15 @@ impl Kernel {
                 .iter()
                 .position(|name| name.as_bytes() == value.name())
                 .ok_or(Errno(ENOENT))? as i32,
-            (SOL_TCP, TCP_MAXSEG) if value.int_at(0)? == 0 => default,
-            (SOL_IP, IP_TTL) if value.int_at(0)? == 0 => return Err(Errno(EINVAL)),
-            (SOL_IP, IP_TOS) => value.int_at(0)? & 0xff & !if is_udp { 0 } else { ECN_BITS },
+            (SOL_TCP, TCP_MAXSEG) if value.int()? == 0 => default,
+            (SOL_IP, IP_TTL) if value.int()? == 0 => return Err(Errno(EINVAL)),
+            (SOL_IP, IP_TOS) => value.int()? & 0xff & !if is_udp { 0 } else { ECN_BITS },
             (SOL_IP, IP_MULTICAST_IF | IP_MULTICAST_TTL) if !is_udp => return Err(Errno(EINVAL)),
             (SOL_IP, IP_MULTICAST_IF) => {
-                let address = value.field(4).or(value.field(0))?;
-                let chosen = self.chosen_interface(address, value.int_at(8).unwrap_or(0), EADDRNOTAVAIL)?;
+                let address = value.get().map(|request: ip_mreq| request.imr_interface).or(value.get())?;
+                let chosen = self.network.chosen_interface(address, index_in(value), EADDRNOTAVAIL)?;
                 self.network.sockets[slot].datagrams.multicast_interface = chosen;
-                i32::from_ne_bytes(address)
+                address.s_addr as i32
             }
             (SOL_IPV6, IPV6_V6ONLY) if self.network.holds_port(slot) => return Err(Errno(EINVAL)),
             _ => match range.map_or(value.switch(), |range| value.within(range))? {
@@ -193,79 +274,12 @@ impl Kernel {
 
     /// Lets a connection follow the options of its socket.
     pub(in crate::kernel) fn apply_options(&mut self, id: ObjectId) {
-        if let Ok((_, socket)) = self.internet(id)
-            && let Some(connection) = &mut socket.connection
-        {
+        let Ok((slot, _)) = self.internet(id) else { return };
+        let socket = &mut self.network.sockets[slot];
+        if let Some(connection) = &mut socket.connection {
             connection.configure(&socket.options);
+            self.network.activity.mark_busy(slot, connection);
         }
-    }
-
-    /// Returns the interface that a request names by its index or its address, if it names one.
-    fn chosen_interface(
-        &self,
-        address: [u8; 4],
-        index: i32,
-        error: i32,
-    ) -> CallResult<Option<NetworkInterface>> {
-        let found = match (index, address) {
-            (0, [0, 0, 0, 0]) => return Ok(None),
-            (0, _) => self.interface_of(address.into()),
-            _ => NetworkInterface::numbered(index),
-        };
-        found.map(Some).ok_or(Errno(error))
-    }
-
-    fn change_membership(
-        &mut self,
-        slot: SocketSlot,
-        level: i32,
-        name: i32,
-        value: OptionValue<'_>,
-    ) -> CallResult<()> {
-        let ipv4_at = |offset| value.field::<4>(offset).map(IpAddr::from);
-        let stored_at = |offset| {
-            let storage = value.field::<{ size_of::<sockaddr_storage>() }>(offset)?;
-            let (domain, error) = if level == SOL_IP { (AF_INET, EINVAL) } else { (AF_INET6, EADDRNOTAVAIL) };
-            decode_address(domain, &storage).map(|address| address.ip()).or(Err(Errno(error)))
-        };
-        // The value is an `ip_mreq` or `ip_mreqn`, an `ipv6_mreq`, a `group_req` or `group_source_req`, or an `ip_mreq_source`.
-        let (group, address, index, source) = match name {
-            IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP => {
-                (ipv4_at(0)?, value.field(4)?, value.int_at(8).unwrap_or(0), None)
-            }
-            IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP => {
-                (value.field::<16>(0)?.into(), [0; 4], value.int_at(16)?, None)
-            }
-            MCAST_JOIN_GROUP..=MCAST_LEAVE_SOURCE_GROUP => {
-                let has_source = matches!(name, MCAST_JOIN_SOURCE_GROUP | MCAST_LEAVE_SOURCE_GROUP);
-                let source =
-                    has_source.then(|| stored_at(offset_of!(group_source_req, gsr_source))).transpose()?;
-                (stored_at(offset_of!(group_req, gr_group))?, [0; 4], value.int_at(0)?, source)
-            }
-            _ => (ipv4_at(0)?, value.field(4)?, 0, Some(ipv4_at(8)?)),
-        };
-        let interface = self.chosen_interface(address, index, ENODEV)?.unwrap_or(NetworkInterface::Ethernet);
-        let (membership, all) = (
-            GroupMembership { group, interface, source },
-            &mut self.network.sockets[slot].datagrams.memberships,
-        );
-        let joins = matches!(
-            name,
-            IP_ADD_MEMBERSHIP
-                | IPV6_ADD_MEMBERSHIP
-                | IP_ADD_SOURCE_MEMBERSHIP
-                | MCAST_JOIN_GROUP
-                | MCAST_JOIN_SOURCE_GROUP
-        );
-        match (joins, all.contains(&membership)) {
-            (true, _) if !group.is_multicast() => return Err(Errno(EINVAL)),
-            (true, true) => return Err(Errno(EADDRINUSE)),
-            (true, false) if group.is_ipv4() && all.len() >= MOST_MEMBERSHIPS => return Err(Errno(ENOBUFS)),
-            (true, false) => all.push(membership),
-            (false, true) => all.retain(|other| *other != membership),
-            (false, false) => return Err(Errno(EADDRNOTAVAIL)),
-        }
-        Ok(())
     }
 
     pub(in crate::kernel) fn protocol_option(

@@ -2,9 +2,9 @@
 
 use super::address::{decode_address, is_group};
 use super::{InternetSocket, NetworkInterface, NetworkStack, SECOND, SocketSlot};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::SocketCall;
 use libc::*;
 use seedfast_boundary::checksum::xxh3_64;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,11 +118,45 @@ impl NetworkStack {
             (self.holders(port, is_udp).next().is_none() && is_usable(self, port)).then_some(port)
         })
     }
+
+    /// Returns the listeners, or the sockets of UDP, that may receive a frame. Each has a rank, and the highest matches best.
+    pub(super) fn receivers(
+        &self,
+        is_udp: bool,
+        (from, to): (SocketAddr, SocketAddr),
+        interface: NetworkInterface,
+    ) -> impl Iterator<Item = ([bool; 4], SocketSlot)> {
+        let is_remote = self.interface_of(from.ip()).is_none();
+        let is_lenient = is_remote && !self.has_strict_loopback && !is_group(to.ip());
+        self.holders(to.port(), is_udp).filter_map(move |slot| {
+            let socket = Some(&self.sockets[slot]).filter(|one| is_udp || one.options.is_listening)?;
+            let (own, is_covered) = (socket.local.ip(), PortClaim::of(socket).covers(to.ip()));
+            let is_peer = |peer: SocketAddr| {
+                peer == from || (is_lenient && peer.ip().is_loopback() && peer.port() == from.port())
+            };
+            let is_reached = is_covered || (is_lenient && (own.is_loopback() || own.is_unspecified()));
+            let rank = [is_covered, own == to.ip(), socket.peer.is_some(), own.is_ipv4()];
+            (is_reached && socket.peer.is_none_or(is_peer) && socket.may_use(interface))
+                .then_some((rank, slot))
+        })
+    }
+
+    /// Returns the one socket that receives a frame. `SO_REUSEPORT` spreads the senders over equal ones.
+    pub(super) fn receiver(&self, is_udp: bool, from: SocketAddr, to: SocketAddr) -> Option<SocketSlot> {
+        let interface = self.interface_of(to.ip()).unwrap_or(NetworkInterface::Ethernet);
+        let candidates = || self.receivers(is_udp, (from, to), interface);
+        let (best, newest) = candidates().max_by_key(|(rank, slot)| (*rank, self.sockets[*slot].object))?;
+        if !self.sockets[newest].options.is_on(SOL_SOCKET, SO_REUSEPORT) {
+            return Some(newest);
+        }
+        let group: Vec<_> = candidates().filter(|(rank, _)| *rank == best).collect();
+        Some(group[xxh3_64(&super::encode_address(from)) as usize % group.len()].1)
+    }
 }
 
-impl Kernel {
-    pub(super) fn bind_internet(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
-        let (slot, socket) = self.internet(id)?;
+impl SocketCall<'_> {
+    pub(in crate::kernel) fn bind_internet(&mut self, slot: SocketSlot, address: &[u8]) -> CallResult<()> {
+        let socket = &mut self.network.sockets[slot];
         let address = decode_address(socket.options.domain, address)?;
         let (ip, is_invalid) = (address.ip(), address.is_ipv4() && socket.is_ipv6_only());
         let is_free = [
@@ -133,7 +167,7 @@ impl Kernel {
         ]
         .into_iter()
         .any(|(level, name)| socket.options.is_on(level, name));
-        if !(is_free || ip.is_unspecified() || is_group(ip) || self.interface_of(ip).is_some()) {
+        if !(is_free || ip.is_unspecified() || is_group(ip) || self.network.interface_of(ip).is_some()) {
             return Err(Errno(EADDRNOTAVAIL));
         }
         if is_invalid || self.network.holds_port(slot) {
@@ -166,43 +200,7 @@ impl Kernel {
         }
         self.network.check_port(slot, address, now)?;
         self.network.hold_port(slot, address);
-        self.cluster.ports.borrow_mut().insert((address.port(), is_udp), self.setup.node);
+        self.cluster.ports.borrow_mut().insert((address.port(), is_udp), self.network.node);
         Ok(())
-    }
-
-    /// Returns the listeners, or the sockets of UDP, that may receive a frame. Each has a rank, and the highest matches best.
-    pub(super) fn receivers(
-        &self,
-        is_udp: bool,
-        (from, to): (SocketAddr, SocketAddr),
-        interface: NetworkInterface,
-    ) -> impl Iterator<Item = ([bool; 4], SocketSlot)> {
-        let is_remote = self.interface_of(from.ip()).is_none();
-        let is_lenient = is_remote && !self.cluster.network.has_strict_loopback && !is_group(to.ip());
-        self.network.holders(to.port(), is_udp).filter_map(move |slot| {
-            let socket =
-                Some(&self.network.sockets[slot]).filter(|one| is_udp || one.options.is_listening)?;
-            let (own, is_covered) = (socket.local.ip(), PortClaim::of(socket).covers(to.ip()));
-            let is_peer = |peer: SocketAddr| {
-                peer == from || (is_lenient && peer.ip().is_loopback() && peer.port() == from.port())
-            };
-            let is_reached = is_covered || (is_lenient && (own.is_loopback() || own.is_unspecified()));
-            let rank = [is_covered, own == to.ip(), socket.peer.is_some(), own.is_ipv4()];
-            (is_reached && socket.peer.is_none_or(is_peer) && socket.may_use(interface))
-                .then_some((rank, slot))
-        })
-    }
-
-    /// Returns the one socket that receives a frame. `SO_REUSEPORT` spreads the senders over equal ones.
-    pub(super) fn receiver(&self, is_udp: bool, from: SocketAddr, to: SocketAddr) -> Option<SocketSlot> {
-        let interface = self.interface_of(to.ip()).unwrap_or(NetworkInterface::Ethernet);
-        let candidates = || self.receivers(is_udp, (from, to), interface);
-        let (best, newest) =
-            candidates().max_by_key(|(rank, slot)| (*rank, self.network.sockets[*slot].object))?;
-        if !self.network.sockets[newest].options.is_on(SOL_SOCKET, SO_REUSEPORT) {
-            return Some(newest);
-        }
-        let group: Vec<_> = candidates().filter(|(rank, _)| *rank == best).collect();
-        Some(group[xxh3_64(&super::encode_address(from)) as usize % group.len()].1)
     }
 }

@@ -1,11 +1,13 @@
 //! What programs and reports ask about a socket or an interface.
 
-use super::{InternetSocket, NetworkInterface, SocketObject, encode_address};
+use super::{InternetSocket, NetworkInterface, NetworkStack, SocketObject, SocketSlot, encode_address};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, choices};
-use crate::kernel::descriptors::ObjectId;
-use crate::kernel::sockets::{EncodedAddress, OptionValue};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::descriptors::{ObjectId, ObjectKind, ObjectTable};
+use crate::kernel::sockets::{EncodedAddress, OptionValue, SocketCall};
+use crate::platform::socket_abi::{InterfaceList, InterfaceRequest};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use seedfast_sim::stream::Pipe;
 use std::net::Ipv4Addr;
@@ -59,20 +61,23 @@ impl InternetSocket {
     }
 }
 
-impl Kernel {
-    pub(super) fn internet_name(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
-        let (_, socket) = self.internet(id)?;
+impl NetworkStack {
+    pub(in crate::kernel) fn internet_name(
+        &self,
+        slot: SocketSlot,
+        of_peer: bool,
+    ) -> CallResult<EncodedAddress> {
+        let socket = &self.sockets[slot];
         let is_open = socket.is_udp() || !matches!(socket.tcp_state(), TcpState::Closed | TcpState::SynSent);
         let peer = socket.peer.filter(|peer| is_open && peer.port() != 0).ok_or(Errno(ENOTCONN));
         Ok(socket.show(if of_peer { peer? } else { socket.local }))
     }
 
     /// Describes a socket in the user's terms.
-    pub(in crate::kernel) fn describe_socket(&self, object: &SocketObject) -> String {
-        let socket = &self.network.sockets[object.slot];
+    pub(in crate::kernel) fn describe_socket(&self, object: &SocketObject, names: &[String]) -> String {
+        let socket = &self.sockets[object.slot];
         let own = format!("{} :{}", if object.is_udp { "UDP" } else { "TCP" }, socket.local.port());
-        let host =
-            socket.connection.as_ref().and_then(|one| self.cluster.names.get(usize::from(one.key.host())));
+        let host = socket.connection.as_ref().and_then(|one| names.get(usize::from(one.key.host())));
         match (socket.peer, host) {
             (Some(peer), Some(host)) => format!("{own} to {host}:{}", peer.port()),
             (Some(peer), None) => format!("{own} to {peer}"),
@@ -81,17 +86,23 @@ impl Kernel {
     }
 
     /// Returns the node and the port of both ends of a TCP connection, its own first.
-    pub(in crate::kernel) fn connection_ends(&self, id: ObjectId) -> Option<[(u8, u16); 2]> {
-        let crate::kernel::descriptors::ObjectKind::Socket(object) = &self.objects.peek(id)?.kind else {
+    pub(in crate::kernel) fn connection_ends(
+        &self,
+        objects: &ObjectTable,
+        id: ObjectId,
+    ) -> Option<[(u8, u16); 2]> {
+        let ObjectKind::Socket(object) = &objects.peek(id)?.kind else {
             return None;
         };
-        let socket = &self.network.sockets[object.slot];
+        let socket = &self.sockets[object.slot];
         Some([
-            (self.setup.node, socket.local.port()),
+            (self.node, socket.local.port()),
             (socket.connection.as_ref()?.key.host(), socket.peer?.port()),
         ])
     }
+}
 
+impl SocketCall<'_> {
     /// Implements `ioctl`. A socket of any domain answers the requests about interfaces.
     pub(in crate::kernel) fn socket_ioctl(
         &mut self,
@@ -125,53 +136,47 @@ impl Kernel {
     }
 
     /// Completes an `ifconf`. Without a buffer, it reports the length that one needs.
-    fn list_interfaces(&mut self, list: usize) -> CallResult<()> {
-        let (room, buffer) = (
-            self.caller.get_u32(list)? as i32,
-            self.caller.get_word(list + std::mem::offset_of!(ifconf, ifc_ifcu))?,
-        );
-        let mut length = 0;
-        for interface in NetworkInterface::ALL {
-            if buffer != 0 {
-                if (length + size_of::<ifreq>()) as i32 > room {
-                    break;
-                }
-                let address = encode_address((interface.address(self.setup.node), 0).into());
-                self.caller.put_fields(
-                    buffer + length,
-                    size_of::<ifreq>(),
-                    &[(0, interface.name().to_bytes()), (IFNAMSIZ, &address)],
-                )?;
-            }
-            length += size_of::<ifreq>();
+    fn list_interfaces(&mut self, address: usize) -> CallResult<()> {
+        let mut list: InterfaceList = self.caller.get(address)?;
+        let entries = NetworkInterface::ALL.map(|interface| InterfaceRequest {
+            name: OptionValue(interface.name().to_bytes()).padded(),
+            value: OptionValue(&encode_address((interface.address(self.network.node), 0).into())).padded(),
+        });
+        let mut length = size_of_val(&entries);
+        if list.buffer != 0 {
+            length = length.min(list.length.max(0) as usize / size_of::<ifreq>() * size_of::<ifreq>());
+            self.caller.put(list.buffer, &bytes_of(&entries)[..length])?;
         }
-        self.caller.put_value(list, length as i32)
+        list.length = length as i32;
+        self.caller.put_value(address, list)
     }
 
     /// Completes an `ifreq`.
-    fn interface_ioctl(&mut self, request: SocketRequest, name: usize) -> CallResult<()> {
-        let value = name + IFNAMSIZ;
+    fn interface_ioctl(&mut self, request: SocketRequest, address: usize) -> CallResult<()> {
+        use SocketRequest as R;
+        let mut entry: InterfaceRequest = self.caller.get(address)?;
         let found = match request {
-            SocketRequest::SIOCGIFNAME => NetworkInterface::numbered(self.caller.get_u32(value)? as i32),
-            _ => NetworkInterface::named(OptionValue(&self.caller.get::<[u8; IFNAMSIZ]>(name)?).name()),
+            R::SIOCGIFNAME => NetworkInterface::numbered(OptionValue(&entry.value).int()?),
+            _ => NetworkInterface::named(OptionValue(&entry.name).name()),
         };
-        let (interface, encode) =
-            (found.ok_or(Errno(ENODEV))?, |ip: Ipv4Addr| encode_address((ip, 0).into()));
-        match request {
-            SocketRequest::SIOCGIFNAME => self.caller.put(name, interface.name().to_bytes_with_nul()),
-            SocketRequest::SIOCGIFFLAGS => self.caller.put(value, &(interface.flags() as i16).to_ne_bytes()),
-            SocketRequest::SIOCGIFMTU => self.caller.put(value, &interface.mtu().to_ne_bytes()),
-            SocketRequest::SIOCGIFADDR => self.caller.put(value, &encode(interface.address(self.setup.node))),
-            SocketRequest::SIOCGIFNETMASK => self.caller.put(value, &encode(interface.netmask())),
-            SocketRequest::SIOCGIFBRDADDR => self
-                .caller
-                .put(value, &encode(interface.select(Ipv4Addr::UNSPECIFIED, interface.broadcast()))),
-            SocketRequest::SIOCGIFHWADDR => {
-                let address = interface.hardware_address(self.setup.node);
-                self.caller.put(value, &[&interface.hardware_type().to_ne_bytes()[..], &address].concat())
+        let interface = found.ok_or(Errno(ENODEV))?;
+        let node = self.network.node;
+        let encode = |ip: Ipv4Addr| encode_address((ip, 0).into());
+        let result = match request {
+            R::SIOCGIFNAME => interface.name().to_bytes_with_nul().into(),
+            R::SIOCGIFFLAGS => bytes_of(&(interface.flags() as i16)).into(),
+            R::SIOCGIFMTU => bytes_of(&interface.mtu()).into(),
+            R::SIOCGIFADDR => encode(interface.address(node)),
+            R::SIOCGIFNETMASK => encode(interface.netmask()),
+            R::SIOCGIFBRDADDR => encode(interface.select(Ipv4Addr::UNSPECIFIED, interface.broadcast())),
+            R::SIOCGIFHWADDR => {
+                [bytes_of(&interface.hardware_type()), &interface.hardware_address(node)].concat()
             }
-            SocketRequest::SIOCETHTOOL => Err(Errno(EOPNOTSUPP)),
-            _ => self.caller.put_value(value, interface as i32),
-        }
+            R::SIOCETHTOOL => return Err(Errno(EOPNOTSUPP)),
+            _ => bytes_of(&(interface as i32)).into(),
+        };
+        let field = if request == R::SIOCGIFNAME { &mut entry.name[..] } else { &mut entry.value };
+        field[..result.len()].copy_from_slice(&result);
+        self.caller.put_value(address, entry)
     }
 }

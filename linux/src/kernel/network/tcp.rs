@@ -4,28 +4,13 @@ use super::address::family_of;
 use super::connection::{ConnectionKey, ConnectionOwner};
 use super::{InternetSocket, RemoteEnd, SECOND, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
-use crate::kernel::sockets::{
-    EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketOperations,
-};
-use crate::kernel::{Awaited, CallResult, Kernel, NOTICE};
+use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
+use crate::kernel::{Awaited, CallResult, NOTICE};
 use libc::*;
 use seedfast_boundary::{Instant, ObservationKind};
 use seedfast_sim::stream::Pipe;
 use std::net::SocketAddr;
-
-pub(super) const OPERATIONS: SocketOperations = SocketOperations {
-    options: |kernel, id| Ok(&mut kernel.internet(id)?.1.options),
-    bind: Kernel::bind_internet,
-    listen: Kernel::tcp_listen,
-    accept: Kernel::tcp_accept,
-    connect: Kernel::tcp_connect,
-    shutdown: Kernel::tcp_shutdown,
-    name: Kernel::internet_name,
-    send: Kernel::tcp_send,
-    receive: Kernel::tcp_receive,
-};
 
 impl InternetSocket {
     #[inline]
@@ -47,26 +32,30 @@ impl InternetSocket {
     }
 }
 
-impl Kernel {
-    fn tcp_listen(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
-        let (now, (slot, socket)) = (self.caller.now(), self.internet(id)?);
+impl SocketCall<'_> {
+    pub(in crate::kernel) fn tcp_listen(&mut self, slot: SocketSlot, backlog: usize) -> CallResult<()> {
+        let socket = &self.network.sockets[slot];
         if socket.connection.is_some() {
             return Err(Errno(EINVAL));
         }
         if !socket.options.is_listening {
             self.ensure_port(slot)?;
             // Sockets with `SO_REUSEADDR` share a port only until one of them listens.
-            self.network.check_port(slot, self.network.sockets[slot].local, now)?;
+            self.network.check_port(slot, self.network.sockets[slot].local, self.caller.now())?;
         }
         let socket = &mut self.network.sockets[slot];
         (socket.options.is_listening, socket.backlog) = (true, backlog);
         Ok(())
     }
 
-    fn tcp_accept(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
+    pub(in crate::kernel) fn tcp_accept(
+        &mut self,
+        slot: SocketSlot,
+        flags: i32,
+    ) -> CallResult<(i64, EncodedAddress)> {
         let (has_descriptor, was_waiting) =
             (self.caller.check_free_descriptor(), self.caller.call.held.is_some());
-        let (_, listener) = self.internet(id)?;
+        let listener = &mut self.network.sockets[slot];
         // On Linux, a call that already waits is not woken because descriptors run out.
         if !was_waiting || !listener.accept_queue.is_empty() {
             has_descriptor?;
@@ -78,8 +67,8 @@ impl Kernel {
         Ok((self.open_socket(slot, flags)?, peer))
     }
 
-    fn tcp_connect(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
-        let (slot, socket) = self.internet(id)?;
+    pub(in crate::kernel) fn tcp_connect(&mut self, slot: SocketSlot, address: &[u8]) -> CallResult<()> {
+        let socket = &mut self.network.sockets[slot];
         if family_of(address)? == AF_UNSPEC {
             self.tcp_disconnect(slot);
             return Ok(());
@@ -142,8 +131,13 @@ impl Kernel {
         self.deliver_loopback();
     }
 
-    fn tcp_shutdown(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
-        let (slot, socket) = self.internet(id)?;
+    pub(in crate::kernel) fn tcp_shutdown(
+        &mut self,
+        slot: SocketSlot,
+        reading: bool,
+        writing: bool,
+    ) -> CallResult<()> {
+        let socket = &mut self.network.sockets[slot];
         let is_listening = socket.options.is_listening;
         match socket.open_connection() {
             None if is_listening && reading => self.tcp_disconnect(slot),
@@ -156,7 +150,7 @@ impl Kernel {
                 }
                 socket.is_read_shut |= reading;
                 socket.is_write_shut |= writing;
-                self.objects.wake(id, READABLE | WRITABLE);
+                self.wake_socket(slot, READABLE | WRITABLE);
                 self.flush(slot);
             }
         }
@@ -181,26 +175,26 @@ impl Kernel {
     }
 
     /// Connects for `MSG_FASTOPEN`. As without a cookie of the server, the bytes are sent only after the handshake.
-    fn open_for_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult<()> {
-        let may_wait = !message.flags.has(MSG_DONTWAIT) && !self.objects.get(id)?.is_nonblocking;
-        match self.tcp_connect(id, message.to.as_deref().unwrap_or_default()) {
+    fn open_for_send(&mut self, slot: SocketSlot, message: &OutgoingMessage) -> CallResult<()> {
+        let may_wait = self.may_wait(slot, message.flags);
+        match self.tcp_connect(slot, message.to.as_deref().unwrap_or_default()) {
             Err(Errno(EINPROGRESS | EALREADY)) if may_wait => Err(Errno(EAGAIN)),
             result => result,
         }
     }
 
-    fn tcp_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
+    pub(in crate::kernel) fn tcp_send(&mut self, slot: SocketSlot, message: &OutgoingMessage) -> CallResult {
         if message.flags.has(MSG_OOB) {
             return Err(Refused("urgent data (`MSG_OOB`)"));
         }
         if message.flags.has(MSG_FASTOPEN) && self.caller.call.transferred == 0 {
-            self.open_for_send(id, message)?;
+            self.open_for_send(slot, message)?;
         }
         message
             .control
             .iter()
             .try_for_each(|control| super::udp::check_socket_control(control.level, control.kind))?;
-        let (slot, socket) = self.internet(id)?;
+        let socket = &mut self.network.sockets[slot];
         socket.options.report_error()?;
         let pipe = &socket.connection.as_ref().filter(|_| !socket.is_write_shut).ok_or(Errno(EPIPE))?.pipe;
         let room = socket.options.send_buffer.saturating_sub(pipe.unacknowledged());
@@ -208,7 +202,7 @@ impl Kernel {
             return Err(Errno(EAGAIN));
         }
         let count = self.caller.gather(message.buffers, room)?;
-        let connection = self.network.sockets[slot].open_connection().ok_or(Errno(EPIPE))?;
+        let connection = socket.open_connection().ok_or(Errno(EPIPE))?;
         if connection.key.is_opener {
             connection.http.written(&self.caller.scratch);
         }
@@ -218,22 +212,22 @@ impl Kernel {
         self.complete_send(slot, message.flags, count)
     }
 
-    fn tcp_receive(
+    pub(in crate::kernel) fn tcp_receive(
         &mut self,
-        id: ObjectId,
+        slot: SocketSlot,
         most: usize,
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
         if flags.has(MSG_ERRQUEUE) {
-            return self.internet(id)?.1.take_error(to).map(drop);
+            return self.network.sockets[slot].take_error(to).map(drop);
         }
-        self.read_stream(id, most, flags, to)?;
+        self.read_stream(slot, most, flags, to)?;
         if to.control_room() == 0 {
             return Ok(());
         }
         let (wall_offset, has_bytes) = (self.caller.clock().wall_offset, !self.caller.scratch.is_empty());
-        let (_, socket) = self.internet(id)?;
+        let socket = &mut self.network.sockets[slot];
         let Some(connection) = &socket.connection else { return Ok(()) };
         if has_bytes {
             to.push_timestamps(&socket.options, wall_offset.wrapping_add_unsigned(connection.last_arrival));
@@ -248,12 +242,12 @@ impl Kernel {
 
     fn read_stream(
         &mut self,
-        id: ObjectId,
+        slot: SocketSlot,
         most: usize,
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let (now, (slot, _)) = (Instant::from_nanos(self.caller.now()), self.internet(id)?);
+        let now = Instant::from_nanos(self.caller.now());
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_OOB) {
             return Err(Errno(EINVAL));
@@ -277,13 +271,16 @@ impl Kernel {
             return Ok(());
         }
         let count = pipe.read(&mut self.caller.scratch, most, now);
+        if !pipe.is_idle() {
+            self.network.activity.mark_busy(slot, connection);
+        }
         socket.options.peek_offset = offset.map(|offset| offset.saturating_sub(count));
         connection.http.read(&self.caller.scratch, |status, request| {
-            let parts = [NOTICE, "http ", status, " ", request];
+            let parts = [NOTICE.as_bytes(), b"http ", status, b" ", request];
             self.out
-                .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend(part.as_bytes())));
+                .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend_from_slice(part)));
         });
-        if connection.key.peer == RemoteEnd::Node(self.setup.node) {
+        if connection.key.peer == RemoteEnd::Node(self.network.node) {
             self.flush(slot);
             self.deliver_loopback();
         }

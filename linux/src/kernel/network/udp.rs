@@ -1,14 +1,14 @@
 //! The calls of a socket of UDP, and its control messages.
 
-use super::address::{IpRoute, encode_address, family_of, is_group, mapped};
+use super::address::{IpRoute, decode_ipv4, encode_address, encode_ipv4, family_of, is_group, mapped};
 use super::datagrams::{Datagram, QueuedDatagram};
 use super::{InternetSocket, SocketSlot};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, choices};
-use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
-use crate::kernel::sockets::{MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketOperations};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::{MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use std::net::IpAddr;
 
@@ -27,16 +27,6 @@ choices! {
     pub(in crate::kernel) enum Ipv4Control { modelled: [IP_TOS, IP_TTL, IP_PKTINFO], refused: [IP_RETOPTS], otherwise: EINVAL }
     pub(in crate::kernel) enum Ipv6Control { modelled: [IPV6_TCLASS, IPV6_HOPLIMIT, IPV6_PKTINFO], refused: [IPV6_DONTFRAG, IPV6_FLOWINFO] }
 }
-
-pub(super) const OPERATIONS: SocketOperations = SocketOperations {
-    listen: |_, _, _| Err(Errno(EOPNOTSUPP)),
-    accept: |_, _, _| Err(Errno(EOPNOTSUPP)),
-    connect: Kernel::udp_connect,
-    shutdown: Kernel::udp_shutdown,
-    send: Kernel::udp_send,
-    receive: Kernel::udp_receive,
-    ..super::tcp::OPERATIONS
-};
 
 /// Checks a control message that the protocol does not interpret. Linux skips other levels and those of Unix sockets.
 pub(super) fn check_socket_control(level: i32, kind: i32) -> CallResult<()> {
@@ -60,34 +50,38 @@ impl InternetSocket {
         to: &mut ReceivedMessage,
     ) {
         to.push_timestamps(&self.options, *time);
-        let mut push = |level, option, kind, parts: &[&[u8]]| {
+        let mut push = |level, option, kind, data: &[u8]| {
             if self.options.is_on(level, option) {
-                to.push_control(level, kind, &parts.concat());
+                to.push_control(level, kind, data);
             }
         };
-        let [index, hops, class] = [datagram.interface as u8, datagram.hop_limit, datagram.traffic_class]
-            .map(|byte| i32::from(byte).to_ne_bytes());
+        let [index, hops, class] =
+            [datagram.interface as u8, datagram.hop_limit, datagram.traffic_class].map(i32::from);
         if *drops > 0 {
-            push(SOL_SOCKET, SO_RXQ_OVFL, SO_RXQ_OVFL, &[&drops.to_ne_bytes()]);
+            push(SOL_SOCKET, SO_RXQ_OVFL, SO_RXQ_OVFL, bytes_of(drops));
         }
-        push(SOL_IPV6, IPV6_RECVPKTINFO, IPV6_PKTINFO, &[&mapped(datagram.to.ip()).octets(), &index]);
+        let ipi6_addr = in6_addr { s6_addr: mapped(datagram.to.ip()).octets() };
+        let info = in6_pktinfo { ipi6_addr, ipi6_ifindex: index as u32 };
+        push(SOL_IPV6, IPV6_RECVPKTINFO, IPV6_PKTINFO, bytes_of(&info));
         if let IpAddr::V4(ip) = datagram.to.ip() {
             let own = if is_group(ip.into()) { datagram.interface.address(node) } else { ip };
-            push(SOL_IP, IP_PKTINFO, IP_PKTINFO, &[&index, &own.octets(), &ip.octets()]);
-            push(SOL_IP, IP_RECVTTL, IP_TTL, &[&hops]);
-            push(SOL_IP, IP_RECVTOS, IP_TOS, &[&[datagram.traffic_class]]);
-            push(SOL_IP, IP_RECVORIGDSTADDR, IP_ORIGDSTADDR, &[&encode_address(datagram.to)]);
+            let info =
+                in_pktinfo { ipi_ifindex: index, ipi_spec_dst: encode_ipv4(own), ipi_addr: encode_ipv4(ip) };
+            push(SOL_IP, IP_PKTINFO, IP_PKTINFO, bytes_of(&info));
+            push(SOL_IP, IP_RECVTTL, IP_TTL, bytes_of(&hops));
+            push(SOL_IP, IP_RECVTOS, IP_TOS, &[datagram.traffic_class]);
+            push(SOL_IP, IP_RECVORIGDSTADDR, IP_ORIGDSTADDR, &encode_address(datagram.to));
         } else {
-            push(SOL_IPV6, IPV6_RECVHOPLIMIT, IPV6_HOPLIMIT, &[&hops]);
-            push(SOL_IPV6, IPV6_RECVTCLASS, IPV6_TCLASS, &[&class]);
-            push(SOL_IPV6, IPV6_RECVORIGDSTADDR, IPV6_ORIGDSTADDR, &[&encode_address(datagram.to)]);
+            push(SOL_IPV6, IPV6_RECVHOPLIMIT, IPV6_HOPLIMIT, bytes_of(&hops));
+            push(SOL_IPV6, IPV6_RECVTCLASS, IPV6_TCLASS, bytes_of(&class));
+            push(SOL_IPV6, IPV6_RECVORIGDSTADDR, IPV6_ORIGDSTADDR, &encode_address(datagram.to));
         }
     }
 }
 
-impl Kernel {
-    fn udp_connect(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
-        let (slot, socket) = self.internet(id)?;
+impl SocketCall<'_> {
+    pub(in crate::kernel) fn udp_connect(&mut self, slot: SocketSlot, address: &[u8]) -> CallResult<()> {
+        let socket = &mut self.network.sockets[slot];
         let (local, peer) = if family_of(address)? == AF_UNSPEC {
             self.network.release_ephemeral_port(slot);
             (self.network.sockets[slot].requested, None)
@@ -103,9 +97,14 @@ impl Kernel {
         Ok(())
     }
 
-    fn udp_shutdown(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
-        self.objects.wake(id, READABLE | WRITABLE);
-        let (_, socket) = self.internet(id)?;
+    pub(in crate::kernel) fn udp_shutdown(
+        &mut self,
+        slot: SocketSlot,
+        reading: bool,
+        writing: bool,
+    ) -> CallResult<()> {
+        self.wake_socket(slot, READABLE | WRITABLE);
+        let socket = &mut self.network.sockets[slot];
         // As on Linux, it takes effect even if it fails.
         socket.is_read_shut |= reading;
         socket.is_write_shut |= writing;
@@ -137,14 +136,18 @@ impl Kernel {
                     Ipv4Control::IP_TOS if control.data.len() == 1 => traffic_class = control.data[0],
                     Ipv4Control::IP_TOS => traffic_class = value.within(0..=255)? as u8,
                     Ipv4Control::IP_TTL => hop_limit = value.within(1..=255)? as u8,
-                    Ipv4Control::IP_PKTINFO => source = Some(IpAddr::from(value.field::<4>(4)?)),
+                    Ipv4Control::IP_PKTINFO => {
+                        source = Some(decode_ipv4(value.get::<in_pktinfo>()?.ipi_spec_dst))
+                    }
                 },
                 SOL_IPV6 if socket.options.domain == AF_INET6 => {
                     match Ipv6Control::decode(control.kind as usize)? {
                         Ipv6Control::IPV6_PKTINFO => {
-                            source = Some(IpAddr::from(value.field::<16>(0)?).to_canonical())
+                            source = Some(
+                                IpAddr::from(value.get::<in6_pktinfo>()?.ipi6_addr.s6_addr).to_canonical(),
+                            )
                         }
-                        _ if to.is_ipv4() || value.int_at(0)? == -1 => {}
+                        _ if to.is_ipv4() || value.int()? == -1 => {}
                         Ipv6Control::IPV6_TCLASS => traffic_class = value.within(0..=255)? as u8,
                         Ipv6Control::IPV6_HOPLIMIT => hop_limit = value.within(0..=255)? as u8,
                     }
@@ -153,13 +156,12 @@ impl Kernel {
             }
         }
         let source = source.filter(|ip| !ip.is_unspecified()).unwrap_or(route.source);
-        self.interface_of(source).ok_or(Errno(ENETUNREACH))?;
+        self.network.interface_of(source).ok_or(Errno(ENETUNREACH))?;
         let (from, interface) = ((source, socket.local.port()).into(), route.interface);
         Ok((route, Datagram { from, to, interface, traffic_class, hop_limit, payload: Vec::new() }))
     }
 
-    fn udp_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
-        let (slot, _) = self.internet(id)?;
+    pub(in crate::kernel) fn udp_send(&mut self, slot: SocketSlot, message: &OutgoingMessage) -> CallResult {
         self.ensure_port(slot)?;
         if message.flags.has(MSG_OOB) {
             return Err(Errno(EOPNOTSUPP));
@@ -202,15 +204,14 @@ impl Kernel {
         self.complete_send(slot, message.flags, count)
     }
 
-    fn udp_receive(
+    pub(in crate::kernel) fn udp_receive(
         &mut self,
-        id: ObjectId,
-        _most: usize,
+        slot: SocketSlot,
+
         flags: MessageFlags,
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
-        let may_wait = !flags.has(MSG_DONTWAIT) && !self.objects.get(id)?.is_nonblocking;
-        let (slot, _) = self.internet(id)?;
+        let may_wait = self.may_wait(slot, flags);
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_ERRQUEUE) {
             return socket.take_error(to).map(|payload| self.caller.scratch.extend(payload));
@@ -224,7 +225,7 @@ impl Kernel {
         };
         self.caller.scratch.extend(&queued.datagram.payload);
         to.from = socket.show(queued.datagram.from);
-        socket.annotate(queued, self.setup.node, to);
+        socket.annotate(queued, self.network.node, to);
         if !flags.has(MSG_PEEK) {
             socket.datagrams.charged -= queued.datagram.charge();
             socket.datagrams.received.pop_front();

@@ -57,9 +57,9 @@ impl Kernel {
         // Nothing notes when a timer expires or a signal arrives, so that being ready counts as an edge.
         let passive = |is_ready: bool| (when(is_ready, READABLE), object.edges + u64::from(is_ready));
         let (state, edges) = match &object.kind {
-            ObjectKind::Socket(socket) => (with_normal(self.socket_readiness(socket)), 0),
+            ObjectKind::Socket(socket) => (with_normal(self.network.socket_readiness(socket)), 0),
             ObjectKind::Pipe(end) => (with_normal(end.readiness()), 0),
-            ObjectKind::Unix(socket) => (with_normal(self.unix_readiness(id, socket)), 0),
+            ObjectKind::Unix(socket) => (with_normal(socket.readiness(id, &self.objects)), 0),
             ObjectKind::Netlink(socket) => (with_normal(socket.readiness()), 0),
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
             ObjectKind::Watcher(watcher) => (with_normal(when(watcher.has_events(), READABLE)), 0),

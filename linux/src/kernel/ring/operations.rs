@@ -140,7 +140,10 @@ impl Kernel {
             Op::IORING_OP_NOP => Ok((when(options != 0, entry.length) as i32).into()),
             Op::IORING_OP_CONNECT => {
                 let object = self.object_of(id, operation)?;
-                waiting_unless(false, self.connect_object(object, address, offset as u32))
+                waiting_unless(
+                    false,
+                    self.with_sockets(|call| call.connect_object(object, address, offset as u32)),
+                )
             }
             Op::IORING_OP_CLOSE if entry.slot != 0 => self.remove_file(id, entry.slot - 1),
             Op::IORING_OP_CLOSE if self.ring(self.caller.path_object_id(entry.fd)?).is_ok() => {
@@ -206,7 +209,9 @@ impl Kernel {
 
     fn ring_accept(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (entry, object) = (operation.entry, self.object_of(id, operation)?);
-        let result = self.accept_object(object, entry.address, entry.offset, entry.options as i32);
+        let result = self.with_sockets(|call| {
+            call.accept_object(object, entry.address, entry.offset, entry.options as i32)
+        });
         let fd = waiting_unless(entry.has_mode(IORING_ACCEPT_DONTWAIT), result)?;
         let flags =
             when(entry.has_mode(IORING_ACCEPT_MULTISHOT), IORING_CQE_F_MORE) | self.nonempty_flag(object)?;

@@ -30,7 +30,7 @@ impl Kernel {
     /// Returns `IORING_CQE_F_SOCK_NONEMPTY` if a stream or a listener has more to read.
     pub(super) fn nonempty_flag(&mut self, object: ObjectId) -> CallResult<u32> {
         Ok(when(
-            self.socket_options(object)?.kind == SOCK_STREAM && self.has_input(object),
+            self.sockets().socket_options(object)?.kind == SOCK_STREAM && self.has_input(object),
             IORING_CQE_F_SOCK_NONEMPTY,
         ))
     }
@@ -146,7 +146,7 @@ impl Kernel {
             self.caller.call.transferred += count;
             if count == 0
                 || self.caller.call.transferred >= wanted
-                || self.socket_options(object)?.kind != SOCK_STREAM
+                || self.sockets().socket_options(object)?.kind != SOCK_STREAM
             {
                 return Ok(RingOutcome::transfer(
                     std::mem::take(&mut self.caller.call.transferred) as i64,
@@ -165,10 +165,12 @@ impl Kernel {
         let flags = MessageFlags::decode(entry.options as usize)?;
         self.with_buffers(id, operation, entry.has_mode(IORING_RECV_MULTISHOT), |kernel, buffers| {
             let end = kernel.transfer_on_socket(object, buffers, flags, |kernel| match operation.opcode {
-                Op::IORING_OP_RECVMSG => {
-                    kernel.receive_message(object, entry.address, flags.without_waiting())
-                }
-                _ => kernel.try_receive(object, buffers, flags, &mut ReceivedMessage::default()),
+                Op::IORING_OP_RECVMSG => kernel.with_sockets(|call| {
+                    call.receive_message(object, entry.address, flags.without_waiting())
+                }),
+                _ => kernel.with_sockets(|call| {
+                    call.try_receive(object, buffers, flags, &mut ReceivedMessage::default())
+                }),
             })?;
             Ok(RingOutcome { flags: kernel.nonempty_flag(object)?, ..end })
         })
@@ -183,7 +185,7 @@ impl Kernel {
             (operation.entry, self.object_of(id, operation)?, self.buffers_of(id, operation)?);
         let flags = MessageFlags::decode(entry.options as usize | MSG_NOSIGNAL as usize)?;
         if matches!(operation.opcode, Op::IORING_OP_SEND_ZC | Op::IORING_OP_SENDMSG_ZC)
-            && self.socket_options(object)?.domain == AF_UNIX
+            && self.sockets().socket_options(object)?.domain == AF_UNIX
         {
             return Err(Errno(EOPNOTSUPP));
         }
@@ -194,9 +196,9 @@ impl Kernel {
         self.transfer_on_socket(object, buffers, flags, |kernel| match operation.opcode {
             // Control messages accompany only the first bytes.
             Op::IORING_OP_SENDMSG | Op::IORING_OP_SENDMSG_ZC if kernel.caller.call.transferred == 0 => {
-                kernel.send_message(object, entry.address, flags.without_waiting())
+                kernel.with_sockets(|call| call.send_message(object, entry.address, flags.without_waiting()))
             }
-            _ => kernel.try_send(object, &message),
+            _ => kernel.with_sockets(|call| call.try_send(object, &message)),
         })
     }
 }

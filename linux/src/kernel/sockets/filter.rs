@@ -4,11 +4,11 @@
 //! packet are modelled, and the first packet that another would have judged is refused.
 
 use super::{OptionValue, SocketOptions};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::ObjectId;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::sockets::SocketCall;
 use libc::*;
-use std::mem::offset_of;
 
 const RETURN_CONSTANT: u32 = BPF_RET | BPF_K;
 const LOAD_WORD: u32 = BPF_LD | BPF_W | BPF_ABS;
@@ -43,7 +43,7 @@ impl SocketOptions {
     }
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     /// Attaches a `sock_fprog`, which its first instruction classifies.
     pub(super) fn attach_filter(
         &mut self,
@@ -51,15 +51,14 @@ impl Kernel {
         name: i32,
         value: OptionValue<'_>,
     ) -> CallResult<()> {
-        let program = usize::from_ne_bytes(value.field(offset_of!(sock_fprog, filter))?);
-        if program == 0 || !(1..=BPF_MAXINSNS).contains(&u16::from_ne_bytes(value.field(0)?).into()) {
+        let program: sock_fprog = value.get()?;
+        if program.filter.is_null() || !(1..=BPF_MAXINSNS).contains(&program.len.into()) {
             return Err(Errno(EINVAL));
         }
-        let code = u16::from_ne_bytes(self.caller.get(program)?).into();
-        let (operand, options) =
-            (self.caller.get_u32(program + offset_of!(sock_filter, k))?, self.socket_options(id)?);
+        let sock_filter { code, k: operand, .. } = self.caller.get(program.filter as usize)?;
+        let options = self.socket_options(id)?;
         let is_arbitrary = ARBITRARY_INPUTS.iter().any(|input| operand as i32 == SKF_AD_OFF + input);
-        let effect = match (name, code, operand) {
+        let effect = match (name, code.into(), operand) {
             (SO_ATTACH_FILTER, RETURN_CONSTANT, WHOLE_PACKET..) => FilterEffect::Harmless,
             (SO_ATTACH_FILTER, RETURN_CONSTANT, 0) if options.protocol == IPPROTO_UDP => {
                 FilterEffect::DropsAll

@@ -1,10 +1,12 @@
 //! Sending and receiving: flags, headers of messages, control messages, and waiting.
 
-use super::{EncodedAddress, SocketOptions};
+use super::{EncodedAddress, SocketCall, SocketEffect, SocketOptions};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::flags;
 use crate::kernel::descriptors::{IoBuffers, ObjectId};
-use crate::kernel::{CallResult, Kernel};
+use crate::platform::sys_plain::bytes_of;
+
 use libc::*;
 use std::mem::offset_of;
 
@@ -77,18 +79,13 @@ impl ReceivedMessage {
         let (seconds, nanos) = (time / SECOND, time % SECOND);
         for (option, fraction) in [(SO_TIMESTAMP, nanos / 1_000), (SO_TIMESTAMPNS, nanos)] {
             if options.is_on(SOL_SOCKET, option) {
-                self.push_control(
-                    SOL_SOCKET,
-                    option,
-                    [seconds, fraction].map(i64::to_ne_bytes).as_flattened(),
-                );
+                self.push_control(SOL_SOCKET, option, bytes_of(&[seconds, fraction]));
             }
         }
         let flags = options.value(SOL_SOCKET, SO_TIMESTAMPING).unwrap_or(0);
         if flags & ON_RECEIPT == ON_RECEIPT && options.domain != AF_UNIX {
             // The other two times would come from hardware.
-            let times = [seconds, nanos, 0, 0, 0, 0].map(i64::to_ne_bytes);
-            self.push_control(SOL_SOCKET, SCM_TIMESTAMPING, times.as_flattened());
+            self.push_control(SOL_SOCKET, SCM_TIMESTAMPING, bytes_of(&[seconds, nanos, 0, 0, 0, 0]));
         }
     }
 
@@ -99,8 +96,8 @@ impl ReceivedMessage {
             self.flags |= MSG_CTRUNC;
         }
         if self.control.len() + CONTROL_HEADER <= self.control_capacity {
-            self.control.extend((CONTROL_HEADER + length).to_ne_bytes());
-            self.control.extend([level, kind].map(i32::to_ne_bytes).as_flattened());
+            let header = cmsghdr { cmsg_len: CONTROL_HEADER + length, cmsg_level: level, cmsg_type: kind };
+            self.control.extend(bytes_of(&header));
             self.control.extend(&data[..length]);
             let padded = self.control.len().next_multiple_of(align_of::<cmsghdr>());
             self.control.resize(padded.min(self.control_capacity), 0);
@@ -117,17 +114,17 @@ struct MessageLayout {
     control_length: usize,
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     /// Sends what the socket takes without waiting.
     #[inline]
     pub(in crate::kernel) fn try_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
-        let result = (self.operations(id)?.send)(self, id, message);
+        let result = self.handle(id)?.send(self, message);
         if matches!(result, Err(Errno(EPIPE)))
             && !message.flags.has(MSG_NOSIGNAL)
             && self.caller.call.transferred == 0
             && self.socket_options(id)?.kind == SOCK_STREAM
         {
-            self.raise_sigpipe();
+            self.effects.push(SocketEffect::RaiseSigpipe);
         }
         result
     }
@@ -141,10 +138,10 @@ impl Kernel {
         flags: MessageFlags,
         received: &mut ReceivedMessage,
     ) -> CallResult {
-        let operations = self.operations(id)?;
+        let socket = self.handle(id)?;
         let most = self.caller.length_of(buffers)?.saturating_sub(self.caller.call.transferred);
         self.caller.scratch.clear();
-        (operations.receive)(self, id, most, flags, received)?;
+        socket.receive(self, most, flags, received)?;
         self.socket_options(id)?.check_filters()?;
         let whole = self.caller.scratch.len();
         if whole > most {
@@ -283,10 +280,10 @@ impl Kernel {
     }
 
     fn get_message_header(&mut self, header: usize) -> CallResult<MessageLayout> {
-        let name = self.caller.get_word(header)?;
-        let name_length =
-            if name == 0 { 0 } else { self.caller.get_u32(header + offset_of!(msghdr, msg_namelen))? };
-        let count = self.caller.get_word(header + offset_of!(msghdr, msg_iovlen))?;
+        let header: msghdr = self.caller.get(header)?;
+        let name = header.msg_name as usize;
+        let name_length = if name == 0 { 0 } else { header.msg_namelen };
+        let count = header.msg_iovlen;
         if (name_length as i32) < 0 {
             return Err(Errno(EINVAL));
         }
@@ -296,9 +293,9 @@ impl Kernel {
         Ok(MessageLayout {
             name,
             name_length: name_length.min(size_of::<sockaddr_storage>() as u32),
-            buffers: IoBuffers::vector(self.caller.get_word(header + offset_of!(msghdr, msg_iov))?, count),
-            control: self.caller.get_word(header + offset_of!(msghdr, msg_control))?,
-            control_length: self.caller.get_word(header + offset_of!(msghdr, msg_controllen))?,
+            buffers: IoBuffers::vector(header.msg_iov as usize, count),
+            control: header.msg_control as usize,
+            control_length: header.msg_controllen,
         })
     }
 
@@ -308,13 +305,13 @@ impl Kernel {
         }
         let mut messages = Vec::new();
         while left >= CONTROL_HEADER {
-            let length = self.caller.get_word(at)?;
+            let cmsghdr { cmsg_len: length, cmsg_level: level, cmsg_type: kind } = self.caller.get(at)?;
             if !(CONTROL_HEADER..=left).contains(&length) {
                 return Err(Errno(EINVAL));
             }
             messages.push(ControlMessage {
-                level: self.caller.get_u32(at + offset_of!(cmsghdr, cmsg_level))? as i32,
-                kind: self.caller.get_u32(at + offset_of!(cmsghdr, cmsg_type))? as i32,
+                level,
+                kind,
                 data: self.caller.bytes(at + CONTROL_HEADER, length - CONTROL_HEADER)?.to_vec(),
             });
             let padded = length.next_multiple_of(align_of::<cmsghdr>());
@@ -355,9 +352,9 @@ impl Kernel {
             self.put_address(&received.from, name, header + offset_of!(msghdr, msg_namelen))?;
         }
         self.caller.put(control, &received.control)?;
-        self.caller
-            .put(header + offset_of!(msghdr, msg_controllen), &received.control.len().to_ne_bytes())?;
-        self.caller.put(header + offset_of!(msghdr, msg_flags), &received.flags.to_ne_bytes())?;
+        // Linux writes only these fields back.
+        self.caller.put_value(header + offset_of!(msghdr, msg_controllen), received.control.len())?;
+        self.caller.put_value(header + offset_of!(msghdr, msg_flags), received.flags)?;
         Ok(count)
     }
 
@@ -368,11 +365,11 @@ impl Kernel {
         count: u32,
         flags: MessageFlags,
     ) -> CallResult {
-        self.operations(id)?;
-        self.for_each_message(headers, count.min(UIO_MAXIOV as u32), |kernel, header, _| {
+        self.handle(id)?;
+        self.for_each_message(headers, count.min(UIO_MAXIOV as u32), |call, header, _| {
             let (sent, buffers) =
-                (kernel.send_message(id, header, flags)?, kernel.get_message_header(header)?.buffers);
-            Ok((sent, (sent as usize) < kernel.caller.length_of(buffers)?))
+                (call.send_message(id, header, flags)?, call.get_message_header(header)?.buffers);
+            Ok((sent, (sent as usize) < call.caller.length_of(buffers)?))
         })
     }
 
@@ -385,26 +382,24 @@ impl Kernel {
         timeout: usize,
     ) -> CallResult {
         let (now, allowed) = (self.caller.now(), self.caller.get_time(timeout)?);
-        self.operations(id)?;
+        self.handle(id)?;
         let end =
             allowed.map(|allowed| *self.caller.call.batch().end.get_or_insert(now.saturating_add(allowed)));
         // As on Linux, the timeout ends no wait. It is examined after each message.
         let left = end.map(|end| std::time::Duration::from_nanos(end.saturating_sub(now)));
-        let received = self.for_each_message(headers, count, |kernel, header, is_first| {
+        let received = self.for_each_message(headers, count, |call, header, is_first| {
             let flags = if flags.has(MSG_WAITFORONE) && !is_first { flags.without_waiting() } else { flags };
-            match kernel.receive_message(id, header, flags) {
+            match call.receive_message(id, header, flags) {
                 Err(Errno(error)) if error != EAGAIN && !is_first => {
-                    kernel.socket_options(id)?.error = Some(error);
+                    call.socket_options(id)?.error = Some(error);
                     Err(Errno(error))
                 }
                 result => Ok((result?, left.is_some_and(|left| left.is_zero()))),
             }
         })?;
         if let Some(left) = left {
-            self.caller.put(
-                timeout,
-                [left.as_secs(), left.subsec_nanos().into()].map(u64::to_ne_bytes).as_flattened(),
-            )?;
+            let left = timespec { tv_sec: left.as_secs() as i64, tv_nsec: left.subsec_nanos().into() };
+            self.caller.put_value(timeout, left)?;
         }
         Ok(received)
     }
@@ -427,7 +422,7 @@ impl Kernel {
                 Err(Errno(_)) if done > 0 => return Ok(done.into()),
                 result => result?,
             };
-            self.caller.put(header + offset_of!(mmsghdr, msg_len), &(length as u32).to_ne_bytes())?;
+            self.caller.put_value(header + offset_of!(mmsghdr, msg_len), length as u32)?;
             if is_last {
                 return Ok(i64::from(done) + 1);
             }

@@ -1,25 +1,29 @@
 //! The calls of sockets, as far as they are the same for every protocol.
 //!
-//! This layer copies addresses and messages, and does all waiting. A protocol provides [`SocketOperations`].
+//! This layer copies addresses and messages, and does all waiting. [`protocols`] leads to the rest.
 
+mod call;
 mod filter;
 mod messages;
 mod options;
+mod protocols;
 
+pub(super) use call::SocketCall;
 pub(super) use messages::{MessageFlags, OutgoingMessage, ReceivedMessage};
 pub(super) use options::{OptionValue, SocketOptions, decode_option};
 
 use super::CallStop::Errno;
 use super::arguments::{Address, CallArgument, Dependent, Fd, Length, Signed, Unsigned, choices, flags};
 use super::calls::calls;
-use super::descriptors::{IoBuffers, ObjectId, ObjectKind};
+use super::descriptors::{IoBuffers, ObjectId};
 use super::netlink::{NetlinkOption, NetlinkProtocol, RouteRequest};
 use super::network::{
     InternetProtocol, Ipv4Control, Ipv4Option, Ipv6Control, Ipv6Option, SocketControl, TcpOption, UdpOption,
 };
-use super::{CallResult, Kernel, pseudo};
+use super::{CallResult, pseudo};
 use crate::kernel::CallStop::Wait;
 use crate::kernel::{Awaited, CallPhase};
+use call::SocketEffect;
 use libc::*;
 use options::SocketOption;
 
@@ -44,65 +48,56 @@ flags! {
 }
 
 calls! { |kernel, _|
-    pseudo::RESOLVE(name: Address, to: Address) => kernel.resolve(name, to);
-    pseudo::HOST_NAME(address: Unsigned, to: Address) => kernel.host_name(address.into(), to);
+    pseudo::RESOLVE(name: Address, to: Address) =>
+        kernel.with_sockets(|call| call.resolve(name, to));
+    pseudo::HOST_NAME(address: Unsigned, to: Address) =>
+        kernel.with_sockets(|call| call.host_name(address.into(), to));
     pseudo::OWN_NODE() => Ok(kernel.setup.node.into());
     /// Netlink reports links, addresses and routes, which never change. Other domains fail as in a service with
     /// `RestrictAddressFamilies`.
     SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
         with [SocketDomain, SocketType, SocketFlags, InternetProtocol, NetlinkProtocol] =>
-        kernel.socket(domain, kind, protocol);
-    SYS_bind(fd: Fd, address: Address, length: Unsigned) => kernel.bind(kernel.caller.object_id(fd)?, address, length);
-    SYS_listen(fd: Fd, backlog: Unsigned) => kernel.listen(kernel.caller.object_id(fd)?, backlog);
-    SYS_accept(fd: Fd, address: Address, length: Address) => kernel.accept(fd, address, length, 0);
+        kernel.with_sockets(|call| call.socket(domain, kind, protocol));
+    SYS_bind(fd: Fd, address: Address, length: Unsigned) =>
+        kernel.with_sockets(|call| call.bind(call.caller.object_id(fd)?, address, length));
+    SYS_listen(fd: Fd, backlog: Unsigned) =>
+        kernel.with_sockets(|call| call.listen(call.caller.object_id(fd)?, backlog));
+    SYS_accept(fd: Fd, address: Address, length: Address) =>
+        kernel.with_sockets(|call| call.accept(fd, address, length, 0));
     SYS_accept4(fd: Fd, address: Address, length: Address, flags: SocketFlags) =>
-        kernel.accept(fd, address, length, flags.bits());
-    SYS_connect(fd: Fd, address: Address, length: Unsigned) => kernel.connect(fd, address, length);
-    SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] => kernel.shutdown_object(kernel.caller.object_id(fd)?, how);
-    SYS_getsockname(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, false);
-    SYS_getpeername(fd: Fd, to: Address, length: Address) => kernel.socket_name(fd, to, length, true);
+        kernel.with_sockets(|call| call.accept(fd, address, length, flags.bits()));
+    SYS_connect(fd: Fd, address: Address, length: Unsigned) =>
+        kernel.with_sockets(|call| call.connect(fd, address, length));
+    SYS_shutdown(fd: Fd, how: Dependent) with [ShutdownMode] =>
+        kernel.with_sockets(|call| call.shutdown_object(call.caller.object_id(fd)?, how));
+    SYS_getsockname(fd: Fd, to: Address, length: Address) =>
+        kernel.with_sockets(|call| call.socket_name(fd, to, length, false));
+    SYS_getpeername(fd: Fd, to: Address, length: Address) =>
+        kernel.with_sockets(|call| call.socket_name(fd, to, length, true));
     /// With `SO_TIMESTAMPING`, a send that would get a timestamp is refused. With a filter whose result depends on the packet,
     /// the receipt of one is. There are no security modules, no modules for `TCP_ULP`, and no address translation.
     SYS_setsockopt(fd: Fd, level: Dependent, name: Dependent, value: Address, length: Signed)
         with [SocketOption, TcpOption, UdpOption, Ipv4Option, Ipv6Option, NetlinkOption] =>
-        kernel.set_option(fd, level as i32, name as i32, value, length);
+        kernel.with_sockets(|call| call.set_option(fd, level as i32, name as i32, value, length));
     /// It has the options of `setsockopt`.
     SYS_getsockopt(fd: Fd, level: Dependent, name: Dependent, to: Address, length: Address) =>
-        kernel.get_option(fd, level as i32, name as i32, to, length);
+        kernel.with_sockets(|call| call.get_option(fd, level as i32, name as i32, to, length));
     SYS_sendto(fd: Fd, from: Address, count: Length, flags: MessageFlags, to: Address, length: Unsigned) =>
-        kernel.send_to(kernel.caller.object_id(fd)?, IoBuffers::One(from, count), flags, to, length);
+        kernel.with_sockets(|call| call.send_to(call.caller.object_id(fd)?, IoBuffers::One(from, count), flags, to, length));
     SYS_recvfrom(fd: Fd, to: Address, count: Length, flags: MessageFlags, from: Address, length: Address) =>
-        kernel.receive_from(kernel.caller.object_id(fd)?, IoBuffers::One(to, count), flags, from, length);
+        kernel.with_sockets(|call| call.receive_from(call.caller.object_id(fd)?, IoBuffers::One(to, count), flags, from, length));
     SYS_sendmsg(fd: Fd, header: Address, flags: MessageFlags) with [SocketControl, Ipv4Control, Ipv6Control, RouteRequest] =>
-        kernel.send_message(kernel.caller.object_id(fd)?, header, flags);
+        kernel.with_sockets(|call| call.send_message(call.caller.object_id(fd)?, header, flags));
     SYS_recvmsg(fd: Fd, header: Address, flags: MessageFlags) =>
-        kernel.receive_message(kernel.caller.object_id(fd)?, header, flags);
+        kernel.with_sockets(|call| call.receive_message(call.caller.object_id(fd)?, header, flags));
     SYS_sendmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags) =>
-        kernel.send_messages(kernel.caller.object_id(fd)?, headers, count, flags);
+        kernel.with_sockets(|call| call.send_messages(call.caller.object_id(fd)?, headers, count, flags));
     SYS_recvmmsg(fd: Fd, headers: Address, count: Unsigned, flags: MessageFlags, timeout: Address) =>
-        kernel.receive_messages(kernel.caller.object_id(fd)?, headers, count, flags, timeout);
+        kernel.with_sockets(|call| call.receive_messages(call.caller.object_id(fd)?, headers, count, flags, timeout));
 }
 
 /// The bytes of a `sockaddr`.
 pub(super) type EncodedAddress = Vec<u8>;
-
-/// What a protocol does for the calls. No operation waits: it fails with `EAGAIN`, and is attempted again.
-pub(super) struct SocketOperations {
-    pub(super) options: fn(&mut Kernel, ObjectId) -> CallResult<&mut SocketOptions>,
-    pub(super) bind: fn(&mut Kernel, ObjectId, address: &[u8]) -> CallResult<()>,
-    pub(super) listen: fn(&mut Kernel, ObjectId, backlog: usize) -> CallResult<()>,
-    /// Returns the new descriptor and the address of its peer.
-    pub(super) accept: fn(&mut Kernel, ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)>,
-    /// `EINPROGRESS` and `EALREADY` make a blocking call wait too.
-    pub(super) connect: fn(&mut Kernel, ObjectId, address: &[u8]) -> CallResult<()>,
-    pub(super) shutdown: fn(&mut Kernel, ObjectId, reading: bool, writing: bool) -> CallResult<()>,
-    pub(super) name: fn(&mut Kernel, ObjectId, of_peer: bool) -> CallResult<EncodedAddress>,
-    /// Takes bytes with [`Kernel::gather`], and returns their number.
-    pub(super) send: fn(&mut Kernel, ObjectId, &OutgoingMessage) -> CallResult,
-    /// Appends at most `most` bytes of a stream, or one whole datagram, to `scratch`.
-    pub(super) receive:
-        fn(&mut Kernel, ObjectId, most: usize, MessageFlags, &mut ReceivedMessage) -> CallResult<()>,
-}
 
 /// Splits the second argument of `socket` and `socketpair`.
 pub(super) fn decode_socket_type(word: usize) -> CallResult<(SocketType, SocketFlags)> {
@@ -110,22 +105,7 @@ pub(super) fn decode_socket_type(word: usize) -> CallResult<(SocketType, SocketF
     Ok((SocketType::decode(word & TYPE_MASK)?, flags))
 }
 
-impl Kernel {
-    #[inline]
-    fn operations(&mut self, id: ObjectId) -> CallResult<&'static SocketOperations> {
-        match &self.objects.get(id)?.kind {
-            ObjectKind::Socket(socket) => Ok(socket.operations()),
-            ObjectKind::Unix(_) => Ok(&super::unix::OPERATIONS),
-            ObjectKind::Netlink(_) => Ok(&super::netlink::OPERATIONS),
-            _ => Err(Errno(ENOTSOCK)),
-        }
-    }
-
-    #[inline]
-    pub(super) fn socket_options(&mut self, id: ObjectId) -> CallResult<&mut SocketOptions> {
-        (self.operations(id)?.options)(self, id)
-    }
-
+impl SocketCall<'_> {
     pub(super) fn socket(&mut self, domain: usize, kind: usize, protocol: usize) -> CallResult {
         let domain = SocketDomain::decode(domain)?;
         if domain == SocketDomain::AF_NETLINK {
@@ -159,16 +139,17 @@ impl Kernel {
     fn put_address(&mut self, address: &[u8], to: usize, length: usize) -> CallResult<()> {
         let room = usize::try_from(self.caller.get_u32(length)? as i32).or(Err(Errno(EINVAL)))?;
         self.caller.put(to, &address[..address.len().min(room)])?;
-        self.caller.put(length, &(address.len() as u32).to_ne_bytes())
+        self.caller.put_value(length, address.len() as u32)
     }
 
     fn bind(&mut self, id: ObjectId, address: usize, length: u32) -> CallResult {
-        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
-        (operations.bind)(self, id, &address).map(|()| 0)
+        let socket = self.handle(id)?;
+        let address = self.get_address(address, length)?;
+        socket.bind(self, &address).map(|()| 0)
     }
 
     fn listen(&mut self, id: ObjectId, backlog: u32) -> CallResult {
-        (self.operations(id)?.listen)(self, id, backlog.min(LONGEST_BACKLOG) as usize).map(|()| 0)
+        self.handle(id)?.listen(self, backlog.min(LONGEST_BACKLOG) as usize).map(|()| 0)
     }
 
     fn accept(&mut self, fd: i32, address: usize, length: usize, flags: i32) -> CallResult {
@@ -187,20 +168,22 @@ impl Kernel {
         length: usize,
         flags: i32,
     ) -> CallResult {
-        let (fd, peer) = (self.operations(id)?.accept)(self, id, flags)?;
+        let (fd, peer) = self.handle(id)?.accept(self, flags)?;
         self.socket_options(id)?.check_filters()?;
         if address != 0
             && let Err(error) = self.put_address(&peer, address, length)
         {
-            return self.close_descriptor(fd as i32).and(Err(error));
+            self.effects.push(SocketEffect::Close(fd as i32));
+            return Err(error);
         }
         Ok(fd)
     }
 
     fn connect(&mut self, fd: i32, address: usize, length: u32) -> CallResult {
         let id = self.caller.object_id(fd)?;
-        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
-        match (operations.connect)(self, id, &address) {
+        let socket = self.handle(id)?;
+        let address = self.get_address(address, length)?;
+        match socket.connect(self, &address) {
             Err(Errno(error @ (EAGAIN | EINPROGRESS | EALREADY))) => {
                 // A call that began the handshake reports that at its timeout.
                 if error == EINPROGRESS {
@@ -219,24 +202,25 @@ impl Kernel {
 
     /// Begins or continues to connect, and fails with `EAGAIN` until that has a result.
     pub(super) fn connect_object(&mut self, id: ObjectId, address: usize, length: u32) -> CallResult {
-        let (operations, address) = (self.operations(id)?, self.get_address(address, length)?);
-        match (operations.connect)(self, id, &address) {
+        let socket = self.handle(id)?;
+        let address = self.get_address(address, length)?;
+        match socket.connect(self, &address) {
             Err(Errno(EINPROGRESS | EALREADY)) => Err(Errno(EAGAIN)),
             result => result.map(|()| 0),
         }
     }
 
     pub(super) fn shutdown_object(&mut self, id: ObjectId, how: usize) -> CallResult {
-        let (operations, how) = (self.operations(id)?, ShutdownMode::decode(how)?);
+        let socket = self.handle(id)?;
+        let how = ShutdownMode::decode(how)?;
         self.objects.notify(Awaited::Object(id));
         self.objects.notify(Awaited::Backlog);
-        (operations.shutdown)(self, id, how != ShutdownMode::SHUT_WR, how != ShutdownMode::SHUT_RD)
-            .map(|()| 0)
+        socket.shutdown(self, how != ShutdownMode::SHUT_WR, how != ShutdownMode::SHUT_RD).map(|()| 0)
     }
 
     fn socket_name(&mut self, fd: i32, to: usize, length: usize, of_peer: bool) -> CallResult {
         let id = self.caller.object_id(fd)?;
-        let address = (self.operations(id)?.name)(self, id, of_peer)?;
+        let address = self.handle(id)?.name(self, of_peer)?;
         self.put_address(&address, to, length).map(|()| 0)
     }
 }

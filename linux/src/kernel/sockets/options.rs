@@ -6,7 +6,9 @@ use crate::kernel::descriptors::ObjectId;
 use crate::kernel::netlink::NetlinkOption;
 use crate::kernel::network::NetworkInterface;
 use crate::kernel::poll::{READABLE, WRITABLE};
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::sockets::SocketCall;
+use crate::kernel::{Awaited, CallResult, USER_ID};
+use crate::platform::sys_plain::{self, PlainData, bytes_of};
 use libc::*;
 
 /// The default of `net.core.rmem_default` and `wmem_default`.
@@ -53,21 +55,29 @@ pub(in crate::kernel) fn decode_option<T: CallArgument>(name: i32) -> CallResult
 pub(in crate::kernel) struct OptionValue<'a>(pub(in crate::kernel) &'a [u8]);
 
 impl<'a> OptionValue<'a> {
-    pub(in crate::kernel) fn field<const N: usize>(self, offset: usize) -> CallResult<[u8; N]> {
-        self.0.get(offset..).and_then(<[u8]>::first_chunk).copied().ok_or(Errno(EINVAL))
+    /// Returns the number or the structure with which it begins.
+    pub(in crate::kernel) fn get<T: PlainData>(self) -> CallResult<T> {
+        self.0.get(..size_of::<T>()).map(sys_plain::decode).ok_or(Errno(EINVAL))
     }
 
-    pub(in crate::kernel) fn int_at(self, offset: usize) -> CallResult<i32> {
-        self.field(offset).map(i32::from_ne_bytes)
+    /// Like [`Self::get`], with zeros for the bytes that are missing.
+    pub(in crate::kernel) fn padded<T: PlainData>(self) -> T {
+        let mut bytes = self.0.to_vec();
+        bytes.resize(size_of::<T>(), 0);
+        sys_plain::decode(&bytes)
+    }
+
+    pub(in crate::kernel) fn int(self) -> CallResult<i32> {
+        self.get()
     }
 
     pub(in crate::kernel) fn within(self, range: std::ops::RangeInclusive<i32>) -> CallResult<i32> {
-        Some(self.int_at(0)?).filter(|value| range.contains(value)).ok_or(Errno(EINVAL))
+        Some(self.int()?).filter(|value| range.contains(value)).ok_or(Errno(EINVAL))
     }
 
     /// Returns 1 for any `int` but 0.
     pub(in crate::kernel) fn switch(self) -> CallResult<i32> {
-        Ok((self.int_at(0)? != 0).into())
+        Ok((self.int()? != 0).into())
     }
 
     /// Returns the bytes before the first zero.
@@ -143,7 +153,7 @@ impl SocketOptions {
         let number = match option {
             O::SO_BINDTODEVICE if value.name().is_empty() => 0,
             O::SO_BINDTODEVICE => NetworkInterface::named(value.name()).ok_or(Errno(ENODEV))? as i32,
-            _ => value.int_at(0)?,
+            _ => value.int()?,
         };
         // Linux doubles a size, to allow for its own bookkeeping.
         let size = 2 * (number as u32).min(LARGEST_BUFFER) as usize;
@@ -191,7 +201,7 @@ impl SocketOptions {
             O::SO_RCVLOWAT => self.low_water = (number as u32).clamp(1, i32::MAX as u32) as usize,
             O::SO_PEEK_OFF => self.peek_offset = number.try_into().ok(),
             O::SO_LINGER => {
-                let seconds = value.int_at(4)?;
+                let seconds = value.get::<linger>()?.l_linger;
                 self.store(SOL_SOCKET, SO_LINGER, value.switch()?);
                 if number != 0 {
                     self.linger_time = seconds as u32;
@@ -219,7 +229,8 @@ impl SocketOptions {
 
 /// Decodes a `timeval`. Zero stands for no timeout, and a negative time for no wait.
 fn decode_timeout(value: OptionValue<'_>) -> CallResult<Option<u64>> {
-    match (i64::from_ne_bytes(value.field(0)?), u64::from_ne_bytes(value.field(8)?)) {
+    let time: timeval = value.get()?;
+    match (time.tv_sec, time.tv_usec as u64) {
         (_, 1_000_000..) => Err(Errno(EDOM)),
         (..0, _) => Ok(Some(0)),
         (0, 0) => Ok(None),
@@ -227,7 +238,7 @@ fn decode_timeout(value: OptionValue<'_>) -> CallResult<Option<u64>> {
     }
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     pub(super) fn set_option(
         &mut self,
         fd: i32,
@@ -258,7 +269,7 @@ impl Kernel {
         match (level, name) {
             (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => self.objects.wake(id, WRITABLE),
             (SOL_SOCKET, SO_RCVLOWAT) => self.objects.wake(id, READABLE),
-            _ => {}
+            _ => self.objects.notify(Awaited::Object(id)),
         }
         Ok(0)
     }
@@ -285,7 +296,7 @@ impl Kernel {
         };
         value.truncate(room);
         self.caller.put(to, &value)?;
-        self.caller.put(length, &(value.len() as u32).to_ne_bytes()).map(|()| 0)
+        self.caller.put_value(length, value.len() as u32).map(|()| 0)
     }
 
     fn socket_option(&mut self, id: ObjectId, option: SocketOption) -> CallResult<Vec<u8>> {
@@ -318,24 +329,25 @@ impl Kernel {
             O::SO_MEMINFO => {
                 let counters =
                     [0, options.receive_buffer as u32, 0, options.send_buffer as u32, 0, 0, 0, 0, 0];
-                return Ok(counters.map(u32::to_ne_bytes).concat());
+                return Ok(bytes_of(&counters).into());
             }
             O::SO_COOKIE => return Ok((id + 1).to_ne_bytes().into()),
             O::SO_LINGER => {
-                return Ok([stored.unwrap_or(0), options.linger_time as i32].map(i32::to_ne_bytes).concat());
+                let value = linger { l_onoff: stored.unwrap_or(0), l_linger: options.linger_time as i32 };
+                return Ok(bytes_of(&value).into());
             }
             O::SO_RCVTIMEO | O::SO_SNDTIMEO => {
                 let micros = options.timeouts[usize::from(option == O::SO_SNDTIMEO)].unwrap_or(0) / 1_000;
-                return Ok([micros / 1_000_000, micros % 1_000_000].map(u64::to_ne_bytes).concat());
+                let time = timeval { tv_sec: micros as i64 / 1_000_000, tv_usec: micros as i64 % 1_000_000 };
+                return Ok(bytes_of(&time).into());
             }
             O::SO_BINDTODEVICE => {
                 let device = options.value(SOL_SOCKET, SO_BINDTOIFINDEX).and_then(NetworkInterface::numbered);
                 return Ok(device.map_or(Vec::new(), |device| device.name().to_bytes_with_nul().into()));
             }
             O::SO_PEERCRED => {
-                let credentials =
-                    self.peer_process(id).map_or([0, -1, -1], |peer| [peer, USER_ID as i32, USER_ID as i32]);
-                return Ok(credentials.map(i32::to_ne_bytes).concat());
+                let (pid, user) = self.peer_process(id).map_or((0, u32::MAX), |peer| (peer, USER_ID));
+                return Ok(bytes_of(&ucred { pid, uid: user, gid: user }).into());
             }
             _ => stored.unwrap_or(0),
         };

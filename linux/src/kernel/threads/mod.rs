@@ -32,7 +32,7 @@ impl Kernel {
                 }
                 Some(thread) => self.run_thread(thread),
                 // Acknowledgements are sent last, because the program's data may carry them.
-                None if self.flush_connections() => {}
+                None if self.sockets().flush_connections() => {}
                 None => break,
             }
         }

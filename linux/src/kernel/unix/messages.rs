@@ -4,8 +4,9 @@ use super::{UnixSocket, encode_path};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::poll::{READABLE, WRITABLE};
-use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
+use crate::kernel::{Awaited, CallResult, USER_ID};
+use crate::platform::sys_plain::bytes_of;
 use libc::*;
 
 /// The default of `net.unix.max_dgram_qlen`. A queue accepts one datagram more.
@@ -61,6 +62,10 @@ impl UnixSocket {
         self.peer != Some(sender) && self.received.len() > LONGEST_QUEUE
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        !self.has_connections() && self.received.len() > LONGEST_QUEUE
+    }
+
     /// Returns the value of `FIONREAD`.
     pub(in crate::kernel) fn unread(&self) -> CallResult<usize> {
         let counted = self.received.iter().take(if self.has_connections() { usize::MAX } else { 1 });
@@ -92,7 +97,7 @@ impl UnixSocket {
     }
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     /// Returns a message without bytes that has what the control messages pass.
     fn decode_unix_control(&mut self, outgoing: &OutgoingMessage) -> CallResult<UnixMessage> {
         let mut message = UnixMessage::default();
@@ -120,7 +125,7 @@ impl Kernel {
         Ok(message)
     }
 
-    pub(super) fn send_unix(&mut self, id: ObjectId, outgoing: &OutgoingMessage) -> CallResult {
+    pub(in crate::kernel) fn send_unix(&mut self, id: ObjectId, outgoing: &OutgoingMessage) -> CallResult {
         let message = self.decode_unix_control(outgoing)?;
         match (self.unix(id)?.options.kind, outgoing.flags.has(MSG_OOB)) {
             (SOCK_STREAM, true) => Err(Refused("`MSG_OOB` on a Unix socket")),
@@ -221,12 +226,15 @@ impl Kernel {
             sender.charged -= cost(message.bytes.len(), sender.options.kind);
             if sender.has_room() {
                 self.objects.wake(message.sender, WRITABLE);
+            } else {
+                // A `send` needs less room than `poll` reports.
+                self.objects.notify(Awaited::Object(message.sender));
             }
         }
-        message.rights.iter().for_each(|id| self.release(*id));
+        message.rights.iter().for_each(|id| self.release_later(*id));
     }
 
-    pub(super) fn receive_unix(
+    pub(in crate::kernel) fn receive_unix(
         &mut self,
         id: ObjectId,
         most: usize,
@@ -248,10 +256,13 @@ impl Kernel {
             return if is_at_end { Ok(()) } else { Err(Errno(EAGAIN)) };
         };
         describe_message(socket, &socket.received[start.0], to);
+        if !only_peeks {
+            self.notify_senders(id);
+        }
         let rights = self.copy_messages(id, start, most, only_peeks)?;
         if !rights.is_empty() {
             self.install_rights(&rights, flags.has(MSG_CMSG_CLOEXEC), to);
-            rights.into_iter().for_each(|id| self.release(id));
+            rights.into_iter().for_each(|id| self.release_later(id));
         }
         Ok(())
     }
@@ -309,8 +320,8 @@ impl Kernel {
     /// Gives descriptors to as many objects as the control buffer and the limit of descriptors allow.
     fn install_rights(&mut self, rights: &[ObjectId], closes_on_exec: bool, to: &mut ReceivedMessage) {
         let fitting = rights.iter().take(to.control_room() / size_of::<i32>());
-        let installed = fitting
-            .map_while(|id| self.objects.add_descriptor(&mut self.caller, *id, 0, closes_on_exec).ok());
+        let installed =
+            fitting.map_while(|id| self.objects.add_descriptor(self.caller, *id, 0, closes_on_exec).ok());
         let descriptors: Vec<_> = installed.map(|fd| (fd as i32).to_ne_bytes()).collect();
         if !descriptors.is_empty() {
             to.push_control(SOL_SOCKET, SCM_RIGHTS, descriptors.as_flattened());
@@ -332,6 +343,6 @@ fn describe_message(socket: &UnixSocket, message: &UnixMessage, to: &mut Receive
     }
     if socket.passes_credentials() {
         let credentials = message.credentials();
-        to.push_control(SOL_SOCKET, SCM_CREDENTIALS, credentials.map(u32::to_ne_bytes).as_flattened());
+        to.push_control(SOL_SOCKET, SCM_CREDENTIALS, bytes_of(&credentials));
     }
 }

@@ -5,42 +5,38 @@
 
 mod messages;
 
+use super::CallResult;
 use super::CallStop::Errno;
 use super::arguments::{Address, Dependent};
 use super::calls::calls;
-use super::descriptors::{ObjectId, ObjectKind};
+use super::descriptors::{ObjectId, ObjectKind, ObjectTable};
 use super::files::InodeId;
 use super::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
-use super::sockets::{EncodedAddress, SocketOperations, SocketOptions, SocketType, decode_socket_type};
-use super::{CallResult, Kernel};
+use super::sockets::{EncodedAddress, SocketCall, SocketOptions, SocketType, decode_socket_type};
 use crate::kernel::Awaited;
 use libc::*;
 use messages::UnixMessage;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 const FAMILY: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
 
 calls! { |kernel, _|
     /// Unix sockets pass descriptors and credentials. Out-of-band data is refused.
     SYS_socketpair(domain: Dependent, kind: Dependent, protocol: Dependent, to: Address) with [SocketType] =>
-        kernel.socket_pair(domain as i32, kind, protocol, to);
+        kernel.with_sockets(|call| call.socket_pair(domain as i32, kind, protocol, to));
 }
 
-pub(super) const OPERATIONS: SocketOperations = SocketOperations {
-    options: |kernel, id| Ok(&mut kernel.unix(id)?.options),
-    bind: Kernel::bind_unix,
-    listen: Kernel::listen_unix,
-    accept: Kernel::accept_unix,
-    connect: Kernel::connect_unix,
-    shutdown: Kernel::shutdown_unix,
-    name: Kernel::unix_address,
-    send: Kernel::send_unix,
-    receive: Kernel::receive_unix,
-};
+/// How the Unix sockets of a node find each other.
+#[derive(Default)]
+pub(super) struct UnixDirectory {
+    names: BTreeMap<UnixName, ObjectId>,
+    /// The open sockets of type `SOCK_DGRAM`.
+    datagram: Vec<ObjectId>,
+}
 
 /// What leads to a bound socket.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum UnixName {
+enum UnixName {
     File(InodeId),
     /// A type of socket and a name. Each type has its own abstract names.
     Abstract(i32, Vec<u8>),
@@ -55,7 +51,7 @@ struct PeerIdentity {
 }
 
 pub(super) struct UnixSocket {
-    options: SocketOptions,
+    pub(super) options: SocketOptions,
     /// The `sun_path` that it reports, which is empty until it is bound.
     path: Vec<u8>,
     name: Option<UnixName>,
@@ -105,6 +101,25 @@ impl UnixSocket {
         !self.options.is_listening && 4 * self.charged < self.options.send_buffer
     }
 
+    fn open_peer<'a>(&self, objects: &'a ObjectTable) -> Option<&'a UnixSocket> {
+        match &objects.peek(self.peer?)?.kind {
+            ObjectKind::Unix(peer) => Some(peer),
+            _ => None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn readiness(&self, id: ObjectId, objects: &ObjectTable) -> u32 {
+        let is_unconnected = self.has_connections() && self.peer.is_none() && !self.options.is_listening;
+        let is_held_back =
+            !self.has_connections() && self.open_peer(objects).is_some_and(|peer| peer.is_full_for(id));
+        when(!self.received.is_empty() || !self.pending.is_empty(), READABLE)
+            | when(self.is_read_shut, READABLE | READ_ENDED)
+            | when(self.has_room() && !is_held_back, WRITABLE | EPOLLWRBAND as u32)
+            | when(is_unconnected || (self.is_read_shut && self.is_write_shut), HUNG_UP)
+            | when(self.options.error.is_some(), FAILED)
+    }
+
     pub(super) fn describe(&self) -> String {
         let shown = |path: &[u8]| String::from_utf8_lossy(path).trim_end_matches('\0').replace('\0', "@");
         match (&self.path[..], &self.remote.path[..]) {
@@ -136,18 +151,11 @@ fn encode_path(path: &[u8]) -> EncodedAddress {
     [&FAMILY, path].concat()
 }
 
-impl Kernel {
+impl SocketCall<'_> {
     fn unix(&mut self, id: ObjectId) -> CallResult<&mut UnixSocket> {
         match &mut self.objects.get(id)?.kind {
             ObjectKind::Unix(socket) => Ok(socket),
             _ => Err(Errno(ENOTSOCK)),
-        }
-    }
-
-    fn unix_peer(&self, socket: &UnixSocket) -> Option<&UnixSocket> {
-        match &self.objects.peek(socket.peer?)?.kind {
-            ObjectKind::Unix(peer) => Some(peer),
-            _ => None,
         }
     }
 
@@ -157,11 +165,14 @@ impl Kernel {
     }
 
     pub(super) fn unix_socket(&mut self, kind: SocketType, protocol: usize, flags: i32) -> CallResult {
-        self.objects.open(
-            &mut self.caller,
-            ObjectKind::Unix(UnixSocket::new(check_type(kind, protocol)?, None)),
-            flags,
-        )
+        self.open_unix(UnixSocket::new(check_type(kind, protocol)?, None), flags)
+    }
+
+    fn open_unix(&mut self, socket: Box<UnixSocket>, flags: i32) -> CallResult {
+        let datagram = (!socket.has_connections()).then_some(self.objects.next_id());
+        let fd = self.objects.open(self.caller, ObjectKind::Unix(socket), flags)?;
+        self.objects.unix_sockets.datagram.extend(datagram);
+        Ok(fd)
     }
 
     fn socket_pair(&mut self, domain: i32, kind: usize, protocol: usize, to: usize) -> CallResult {
@@ -175,29 +186,26 @@ impl Kernel {
         for peer in [self.objects.next_id() + 1, self.objects.next_id()] {
             let mut end = UnixSocket::new(kind, Some(peer));
             end.remote.process = Some(self.caller.process.id());
-            self.objects.open(&mut self.caller, ObjectKind::Unix(end), flags.bits())?;
+            self.open_unix(end, flags.bits())?;
         }
         Ok(0)
     }
 
-    fn bind_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+    pub(super) fn bind_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         if address == FAMILY {
             return self.autobind(id);
         }
         let (path, socket) = (decode_path(address)?, self.unix(id)?);
         let (kind, is_bound) = (socket.options.kind, !socket.path.is_empty());
         let (name, path) = match path {
-            [1..=u8::MAX, ..] if is_bound && self.with_files(|call| call.find_socket_file(path)).is_ok() => {
+            [1..=u8::MAX, ..] if is_bound && self.socket_file(path, None)?.is_ok() => {
                 return Err(Errno(EADDRINUSE));
             }
             _ if is_bound => return Err(Errno(EINVAL)),
             [0, ..] => (UnixName::Abstract(kind, path.to_vec()), path.to_vec()),
-            _ => (
-                UnixName::File(self.with_files(|call| call.create_socket_file(id, path))?),
-                [path, &[0]].concat(),
-            ),
+            _ => (UnixName::File(self.socket_file(path, Some(id))??), [path, &[0]].concat()),
         };
-        if *self.objects.unix_names.entry(name.clone()).or_insert(id) != id {
+        if *self.objects.unix_sockets.names.entry(name.clone()).or_insert(id) != id {
             return Err(Errno(EADDRINUSE));
         }
         let socket = self.unix(id)?;
@@ -220,16 +228,16 @@ impl Kernel {
         let kind = self.unix(from)?.options.kind;
         let name = match decode_path(address)? {
             name @ [0, ..] => UnixName::Abstract(kind, name.to_vec()),
-            path => UnixName::File(self.with_files(|call| call.find_socket_file(path))?),
+            path => UnixName::File(self.socket_file(path, None)??),
         };
         if self.unix(from)?.passes_credentials() {
             self.autobind(from)?;
         }
-        let found = *self.objects.unix_names.get(&name).ok_or(Errno(ECONNREFUSED))?;
+        let found = *self.objects.unix_sockets.names.get(&name).ok_or(Errno(ECONNREFUSED))?;
         if self.unix(found)?.options.kind == kind { Ok(found) } else { Err(Errno(EPROTOTYPE)) }
     }
 
-    fn listen_unix(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
+    pub(super) fn listen_unix(&mut self, id: ObjectId, backlog: usize) -> CallResult<()> {
         let socket = self.unix(id)?;
         if !socket.has_connections() {
             return Err(Errno(EOPNOTSUPP));
@@ -243,7 +251,7 @@ impl Kernel {
         Ok(())
     }
 
-    fn connect_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
+    pub(super) fn connect_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         if !self.unix(id)?.has_connections() {
             return self.connect_unix_datagrams(id, address);
         }
@@ -267,7 +275,7 @@ impl Kernel {
         (socket.peer, socket.remote.path, end.remote.path) =
             (Some(second), end.path.clone(), socket.path.clone());
         socket.remote.process = server;
-        self.objects.create(&self.caller, ObjectKind::Unix(end), 0);
+        self.objects.create(self.caller, ObjectKind::Unix(end), 0);
         self.objects.retain(second);
         self.unix(found)?.pending.push_back(second);
         self.objects.wake(found, READABLE);
@@ -289,6 +297,8 @@ impl Kernel {
 
     /// Changes the peer of a datagram socket, and discards what it has received from the former one.
     fn change_peer(&mut self, id: ObjectId, peer: Option<ObjectId>) -> CallResult<()> {
+        self.objects.notify(Awaited::Object(id));
+        self.notify_senders(id);
         let socket = self.unix(id)?;
         let former = std::mem::replace(&mut socket.peer, peer);
         if let Some(former) = former.filter(|_| former != peer && !socket.received.is_empty()) {
@@ -301,7 +311,7 @@ impl Kernel {
         Ok(())
     }
 
-    fn accept_unix(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
+    pub(super) fn accept_unix(&mut self, id: ObjectId, flags: i32) -> CallResult<(i64, EncodedAddress)> {
         self.caller.check_free_descriptor()?;
         let is_nonblocking = self.objects.get(id)?.is_nonblocking;
         let listener = self.unix(id)?;
@@ -314,19 +324,35 @@ impl Kernel {
             None => return Err(Errno(EINVAL)),
         };
         self.objects.get(end)?.is_nonblocking = flags & SOCK_NONBLOCK != 0;
-        let fd = self.objects.add_descriptor(&mut self.caller, end, 0, flags & SOCK_CLOEXEC != 0)?;
-        self.release(end);
+        let fd = self.objects.add_descriptor(self.caller, end, 0, flags & SOCK_CLOEXEC != 0)?;
+        self.release_later(end);
         self.objects.notify(Awaited::Backlog);
         Ok((fd, self.unix_address(end, true)?))
     }
 
-    fn shutdown_unix(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
+    pub(super) fn shutdown_unix(&mut self, id: ObjectId, reading: bool, writing: bool) -> CallResult<()> {
         let socket = self.unix(id)?;
         if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
             self.shut_end(peer, writing, reading);
         }
         self.shut_end(id, reading, writing);
+        self.notify_senders(id);
         Ok(())
+    }
+
+    /// Lets the calls that a full queue of datagrams holds back be attempted again, before that socket changes.
+    #[inline]
+    fn notify_senders(&mut self, id: ObjectId) {
+        if self.unix(id).is_ok_and(|socket| socket.is_full()) {
+            self.notify_datagram_sockets();
+        }
+    }
+
+    /// Notifies all Unix sockets of datagrams, because one that only polls is not known to its peer.
+    fn notify_datagram_sockets(&mut self) {
+        for index in 0..self.objects.unix_sockets.datagram.len() {
+            self.objects.notify(Awaited::Object(self.objects.unix_sockets.datagram[index]));
+        }
     }
 
     fn shut_end(&mut self, id: ObjectId, reading: bool, writing: bool) {
@@ -337,7 +363,7 @@ impl Kernel {
         }
     }
 
-    fn unix_address(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
+    pub(super) fn unix_address(&mut self, id: ObjectId, of_peer: bool) -> CallResult<EncodedAddress> {
         let named = if of_peer { self.unix(id)?.peer.ok_or(Errno(ENOTCONN))? } else { id };
         match self.unix(named) {
             Ok(socket) => Ok(encode_path(&socket.path)),
@@ -345,12 +371,18 @@ impl Kernel {
         }
     }
 
-    pub(super) fn close_unix(&mut self, socket: UnixSocket) {
+    pub(super) fn close_unix(&mut self, id: ObjectId, socket: UnixSocket) {
         if socket.options.is_listening {
             self.objects.notify(Awaited::Backlog);
         }
+        if socket.is_full() {
+            self.notify_datagram_sockets();
+        }
+        if !socket.has_connections() {
+            self.objects.unix_sockets.datagram.retain(|other| *other != id);
+        }
         if let Some(name) = &socket.name {
-            self.objects.unix_names.remove(name);
+            self.objects.unix_sockets.names.remove(name);
         }
         if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
             if !socket.received.is_empty() {
@@ -362,7 +394,7 @@ impl Kernel {
             if let Ok(&mut UnixSocket { peer: Some(client), .. }) = self.unix(end) {
                 self.reset_unix(client);
             }
-            self.release(end);
+            self.release_later(end);
         }
         socket.received.into_iter().for_each(|message| self.free_message(message));
         socket.blocked_senders.into_iter().for_each(|sender| self.objects.wake(sender, WRITABLE));
@@ -372,18 +404,5 @@ impl Kernel {
         if let Ok(socket) = self.unix(id) {
             socket.options.error = Some(ECONNRESET);
         }
-    }
-
-    #[inline]
-    pub(super) fn unix_readiness(&self, id: ObjectId, socket: &UnixSocket) -> u32 {
-        let is_unconnected =
-            socket.has_connections() && socket.peer.is_none() && !socket.options.is_listening;
-        let is_held_back =
-            !socket.has_connections() && self.unix_peer(socket).is_some_and(|peer| peer.is_full_for(id));
-        when(!socket.received.is_empty() || !socket.pending.is_empty(), READABLE)
-            | when(socket.is_read_shut, READABLE | READ_ENDED)
-            | when(socket.has_room() && !is_held_back, WRITABLE | EPOLLWRBAND as u32)
-            | when(is_unconnected || (socket.is_read_shut && socket.is_write_shut), HUNG_UP)
-            | when(socket.options.error.is_some(), FAILED)
     }
 }

@@ -46,7 +46,7 @@ impl Kernel {
         while self.objects.wakeups.needs_round() {
             self.poll_silent_sources();
             self.objects.wakeups.begin_round();
-            self.deliver_loopback();
+            self.sockets().deliver_loopback();
             if !self.objects.owners.is_empty() {
                 self.notify_owners();
             }
