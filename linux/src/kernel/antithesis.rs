@@ -1,7 +1,7 @@
 //! Assertions of the crate `antithesis_sdk`. Outside of Antithesis it writes them as lines of JSON, to the file that
 //! the variable `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
-use crate::kernel::diagnosis::place::portable;
+use crate::platform::portable;
 use serde::Deserialize;
 
 #[derive(Deserialize)]

@@ -3,7 +3,7 @@
 use super::descriptors::ObjectId;
 use super::processes::NodeProcess;
 use super::{Awaited, CallResult, CallState, CallStop};
-use crate::platform::function::sys_thread::ClockPage;
+use crate::platform::ClockPage;
 use crate::platform::sys_plain::{self, PlainData, Unpadded};
 use crate::platform::sys_space::AddressSpace;
 
@@ -74,12 +74,12 @@ impl Caller {
     /// Lends memory of the program for writing.
     #[inline(always)]
     pub(super) fn writable(&mut self, address: usize, length: usize) -> CallResult<&mut [u8]> {
-        self.process.space.writable(address, length)
+        Ok(self.process.space.writable(address, length)?)
     }
 
     /// Reads a string, without its terminator.
     pub(super) fn string(&mut self, address: usize) -> CallResult<Vec<u8>> {
-        self.process.space.string(address)
+        Ok(self.process.space.string(address)?)
     }
 
     /// Reads a number, an array or a whole structure.

@@ -39,20 +39,17 @@ mod time;
 mod unix;
 mod waits;
 
-pub(crate) use calls::{call_name, pseudo};
+pub(crate) use calls::call_name;
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
-pub(crate) use memory::MappingTable;
 pub(crate) use network::{
     NetworkInterface, NetworkSettings, PortDirectory, describe, encode_address, node_address,
 };
 pub(crate) use readiness::{ReadySign, RunReadiness};
 pub(crate) use settings::{ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules};
-pub(crate) use signals::{INTERRUPTED, RESTART, SignalFrame};
 pub(crate) use supervisor::ProgramEvent;
-pub(crate) use time::{is_in_page, read_clock};
 
-use crate::platform::sys_space::AddressSpace;
+use crate::platform::{AddressSpace, BadAddress, PlatformError, SystemCall, pseudo};
 use caller::Caller;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, Input, Instant, Now, Outbox, TimerId};
@@ -65,23 +62,6 @@ pub(crate) const PROCESS_ID: i64 = 1_000;
 pub(crate) const USER_ID: u32 = 1_000;
 /// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.
 const CALLS_PER_TURN: i32 = 4_000;
-
-/// A system call of Linux on x86-64, or one of [`pseudo`].
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SystemCall {
-    pub(crate) number: i64,
-    pub(crate) arguments: [usize; 6],
-    pub(crate) may_be_preempted: bool,
-}
-
-impl SystemCall {
-    #[inline(always)]
-    pub(crate) fn new(number: i64, given: &[usize]) -> Self {
-        let mut arguments = [0; 6];
-        arguments[..given.len()].copy_from_slice(given);
-        SystemCall { number, arguments, may_be_preempted: true }
-    }
-}
 
 /// Why a call returns no value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +76,22 @@ pub(crate) enum CallStop {
     Unmodelled(&'static arguments::Vocabulary, u32),
     /// The thread or its process has ended, or the call has set the state of the thread itself.
     Ended,
+}
+
+impl From<BadAddress> for CallStop {
+    #[inline]
+    fn from(_: BadAddress) -> Self {
+        CallStop::Errno(libc::EFAULT)
+    }
+}
+
+impl From<PlatformError> for CallStop {
+    fn from(error: PlatformError) -> Self {
+        match error {
+            PlatformError::Errno(number) => CallStop::Errno(number),
+            PlatformError::Unsupported(what) => CallStop::Refused(what),
+        }
+    }
 }
 
 pub(crate) type CallResult<T = i64> = Result<T, CallStop>;
@@ -161,7 +157,7 @@ pub(crate) struct Kernel {
 impl Kernel {
     pub(crate) fn new(setup: NodeSetup, cluster: Rc<ClusterState>) -> Self {
         Kernel {
-            caller: Caller::new(AddressSpace::new(setup.node)),
+            caller: Caller::new(AddressSpace::new(setup.node, cluster.names.len())),
             objects: descriptors::ObjectTable::default(),
             files: files::NodeFiles::default(),
             network: network::NetworkStack::new(setup.node, cluster.network),

@@ -1,10 +1,11 @@
 //! The real mappings behind those of programs. The model chooses every address, and the real kernel provides the pages.
 #![expect(unsafe_code, reason = "memory is mapped by address")]
 
-use crate::kernel::{CallResult, CallStop};
+pub(crate) use crate::platform::addresses::{LOW, MAPPED};
 use crate::platform::executable::sys_process::{RealProcess, go_home};
 use crate::platform::executable::sys_shared::MEMORY_FILE_NAME;
 use crate::platform::function::sys_thread::raw_call;
+use crate::platform::{PlatformError, PlatformResult};
 use libc::*;
 use std::cell::{Cell, OnceCell};
 use std::fs::File;
@@ -13,20 +14,27 @@ use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// The addresses that the nodes of a cluster divide among their mappings. Linux loads executables above them.
-pub(crate) const MAPPED: Range<usize> = 0x4000_0000_0000..0x5500_0000_0000;
-/// An executable has all of [`MAPPED`], and these addresses for its own code, its break and what it requests by address.
-pub(crate) const LOW: Range<usize> = 0x1_0000..0x100_0000_0000;
 const RESERVATION: i32 = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
 /// Makes a real call whose first two arguments are the start and the length of a range.
 ///
 /// # Safety
 /// The caller must own all memory that the call changes.
-unsafe fn on_range(number: i64, range: &Range<usize>, [c, d, e, f]: [usize; 4]) -> CallResult<()> {
+unsafe fn on_range(number: i64, range: &Range<usize>, [c, d, e, f]: [usize; 4]) -> PlatformResult<()> {
     // SAFETY: this is the caller's promise.
     let result = unsafe { raw_call(number, [range.start, range.len(), c, d, e, f]) };
-    if result < 0 { Err(CallStop::Errno(-result as i32)) } else { Ok(()) }
+    if result < 0 { Err(PlatformError::Errno(-result as i32)) } else { Ok(()) }
+}
+
+/// Maps zeroed memory, in place of what was there unless `flags` forbid that.
+///
+/// # Safety
+/// The caller must own the range.
+pub(crate) unsafe fn map(range: Range<usize>, protection: i32, flags: i32) -> std::io::Result<()> {
+    let flags = flags | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
+    // SAFETY: the caller owns the range.
+    let start = unsafe { mmap(range.start as *mut c_void, range.len(), protection, flags, -1, 0) };
+    if start as usize == range.start { Ok(()) } else { Err(std::io::Error::last_os_error()) }
 }
 
 /// Whether the process has mapped all of a range.
@@ -56,14 +64,14 @@ impl MappingArea {
         range: Range<usize>,
         heap: Range<usize>,
         is_at_home: bool,
-    ) -> CallResult<Self> {
+    ) -> PlatformResult<Self> {
         // SAFETY: the mapping replaces nothing.
         unsafe { on_range(SYS_mmap, &range, [0, (RESERVATION | MAP_FIXED_NOREPLACE) as usize, 0, 0])? };
         Ok(MappingArea { range, heap, has_protected_heap: false, low: 0..0, is_at_home })
     }
 
     /// Empties the addresses of an executable in its process.
-    pub(crate) fn of_executable(process: &RealProcess) -> CallResult<Self> {
+    pub(crate) fn of_executable(process: &RealProcess) -> PlatformResult<Self> {
         process.enter();
         let mut area =
             MappingArea { range: MAPPED, heap: 0..0, has_protected_heap: false, low: LOW, is_at_home: false };
@@ -98,7 +106,7 @@ impl MappingArea {
         self.heap.start <= range.start && range.end <= self.heap.end
     }
 
-    fn call(&mut self, number: i64, range: &Range<usize>, arguments: [usize; 4]) -> CallResult<()> {
+    fn call(&mut self, number: i64, range: &Range<usize>, arguments: [usize; 4]) -> PlatformResult<()> {
         assert!(self.contains(range) || self.is_heap(range), "the memory belongs to the program");
         // SAFETY: the range belongs to the program, and the simulator keeps no reference to it between calls.
         unsafe { on_range(number, range, arguments) }
@@ -111,29 +119,29 @@ impl MappingArea {
         protection: i32,
         is_shared: bool,
         file: Option<(&SharedPages, u64)>,
-    ) -> CallResult<()> {
+    ) -> PlatformResult<()> {
         let (source, fd, offset) =
             file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file().as_raw_fd(), offset));
         let flags = source | MAP_FIXED | MAP_NORESERVE | if is_shared { MAP_SHARED } else { MAP_PRIVATE };
         self.call(SYS_mmap, range, [protection as usize, flags as usize, fd as usize, offset as usize])
     }
 
-    pub(crate) fn unmap(&mut self, range: &Range<usize>) -> CallResult<()> {
+    pub(crate) fn unmap(&mut self, range: &Range<usize>) -> PlatformResult<()> {
         if range.is_empty() { Ok(()) } else { self.map(range, PROT_NONE, false, None) }
     }
 
-    pub(crate) fn protect(&mut self, range: &Range<usize>, protection: i32) -> CallResult<()> {
+    pub(crate) fn protect(&mut self, range: &Range<usize>, protection: i32) -> PlatformResult<()> {
         self.has_protected_heap |= self.is_heap(range);
         self.call(SYS_mprotect, range, [protection as usize, 0, 0, 0])
     }
 
     /// Carries out `MADV_DONTNEED` or `MADV_REMOVE`.
-    pub(crate) fn discard(&mut self, range: &Range<usize>, advice: i32) -> CallResult<()> {
+    pub(crate) fn discard(&mut self, range: &Range<usize>, advice: i32) -> PlatformResult<()> {
         self.call(SYS_madvise, range, [advice as usize, 0, 0, 0])
     }
 
     /// Extends a mapping where it is, or moves it to a range that does not overlap it.
-    pub(crate) fn remap(&mut self, from: &Range<usize>, to: &Range<usize>) -> CallResult<()> {
+    pub(crate) fn remap(&mut self, from: &Range<usize>, to: &Range<usize>) -> PlatformResult<()> {
         assert!(self.contains(to), "the memory belongs to the program");
         if from.start != to.start {
             self.call(SYS_mremap, from, [to.len(), (MREMAP_MAYMOVE | MREMAP_FIXED) as usize, to.start, 0])?;

@@ -3,12 +3,12 @@
 #[cfg(test)]
 mod manual;
 mod names;
-pub(crate) mod pseudo;
 
 pub(crate) use names::call_name;
 
 use super::arguments::Vocabulary;
 use super::{CallResult, CallStop, Kernel, SystemCall};
+use crate::platform::pseudo;
 
 /// All tables, under the headings that they have in the manual.
 const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[

@@ -266,7 +266,7 @@ impl ObjectTable {
     pub(super) fn hold(&mut self, caller: &mut Caller, fd: Option<i32>, id: ObjectId) {
         if caller.call.held.is_none() {
             caller.call.held = Some((fd, id));
-            if caller.process.space.image.is_some() {
+            if caller.process.space.has_own_runtime() {
                 caller.process.descriptors.held.push(id);
             }
             self.retain(id);

@@ -47,7 +47,6 @@ impl Kernel {
         let region = self
             .caller
             .process
-            .space
             .mappings
             .region_at(address)
             .filter(|region| region.protection & PROT_EXEC != 0)?;
@@ -58,14 +57,15 @@ impl Kernel {
 
     /// Whether a thread is loading libraries. Those calls would fill the report of every script.
     pub(super) fn is_in_loader(&mut self, thread: usize) -> bool {
-        let instruction = self.runs_image().then(|| self.caller.process.space.context(thread)[REG_RIP]);
-        instruction.is_some_and(|address| self.caller.process.space.mappings.loader.contains(&address))
+        let instruction =
+            self.runs_image().then(|| self.caller.process.space.executable().context(thread)[REG_RIP]);
+        instruction.is_some_and(|address| self.caller.process.mappings.loader.contains(&address))
     }
 
     /// Returns where a thread stands and, if that is in libc, the first address on its stack that follows a call elsewhere.
     pub(super) fn code_places(&mut self, thread: usize) -> Vec<CodePlace> {
-        let [instruction, stack] =
-            [REG_RIP, REG_RSP].map(|register| self.caller.process.space.context(thread)[register]);
+        let [instruction, stack] = [REG_RIP, REG_RSP]
+            .map(|register| self.caller.process.space.executable().context(thread)[register]);
         let mut places = Vec::from_iter(self.code_at(instruction));
         if places.iter().all(CodePlace::is_in_libc) {
             places.extend((0..SEARCHED_WORDS).find_map(|index| {
@@ -81,7 +81,9 @@ impl Kernel {
     /// Returns the place in the program's code at which a thread is suspended.
     pub(in crate::kernel) fn place_of(&mut self, thread: usize) -> Option<String> {
         if !self.runs_image() {
-            return crate::kernel::diagnosis::place::in_program(&self.caller.process.space.backtrace(thread));
+            return crate::kernel::diagnosis::place::in_program(
+                &self.caller.process.space.function().backtrace(thread),
+            );
         }
         let places: Vec<String> = self.code_places(thread).iter().map(CodePlace::describe).collect();
         (!places.is_empty()).then(|| format!("in {}", places.join(", called from ")))

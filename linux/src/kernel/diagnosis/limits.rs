@@ -59,7 +59,7 @@ impl Kernel {
 
     fn allocated_bytes(&mut self) -> Option<usize> {
         if self.runs_image() {
-            return Some(self.caller.process.space.mappings.allocated_bytes());
+            return Some(self.caller.process.mappings.allocated_bytes());
         }
         self.caller.process.space.global_heap().map(|heap| heap.allocated)
     }
@@ -123,8 +123,7 @@ impl Kernel {
     }
 
     fn record_mapped(&mut self, thread: usize, call: &SystemCall) {
-        let (process, bytes) =
-            (self.caller.process.id(), self.caller.process.space.mappings.allocated_bytes());
+        let (process, bytes) = (self.caller.process.id(), self.caller.process.mappings.allocated_bytes());
         let peak = self.diagnosis().program.peaks.entry(process).or_insert(bytes);
         let growth = bytes.saturating_sub(*peak);
         *peak += growth;

@@ -124,7 +124,9 @@ impl Kernel {
         self.locks.states.clear();
         for lock in &self.locks.suspects {
             // What an earlier run left there must not look like a lock that is held.
-            self.caller.process.space.clear_unused(lock.0, lock.length());
+            if let Some(function) = self.caller.process.space.as_function() {
+                function.clear_unused(lock.0, lock.length());
+            }
             self.locks.states.insert(*lock, LockState::default());
         }
     }
@@ -134,7 +136,7 @@ impl Kernel {
         let (id, mut states) =
             (self.caller.process.threads.get(thread).id, std::mem::take(&mut self.locks.states));
         for (lock, state) in &mut states {
-            let word = self.caller.process.space.peek(lock.0, lock.length()).unwrap_or(0) as u32;
+            let word = self.caller.process.space.function().peek(lock.0, lock.length()).unwrap_or(0) as u32;
             let former = std::mem::replace(&mut state.word, word);
             let (before, after) = (lock.holders(former), lock.holders(word));
             if after == 0 {
@@ -154,7 +156,7 @@ impl Kernel {
         if is_endless_wait(call)
             && value as u32 == CONTENDED
             && states.len() < MOST_GUESSES
-            && self.caller.process.space.is_always_mapped(word)
+            && self.caller.process.space.function().is_always_mapped(word)
         {
             let state = LockState { word: CONTENDED, holders: Vec::new() };
             states.entry(LockAddress(word, LockLayout::Mutex)).or_insert(state);
@@ -165,8 +167,9 @@ impl Kernel {
     /// If `call` ends a fair unlock of parking_lot, which leaves the word locked, returns the new holder if it is known.
     fn handed_over(&mut self, lock: LockAddress, call: &SystemCall) -> Option<Option<i32>> {
         let [word, operation, ..] = call.arguments;
-        let mut field =
-            |distance| self.caller.process.space.peek(word.wrapping_sub(distance), size_of::<usize>());
+        let mut field = |distance| {
+            self.caller.process.space.function().peek(word.wrapping_sub(distance), size_of::<usize>())
+        };
         let is_wake = call.number == SYS_futex && operation as i32 & FUTEX_CMD_MASK == FUTEX_WAKE;
         (is_wake && field(PARKED_KEY)? == lock.0 && field(UNPARK_TOKEN)? == 1).then(|| {
             let mut records = self.caller.process.threads.records().map(|(_, record)| record);
@@ -185,18 +188,18 @@ impl Kernel {
         let (ThreadState::Waiting(call, _), Some(_)) = (record.state, record.futex) else { return None };
         let (word, value) = (call.arguments[0], call.arguments[2] as u32);
         // A thread whose word has changed is about to be woken, except that readers of an `RwLock` come and go.
-        let current = self.caller.process.space.peek(word, size_of::<u32>())? as u32;
+        let current = self.caller.process.space.function().peek(word, size_of::<u32>())? as u32;
         let is_due = current != value && (value <= READERS || current <= READERS);
         if !is_endless_wait(&call) || is_due {
             return None;
         }
-        let frames = self.caller.process.space.unwind(thread, LOCK_DEPTH);
+        let frames = self.caller.process.space.function().unwind(thread, LOCK_DEPTH);
         Some(match frames.iter().find_map(|frame| symbols::known_function(frame.function))? {
             KnownFunction::LockMutex => LockAddress(word, LockLayout::Mutex),
             KnownFunction::LockForReading => LockAddress(word, LockLayout::ReadWrite),
             KnownFunction::LockForWriting => LockAddress(word - size_of::<u32>(), LockLayout::ReadWrite),
             KnownFunction::LockParkingLot => LockAddress(
-                self.caller.process.space.peek(word - PARKED_KEY, size_of::<usize>())?,
+                self.caller.process.space.function().peek(word - PARKED_KEY, size_of::<usize>())?,
                 LockLayout::ParkingLot,
             ),
             KnownFunction::CloneWaker => return None,

@@ -189,11 +189,7 @@ impl Kernel {
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(super) fn resume_watched(&mut self, thread: usize, result: i64) -> SystemCall {
-        let mut call = if self.runs_image() {
-            self.resume_image(thread, result)
-        } else {
-            self.caller.process.space.resume(thread, result)
-        };
+        let mut call = self.resume_thread(thread, result);
         if self.diagnosis.is_some() {
             call = self.record_call(thread, call);
         }
@@ -212,7 +208,7 @@ impl Kernel {
                 pseudo::HEAP_GREW => self.record_growth(thread, call.arguments[0]),
                 _ => break,
             };
-            call = self.caller.process.space.resume(thread, result);
+            call = self.resume_thread(thread, result);
         }
         self.record_lines(None);
         let closing = self.about_to_close(&call);
@@ -238,7 +234,7 @@ impl Kernel {
 
     fn stop_for_debugger(&mut self, thread: usize) {
         if !self.runs_image() {
-            self.caller.process.space.stop_for_debugger(thread);
+            self.caller.process.space.function().stop_for_debugger(thread);
         } else if let Some(files) = self.diagnosis().core_files.take()
             && let Err(why) = self.dump_core(thread, &files)
         {

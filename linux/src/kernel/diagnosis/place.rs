@@ -1,17 +1,8 @@
 //! Turns the text of a backtrace into frames, and names the place in a program's code from which it made a call.
 
-use seedfast_sim::explanation::SourceFrame;
+use crate::platform::portable;
 
-/// Shortens the path of a source file to a form that is the same on every machine. For a dependency it begins with
-/// the crate and its version.
-pub(crate) fn portable(path: &str) -> &str {
-    if !path.starts_with('/') {
-        return path.trim_start_matches("./");
-    }
-    let crate_end =
-        ["/src/", "/tests/", "/examples/"].iter().filter_map(|directory| path.rfind(directory)).max();
-    path[..crate_end.unwrap_or(path.len())].rfind('/').map_or(path, |start| &path[start + 1..])
-}
+use seedfast_sim::explanation::SourceFrame;
 
 /// Whose code a frame executes.
 #[derive(Clone, Copy, PartialEq, Eq)]

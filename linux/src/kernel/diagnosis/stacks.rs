@@ -73,11 +73,12 @@ impl Kernel {
                 table.stacks.len() - 1
             });
         }
-        let frames = self.caller.process.space.unwind(thread, DEPTH);
+        let frames = self.caller.process.space.function().unwind(thread, DEPTH);
         if let Some(known) = self.diagnosis().stacks.ids.get(&frames) {
             return *known;
         }
-        let (backtrace, table) = (self.caller.process.space.capture(thread), &mut self.diagnosis().stacks);
+        let (backtrace, table) =
+            (self.caller.process.space.function().capture(thread), &mut self.diagnosis().stacks);
         table.ids.insert(frames, table.stacks.len());
         table.stacks.push((CapturedStack::Function(backtrace), OnceCell::new()));
         table.stacks.len() - 1

@@ -218,7 +218,7 @@ impl FileCall<'_> {
         if *held & F_SEAL_SEAL != 0 {
             return Err(Errno(EPERM));
         }
-        if seals.has(F_SEAL_WRITE) && self.caller.process.space.mappings.may_write_to(inode) {
+        if seals.has(F_SEAL_WRITE) && self.caller.process.mappings.may_write_to(inode) {
             return Err(Errno(EBUSY));
         }
         *held |= seals.bits();

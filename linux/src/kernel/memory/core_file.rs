@@ -5,7 +5,6 @@
 use super::MappedRegion;
 use crate::kernel::Kernel;
 use crate::kernel::diagnosis::CorePaths;
-use crate::platform::executable::sys_shared::PageMap;
 use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::fs::File;
@@ -91,9 +90,8 @@ impl Kernel {
     pub(in crate::kernel) fn dump_core(&mut self, thread: usize, files: &CorePaths) -> io::Result<()> {
         self.provide_executable(files)?;
         let notes = self.core_notes(thread);
-        let regions = Vec::from_iter(
-            self.caller.process.space.mappings.regions().filter(|own| is_dumped(own)).cloned(),
-        );
+        let regions =
+            Vec::from_iter(self.caller.process.mappings.regions().filter(|own| is_dumped(own)).cloned());
         let (file, mut headers) = (
             File::options().write(true).create_new(true).mode(0o600).open(&files.core)?,
             file_header(1 + regions.len()),
@@ -112,9 +110,8 @@ impl Kernel {
 
     /// Links to the executable, or copies one that exists only on the node's disk.
     fn provide_executable(&self, files: &CorePaths) -> io::Result<()> {
-        let inode = self.caller.process.space.image.as_ref().map(|image| image.inode);
-        let mut sources =
-            self.caller.process.space.mappings.regions().filter_map(|region| region.source.as_ref());
+        let inode = self.caller.process.space.executable_inode();
+        let mut sources = self.caller.process.mappings.regions().filter_map(|region| region.source.as_ref());
         let Some(program) = sources.find(|source| Some(source.inode) == inode) else { return Ok(()) };
         match program.pages.machine_path() {
             Some(path) => symlink(path, &files.executable),
@@ -131,7 +128,7 @@ impl Kernel {
         threads.sort_by_key(|(thread, _)| *thread != selected);
         let mut notes = Vec::new();
         for (thread, id) in threads {
-            let context = self.caller.process.space.context(thread);
+            let context = self.caller.process.space.executable().context(thread);
             let general =
                 REGISTER_OFFSETS.map(|(register, offset)| (STATUS_REGISTERS + offset, context[register]));
             let tls = (STATUS_REGISTERS + offset_of!(user_regs_struct, fs_base), context.tls);
@@ -140,19 +137,17 @@ impl Kernel {
             notes.extend(note(NT_FPREGSET, &context.vectors()[..size_of::<user_fpregs_struct>()]));
         }
         // The debugger finds the executable and the list of libraries through this.
-        let auxiliary = self.caller.process.space.mappings.auxiliary_vector.clone();
+        let auxiliary = self.caller.process.mappings.auxiliary_vector.clone();
         notes.extend(note(NT_AUXV, self.caller.bytes(auxiliary.start, auxiliary.len()).unwrap_or_default()));
         notes
     }
 
     /// Leaves holes for zeros, because runtimes map gigabytes that they never touch.
     fn dump_region(&mut self, region: &MappedRegion, file: &File, offset: usize) -> io::Result<()> {
-        self.caller.process.space.mappings.enter();
-        let mut pages = Vec::new();
-        match region.pages() {
-            Some(source) => pages.extend(region.range.clone().take(source.length() as usize).step_by(PAGE)),
-            None => PageMap::open()?.for_each_touched(region.range.clone(), &mut |page| pages.push(page)),
-        }
+        let pages = match region.pages() {
+            Some(source) => region.range.clone().take(source.length() as usize).step_by(PAGE).collect(),
+            None => self.caller.process.space.executable().touched_pages(region.range.clone())?,
+        };
         for page in pages {
             if let Ok(bytes) = self.caller.bytes(page, PAGE)
                 && *bytes != [0; PAGE]

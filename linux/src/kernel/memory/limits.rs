@@ -17,7 +17,7 @@ impl MappedRegion {
 impl Kernel {
     /// Returns what the mappings outside `replaced` leave of a limit, in bytes.
     fn left_by_mappings(&self, resource: u32, replaced: &Range<usize>) -> usize {
-        let (limit, table) = (self.caller.soft_limit(resource), &self.caller.process.space.mappings);
+        let (limit, table) = (self.caller.soft_limit(resource), &self.caller.process.mappings);
         if limit == RLIM_INFINITY {
             return usize::MAX;
         }

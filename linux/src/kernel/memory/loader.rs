@@ -9,18 +9,11 @@ use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::machine::CLOCK_TICK;
 use crate::kernel::{CallResult, Kernel, USER_ID};
-use crate::platform::executable::format::ElfProgram;
-use crate::platform::executable::sys_context::ThreadContext;
-use crate::platform::executable::sys_scan::{ESCAPE, PATCH, emulated_instructions};
-use crate::platform::executable::sys_vdso;
-use crate::platform::sys_mappings::LOW;
-use crate::platform::sys_space::PAGE;
+use crate::platform::{ElfProgram, LOW, PAGE, RELOCATED_BASE, ThreadContext};
 use libc::*;
 use std::ops::Range;
 use std::rc::Rc;
 
-/// Where a position-independent executable begins. Its heap follows it.
-const RELOCATED_BASE: usize = 0x55_0000_0000;
 /// The bounds of the first stack, whose length is `ulimit -s`, and the inaccessible memory below it.
 const SHORTEST_STACK: u64 = 8 << 20;
 const LONGEST_STACK: u64 = 1 << 30;
@@ -29,7 +22,7 @@ const WRITABLE: i32 = PROT_READ | PROT_WRITE;
 
 calls! { |kernel, _|
     /// Only an executable has a break.
-    SYS_brk(end: Address) => if kernel.runs_image() { kernel.move_break(end) } else { Err(Refused("a system call")) };
+    SYS_brk(end: Address) => if kernel.caller.process.space.is_mapped_by_kernel() { kernel.move_break(end) } else { Err(Refused("a system call")) };
 }
 
 /// The strings that `execve` passes to a program.
@@ -76,37 +69,12 @@ impl Kernel {
         Ok(())
     }
 
-    /// Changes the bytes of a private mapping that the program may not write to.
-    pub(super) fn change_code(
-        &mut self,
-        pages: &Range<usize>,
-        protection: i32,
-        change: impl FnOnce(&mut [u8]),
-    ) -> CallResult<()> {
-        self.area()?.protect(pages, WRITABLE)?;
-        change(self.caller.process.space.bytes(pages.start, pages.len())?);
-        self.area()?.protect(pages, protection)
-    }
-
     /// Makes the instructions of a file's mapping trap whose results would differ from run to run.
     pub(super) fn patch_code(&mut self, region: &MappedRegion) -> CallResult<()> {
         let Some(source) = &region.source else { return Ok(()) };
         self.with_files(|call| call.note_executed(&source.pages));
-        let (offsets, mapped) = (emulated_instructions(&source.pages), region.bytes_of_file());
-        for near in offsets.chunk_by(|first, second| first / PAGE == second / PAGE) {
-            if mapped.contains(&(near[0] as u64)) {
-                let page = region.range.start + near[0] / PAGE * PAGE - region.offset as usize;
-                self.change_code(&(page..page + PAGE), region.protection, |code| {
-                    for offset in near {
-                        // The file may have been replaced since it was scanned.
-                        if code[offset % PAGE] == ESCAPE {
-                            code[offset % PAGE] = PATCH;
-                        }
-                    }
-                })?;
-            }
-        }
-        Ok(())
+        let executable = self.caller.process.space.executable();
+        Ok(executable.patch_code(&region.range, region.protection, &source.pages, region.offset as usize)?)
     }
 
     /// Fills an empty address space, and returns the registers with which the program begins.
@@ -118,25 +86,25 @@ impl Kernel {
     ) -> CallResult<ThreadContext> {
         let length = self.caller.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
         let stack = self.map_anywhere(length as usize, WRITABLE)?;
-        self.caller.process.space.mappings.update(&stack, |part| part.is_stack = true);
+        self.caller.process.mappings.update(&stack, |part| part.is_stack = true);
         self.map_anywhere(STACK_GUARD, PROT_NONE)?;
         let vdso = self.map_anywhere(2 * PAGE, PROT_READ | PROT_EXEC)?;
-        self.write_code(vdso.start, &sys_vdso::file())?;
-        self.caller.process.space.mappings.shortcuts.room.push(vdso.start + PAGE..vdso.end);
+        self.caller.process.space.executable().write_vdso(vdso.start)?;
+        self.caller.process.space.executable().add_stub_room(vdso.start + PAGE..vdso.end);
 
         let base = if program.header.e_type == ET_DYN { RELOCATED_BASE } else { 0 };
         self.map_segments((inode, program), base)?;
         let lowest = base + program.segments[0].p_vaddr as usize / PAGE * PAGE;
         if self.is_free(&(lowest.saturating_sub(PAGE)..lowest))? {
             self.map_region(MappedRegion::anonymous(lowest - PAGE..lowest, PROT_READ | PROT_EXEC))?;
-            self.caller.process.space.mappings.shortcuts.room.push(lowest - PAGE..lowest);
+            self.caller.process.space.executable().add_stub_room(lowest - PAGE..lowest);
         }
-        self.caller.process.space.mappings.heap = base + program.end()..base + program.end();
+        self.caller.process.mappings.heap = base + program.end()..base + program.end();
         let entry = base + program.header.e_entry as usize;
         let (mut loader_base, mut first_instruction) = (0, entry);
         if let Some((inode, loader)) = loader {
             loader_base = self.place(0, loader.end(), MapFlags::default())?.start;
-            self.caller.process.space.mappings.loader = loader_base..loader_base + loader.end();
+            self.caller.process.mappings.loader = loader_base..loader_base + loader.end();
             first_instruction = loader_base + loader.header.e_entry as usize;
             self.map_segments((inode, loader), loader_base)?;
         }
@@ -144,7 +112,7 @@ impl Kernel {
             (AT_SYSINFO_EHDR, vdso.start),
             (AT_PAGESZ, PAGE),
             (AT_CLKTCK, 1_000_000_000 / CLOCK_TICK as usize),
-            (AT_HWCAP, self.caller.process.space.control().patches.model.cpuid(1, 0)[3] as usize),
+            (AT_HWCAP, self.caller.process.space.executable().hardware_capabilities()),
             (AT_PHDR, base + program.headers_address()),
             (AT_PHENT, size_of::<Elf64_Phdr>()),
             (AT_PHNUM, program.header.e_phnum.into()),
@@ -190,14 +158,13 @@ impl Kernel {
         words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();
         let pointer = (lowest - bytes.len()) & !15;
-        self.caller.process.space.mappings.auxiliary_vector =
-            pointer + auxiliary_offset..pointer + bytes.len();
+        self.caller.process.mappings.auxiliary_vector = pointer + auxiliary_offset..pointer + bytes.len();
         self.caller.put(pointer, &bytes).map(|()| pointer)
     }
 
     /// Returns the new end of the heap, or the former one if it cannot move.
     fn move_break(&mut self, end: usize) -> CallResult {
-        let heap = self.caller.process.space.mappings.heap.clone();
+        let heap = self.caller.process.mappings.heap.clone();
         let [former, new] = [heap.end, end.min(LOW.end)].map(|end| end.next_multiple_of(PAGE));
         if !(heap.start..LOW.end).contains(&end) || (new > former && !self.is_free(&(former..new))?) {
             return Ok(heap.end as i64);
@@ -215,7 +182,7 @@ impl Kernel {
         } else if new < former {
             self.unmap(new, former - new)?;
         }
-        self.caller.process.space.mappings.heap.end = end;
+        self.caller.process.mappings.heap.end = end;
         Ok(end as i64)
     }
 }

@@ -9,7 +9,6 @@ pub(super) mod loader;
 pub(super) mod paging;
 mod regions;
 pub(super) mod segments;
-mod shortcuts;
 
 pub(super) use regions::MappingSource;
 pub(crate) use regions::MappingTable;
@@ -19,8 +18,7 @@ use super::arguments::{Address, Fd, Length, Offset, flags};
 use super::calls::calls;
 use super::descriptors::ObjectKind;
 use super::{CallResult, Kernel};
-use crate::platform::sys_mappings::{MAPPED, MappingArea, SharedPages};
-use crate::platform::sys_space::PAGE;
+use crate::platform::{MappingArea, PAGE, SharedPages, USER_END};
 use libc::*;
 use regions::MappedRegion;
 use std::ops::Range;
@@ -55,7 +53,7 @@ calls! { |kernel, _|
 }
 
 /// The addresses that Linux gives to programs.
-const USER_ADDRESSES: Range<usize> = 1 << 16..1 << 47;
+const USER_ADDRESSES: Range<usize> = 1 << 16..USER_END;
 /// The addresses that it chooses under `MAP_32BIT`.
 const SHORT_ADDRESSES: Range<usize> = 1 << 30..1 << 31;
 /// The length from which writable memory needs `MAP_NORESERVE`, as under the heuristic against overcommitment.
@@ -79,28 +77,24 @@ fn shared_zeros(length: usize) -> CallResult<Rc<SharedPages>> {
 
 impl Kernel {
     fn area(&mut self) -> CallResult<&mut MappingArea> {
-        self.caller.process.space.mapping_area(self.cluster.names.len())
+        Ok(self.caller.process.space.mapping_area()?)
     }
 
     fn check_mapped(&self, range: &Range<usize>) -> CallResult<()> {
-        let is_mapped = match MAPPED.contains(&range.start) || self.caller.process.space.mappings.is_complete
-        {
-            _ if self.caller.process.space.mappings.of_kernel.contains(&range.start) => true,
-            true => self.caller.process.space.mappings.covers(range, |_| true),
-            false => range.is_empty() || crate::platform::sys_mappings::is_mapped(range),
-        };
+        let process = &self.caller.process;
+        let is_mapped = process.mappings.covers(range, |_| true) || process.space.has_unlisted(range);
         if is_mapped { Ok(()) } else { Err(Errno(ENOMEM)) }
     }
 
     fn is_free(&mut self, range: &Range<usize>) -> CallResult<bool> {
-        Ok(self.area()?.contains(range) && self.caller.process.space.mappings.within(range).next().is_none())
+        Ok(self.area()?.contains(range) && self.caller.process.mappings.within(range).next().is_none())
     }
 
     /// Chooses the addresses of a new mapping.
     fn place(&mut self, at: usize, length: usize, flags: MapFlags) -> CallResult<Range<usize>> {
         if !flags.has(MAP_FIXED | MAP_FIXED_NOREPLACE) {
             let area = match flags.has(MAP_32BIT) {
-                true if self.runs_image() => SHORT_ADDRESSES,
+                true if self.caller.process.space.is_mapped_by_kernel() => SHORT_ADDRESSES,
                 true => return Err(Refused("`MAP_32BIT`")),
                 false => self.area()?.range(),
             };
@@ -109,7 +103,6 @@ impl Kernel {
                 _ => self
                     .caller
                     .process
-                    .space
                     .mappings
                     .find_free(area, pages(0, length, ENOMEM)?.end)
                     .ok_or(Errno(ENOMEM)),
@@ -156,7 +149,7 @@ impl Kernel {
             _ => return Err(Errno(EINVAL)),
         };
         let (range, writes) = (self.place(at, length, flags)?, protection.has(PROT_WRITE));
-        let is_locked = flags.has(MAP_LOCKED) || self.caller.process.space.mappings.locks_new;
+        let is_locked = flags.has(MAP_LOCKED) || self.caller.process.mappings.locks_new;
         self.check_growth(range.len(), &range, writes && !is_shared, is_locked)?;
         if writes && length > MOST_COMMITTED && !(flags.has(MAP_NORESERVE) || (is_shared && object.is_some()))
         {
@@ -200,7 +193,9 @@ impl Kernel {
         self.area()?
             .map(&region.range, region.protection, region.is_shared, file)
             .map_err(|_| Refused("more mappings than this machine allows"))?;
-        let code = (self.runs_image() && region.protection & PROT_EXEC != 0 && !region.is_shared)
+        let code = (self.caller.process.space.is_mapped_by_kernel()
+            && region.protection & PROT_EXEC != 0
+            && !region.is_shared)
             .then(|| region.clone());
         let start = self.replace_regions(region);
         code.map_or(Ok(()), |code| self.patch_code(&code)).map(|()| start)
@@ -215,13 +210,13 @@ impl Kernel {
     fn replace_regions(&mut self, region: MappedRegion) -> i64 {
         let start = region.range.start;
         self.remove_regions(&region.range);
-        self.caller.process.space.mappings.insert(region);
+        self.caller.process.mappings.insert(region);
         self.limit_heap();
         start as i64
     }
 
     fn remove_regions(&mut self, range: &Range<usize>) {
-        for region in self.caller.process.space.mappings.remove(range) {
+        for region in self.caller.process.mappings.remove(range) {
             if let Some(source) = region.source.and_then(Rc::into_inner) {
                 self.with_files(|call| call.close_mapping(&source));
                 self.release(source.object);
@@ -245,13 +240,8 @@ impl Kernel {
 
     fn protect(&mut self, range: Range<usize>, protection: PageProtection) -> CallResult {
         self.check_mapped(&range)?;
-        let parts = self
-            .caller
-            .process
-            .space
-            .mappings
-            .within(&range)
-            .filter(|part| !part.is_shared && !part.is_data());
+        let parts =
+            self.caller.process.mappings.within(&range).filter(|part| !part.is_shared && !part.is_data());
         let new_data: usize = parts.map(|part| part.range.len()).sum();
         if protection.has(PROT_WRITE) && new_data > 0 {
             self.check_memory_limit(RLIMIT_DATA, new_data, &(0..0))?;
@@ -259,7 +249,6 @@ impl Kernel {
         let shared = self
             .caller
             .process
-            .space
             .mappings
             .within(&range)
             .filter(|part| part.is_shared && protection.has(PROT_WRITE));
@@ -273,7 +262,7 @@ impl Kernel {
             _ if range.is_empty() || protection.bits() == PROT_READ | PROT_WRITE => {}
             _ => return Err(Refused("another protection of a stack or a static")),
         }
-        self.caller.process.space.mappings.update(&range, |part| part.protection = protection.bits());
+        self.caller.process.mappings.update(&range, |part| part.protection = protection.bits());
         self.limit_heap();
         Ok(0)
     }
@@ -286,7 +275,6 @@ impl Kernel {
         let first = self
             .caller
             .process
-            .space
             .mappings
             .within(&(old.start..old.start + PAGE))
             .next()
@@ -302,7 +290,7 @@ impl Kernel {
         if length <= old.len() && !is_fixed {
             return Ok(old.start as i64);
         }
-        let (kept, table) = (old.start..old.end.min(in_place.end), &self.caller.process.space.mappings);
+        let (kept, table) = (old.start..old.end.min(in_place.end), &self.caller.process.mappings);
         if !table.covers(&kept, |_| true) || !table.within(&kept).is_sorted_by(MappedRegion::continues_in) {
             return Err(Errno(EFAULT));
         }

@@ -85,19 +85,13 @@ fn check_advice(part: &MappedRegion, advice: MemoryAdvice) -> CallResult<()> {
 
 impl Caller {
     pub(in crate::kernel) fn locked_memory(&self, range: &Range<usize>) -> usize {
-        self.process
-            .space
-            .mappings
-            .within(range)
-            .filter(|part| part.is_locked)
-            .map(|part| part.range.len())
-            .sum()
+        self.process.mappings.within(range).filter(|part| part.is_locked).map(|part| part.range.len()).sum()
     }
 }
 
 impl Kernel {
     fn advise_memory(&mut self, range: Range<usize>, advice: MemoryAdvice) -> CallResult {
-        self.caller.process.space.mappings.within(&range).try_for_each(|part| check_advice(&part, advice))?;
+        self.caller.process.mappings.within(&range).try_for_each(|part| check_advice(&part, advice))?;
         match advice {
             _ if range.is_empty() => {}
             MemoryAdvice::MADV_DONTNEED | MemoryAdvice::MADV_DONTNEED_LOCKED => {
@@ -106,12 +100,11 @@ impl Kernel {
             MemoryAdvice::MADV_WIPEONFORK | MemoryAdvice::MADV_KEEPONFORK => {
                 self.caller
                     .process
-                    .space
                     .mappings
                     .update(&range, |part| part.is_wiped_on_fork = advice == MemoryAdvice::MADV_WIPEONFORK);
             }
             MemoryAdvice::MADV_REMOVE => {
-                for part in self.caller.process.space.mappings.within(&range).collect::<Vec<_>>() {
+                for part in self.caller.process.mappings.within(&range).collect::<Vec<_>>() {
                     if let Some(source) = &part.source {
                         self.with_files(|call| call.punch_hole(source.inode, &part.bytes_of_file()))?;
                     }
@@ -119,7 +112,7 @@ impl Kernel {
                 self.discard_pages(&range, MADV_REMOVE)?;
             }
             MemoryAdvice::MADV_POPULATE_READ | MemoryAdvice::MADV_POPULATE_WRITE => {
-                self.caller.process.space.mappings.update(&range, |part| part.is_populated = true);
+                self.caller.process.mappings.update(&range, |part| part.is_populated = true);
             }
             _ => {}
         }
@@ -128,11 +121,11 @@ impl Kernel {
     }
 
     fn discard_pages(&mut self, range: &Range<usize>, advice: i32) -> CallResult<()> {
-        if self.caller.process.space.mappings.within(range).any(|part| part.is_populated) {
-            self.caller.process.space.mappings.update(range, |part| part.is_populated = false);
+        if self.caller.process.mappings.within(range).any(|part| part.is_populated) {
+            self.caller.process.mappings.update(range, |part| part.is_populated = false);
         }
         match self.area()? {
-            area if area.contains(range) || area.is_heap(range) => area.discard(range, advice),
+            area if area.contains(range) || area.is_heap(range) => Ok(area.discard(range, advice)?),
             _ => self.check_mapped(range).and(Err(Refused("discarding the pages of a stack or a static"))),
         }
     }
@@ -144,7 +137,6 @@ impl Kernel {
         for part in self
             .caller
             .process
-            .space
             .mappings
             .within(&(range.start + self.caller.call.transferred..range.end))
             .collect::<Vec<_>>()
@@ -169,11 +161,12 @@ impl Kernel {
     fn report_residence(&mut self, range: Range<usize>, to: usize) -> CallResult {
         self.check_mapped(&range)?;
         for (index, page) in range.step_by(PAGE).enumerate() {
-            let part = self.caller.process.space.mappings.within(&(page..page + PAGE)).next();
+            let part = self.caller.process.mappings.within(&(page..page + PAGE)).next();
             let is_resident = match part {
                 Some(part) if part.source.is_some() => part.is_backed(),
                 Some(part) if !part.is_locked && !part.is_populated => {
-                    self.caller.bytes(page, PAGE).is_ok_and(|bytes| *bytes != [0; PAGE])
+                    part.protection != PROT_NONE
+                        && self.caller.bytes(page, PAGE).is_ok_and(|bytes| *bytes != [0; PAGE])
                 }
                 _ => true,
             };
@@ -192,7 +185,7 @@ impl Kernel {
             return Err(Errno(if self.caller.soft_limit(RLIMIT_MEMLOCK) == 0 { EPERM } else { ENOMEM }));
         }
         self.check_mapped(&range)?;
-        self.caller.process.space.mappings.update(&range, |part| {
+        self.caller.process.mappings.update(&range, |part| {
             (part.is_locked, part.is_populated) = (is_locked, part.is_populated || is_locked)
         });
         Ok(0)
@@ -200,9 +193,9 @@ impl Kernel {
 
     fn lock_all_memory(&mut self, current: Option<bool>, future: bool) -> CallResult {
         if let Some(is_locked) = current {
-            self.caller.process.space.mappings.update(&MAPPED, |part| part.is_locked = is_locked);
+            self.caller.process.mappings.update(&MAPPED, |part| part.is_locked = is_locked);
         }
-        self.caller.process.space.mappings.locks_new = future;
+        self.caller.process.mappings.locks_new = future;
         Ok(0)
     }
 }

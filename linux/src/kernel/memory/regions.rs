@@ -1,11 +1,9 @@
 //! The table of a program's mappings.
 
+use crate::kernel::CallResult;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
-use crate::kernel::{CallResult, CallStop};
-use crate::platform::executable::sys_process::{RealProcess, go_home};
-use crate::platform::sys_mappings::{LOW, MAPPED, MappingArea, SharedPages};
-use crate::platform::sys_space::{PAGE, lies_in};
+use crate::platform::{AddressSpace, MemoryMap, PAGE, SharedPages};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -91,71 +89,27 @@ impl MappedRegion {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct MappingTable {
-    /// It is reserved for the first mapping, because most programs make none.
-    pub(crate) area: Option<MappingArea>,
     /// The regions by their end. They do not overlap.
     regions: BTreeMap<usize, MappedRegion>,
     /// Whether `MCL_FUTURE` is in effect.
     pub(super) locks_new: bool,
-    /// The real process that has these mappings, unless it is the home of all functions.
-    pub(crate) process: Option<RealProcess>,
-    /// Whether the process has no other memory, as is the case for an executable.
-    pub(super) is_complete: bool,
-
-    /// The memory of its rings.
-    pub(crate) of_kernel: Range<usize>,
     /// The memory of an executable up to its break.
     pub(super) heap: Range<usize>,
     /// Where the first stack of an executable has its auxiliary vector.
     pub(super) auxiliary_vector: Range<usize>,
     /// The memory of its dynamic loader.
     pub(in crate::kernel) loader: Range<usize>,
-    pub(crate) shortcuts: super::shortcuts::CallShortcuts,
 }
 
 impl MappingTable {
-    /// Removes all memory of a program from a process, and returns the table for an executable there.
-    pub(in crate::kernel) fn of_executable(process: RealProcess) -> CallResult<Self> {
-        let area = Some(MappingArea::of_executable(&process)?);
-        Ok(MappingTable { area, process: Some(process), is_complete: true, ..Self::default() })
-    }
-
-    /// Returns the table of a real fork of this table's process.
-    pub(in crate::kernel) fn fork(&self, process: RealProcess) -> CallResult<Self> {
-        process.enter();
-        let mut area = self.area.as_ref().map(MappingArea::fork);
-        if let Some(area) = &mut area {
-            let mut wiped = self.regions().filter(|region| region.is_wiped_on_fork);
-            wiped.try_for_each(|region| area.discard(&region.range, libc::MADV_DONTNEED))?;
+    /// Returns the table of a child, whose space has a copy of the memory.
+    pub(in crate::kernel) fn fork(&self, child: &mut AddressSpace) -> CallResult<Self> {
+        for region in self.regions().filter(|region| region.is_wiped_on_fork) {
+            child.mapping_area()?.discard(&region.range, libc::MADV_DONTNEED)?;
         }
-        Ok(MappingTable {
-            area,
-            regions: self.regions.clone(),
-            locks_new: false,
-
-            process: Some(process),
-            is_complete: self.is_complete,
-            of_kernel: self.of_kernel.clone(),
-            heap: self.heap.clone(),
-            loader: self.loader.clone(),
-            auxiliary_vector: self.auxiliary_vector.clone(),
-            shortcuts: self.shortcuts.clone(),
-        })
-    }
-
-    /// Continues in the real process that has these mappings.
-    #[inline(always)]
-    pub(crate) fn enter(&self) {
-        match &self.process {
-            Some(process) => process.enter(),
-            None => go_home(),
-        }
-    }
-
-    pub(crate) fn own_process(&self) -> &RealProcess {
-        self.process.as_ref().expect("an executable has a process of its own")
+        Ok(MappingTable { locks_new: false, ..self.clone() })
     }
 
     pub(in crate::kernel) fn region_at(&self, address: usize) -> Option<&MappedRegion> {
@@ -179,13 +133,6 @@ impl MappingTable {
         ))
     }
 
-    pub(crate) fn writable_ranges(&self) -> Vec<Range<usize>> {
-        self.regions()
-            .filter(|region| region.protection & libc::PROT_WRITE != 0)
-            .map(|region| region.range.clone())
-            .collect()
-    }
-
     pub(in crate::kernel) fn regions(&self) -> impl Iterator<Item = &MappedRegion> {
         self.regions.values()
     }
@@ -206,28 +153,6 @@ impl MappingTable {
     /// Whether all of a range is mapped, in parts that have a property.
     pub(super) fn covers(&self, range: &Range<usize>, is_suitable: impl Fn(&MappedRegion) -> bool) -> bool {
         self.within(range).filter(is_suitable).map(|part| part.range.len()).sum::<usize>() == range.len()
-    }
-
-    /// Checks that memory of a call has one of these protections, if it lies among the mappings.
-    #[inline]
-    pub(crate) fn check_access(&self, address: usize, length: usize, protections: i32) -> CallResult<()> {
-        // Rings lie elsewhere, and their operations refer to the kernel's copies of their arguments.
-        let is_listed = lies_in(MAPPED, address)
-            || (self.is_complete && (address < LOW.end || self.of_kernel.is_empty()));
-        match !is_listed || self.allows(address..address.saturating_add(length), protections) {
-            true => Ok(()),
-            false => Err(CallStop::Errno(libc::EFAULT)),
-        }
-    }
-
-    fn allows(&self, range: Range<usize>, protections: i32) -> bool {
-        let is_allowed = |part: &MappedRegion| part.protection & protections != 0 && part.is_backed();
-        match self.region_at(range.start) {
-            Some(first) => {
-                (range.end <= first.range.end && is_allowed(first)) || self.covers(&range, is_allowed)
-            }
-            None => range.is_empty(),
-        }
     }
 
     pub(in crate::kernel) fn may_write_to(&self, inode: InodeId) -> bool {
@@ -271,5 +196,21 @@ impl MappingTable {
             change(&mut part);
             self.insert(part);
         }
+    }
+}
+
+impl MemoryMap for MappingTable {
+    fn writable_ranges(&self) -> Vec<Range<usize>> {
+        self.regions()
+            .filter(|region| region.protection & libc::PROT_WRITE != 0)
+            .map(|region| region.range.clone())
+            .collect()
+    }
+
+    fn is_code_of_file(&self, range: &Range<usize>) -> bool {
+        self.region_at(range.start).is_some_and(|region| {
+            let is_code = region.protection == libc::PROT_READ | libc::PROT_EXEC;
+            is_code && range.end <= region.range.end && !region.is_shared && region.source.is_some()
+        })
     }
 }

@@ -31,7 +31,7 @@ calls! { |kernel, _|
     SYS_shmget(key: Signed, length: Length, flags: SegmentFlags) => kernel.find_segment(key, length, flags);
     SYS_shmat(id: Signed, at: Address, flags: AttachFlags) => kernel.attach_segment(id, at, flags);
     SYS_shmdt(at: Address) => {
-        let first = kernel.caller.process.space.mappings.region_at(at).filter(|region| region.range.start == at && region.offset == 0);
+        let first = kernel.caller.process.mappings.region_at(at).filter(|region| region.range.start == at && region.offset == 0);
         let length = first.and_then(|region| region.shared_zeros.as_ref()).ok_or(Errno(EINVAL))?.length();
         kernel.unmap(at, length as usize)
     };
@@ -94,11 +94,13 @@ impl Kernel {
     }
 
     fn attachments(&self, pages: &Rc<SharedPages>) -> usize {
-        let tables = self.program.processes.parked.iter().map(|other| &other.space.mappings).chain([&self
-            .caller
-            .process
-            .space
-            .mappings]);
+        let tables = self
+            .program
+            .processes
+            .parked
+            .iter()
+            .map(|other| &other.mappings)
+            .chain([&self.caller.process.mappings]);
         let attached = tables.flat_map(MappingTable::regions).flat_map(|region| &region.shared_zeros);
         attached.filter(|own| Rc::ptr_eq(own, pages)).count()
     }

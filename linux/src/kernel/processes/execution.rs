@@ -1,16 +1,14 @@
 //! The calls that replace the program of a process. Sources: `execve(2)`, `arch_prctl(2)`.
 
-use super::spawning::NO_REAL_PROCESS;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{Address, Fd, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::memory::loader::ProgramStart;
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{CallResult, CallState, Kernel, MappingTable, SystemCall, pseudo};
-use crate::platform::executable::ProcessImage;
+use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
+use crate::platform::USER_END;
 use crate::platform::executable::format::{ElfProgram, ExecutableFormat};
-use crate::platform::executable::sys_process::RealProcess;
 use crate::platform::function::sys_start::{Launch, ProgramMain};
 use libc::*;
 use std::rc::Rc;
@@ -42,17 +40,15 @@ calls! { |kernel, thread|
         kernel.execute_at(thread, (AT_FDCWD, path), [arguments, variables], 0);
     SYS_execveat(fd: Fd, path: Address, arguments: Address, variables: Address, flags: ExecutionFlags) =>
         kernel.execute_at(thread, (fd, path), [arguments, variables], flags.bits());
-    SYS_arch_prctl(option: ArchitectureOption, word: Address) => match option {
-        _ if !kernel.runs_image() => Err(Refused("a change of a function's thread pointer")),
-        ArchitectureOption::ARCH_SET_FS if word >= 1 << 47 => Err(Errno(EPERM)),
-        ArchitectureOption::ARCH_SET_FS => {
-            kernel.caller.process.space.context(thread).tls = word;
-            Ok(0)
+    SYS_arch_prctl(option: ArchitectureOption, word: Address) => {
+        let registers = kernel.caller.process.space.registers(thread).ok_or(Refused("a change of a function's thread pointer"))?;
+        let former = registers.tls;
+        match option {
+            ArchitectureOption::ARCH_SET_FS if word >= USER_END => return Err(Errno(EPERM)),
+            ArchitectureOption::ARCH_SET_FS => registers.tls = word,
+            ArchitectureOption::ARCH_GET_FS => kernel.caller.put_value(word, former)?,
         }
-        ArchitectureOption::ARCH_GET_FS => {
-            let tls = kernel.caller.process.space.context(thread).tls;
-            kernel.caller.put_value(word, tls).map(|()| 0)
-        }
+        Ok(0)
     };
     /// Addresses are never random, and no other execution domain is offered.
     SYS_personality(persona: Signed) =>
@@ -63,8 +59,7 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Creates the first process for an executable. Loading it may wait for the disk, so that is its first call.
     pub(in crate::kernel) fn start_executable(&mut self, launch: Rc<Launch>) {
-        (self.caller.process.space.mappings, self.caller.process.space.image) =
-            (MappingTable::default(), Some(ProcessImage::new(launch, 0)));
+        self.caller.process.space.expect_executable(launch);
         self.caller.process.signals.restore_default(SIGPIPE);
         self.watch_program();
         let main = self.create_image_thread(None).expect("the main thread can be created");
@@ -162,18 +157,15 @@ impl Kernel {
         self.caller.take_time(EXECUTION_TIME)?;
         // From here on, the call cannot return to the former program.
         self.release_memory();
-        let former =
-            std::mem::take(&mut self.caller.process.space.mappings).process.filter(|_| self.runs_image());
+        self.caller.process.mappings = Default::default();
         let text = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).into_owned();
         let launch = Launch {
             main: ProgramMain::Executable(text(&start.path)),
             arguments: start.arguments.iter().map(text).collect(),
             environment: start.variables.iter().map(text).collect(),
         };
-        self.caller.process.space.image = Some(ProcessImage::new(Rc::new(launch), inode));
-        let process = former.map_or_else(RealProcess::empty, Ok).or(Err(NO_REAL_PROCESS))?;
-        self.caller.process.space.mappings = MappingTable::of_executable(process)?;
-        *self.caller.process.space.context(thread) = self
+        self.caller.process.space.execute(Rc::new(launch), inode)?;
+        *self.caller.process.space.executable().context(thread) = self
             .load_program((inode, &program), loader.as_ref().map(|(inode, loader)| (*inode, loader)), &start)
             .or(Err(Refused("an executable with a layout")))?;
 

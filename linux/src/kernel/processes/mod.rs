@@ -41,6 +41,7 @@ pub(super) struct NodeProcess {
     pub(super) working_directory: InodeId,
     /// The permissions that new files do not get.
     pub(super) umask: u32,
+    pub(super) mappings: super::memory::MappingTable,
     pub(super) space: AddressSpace,
 }
 
@@ -55,6 +56,7 @@ impl NodeProcess {
             descriptors: ProcessDescriptors::default(),
             working_directory: super::files::HOME,
             umask: 0o022,
+            mappings: Default::default(),
             space,
         })
     }
@@ -102,7 +104,7 @@ impl Kernel {
     /// Whether the current process runs an executable rather than a function.
     #[inline(always)]
     pub(super) fn runs_image(&self) -> bool {
-        self.caller.process.space.image.is_some()
+        self.caller.process.space.has_own_runtime()
     }
 
     /// Makes a process the current one, and returns whether it exists. One that has ended is dropped here.

@@ -6,9 +6,7 @@ use crate::kernel::arguments::{Address, CallArgument, Dependent, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{CallResult, CallStop, Kernel};
-use crate::platform::executable::sys_process::{ProcessUse, RealProcess};
-use crate::platform::sys_space::sys_fork::LentThread;
+use crate::kernel::{CallResult, Kernel};
 use libc::*;
 
 /// Maximum number of processes of a node. Each is a real one.
@@ -21,9 +19,6 @@ const EXIT_SIGNAL: usize = 0xff;
 const SHARED_BY_THREADS: i32 = CLONE_THREAD | CLONE_SIGHAND | CLONE_FILES | CLONE_FS;
 /// Linux has ignored this flag since version 2.6, but musl passes it.
 const CLONE_DETACHED: i32 = 0x40_0000;
-pub(super) const NO_REAL_PROCESS: CallStop = Refused(
-    "a process beyond this machine's limits (see `ulimit -u -v -f`; the test has to be position-independent)",
-);
 
 flags! {
     struct CloneFlags {
@@ -53,7 +48,7 @@ calls! { |kernel, thread|
         let flags = CloneFlags::decode(word & !EXIT_SIGNAL)?;
         let request = CloneRequest { flags, stack, parent_word, child_word, tls };
         match (flags.bits() & SHARED_BY_THREADS, flags.has(CLONE_VM), flags.has(CLONE_VFORK)) {
-            (SHARED_BY_THREADS, true, false) if kernel.runs_image() => kernel.clone_thread(thread, request),
+            (SHARED_BY_THREADS, true, false) if kernel.caller.process.space.has_own_runtime() => kernel.clone_thread(thread, request),
             (0, false, _) | (0, true, true) => kernel.create_process(thread, request),
             _ => Err(Refused("a way of sharing between processes")),
         }
@@ -77,20 +72,19 @@ pub(super) struct ParentLoan {
     pub(super) parent: i32,
     child: i32,
     has_memory: bool,
-    /// The thread, if the parent is a function.
-    thread: Option<Box<LentThread>>,
 }
 
 impl Kernel {
     /// Whether the current process is the child of a function, and has not executed a program yet.
     #[inline]
     pub(in crate::kernel) fn is_forked_function(&self) -> bool {
-        self.caller.process.id() != super::FIRST_PROCESS && !self.runs_image()
+        self.caller.process.space.borrows_thread()
     }
 
     fn clone_thread(&mut self, parent: usize, request: CloneRequest) -> CallResult {
         let child = self.create_image_thread(Some(parent))?;
-        *self.caller.process.space.context(child) = self.caller.process.space.context(parent).clone();
+        *self.caller.process.space.executable().context(child) =
+            self.caller.process.space.executable().context(parent).clone();
         self.begin_clone(child, request);
         let id = self.caller.process.threads.get(child).id;
         self.report_clone(id, request)
@@ -102,11 +96,13 @@ impl Kernel {
         thread: usize,
         CloneRequest { flags, stack, child_word, tls, .. }: CloneRequest,
     ) {
-        if self.runs_image() && stack != 0 {
-            self.caller.process.space.context(thread)[REG_RSP] = stack;
-        }
-        if self.runs_image() && flags.has(CLONE_SETTLS) {
-            self.caller.process.space.context(thread).tls = tls;
+        if let Some(registers) = self.caller.process.space.registers(thread) {
+            if stack != 0 {
+                registers[REG_RSP] = stack;
+            }
+            if flags.has(CLONE_SETTLS) {
+                registers.tls = tls;
+            }
         }
         let record = self.caller.process.threads.get(thread);
         record.image.id_word = if flags.has(CLONE_CHILD_CLEARTID) { child_word } else { 0 };
@@ -135,20 +131,13 @@ impl Kernel {
             return Err(Errno(EAGAIN));
         }
         let (parent, child) = (self.caller.process.id(), self.program.processes.take_id());
-        let (has_memory, is_function) = (request.flags.has(CLONE_VM), !self.runs_image());
+        let has_memory = request.flags.has(CLONE_VM);
         self.report_clone(child, request)?;
         self.files.show_system_paths();
-        let lent = is_function.then(|| self.caller.process.space.lend_thread(thread, has_memory));
-        let mappings = if has_memory {
-            std::mem::take(&mut self.caller.process.space.mappings)
-        } else {
-            self.caller.process.space.mappings.enter();
-            let purpose = if is_function { ProcessUse::Functions } else { ProcessUse::Executable };
-            self.caller.process.space.mappings.fork(RealProcess::fork(purpose).or(Err(NO_REAL_PROCESS))?)?
-        };
-        let mut space = self.caller.process.space.on_same_node();
-        space.mappings = mappings;
-        space.image = self.caller.process.space.image.clone();
+        let NodeProcess { space, mappings, .. } = &mut *self.caller.process;
+        let mut space = space.fork(thread, has_memory)?;
+        let mappings = if has_memory { std::mem::take(mappings) } else { mappings.fork(&mut space)? };
+        let borrows_thread = space.borrows_thread();
         let process = NodeProcess {
             attributes: self.caller.process.attributes.fork(child),
             signals: self.caller.process.signals.fork(self.caller.process.threads.get(thread).id, child),
@@ -158,17 +147,18 @@ impl Kernel {
             working_directory: self.caller.process.working_directory,
             umask: self.caller.process.umask,
             space,
+            mappings,
         };
         self.program.processes.parked.push(Box::new(process));
         self.in_process(child, |kernel| kernel.begin_clone(thread, request));
-        if is_function {
+        if borrows_thread {
             self.pass_points_to(child);
         } else {
             self.count_calls();
             self.in_process(child, Self::count_calls);
         }
-        if is_function || request.flags.has(CLONE_VFORK) {
-            self.program.processes.loans.push(ParentLoan { parent, child, has_memory, thread: lent });
+        if borrows_thread || request.flags.has(CLONE_VFORK) {
+            self.program.processes.loans.push(ParentLoan { parent, child, has_memory });
         }
         // Either process may run first, so the caller returns to the scheduler.
         self.caller.process.threads.set_state(thread, ThreadState::Ready(child.into()));
@@ -179,23 +169,19 @@ impl Kernel {
     pub(super) fn release_memory(&mut self) {
         let own = self.caller.process.id();
         let loan = self.program.processes.loans.extract_if(.., |loan| loan.child == own).next();
-        let lent = loan
-            .as_ref()
-            .filter(|loan| loan.has_memory)
-            .map(|_| std::mem::take(&mut self.caller.process.space.mappings));
+        let has_memory = loan.as_ref().is_some_and(|loan| loan.has_memory);
+        let lent = has_memory.then(|| std::mem::take(&mut self.caller.process.mappings));
         self.remove_all_regions();
-        let Some(ParentLoan { parent, thread, .. }) = loan else { return };
-        if thread.is_some() {
+        let Some(ParentLoan { parent, .. }) = loan else { return };
+        if self.caller.process.space.borrows_thread() {
             self.pass_points_to(parent);
         }
-        self.in_process(parent, |kernel| {
+        if let Some(lender) = self.program.processes.parked.iter_mut().find(|other| other.id() == parent) {
+            lender.space.take_back(&mut self.caller.process.space, has_memory);
             if let Some(mappings) = lent {
-                kernel.caller.process.space.mappings = mappings;
+                lender.mappings = mappings;
             }
-            if let Some(thread) = thread {
-                kernel.caller.process.space.return_thread(*thread);
-            }
-        });
+        }
         self.objects.wakeups.request_round();
     }
 }

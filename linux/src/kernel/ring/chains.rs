@@ -97,7 +97,7 @@ impl OperationChain {
 
     /// Stores bytes for as long as the chain exists, and returns their address.
     pub(super) fn keep(&mut self, mut bytes: Vec<u8>) -> usize {
-        let address = bytes.as_mut_ptr().expose_provenance();
+        let address = crate::platform::address_of_copy(&mut bytes[..]);
         self.copies.push(bytes);
         address
     }

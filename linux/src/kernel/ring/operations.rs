@@ -196,7 +196,7 @@ impl Kernel {
         let mut offsets = [entry.address, entry.offset];
         let [from_at, to_at] = offsets
             .each_mut()
-            .map(|at| if *at == usize::MAX { 0 } else { std::ptr::from_mut(at).expose_provenance() });
+            .map(|at| if *at == usize::MAX { 0 } else { crate::platform::address_of_copy(at) });
         let [from, to, length, flags] =
             [entry.slot, OWN_DESCRIPTOR as u32, entry.length, entry.options].map(|word| word as usize);
         let call = match operation.opcode {

@@ -8,13 +8,9 @@ use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallPhase, CallResult, Kernel, SystemCall, pseudo};
+use crate::platform::{INTERRUPTED, RESTART, SignalFrame};
 use libc::*;
 use std::mem::offset_of;
-
-/// The result of a call after which a handler has to run. No real call returns it.
-pub(crate) const INTERRUPTED: i64 = i64::MIN;
-/// The result of an interrupted call that the thread has to make again.
-pub(crate) const RESTART: i64 = i64::MIN + 1;
 
 /// The calls that fail with `EINTR` in spite of `SA_RESTART`. So does every call that has a timeout.
 const NEVER_RESTARTED: [i64; 13] = [
@@ -45,16 +41,6 @@ const TRANSFERS: [i64; 10] = [
     SYS_readv,
     SYS_io_uring_enter,
 ];
-
-/// What a thread keeps on its stack while it runs a handler.
-#[repr(C)]
-pub(crate) struct SignalFrame {
-    pub(crate) handler: usize,
-    /// The mask and the result with which the thread continues afterwards.
-    pub(crate) mask: usize,
-    pub(crate) result: usize,
-    pub(crate) info: siginfo_t,
-}
 
 /// The contents of a [`SignalFrame`] that was not fetched yet.
 pub(super) struct HandlerEntry {

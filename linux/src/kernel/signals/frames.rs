@@ -4,13 +4,14 @@
 //! to turn a fault into a panic.
 
 use super::delivery::HandlerEntry;
-use super::{INTERRUPTED, RESTART, SentSignal, bit};
+use super::{SentSignal, bit};
 use crate::kernel::CallStop::Refused;
 use crate::kernel::arguments::{Address, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
 use crate::platform::executable::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
+use crate::platform::{INTERRUPTED, RESTART};
 use libc::*;
 use std::mem::offset_of;
 use std::ops::Range;
@@ -40,8 +41,20 @@ calls! { |kernel, thread|
 }
 
 impl Kernel {
-    /// Runs a thread of an executable, whose last call returned `result`, until its next call.
-    pub(in crate::kernel) fn resume_image(&mut self, thread: usize, result: i64) -> SystemCall {
+    /// Runs a thread, whose last call returned `result`, until its next call.
+    #[inline(always)]
+    pub(in crate::kernel) fn resume_thread(&mut self, thread: usize, result: i64) -> SystemCall {
+        if self.caller.process.space.has_own_runtime()
+            && let Some(event) = self.prepare_return(thread, result)
+        {
+            return event;
+        }
+        let process = &mut *self.caller.process;
+        process.space.resume(thread, result, &mut self.random, &process.mappings)
+    }
+
+    /// Enters the handler that is due. Returns the event that the kernel has to handle before the thread runs.
+    fn prepare_return(&mut self, thread: usize, result: i64) -> Option<SystemCall> {
         self.files.note_result(result);
         if result == INTERRUPTED
             && let Some(entry) = self.caller.process.signals.entering.remove(&thread)
@@ -49,15 +62,16 @@ impl Kernel {
         {
             // The stack has overflowed, and no handler can run.
             self.caller.process.signals.restore_default(SIGSEGV);
-            return SystemCall::new(pseudo::EXCEPTION, &[SIGSEGV as usize]);
+            return Some(SystemCall::new(pseudo::EXCEPTION, &[SIGSEGV as usize]));
         }
         if self.has_signal_for(thread) {
             // Signals are delivered at the end of a call, and the thread must not run before this one is.
-            return SystemCall::new(pseudo::HELD, &[if result == INTERRUPTED { 0 } else { result as usize }]);
+            return Some(SystemCall::new(
+                pseudo::HELD,
+                &[if result == INTERRUPTED { 0 } else { result as usize }],
+            ));
         }
-        let call = self.caller.process.space.resume_image(thread, result, &mut self.random);
-        self.sample_call_site(thread);
-        call
+        None
     }
 
     /// Returns the stack that a thread has set for handlers.
@@ -70,9 +84,9 @@ impl Kernel {
 
     pub(super) fn is_on_signal_stack(&mut self, thread: usize) -> bool {
         self.runs_image()
-            && self
-                .signal_stack(thread)
-                .is_some_and(|stack| stack.contains(&self.caller.process.space.context(thread)[REG_RSP]))
+            && self.signal_stack(thread).is_some_and(|stack| {
+                stack.contains(&self.caller.process.space.executable().context(thread)[REG_RSP])
+            })
     }
 
     fn push_frame(
@@ -80,7 +94,7 @@ impl Kernel {
         thread: usize,
         HandlerEntry { action, mask, result, sent }: HandlerEntry,
     ) -> CallResult<()> {
-        let mut context = self.caller.process.space.context(thread).clone();
+        let mut context = self.caller.process.space.executable().context(thread).clone();
         match (std::mem::take(&mut context.is_in_call), result) {
             // The register still holds the number of the call.
             (true, RESTART) => context[REG_RIP] -= SYSCALL,
@@ -107,17 +121,17 @@ impl Kernel {
         (context[REG_RDI], context[REG_RSI], context[REG_RDX]) = (sent.number as usize, frame + INFO, frame);
         context[REG_EFL] &= !DIRECTION_FLAG;
         context.reset_vectors();
-        *self.caller.process.space.context(thread) = context;
+        *self.caller.process.space.executable().context(thread) = context;
         Ok(())
     }
 
     fn pop_frame(&mut self, thread: usize) -> CallResult {
-        let frame = self.caller.process.space.context(thread)[REG_RSP];
+        let frame = self.caller.process.space.executable().context(thread)[REG_RSP];
         let saved: [u8; INFO] = self.caller.get(frame)?;
         let word = |offset: usize| usize::from_ne_bytes(saved.as_chunks().0[offset / WORD]);
         let vectors = self.caller.get(word(VECTORS_POINTER))?;
         self.replace_mask(thread, word(MASK) as u64);
-        let context = self.caller.process.space.context(thread);
+        let context = self.caller.process.space.executable().context(thread);
         context.registers =
             std::array::from_fn::<_, GENERAL_REGISTERS, _>(|index| word(REGISTERS + index * WORD));
         context.set_vectors(vectors);
@@ -131,8 +145,8 @@ impl Kernel {
             return Err(self.end_process(ProcessEnd::Killed(number)));
         }
         // To the real kernel, the addresses that the program has not mapped are mapped without access.
-        let is_unmapped = (number, code) == (SIGSEGV, SEGV_ACCERR)
-            && self.caller.process.space.mappings.is_unmapped(address);
+        let is_unmapped =
+            (number, code) == (SIGSEGV, SEGV_ACCERR) && self.caller.process.mappings.is_unmapped(address);
         let (code, origin) =
             (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
         self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });

@@ -5,7 +5,6 @@ pub(super) mod frames;
 pub(super) mod notification;
 mod system_calls;
 
-pub(crate) use delivery::{INTERRUPTED, RESTART, SignalFrame};
 pub(super) use system_calls::CALLS;
 
 use super::CallStop::Errno;

@@ -86,7 +86,7 @@ impl Kernel {
     fn futex_key(&self, address: usize, is_private: bool) -> FutexKey {
         let identity = if is_private {
             FutexIdentity::Private(address)
-        } else if let Some((memory, offset)) = self.caller.process.space.mappings.shared_place(address) {
+        } else if let Some((memory, offset)) = self.caller.process.mappings.shared_place(address) {
             FutexIdentity::Mapped(memory, offset)
         } else {
             FutexIdentity::Local(address)

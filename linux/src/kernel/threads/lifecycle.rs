@@ -53,7 +53,7 @@ calls! { |kernel, thread|
     };
     pseudo::GET_ATTRIBUTES(handle: Address, to: Address) => {
         let described = kernel.caller.process.threads.by_handle(handle)?;
-        let stack = kernel.caller.process.space.stack_of(described);
+        let stack = kernel.caller.process.space.function().stack_of(described);
         let record = kernel.caller.process.threads.get(described);
         let words = [stack.start, stack.len(), record.guard, record.is_detached.into()];
         kernel.caller.put(to, words.map(usize::to_ne_bytes).as_flattened()).map(|()| 0)
@@ -100,7 +100,7 @@ impl Kernel {
             return Err(Refused("a thread in the child of a function"));
         }
         let (thread, id) = (self.free_thread()?, self.program.processes.next_id());
-        let spawned = self.caller.process.space.spawn(thread, id, entry, stack).ok_or(Errno(EAGAIN))?;
+        let spawned = self.caller.process.space.function().spawn(thread, id, entry, stack)?;
         let record = self.add_thread(thread, parent);
         (record.handle, record.robust_list) = spawned;
         if let Some(parent) = parent {

@@ -157,7 +157,9 @@ impl Kernel {
             self.create_points();
         }
         let countdowns = self.points().countdowns.clone();
-        threads.into_iter().for_each(|thread| self.caller.process.space.count_down(thread, &countdowns));
+        threads
+            .into_iter()
+            .for_each(|thread| self.caller.process.space.function().count_down(thread, &countdowns));
     }
 
     /// Draws the points anew, if the process has any. The threads of a function keep the address of their countdowns.
@@ -283,7 +285,8 @@ impl Kernel {
                 let state = &mut self.points().states[site];
                 let is_check = state.due == state.check;
                 let made_no_call = is_check && std::mem::replace(&mut state.checked, progress) == progress;
-                let depth = self.caller.process.space.stack_of(thread).end.wrapping_sub(stack_pointer);
+                let depth =
+                    self.caller.process.space.function().stack_of(thread).end.wrapping_sub(stack_pointer);
                 let switch = self.expire(site, depth);
                 if is_check && let Some(nanos) = self.busy_hold_at_site(thread, site, made_no_call) {
                     return self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos);

@@ -10,7 +10,7 @@ use super::arguments::{Address, CallArgument, Dependent, Vocabulary, choices, fl
 use super::calls::calls;
 use super::{CallResult, Kernel, SystemCall};
 use crate::kernel::{Awaited, Caller};
-use crate::platform::function::sys_thread::ClockPage;
+use crate::platform::{is_in_page, is_wall};
 use libc::*;
 
 const SECOND: u64 = 1_000_000_000;
@@ -61,14 +61,14 @@ flags! {
 calls! { |kernel, _|
     /// Computation takes no simulated time. The clocks of processor time advance by 10 µs with each reading.
     SYS_clock_gettime(clock: AnyClock, to: Address) => {
-        let reading = if is_in_page(clock) { read_page(kernel.caller.clock(), clock) } else { kernel.caller.processor_time() };
+        let reading = if is_in_page(clock) { kernel.caller.clock().read(clock) } else { kernel.caller.processor_time() };
         kernel.caller.put_duration(to, reading, NANO)
     };
     /// The coarse clocks are as exact as the others.
     SYS_clock_getres(_: AnyClock, to: Address) => if to == 0 { Ok(0) } else { kernel.caller.put_duration(to, 1, NANO) };
     SYS_gettimeofday(to: Address, zone: Address) => kernel.time_of_day(to, zone);
     SYS_time(to: Address) => {
-        let (seconds, _) = read_clock(kernel.caller.clock(), CLOCK_REALTIME);
+        let (seconds, _) = kernel.caller.clock().read_parts(CLOCK_REALTIME);
         if to == 0 { Ok(seconds) } else { kernel.caller.put_value(to, seconds).map(|()| seconds) }
     };
     /// Programs have no privileges.
@@ -79,37 +79,6 @@ calls! { |kernel, _|
     SYS_nanosleep(time: Address) => kernel.sleep(CLOCK_MONOTONIC, DeadlineFlags::default(), time);
     /// A wait for processor time is refused.
     SYS_clock_nanosleep(clock: AnyClock, flags: DeadlineFlags, time: Address) => kernel.sleep(clock, flags, time);
-}
-
-/// Whether threads can read a clock without a call.
-#[inline(always)]
-pub(crate) fn is_in_page(clock: i32) -> bool {
-    matches!(clock, CLOCK_MONOTONIC | CLOCK_MONOTONIC_RAW | CLOCK_MONOTONIC_COARSE | CLOCK_BOOTTIME)
-        || is_wall(clock)
-}
-
-#[inline(always)]
-fn is_wall(clock: i32) -> bool {
-    matches!(clock, CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI)
-}
-
-#[inline(always)]
-fn reading(page: &ClockPage, clock: i32) -> u64 {
-    if is_wall(clock) { page.monotonic.saturating_add_signed(page.wall_offset) } else { page.monotonic }
-}
-
-/// Reads a clock. No two readings are equal, as on a real machine.
-#[inline(always)]
-fn read_page(page: &mut ClockPage, clock: i32) -> u64 {
-    page.monotonic += 1;
-    reading(page, clock)
-}
-
-/// Reads a clock as seconds and nanoseconds.
-#[inline(always)]
-pub(crate) fn read_clock(page: &mut ClockPage, clock: i32) -> (i64, i64) {
-    let nanos = read_page(page, clock);
-    ((nanos / SECOND) as i64, (nanos % SECOND) as i64)
 }
 
 /// Checks that sleeps and timers can use a clock.
@@ -124,12 +93,12 @@ fn check_waitable(clock: i32) -> CallResult<()> {
 impl Caller {
     /// The reading of the wall clock, in nanoseconds since 1970.
     pub(super) fn wall_clock(&mut self) -> i64 {
-        reading(self.clock(), CLOCK_REALTIME) as i64
+        self.clock().reading(CLOCK_REALTIME) as i64
     }
 
     /// Returns the time that is left until a clock has this reading.
     pub(super) fn until(&mut self, clock: i32, due: u64) -> u64 {
-        due.saturating_sub(reading(self.clock(), clock))
+        due.saturating_sub(self.clock().reading(clock))
     }
 
     /// Reads a `timespec` or a `timeval` as nanoseconds.
@@ -191,7 +160,7 @@ impl Kernel {
         if zone != 0 {
             self.caller.put(zone, &[0; 8])?;
         }
-        let reading = read_page(self.caller.clock(), CLOCK_REALTIME);
+        let reading = self.caller.clock().read(CLOCK_REALTIME);
         if to == 0 { Ok(0) } else { self.caller.put_duration(to, reading, MICRO) }
     }
 

@@ -4,8 +4,9 @@
 //! with which it began, the thread cannot leave the loop by itself, and how long it has been there makes no difference.
 //! Any other thread continues unchanged.
 
+use super::ExecutableSpace;
 use super::sys_context::{MachineTrap, digest_memory};
-use crate::platform::sys_space::AddressSpace;
+use crate::platform::MemoryMap;
 use libc::{REG_RIP, SIGTRAP, SIGVTALRM, TRAP_TRACE};
 use std::hash::{DefaultHasher, Hasher};
 
@@ -23,10 +24,10 @@ pub(super) fn digest(former: u64, bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-impl AddressSpace {
+impl ExecutableSpace {
     fn digest_registers(&mut self, thread: usize) -> u64 {
         // A loop that reads the clock changes it, and makes a call when its budget is used up.
-        let (now, context) = (self.clock().monotonic, self.context(thread));
+        let (now, context) = (self.node.clock().monotonic, self.context(thread));
         digest(digest(now, &context.vectors()), context.registers.map(usize::to_ne_bytes).as_flattened())
     }
 
@@ -34,9 +35,7 @@ impl AddressSpace {
     fn step(&mut self, thread: usize) -> Result<u64, SearchEnd> {
         let next = self.context(thread)[REG_RIP];
         // `pushf` and `syscall` would show the trap flag to the program, and a shortcut leaves its code.
-        if self.mappings.is_unmapped(next)
-            || matches!(self.bytes(next, 2), Ok([0x9c, _] | [0x0f, 0x05]) | Err(_))
-        {
+        if matches!(self.bytes(next, 2), Ok([0x9c, _] | [0x0f, 0x05]) | Err(_)) {
             return Err(SearchEnd::Inconclusive);
         }
         loop {
@@ -63,15 +62,20 @@ impl AddressSpace {
     }
 
     /// Searches for a cycle of at most `period` instructions, and leaves the thread in the least of its unique states.
-    pub(super) fn find_cycle(&mut self, thread: usize, period: usize) -> Result<(), SearchEnd> {
+    pub(super) fn find_cycle(
+        &mut self,
+        thread: usize,
+        period: usize,
+        map: &dyn MemoryMap,
+    ) -> Result<(), SearchEnd> {
         let first = self.digest_registers(thread);
         // Memory is expensive to compare, so the registers have to repeat first.
         self.step_until(thread, first, period)?;
-        let writable = self.mappings.writable_ranges();
-        let before = digest_memory(self.mappings.own_process(), &writable);
+        let writable = map.writable_ranges();
+        let before = digest_memory(self.memory.own_process(), &writable);
         let mut states = self.step_until(thread, first, period)?;
         // A single instruction reads no memory, so nothing can end its loop.
-        if states.len() == 1 || digest_memory(self.mappings.own_process(), &writable) != before {
+        if states.len() == 1 || digest_memory(self.memory.own_process(), &writable) != before {
             return Err(SearchEnd::Inconclusive);
         }
         states.sort_unstable();

@@ -2,8 +2,10 @@
 //!
 //! `docs/internals/executables.md` describes the mechanism. The kernel's side of it is `kernel/processes`.
 
+mod code;
 mod cycles;
 pub(crate) mod format;
+mod shortcuts;
 pub(crate) mod sys_checkpoint;
 pub(crate) mod sys_context;
 pub(crate) mod sys_process;
@@ -11,56 +13,67 @@ pub(crate) mod sys_scan;
 pub(crate) mod sys_shared;
 pub(crate) mod sys_vdso;
 
-use crate::kernel::{SystemCall, pseudo};
 use crate::platform::function::sys_patch::{ARITHMETIC_FLAGS, CARRY_FLAG, REGISTERS};
 use crate::platform::function::sys_start::Launch;
 use crate::platform::function::sys_traps::STEPS_PER_TICK;
 use crate::platform::processor::decode::DecodedInstruction;
-use crate::platform::sys_space::AddressSpace;
+use crate::platform::space::{CodeRunner, MemoryMap};
+use crate::platform::sys_memory::{self, RealMemory};
+use crate::platform::sys_node::NodeLink;
+use crate::platform::{
+    BadAddress, CodeSite, LOW, MAPPED, MappingArea, NO_REAL_PROCESS, PlatformResult, SystemCall, pseudo,
+};
 use cycles::SearchEnd;
 use libc::*;
 use seedfast_boundary::random::Random;
+use shortcuts::CallShortcuts;
+use std::ops::Range;
 use std::rc::Rc;
 use sys_context::{DIRECT, MachineTrap, ThreadContext};
+use sys_process::{ProcessUse, RealProcess};
 use sys_scan::{ESCAPE, PATCH};
 
-/// What a process has beside its memory, once it runs an executable.
-#[derive(Clone)]
-pub(crate) struct ProcessImage {
+/// A process that runs an executable.
+pub(crate) struct ExecutableSpace {
+    node: NodeLink,
+    pub(super) memory: RealMemory,
+    shortcuts: CallShortcuts,
     /// The threads by number.
     threads: Vec<ThreadContext>,
-    pub(crate) launch: Rc<Launch>,
+    launch: Rc<Launch>,
     /// The inode of the executable.
-    pub(crate) inode: usize,
+    pub(super) inode: usize,
 }
 
-impl ProcessImage {
-    pub(crate) fn new(launch: Rc<Launch>, inode: usize) -> Box<Self> {
-        Box::new(ProcessImage { threads: Vec::new(), launch, inode })
+impl CodeRunner for ExecutableSpace {
+    fn memory(&self) -> &RealMemory {
+        &self.memory
     }
-}
 
-impl AddressSpace {
-    /// Returns the registers of a thread of an executable.
     #[inline]
-    pub(crate) fn context(&mut self, thread: usize) -> &mut ThreadContext {
-        let threads = &mut self.image.as_mut().expect("the process runs an executable").threads;
-        if threads.len() <= thread {
-            threads.resize(thread + 1, ThreadContext::new(0, 0));
+    fn locate(&mut self, start: usize, end: usize) -> Result<usize, BadAddress> {
+        let is_within = |own: &Range<usize>| own.start <= start && end <= own.end;
+        if !(is_within(&MAPPED) || is_within(&LOW) || is_within(&self.memory.rings)) {
+            return Err(BadAddress);
         }
-        &mut threads[thread]
+        self.memory.process.as_ref().ok_or(BadAddress)?.enter();
+        Ok(start)
     }
 
-    fn run_context(&mut self, thread: usize, is_step: bool) -> MachineTrap {
-        let mut clock = *self.clock();
-        let image = self.image.as_mut().expect("the process runs an executable");
-        let trap = image.threads[thread].run(self.mappings.own_process(), &mut clock, is_step);
-        *self.clock() = clock;
-        trap
+    fn mapping_area(&mut self) -> PlatformResult<&mut MappingArea> {
+        self.memory.enter();
+        self.memory.area.as_mut().ok_or(NO_REAL_PROCESS)
     }
 
-    /// Runs a thread of an executable, whose last call returned `result`, until the kernel has to act.
-    pub(crate) fn resume_image(&mut self, thread: usize, result: i64, random: &mut Random) -> SystemCall {
+    fn has_unlisted(&self, range: &Range<usize>) -> bool {
+        self.memory.rings.contains(&range.start)
+    }
+
+    fn launch(&self) -> &Launch {
+        &self.launch
+    }
+
+    fn resume(&mut self, thread: usize, result: i64, random: &mut Random, map: &dyn MemoryMap) -> SystemCall {
         let context = self.context(thread);
         if std::mem::take(&mut context.is_in_call) {
             context[REG_RAX] = result as usize;
@@ -74,20 +87,22 @@ impl AddressSpace {
             let mut trap = self.run_context(thread, false);
             if trap.signal == SIGVTALRM {
                 ticks += 1;
-                if ticks >= self.control().tick_limit {
+                if ticks >= self.node.control().tick_limit {
                     return event(pseudo::SPIN, &[]);
                 }
                 if ticks == 1 || !ticks.is_power_of_two() {
                     continue;
                 }
-                match self.find_cycle(thread, (ticks * STEPS_PER_TICK) as usize) {
+                match self.find_cycle(thread, (ticks * STEPS_PER_TICK) as usize, map) {
                     Ok(()) => return SystemCall::new(pseudo::ENDLESS_LOOP, &[]),
                     Err(SearchEnd::Inconclusive) => continue,
                     Err(SearchEnd::Trapped(other)) => trap = other,
                 }
             }
             if trap.signal == SIGSYS {
-                self.mappings.shortcuts.traps += u32::from(trap.code != DIRECT);
+                if trap.code != DIRECT {
+                    self.sample_call_site(thread, map);
+                }
                 let own = self.context(thread);
                 own.is_in_call = true;
                 let arguments =
@@ -100,11 +115,87 @@ impl AddressSpace {
                 return event(pseudo::EXCEPTION, &[trap.signal as usize, trap.code as usize, trap.address]);
             }
             // Time has to pass for a loop that waits for the cycle counter.
-            self.clock().budget -= 1;
-            if self.clock().budget < 0 {
+            self.node.clock().budget -= 1;
+            if self.node.clock().budget < 0 {
                 return SystemCall::new(pseudo::HELD, &[0]);
             }
         }
+    }
+
+    fn sites(&self) -> &'static [CodeSite] {
+        &[]
+    }
+
+    fn is_counting(&self, _: usize) -> bool {
+        true
+    }
+
+    fn fork(&mut self, thread: usize, lends_memory: bool) -> PlatformResult<Self> {
+        Ok(ExecutableSpace {
+            memory: self.memory.for_child(lends_memory, ProcessUse::Executable)?,
+            shortcuts: self.shortcuts.clone(),
+            threads: self.threads[..=thread].to_vec(),
+            ..Self::new(self.node.clone(), self.launch.clone(), self.inode)
+        })
+    }
+
+    fn take_back(&mut self, child: &mut Self, has_memory: bool) {
+        if has_memory {
+            self.memory = std::mem::take(&mut child.memory);
+            self.shortcuts = std::mem::take(&mut child.shortcuts);
+        }
+    }
+}
+
+impl ExecutableSpace {
+    pub(super) fn new(node: NodeLink, launch: Rc<Launch>, inode: usize) -> Self {
+        ExecutableSpace {
+            node,
+            memory: RealMemory::default(),
+            shortcuts: CallShortcuts::default(),
+            threads: Vec::new(),
+            launch,
+            inode,
+        }
+    }
+
+    /// Empties the real process of the former program, or starts one.
+    pub(super) fn occupy(&mut self, former: Option<RealProcess>) -> PlatformResult<()> {
+        let process = former.map_or_else(RealProcess::empty, Ok).or(Err(NO_REAL_PROCESS))?;
+        self.memory.area = Some(MappingArea::of_executable(&process)?);
+        self.memory.process = Some(process);
+        Ok(())
+    }
+
+    /// Returns the value of `AT_HWCAP` on the simulated processor.
+    pub(crate) fn hardware_capabilities(&self) -> usize {
+        self.node.control().patches.model.cpuid(1, 0)[3] as usize
+    }
+
+    /// Returns the pages of a range that the process has used.
+    pub(crate) fn touched_pages(&self, range: Range<usize>) -> std::io::Result<Vec<usize>> {
+        self.memory.enter();
+        let mut pages = Vec::new();
+        sys_shared::PageMap::open()?.for_each_touched(range, &mut |page| pages.push(page));
+        Ok(pages)
+    }
+
+    fn bytes(&mut self, address: usize, length: usize) -> Result<&[u8], BadAddress> {
+        sys_memory::bytes(self, address, length)
+    }
+
+    /// Returns the registers of a thread of an executable.
+    #[inline]
+    pub(crate) fn context(&mut self, thread: usize) -> &mut ThreadContext {
+        let threads = &mut self.threads;
+        if threads.len() <= thread {
+            threads.resize(thread + 1, ThreadContext::new(0, 0));
+        }
+        &mut threads[thread]
+    }
+
+    fn run_context(&mut self, thread: usize, is_step: bool) -> MachineTrap {
+        self.threads[thread].run(self.memory.own_process(), self.node.clock(), is_step)
     }
 
     /// Returns the instruction at an address as it was before any patch, if it is as short as those that are emulated.
@@ -125,7 +216,8 @@ impl AddressSpace {
         let instruction = self.unpatched(address)?;
         match (trap.signal, instruction.opcode, instruction.modrm) {
             (SIGILL, 0x0fa2, _) => {
-                let words = self.control().patches.model.cpuid_of_executables(leaf as u32, subleaf as u32);
+                let words =
+                    self.node.control().patches.model.cpuid_of_executables(leaf as u32, subleaf as u32);
                 for (register, word) in [REG_RAX, REG_RBX, REG_RCX, REG_RDX].into_iter().zip(words) {
                     self.context(thread)[register] = word as usize;
                 }
@@ -139,8 +231,8 @@ impl AddressSpace {
             }
             // These are `rdtsc` and `rdtscp`, which take as long as in `sys_traps::read_cycles`.
             (SIGSEGV, 0x0f31, _) | (SIGSEGV, 0x0f01, 0xf9) => {
-                self.clock().monotonic += 20 + random.below(256);
-                let (cycles, own) = (self.clock().monotonic as usize, self.context(thread));
+                self.node.clock().monotonic += 20 + random.below(256);
+                let (cycles, own) = (self.node.clock().monotonic as usize, self.context(thread));
                 (own[REG_RAX], own[REG_RDX]) = (cycles & 0xffff_ffff, cycles >> 32);
                 if instruction.opcode == 0x0f01 {
                     own[REG_RCX] = 0;

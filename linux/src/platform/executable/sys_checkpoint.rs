@@ -4,17 +4,15 @@
 //! copied and written back. That includes the simulator's stack, so it continues from [`JobCheckpoint::take`] again.
 #![expect(unsafe_code, reason = "all memory and all descriptors of the simulator are replaced")]
 
-use super::sys_process::{self, LOCAL, continue_kernel, suspend_kernel};
+use super::sys_process::{self, continue_kernel, suspend_kernel};
 use super::sys_shared::MEMORY_FILE_NAME;
+use crate::platform::addresses::CHECKPOINT;
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_space::{leave_nodes, map};
 use libc::*;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
-
-/// The private memory of the job's first process that holds the copies.
-const STORE: Range<usize> = LOCAL.end..LOCAL.end + (1 << 40);
 
 pub(crate) struct JobCheckpoint {
     /// Each open descriptor, and a duplicate that no run closes.
@@ -50,7 +48,7 @@ unsafe fn transfer(number: c_long, fd: usize, range: &Range<usize>, memory: usiz
 
 /// Stores each range of a file that is no hole, followed by its bytes. An empty range at its end follows the last.
 unsafe extern "C" fn save(checkpoint: usize) -> ! {
-    let mut record = STORE.start as *mut Range<usize>;
+    let mut record = CHECKPOINT.start as *mut Range<usize>;
     // SAFETY: the store is mapped, and larger than the machine's memory.
     unsafe {
         for &(fd, length) in &(*(checkpoint as *const JobCheckpoint)).files {
@@ -69,7 +67,7 @@ unsafe extern "C" fn save(checkpoint: usize) -> ! {
 
 unsafe extern "C" fn restore(checkpoint: usize) -> ! {
     const PUNCH: usize = (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE) as usize;
-    let mut record = STORE.start as *const Range<usize>;
+    let mut record = CHECKPOINT.start as *const Range<usize>;
     // SAFETY: this reads what `save` has written. The checkpoint itself is overwritten with the bytes that it has.
     unsafe {
         for &(fd, length) in &(*(checkpoint as *const JobCheckpoint)).files {
@@ -107,9 +105,9 @@ impl JobCheckpoint {
         }
         // SAFETY: the mapping replaces nothing. Everything that safe code can reach is restored together.
         unsafe {
-            map(STORE, PROT_READ | PROT_WRITE, MAP_FIXED_NOREPLACE)?;
+            map(CHECKPOINT, PROT_READ | PROT_WRITE, MAP_FIXED_NOREPLACE)?;
             for advice in [MADV_DONTFORK, MADV_DONTDUMP] {
-                raw_call(SYS_madvise, [STORE.start, STORE.len(), advice as usize, 0, 0, 0]);
+                raw_call(SYS_madvise, [CHECKPOINT.start, CHECKPOINT.len(), advice as usize, 0, 0, 0]);
             }
             suspend_kernel(&raw const *checkpoint as usize, save);
         }

@@ -3,9 +3,11 @@
 //! The handler of a trap never returns. It saves the registers and continues the simulator, which saves `rt_sigreturn`.
 #![expect(unsafe_code, reason = "registers are loaded, and the memory of a program is read by address")]
 
-use super::sys_process::{LOCAL, LOCAL_STACK, RealProcess, continue_kernel, suspend_kernel};
+use super::sys_process::{LOCAL_STACK, RealProcess, continue_kernel, suspend_kernel};
 use super::sys_shared::PageMap;
-use crate::platform::function::sys_thread::{ClockPage, tls_base};
+use crate::platform::ClockPage;
+use crate::platform::addresses::LOCAL;
+use crate::platform::function::sys_thread::tls_base;
 use crate::platform::function::sys_traps::SignalHandler;
 use crate::platform::sys_mappings::{LOW, MAPPED};
 use crate::platform::sys_space::PAGE;

@@ -7,7 +7,8 @@
 //! All are children of the job's first process, and the real kernel kills them when that ends.
 #![expect(unsafe_code, reason = "processes are forked, and stacks are switched")]
 
-use super::sys_shared::{self, ARENA};
+use super::sys_shared;
+use crate::platform::addresses::{ARENA, LOCAL};
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_mappings::{LOW, MAPPED};
 use crate::platform::sys_space::{PAGE, SIMULATED, job_control, leave_nodes, map};
@@ -17,8 +18,6 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::{io, ptr};
 
-/// The memory that each process has for itself: a page for `sys_context`, and two stacks.
-pub(super) const LOCAL: Range<usize> = ARENA.end..ARENA.end + (512 << 10);
 const REAPER_STACK: Range<usize> = LOCAL.start + PAGE..LOCAL.start + (64 << 10);
 pub(super) const LOCAL_STACK: Range<usize> = REAPER_STACK.end..LOCAL.end;
 const RELAY: *mut BatonRelay = ARENA.start as _;

@@ -6,6 +6,7 @@
 #![expect(unsafe_code, reason = "the memory of the running process is replaced")]
 
 use super::sys_process::{continue_kernel, suspend_kernel};
+use crate::platform::addresses::{ARENA, LOCAL, USER_END};
 use crate::platform::function::sys_heap::NodeHeap;
 use crate::platform::function::sys_names::{real, with_errno};
 use crate::platform::function::sys_thread::{Fiber, raw_call};
@@ -19,14 +20,11 @@ use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::FileExt;
 
-/// Its first page belongs to `sys_process`, and the second holds the [`ArenaHeader`].
-pub(crate) const ARENA: Range<usize> = 0x2400_0000_0000..0x2800_0000_0000;
+/// The first page of the arena belongs to `sys_process`.
 const HEADER: *mut ArenaHeader = (ARENA.start + PAGE) as _;
 const HEAP: Range<usize> = ARENA.start + 2 * PAGE..ARENA.start + (256 << 30);
 /// The name of every file in memory, by which a checkpoint finds them.
 pub(crate) const MEMORY_FILE_NAME: &std::ffi::CStr = c"seedfast";
-/// The length of the file, which is that of the address space.
-const ADDRESSES: usize = 1 << 47;
 /// The main thread's stack cannot grow once it is shared, so it gets this length.
 const MAIN_STACK: usize = 8 << 20;
 /// Inaccessible memory of up to this length guards a stack. More is the reserve of an allocator.
@@ -114,8 +112,7 @@ fn range_to_move(line: &str) -> Option<MovedRange> {
     }
     let is_anonymous = *fields.get(4)? == "0";
     let is_reserve = fields[1] == "---p" && is_anonymous && range.len() > LONGEST_GUARD;
-    let stays_private =
-        [SIMULATED, MAPPED, super::sys_process::LOCAL].iter().any(|own| own.contains(&range.start));
+    let stays_private = [SIMULATED, MAPPED, LOCAL].iter().any(|own| own.contains(&range.start));
     ((fields[1] == "rw-p" || is_reserve) && !stays_private).then_some(MovedRange { range, is_anonymous })
 }
 
@@ -175,7 +172,7 @@ pub(super) unsafe fn share() -> io::Result<()> {
             -1 => return Err(io::Error::last_os_error()),
             fd => File::from_raw_fd(fd),
         };
-        file.set_len(ADDRESSES as u64)?;
+        file.set_len(USER_END as u64)?;
         map_shared(&file, &ARENA, MAP_FIXED_NOREPLACE)?;
         HEADER.write(ArenaHeader { heap: NodeHeap::new(HEAP), unmapped: HEAP.end, file, moved: Vec::new() });
         // From here on no allocation adds private memory, so the list is complete.

@@ -2,7 +2,7 @@
 #![expect(unsafe_code, reason = "its code is written in assembly, and copied from the simulator's own")]
 
 use super::sys_context::CLOCK;
-use crate::platform::function::sys_thread::ClockPage;
+use crate::platform::ClockPage;
 use crate::platform::sys_space::PAGE;
 use elf::abi;
 use libc::*;
@@ -27,7 +27,7 @@ const WALL_CLOCKS: u32 = 1 << CLOCK_REALTIME | 1 << CLOCK_REALTIME_COARSE | 1 <<
 const MONOTONIC_CLOCKS: u32 =
     1 << CLOCK_MONOTONIC | 1 << CLOCK_MONOTONIC_RAW | 1 << CLOCK_MONOTONIC_COARSE | 1 << CLOCK_BOOTTIME;
 
-/// The functions of [`NAMES`]. Like `kernel::read_clock`, a reading advances the clock by a nanosecond. Once the budget of
+/// The functions of [`NAMES`]. Like `ClockPage::read`, a reading advances the clock by a nanosecond. Once the budget of
 /// the turn is used up it becomes a call, at which the thread can be preempted.
 #[unsafe(naked)]
 unsafe extern "C" fn functions() {

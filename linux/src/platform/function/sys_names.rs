@@ -7,11 +7,11 @@
 //! caller passes, and like Linux the kernel ignores the upper half of those that are `int`.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
-use crate::kernel::{SystemCall, pseudo};
 use crate::platform::executable::sys_shared::serve_allocator;
 use crate::platform::function::sys_start::destroy_later;
 use crate::platform::function::sys_statics::environ;
 use crate::platform::function::sys_thread::{Destructor, Fiber, call, current, raw_call};
+use crate::platform::{SystemCall, pseudo};
 use std::ffi::c_void;
 use std::ptr;
 
@@ -96,7 +96,7 @@ names! {
     abort(fiber, _) => simulate(fiber, pseudo::FAULT, &[libc::SIGABRT as usize]);
 
     clock_gettime(fiber, [clock, to, ..]) => {
-        if !crate::kernel::is_in_page(clock as i32) {
+        if !crate::platform::is_in_page(clock as i32) {
             return with_errno(simulate(fiber, libc::SYS_clock_gettime, &[clock, to]));
         }
         let (tv_sec, tv_nsec) = read_clock(fiber, clock as i32);
@@ -176,7 +176,7 @@ unsafe fn read_clock(fiber: *mut Fiber, clock: i32) -> (i64, i64) {
             // Any call lets the kernel preempt a thread that waits by reading the clock.
             simulate(fiber, libc::SYS_gettid, &[]);
         }
-        crate::kernel::read_clock(&mut *page, clock)
+        (*page).read_parts(clock)
     }
 }
 

@@ -1,9 +1,9 @@
 //! The thread's side of the delivery of signals (`kernel/signals/delivery.rs`).
 #![expect(unsafe_code, reason = "handlers of the program are called by their addresses")]
 
-use crate::kernel::{INTERRUPTED, RESTART, SignalFrame, SystemCall, pseudo};
 use crate::platform::function::sys_names::{names, real, simulate};
 use crate::platform::function::sys_thread::{Fiber, call, current, exchange};
+use crate::platform::{INTERRUPTED, RESTART, SignalFrame, SystemCall, pseudo};
 use std::ffi::c_int;
 
 type ProgramHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut libc::ucontext_t);

@@ -5,10 +5,10 @@
 //! there makes no difference, so it is preempted in the least state of the cycle. Any other thread continues unchanged.
 #![expect(unsafe_code, reason = "the registers and the next instruction of an interrupted thread are read")]
 
-use crate::kernel::{SystemCall, pseudo};
 use crate::platform::function::sys_patch::ARITHMETIC_FLAGS;
 use crate::platform::function::sys_thread::{Fiber, call};
 use crate::platform::processor::decode::{DecodedInstruction, LONGEST};
+use crate::platform::{SystemCall, pseudo};
 use libc::{REG_EFL, REG_RIP, REG_RSP, mcontext_t};
 use seedfast_boundary::random::mix;
 

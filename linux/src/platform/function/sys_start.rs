@@ -1,9 +1,9 @@
 //! What runs on a simulated thread before and after the code of the program.
 #![expect(unsafe_code, reason = "functions of the program are called by their addresses")]
 
-use crate::kernel::{SystemCall, pseudo};
 use crate::platform::function::sys_statics::{constructors, environ};
 use crate::platform::function::sys_thread::{Destructor, Fiber, call, current};
+use crate::platform::{SystemCall, pseudo};
 use std::cell::Cell;
 use std::ffi::{c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
@@ -108,7 +108,7 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     }
     let mut text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
     if let Some(place) = info.location() {
-        text += &format!(" ({}:{})", crate::kernel::diagnosis::place::portable(place.file()), place.line());
+        text += &format!(" ({}:{})", crate::platform::portable(place.file()), place.line());
     }
     // SAFETY: the kernel only reads the text.
     unsafe { call(fiber, SystemCall::new(pseudo::PANIC, &[text.as_ptr() as usize, text.len()])) };

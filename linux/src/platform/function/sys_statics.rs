@@ -270,18 +270,18 @@ impl Statics {
         self.loaded = owner;
     }
 
-    /// Returns where the byte that `owner` has at `address` is now.
+    /// Returns where the bytes that `owner` has in a range are now, unless they run past the end of its statics.
     #[inline]
-    pub(crate) fn translate(&mut self, owner: usize, address: usize) -> usize {
-        if self.loaded != owner {
-            let mut copy = self.saved[owner].bytes.as_mut_ptr() as usize;
-            for segment in self.layout.segments() {
-                if segment.contains(&address) {
-                    return copy + (address - segment.start);
-                }
-                copy += segment.len();
+    pub(crate) fn translate(&mut self, owner: usize, range: Range<usize>) -> Option<usize> {
+        let mut offset = 0;
+        for segment in self.layout.segments() {
+            if segment.contains(&range.start) {
+                let copy = self.saved.get_mut(owner)?.bytes.as_mut_ptr() as usize + offset;
+                let base = if self.loaded == owner { segment.start } else { copy };
+                return (range.end <= segment.end).then_some(base + (range.start - segment.start));
             }
+            offset += segment.len();
         }
-        address
+        Some(range.start)
     }
 }

@@ -4,13 +4,14 @@
 //! thread-local storage, so that `thread_local!`, `errno` and `pthread_self` behave as on a real thread.
 #![expect(unsafe_code, reason = "stacks are switched")]
 
-use crate::kernel::{SystemCall, pseudo};
+use crate::platform::ClockPage;
 use crate::platform::function::sys_heap::NodeHeap;
 use crate::platform::function::sys_patch::CodePatches;
 use crate::platform::function::sys_pthread::KeyTable;
 use crate::platform::function::sys_spin::CycleSearch;
 use crate::platform::function::sys_start::{self, ThreadEntry};
 use crate::platform::function::sys_statics::ExecutableLayout;
+use crate::platform::{SystemCall, pseudo};
 use std::arch::asm;
 use std::cell::Cell;
 use std::ffi::c_void;
@@ -53,18 +54,6 @@ pub(crate) struct ThreadWatch {
     pub(crate) since_call: u32,
     pub(crate) since_resumed: u32,
     pub(crate) search: CycleSearch,
-}
-
-/// The clocks of a node, which its threads read without a system call.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct ClockPage {
-    pub(crate) monotonic: u64,
-    /// The wall clock minus the monotonic one.
-    pub(crate) wall_offset: i64,
-    /// Number of calls and readings that are left until time has to pass.
-    pub(crate) budget: i32,
-    /// The state of the generator of the times between readings of the cycle counter.
-    pub(crate) jitter: u64,
 }
 
 /// What the threads of one program share with each other and with their kernel.
@@ -140,7 +129,7 @@ pub(crate) unsafe fn call(fiber: *mut Fiber, call: SystemCall) -> i64 {
     // SAFETY: the caller's promise covers both.
     unsafe {
         match exchange(fiber, call) {
-            crate::kernel::INTERRUPTED => crate::platform::function::sys_signals::run_handler(fiber),
+            crate::platform::INTERRUPTED => crate::platform::function::sys_signals::run_handler(fiber),
             result => result,
         }
     }

@@ -4,11 +4,11 @@
 //! later. Source: `prctl(2)`, `PR_SET_SYSCALL_USER_DISPATCH` and `PR_SET_TSC`.
 #![expect(unsafe_code, reason = "signal handlers change the registers of the interrupted code")]
 
-use crate::kernel::{SystemCall, pseudo};
 use crate::platform::function::sys_patch::COUNTDOWNS;
 use crate::platform::function::sys_spin;
 use crate::platform::function::sys_thread::{Fiber, NodeShared, call, current, raw_call};
 use crate::platform::sys_space::job_control;
+use crate::platform::{SystemCall, pseudo};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
 use std::arch::{asm, naked_asm};
 use std::ffi::{c_int, c_void};
@@ -191,6 +191,10 @@ unsafe extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context
     unsafe {
         let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
         let instruction = registers[REG_RIP as usize] as usize;
+        if let Some(recovery) = crate::platform::sys_memory::recovery_from(instruction) {
+            registers[REG_RIP as usize] = recovery as i64;
+            return;
+        }
         let is_forbidden = signal == libc::SIGSEGV && (*info).si_code == libc::SI_KERNEL;
         let length = match is_forbidden.then(|| *(instruction as *const [u8; 3])) {
             // These are `rdtsc` and `rdtscp`.

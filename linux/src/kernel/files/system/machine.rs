@@ -16,7 +16,7 @@ pub(super) fn host_name(call: &mut FileCall<'_>) -> String {
 pub(super) fn hosts(call: &mut FileCall<'_>) -> String {
     let nodes = call.cluster.names.iter().zip(0..).map(|(name, node)| match name.rsplit_once('-') {
         // An executable resolves the name of a program here.
-        Some((program, _)) if call.caller.process.space.image.is_some() => {
+        Some((program, _)) if call.caller.process.space.has_own_runtime() => {
             format!("{} {name} {program}\n", node_address(node))
         }
         _ => format!("{} {name}\n", node_address(node)),

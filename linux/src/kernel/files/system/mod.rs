@@ -353,7 +353,7 @@ impl FileCall<'_> {
     pub(super) fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
         let file = match link {
             LinkTarget::Path(path) => return Ok(path.to_vec()),
-            LinkTarget::Executable if self.caller.process.space.image.is_some() => {
+            LinkTarget::Executable if self.caller.process.space.has_own_runtime() => {
                 ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
             }
             LinkTarget::Executable => {
@@ -413,8 +413,8 @@ impl FileCall<'_> {
 
     /// Returns the inode of the process's executable. That of a function is the test, from which backtraces take names.
     pub(super) fn executable(&mut self) -> Option<InodeId> {
-        if let Some(image) = &self.caller.process.space.image {
-            return Some(image.inode);
+        if let Some(inode) = self.caller.process.space.executable_inode() {
+            return Some(inode);
         }
         if !self.files.inodes.contains_key(&EXECUTABLE) {
             let kind = InodeKind::Real(crate::platform::sys_mappings::SharedPages::of_executable()?.into());

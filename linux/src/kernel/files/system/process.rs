@@ -40,8 +40,7 @@ pub(super) fn thread_ids(call: &FileCall<'_>) -> Vec<i32> {
 }
 
 fn virtual_size(call: &FileCall<'_>) -> u64 {
-    RESIDENT
-        + call.caller.process.space.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
+    RESIDENT + call.caller.process.mappings.regions().map(|region| region.range.len() as u64).sum::<u64>()
 }
 
 pub(super) fn name(call: &mut FileCall<'_>, id: i32) -> String {
@@ -103,12 +102,7 @@ pub(super) fn limits(call: &mut FileCall<'_>) -> String {
 
 /// Lists the heap, the main stack, the program's own mappings, and the executable under a path that backtraces can open.
 pub(super) fn maps(call: &mut FileCall<'_>) -> String {
-    let fixed = [call.caller.process.space.heap_range(), call.caller.process.space.stack_of(0)]
-        .into_iter()
-        .zip(["[heap]", "[stack]"]);
-    let fixed = fixed
-        .map(|(range, name)| format!("{:x}-{:x} rw-p 00000000 00:00 0 {name}\n", range.start, range.end));
-    let own = call.caller.process.space.mappings.regions().map(|region| {
+    let own = call.caller.process.mappings.regions().map(|region| {
         let letters = [(PROT_READ, "r"), (PROT_WRITE, "w"), (PROT_EXEC, "x")];
         let access =
             letters.map(|(bit, letter)| if region.protection & bit != 0 { letter } else { "-" }).concat();
@@ -126,10 +120,13 @@ pub(super) fn maps(call: &mut FileCall<'_>) -> String {
         let sharing = if region.is_shared { 's' } else { 'p' };
         format!("{:x}-{:x} {access}{sharing} {file}\n", region.range.start, region.range.end)
     });
-    if call.caller.process.space.image.is_some() {
+    let Some([heap, stack, code]) = call.caller.process.space.unlisted_ranges() else {
         return own.collect();
-    }
-    let (code, number) = (call.caller.process.space.executable_extent(), inode_number(super::EXECUTABLE));
+    };
+    let fixed = [(heap, "[heap]"), (stack, "[stack]")]
+        .into_iter()
+        .map(|(range, name)| format!("{:x}-{:x} rw-p 00000000 00:00 0 {name}\n", range.start, range.end));
+    let number = inode_number(super::EXECUTABLE);
     let executable = format!("{:x}-{:x} r-xp 00000000 08:01 {number} /proc/self/exe\n", code.start, code.end);
     fixed.chain(own).chain([executable]).collect()
 }

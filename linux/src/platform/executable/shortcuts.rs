@@ -3,17 +3,16 @@
 //! The instructions before a `syscall` move to a stub, and a jump to that takes their place. The `syscall` itself stays,
 //! so other paths to it and restarts after a signal still work. The stub leaves the registers as the trap would.
 
-use crate::kernel::{CallResult, Kernel};
-use crate::platform::executable::sys_context::direct_entry;
-use crate::platform::sys_space::PAGE;
-use libc::{PROT_EXEC, PROT_READ, REG_RAX, REG_RIP};
+use super::ExecutableSpace;
+use super::sys_context::direct_entry;
+use crate::platform::MemoryMap;
+use libc::{REG_RAX, REG_RIP};
 use std::ops::Range;
 
 /// The site of every such trap is patched, which soon selects the frequent ones. A prime does not keep step with loops.
 const TRAPS_PER_PATCH: u32 = 23;
 const STUB: usize = 32;
 const JUMP: usize = 5;
-const CODE: i32 = PROT_READ | PROT_EXEC;
 /// What precedes `syscall` where that is not `mov eax, NUMBER`: in glibc's `read` and `syscall`, and in Go's `Syscall6`.
 const MOVABLE: [&[u8]; 3] = [
     &[0x8b, 0x7c, 0x24, 0x08, 0x31, 0xc0], // mov edi, [rsp + 8]; xor eax, eax
@@ -22,11 +21,11 @@ const MOVABLE: [&[u8]; 3] = [
 ];
 
 #[derive(Clone, Default)]
-pub(crate) struct CallShortcuts {
+pub(super) struct CallShortcuts {
     /// The number of calls that were trapped since the last patch.
-    pub(crate) traps: u32,
+    traps: u32,
     /// The room for stubs: beside the executable, and beside its libraries.
-    pub(super) room: Vec<Range<usize>>,
+    room: Vec<Range<usize>>,
 }
 
 /// Returns the instructions at the end of `code` that can run at another address.
@@ -44,28 +43,33 @@ fn distance(from: usize, to: usize) -> Option<[u8; 4]> {
     i32::try_from(to.wrapping_sub(from) as isize).ok().map(i32::to_le_bytes)
 }
 
-impl Kernel {
-    /// Patches the site of the call in which a thread has just stopped, if that is due and possible.
-    #[inline]
-    pub(in crate::kernel) fn sample_call_site(&mut self, thread: usize) {
-        if self.caller.process.space.mappings.shortcuts.traps == TRAPS_PER_PATCH {
-            self.caller.process.space.mappings.shortcuts.traps = 0;
-            self.add_shortcut(thread);
+impl ExecutableSpace {
+    /// Provides executable memory for stubs.
+    pub(crate) fn add_stub_room(&mut self, room: Range<usize>) {
+        self.shortcuts.room.push(room);
+    }
+
+    /// Patches the site of the call at which a thread has just trapped, if that is due and possible.
+    pub(super) fn sample_call_site(&mut self, thread: usize, map: &dyn MemoryMap) {
+        self.shortcuts.traps += 1;
+        if self.shortcuts.traps == TRAPS_PER_PATCH {
+            self.shortcuts.traps = 0;
+            self.add_shortcut(thread, map);
         }
     }
 
-    fn add_shortcut(&mut self, thread: usize) -> Option<()> {
-        let [behind, number] =
-            [REG_RIP, REG_RAX].map(|register| self.caller.process.space.context(thread)[register]);
-        let [code @ .., 0x0f, 0x05] = self.caller.get::<[u8; 8]>(behind - 8).ok()? else { return None };
+    fn add_shortcut(&mut self, thread: usize, map: &dyn MemoryMap) -> Option<()> {
+        let [behind, number] = [REG_RIP, REG_RAX].map(|register| self.context(thread)[register]);
+        let [code @ .., 0x0f, 0x05] = *self.bytes(behind - 8, 8).ok()?.first_chunk::<8>()? else {
+            return None;
+        };
         let moved = movable(&code, number as u32)?;
-        let (site, table) = (behind - 2 - moved.len(), &mut self.caller.process.space.mappings);
-        let region = table.region_at(site).filter(|region| behind <= region.range.end)?;
+        let site = behind - 2 - moved.len();
         // Generated code may be moved or copied by its program.
-        if region.protection != CODE || region.is_shared || region.source.is_none() {
+        if !map.is_code_of_file(&(site..behind)) {
             return None;
         }
-        let room = table
+        let room = self
             .shortcuts
             .room
             .iter_mut()
@@ -81,10 +85,5 @@ impl Kernel {
         ].concat();
         self.write_code(stub, &code).ok()?;
         self.write_code(site, &[&[0xe9][..], &distance(site + JUMP, stub)?].concat()).ok()
-    }
-
-    pub(super) fn write_code(&mut self, at: usize, bytes: &[u8]) -> CallResult<()> {
-        let pages = at - at % PAGE..(at + bytes.len()).next_multiple_of(PAGE);
-        self.change_code(&pages, CODE, |code| code[at % PAGE..][..bytes.len()].copy_from_slice(bytes))
     }
 }

@@ -1,10 +1,13 @@
 //! Examines a suspended program without changing its run.
 #![expect(unsafe_code, reason = "the simulator runs on the stacks of programs, and reads their memory")]
 
-use super::{AddressSpace, HEAP, LOADER, SIMULATED};
+use super::sys_space::FunctionSpace;
+use crate::platform::addresses::{HEAP, SIMULATED};
 use crate::platform::function::sys_heap::NodeHeap;
 use crate::platform::function::sys_statics::Statics;
 use crate::platform::function::sys_thread;
+use crate::platform::sys_memory;
+use crate::platform::sys_node::{LOADER, leave_nodes};
 use std::backtrace::Backtrace;
 use std::ffi::{c_int, c_void};
 use std::ptr::NonNull;
@@ -62,22 +65,14 @@ fn copy_if_mapped(from: usize, to: usize, length: usize) -> bool {
     unsafe { libc::process_vm_readv(libc::getpid(), &to, 1, &from, 1, 0) == length as isize }
 }
 
-impl AddressSpace {
-    /// Reads an aligned word of memory that the kernel has mapped and shares with the program.
-    #[inline]
-    pub(crate) fn mapped_word(&self, address: usize) -> u32 {
-        self.mappings.enter();
-        // SAFETY: the kernel keeps this memory mapped, and none of the program's threads is running.
-        unsafe { (address as *const u32).read() }
-    }
-
+impl FunctionSpace {
     /// Calls `visitor` on the stack of a thread that is suspended in a call, with the simulator's thread-local storage.
     fn on_stack_of(&mut self, thread: usize, visitor: &mut dyn FnMut()) {
-        self.mappings.enter();
-        let fiber = self.function.borrow_mut().fibers[thread];
+        self.memory.enter();
+        let fiber = self.fiber(thread);
         // SAFETY: the thread runs nothing but the visitor, which it has removed again when the switch returns.
         unsafe {
-            let simulator = &raw mut (*self.loader).control.simulator;
+            let simulator = &raw mut (*self.node.loader).control.simulator;
             let tls = std::mem::replace(&mut (*fiber).registers.tls, (*simulator).tls);
             (*fiber).visitor = Some(std::mem::transmute::<&mut dyn FnMut(), NonNull<dyn FnMut()>>(visitor));
             sys_thread::switch(simulator, &raw const (*fiber).registers);
@@ -106,31 +101,32 @@ impl AddressSpace {
 
     /// Reaches the debugger's breakpoint on the stack of a thread, with the statics of its program.
     pub(crate) fn stop_for_debugger(&mut self, thread: usize) {
-        self.mappings.enter();
+        self.memory.enter();
         // SAFETY: no simulated thread is running.
-        unsafe { (*self.loader).statics.load(Statics::FIRST_NODE + self.node) };
+        unsafe { (*self.node.loader).statics.load(self.owner()) };
         self.on_stack_of(thread, &mut seedfast_sim::explanation::debugger_stop);
-        super::leave_nodes();
+        leave_nodes();
     }
 
-    /// Returns the heap of the program, unless it is an executable or has a global allocator of its own.
+    /// Returns the heap of the program, unless it has a global allocator of its own.
     pub(crate) fn global_heap(&mut self) -> Option<&mut NodeHeap> {
         // SAFETY: a program has started, and none of its threads runs while the space is borrowed.
-        unsafe { (!(*self.loader).swaps_always && self.image.is_none()).then(|| &mut (*self.shared).heap) }
+        unsafe { (!(*self.node.loader).swaps_always).then(|| &mut (*self.node.shared.get()).heap) }
     }
 
     /// Whether an address lies in the heap or the executable.
     pub(crate) fn is_always_mapped(&self, address: usize) -> bool {
         // SAFETY: a program has started, so there is a loader.
-        self.part(HEAP).contains(&address) || unsafe { (*self.loader).control.layout.contains(address) }
+        self.node.part(HEAP).contains(&address)
+            || unsafe { (*self.node.loader).control.layout.contains(address) }
     }
 
     /// Reads a number of at most eight bytes from memory that may not be mapped.
     pub(crate) fn peek(&mut self, address: usize, length: usize) -> Option<usize> {
-        self.mappings.enter();
+        self.memory.enter();
         let mut word = [0; size_of::<usize>()];
         if self.is_always_mapped(address) {
-            word[..length].copy_from_slice(self.bytes(address, length).ok()?);
+            word[..length].copy_from_slice(sys_memory::bytes(self, address, length).ok()?);
         } else if !copy_if_mapped(address, word[..length].as_mut_ptr() as usize, length) {
             return None;
         }
@@ -147,7 +143,7 @@ impl AddressSpace {
     /// Captures the backtrace of a thread that is suspended in a call.
     pub(crate) fn capture(&mut self, thread: usize) -> Backtrace {
         let mut backtrace = Backtrace::disabled();
-        self.mappings.enter();
+        self.memory.enter();
         load_backtrace_statics();
         self.on_stack_of(thread, &mut || backtrace = Backtrace::force_capture());
         backtrace

@@ -3,8 +3,8 @@
 //! The child continues on the same coroutine while its parent is suspended. What it overwrites there is restored.
 #![expect(unsafe_code, reason = "a suspended thread is copied and restored")]
 
-use super::AddressSpace;
-use crate::platform::function::sys_statics::{SavedStatics, Statics};
+use super::sys_space::FunctionSpace;
+use crate::platform::function::sys_statics::SavedStatics;
 use crate::platform::function::sys_thread::{Fiber, NodeShared};
 use std::{ptr, slice};
 
@@ -22,28 +22,28 @@ enum LentMemory {
     Shared(Box<NodeShared>, SavedStatics),
 }
 
-impl AddressSpace {
+impl FunctionSpace {
     /// Saves a thread that is suspended in the call that creates the child.
-    pub(crate) fn lend_thread(&mut self, thread: usize, shares_memory: bool) -> Box<LentThread> {
-        self.mappings.enter();
+    pub(super) fn lend_thread(&mut self, thread: usize, shares_memory: bool) -> Box<LentThread> {
+        self.memory.enter();
         // SAFETY: neither value owns anything, and the frames lie on the thread's stack.
         unsafe {
-            let fiber = self.function.borrow_mut().fibers[thread].read();
+            let fiber = self.fiber(thread).read();
             let memory = if shares_memory {
                 let lowest = fiber.registers.stack;
                 let length = fiber.trapped_stack.min(fiber.stack.end).saturating_sub(lowest);
                 LentMemory::Frames(slice::from_raw_parts(lowest as *const u8, length).to_vec())
             } else {
-                let statics = (*self.loader).statics.of(Statics::FIRST_NODE + self.node).clone();
-                LentMemory::Shared(Box::new(self.shared.read()), statics)
+                let statics = (*self.node.loader).statics.of(self.owner()).clone();
+                LentMemory::Shared(Box::new(self.node.shared.get().read()), statics)
             };
             Box::new(LentThread { thread, fiber, memory })
         }
     }
 
     /// Restores the thread in the parent.
-    pub(crate) fn return_thread(&mut self, LentThread { thread, fiber, memory }: LentThread) {
-        self.mappings.enter();
+    pub(super) fn return_thread(&mut self, LentThread { thread, fiber, memory }: LentThread) {
+        self.memory.enter();
         // SAFETY: everything returns to where it was read, and the child never runs there again.
         unsafe {
             match memory {
@@ -51,11 +51,11 @@ impl AddressSpace {
                     ptr::copy_nonoverlapping(frames.as_ptr(), fiber.registers.stack as *mut u8, frames.len());
                 }
                 LentMemory::Shared(shared, statics) => {
-                    *self.shared = NodeShared { clock: *self.clock(), ..*shared };
-                    *(*self.loader).statics.of(Statics::FIRST_NODE + self.node) = statics;
+                    *self.node.shared.get() = NodeShared { clock: *self.node.clock(), ..*shared };
+                    *(*self.node.loader).statics.of(self.owner()) = statics;
                 }
             }
-            self.function.borrow_mut().fibers[thread].write(fiber);
+            self.fiber(thread).write(fiber);
         }
     }
 }
