@@ -4,9 +4,9 @@ use super::CallStop::Errno;
 use super::arguments::{Address, Length, choices, flags};
 use super::calls::calls;
 use super::time::MICRO;
-use super::{CallResult, Kernel};
+use super::{CallResult, Caller};
 use libc::*;
-use std::mem::offset_of;
+use seedfast_boundary::random::Random;
 
 /// The version of Linux that programs see.
 pub(super) const RELEASE: &str = "6.1.0";
@@ -31,68 +31,70 @@ choices! {
 
 calls! { |kernel, _|
     /// The bytes come from the seed.
-    SYS_getrandom(to: Address, length: Length, flags: RandomFlags) =>
-        if flags.has(GRND_RANDOM) && flags.has(GRND_INSECURE) { Err(Errno(EINVAL)) } else { kernel.fill_randomly(to, length) };
-    SYS_uname(to: Address) => kernel.put_system_name(to);
+    SYS_getrandom(to: Address, length: Length, flags: RandomFlags) => {
+        if flags.has(GRND_RANDOM) && flags.has(GRND_INSECURE) {
+            return Err(Errno(EINVAL));
+        }
+        fill_randomly(kernel.caller.writable(to, length)?, &mut kernel.random);
+        Ok(length as i64)
+    };
+    SYS_uname(to: Address) => kernel.caller.put_system_name(to, &kernel.cluster.names[usize::from(kernel.setup.node)]);
     /// The machine has 16 GiB of free memory, and no load.
-    SYS_sysinfo(to: Address) => kernel.put_system_info(to);
+    SYS_sysinfo(to: Address) => kernel.caller.put_system_info(to);
     /// The resident memory is constant, and the counters are zero.
-    SYS_getrusage(scope: UsageScope, to: Address) => kernel.put_usage(scope, to);
+    SYS_getrusage(scope: UsageScope, to: Address) => match scope {
+        UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => {
+            let used = kernel.caller.processor_time();
+            kernel.caller.put_usage(to, used, RESIDENT)
+        }
+        UsageScope::RUSAGE_CHILDREN => kernel.caller.put_usage(to, 0, 0),
+    };
     SYS_times(to: Address) => {
         let used = kernel.caller.processor_time() / CLOCK_TICK;
         if to != 0 {
-            kernel.caller.put_fields(to, size_of::<tms>(), &[(0, &used.to_ne_bytes())])?;
+            kernel.caller.put_struct(to, |times: &mut tms| times.tms_utime = used as i64)?;
         }
         Ok((kernel.caller.now() / CLOCK_TICK) as i64)
     };
 }
 
-impl Kernel {
-    pub(super) fn fill_randomly(&mut self, to: usize, length: usize) -> CallResult {
-        for chunk in self.caller.writable(to, length)?.chunks_mut(8) {
-            chunk.copy_from_slice(&self.random.next().to_le_bytes()[..chunk.len()]);
-        }
-        Ok(length as i64)
+fn fill_randomly(bytes: &mut [u8], random: &mut Random) {
+    for chunk in bytes.chunks_mut(8) {
+        chunk.copy_from_slice(&random.next().to_le_bytes()[..chunk.len()]);
     }
+}
 
-    fn put_system_name(&mut self, to: usize) -> CallResult {
-        let name = self.cluster.names[usize::from(self.setup.node)].clone();
-        let fields = [
-            (offset_of!(utsname, sysname), &b"Linux"[..]),
-            (offset_of!(utsname, nodename), name.as_bytes()),
-            (offset_of!(utsname, release), RELEASE.as_bytes()),
-            (offset_of!(utsname, version), b"#1 SMP"),
-            (offset_of!(utsname, machine), b"x86_64"),
-            (offset_of!(utsname, domainname), b"(none)"),
-        ];
-        self.caller.put_fields(to, size_of::<utsname>(), &fields)
+impl Caller {
+    fn put_system_name(&mut self, to: usize, host: &str) -> CallResult {
+        let set = |field: &mut [c_char], text: &str| {
+            field.iter_mut().zip(text.bytes()).for_each(|(to, byte)| *to = byte as c_char)
+        };
+        self.put_struct(to, |name: &mut utsname| {
+            set(&mut name.sysname, "Linux");
+            set(&mut name.nodename, host);
+            set(&mut name.release, RELEASE);
+            set(&mut name.version, "#1 SMP");
+            set(&mut name.machine, "x86_64");
+            set(&mut name.domainname, "(none)");
+        })?;
+        Ok(0)
     }
 
     fn put_system_info(&mut self, to: usize) -> CallResult {
-        let (uptime, memory) =
-            (self.caller.now().div_ceil(1_000_000_000).to_ne_bytes(), MEMORY.to_ne_bytes());
-        let fields = [
-            (offset_of!(sysinfo, uptime), &uptime[..]),
-            (offset_of!(sysinfo, totalram), &memory),
-            (offset_of!(sysinfo, freeram), &memory),
-            (offset_of!(sysinfo, procs), &[2]),
-            (offset_of!(sysinfo, mem_unit), &[1]),
-        ];
-        self.caller.put_fields(to, size_of::<sysinfo>(), &fields)
+        let uptime = self.now().div_ceil(1_000_000_000);
+        self.put_struct(to, |info: &mut sysinfo| {
+            info.uptime = uptime as i64;
+            info.totalram = MEMORY;
+            info.freeram = MEMORY;
+            info.procs = 2;
+            info.mem_unit = 1;
+        })?;
+        Ok(0)
     }
 
-    fn put_usage(&mut self, scope: UsageScope, to: usize) -> CallResult {
-        let (used, resident) = match scope {
-            UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => {
-                (self.caller.processor_time(), RESIDENT >> 10)
-            }
-            UsageScope::RUSAGE_CHILDREN => (0, 0),
-        };
-        self.caller.put_fields(
-            to,
-            size_of::<rusage>(),
-            &[(offset_of!(rusage, ru_maxrss), &resident.to_ne_bytes())],
-        )?;
-        self.caller.put_duration(to, used, MICRO)
+    /// Writes a `rusage` with nanoseconds of processor time and bytes of resident memory.
+    fn put_usage(&mut self, to: usize, used: u64, resident: u64) -> CallResult {
+        self.put_struct(to, |usage: &mut rusage| usage.ru_maxrss = (resident >> 10) as i64)?;
+        self.put_duration(to, used, MICRO)
     }
 }

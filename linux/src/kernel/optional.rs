@@ -3,8 +3,9 @@
 use super::CallStop::Errno;
 use super::arguments::Address;
 use super::calls::calls;
+use super::processes::ProcessFamily;
 use super::sockets::TYPE_MASK;
-use super::{CallResult, Kernel, SystemCall};
+use super::{CallResult, SystemCall};
 use libc::*;
 
 /// The versions of `capget(2)`. The first has one word for each of the three sets, and the others have two.
@@ -12,13 +13,13 @@ const CAPABILITY_VERSIONS: [u32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
 
 calls! { |kernel, _|
     /// A program has no capabilities.
-    SYS_capget(header: Address, sets: Address) => match kernel.capability_bytes(header) {
+    SYS_capget(header: Address, sets: Address) => match kernel.family().capability_bytes(header) {
         Ok(_) | Err(Errno(EINVAL)) if sets == 0 => Ok(0),
-        length => kernel.caller.put_fields(sets, length?, &[]),
+        length => kernel.caller.put(sets, &vec![0; length?]).map(|()| 0),
     };
     /// A program has no capabilities.
     SYS_capset(header: Address, sets: Address) => {
-        let length = kernel.capability_bytes(header)?;
+        let length = kernel.family().capability_bytes(header)?;
         if kernel.caller.bytes(sets, length)?.iter().all(|byte| *byte == 0) { Ok(0) } else { Err(Errno(EPERM)) }
     };
     /// A program has no capabilities.
@@ -70,14 +71,14 @@ pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
     })
 }
 
-impl Kernel {
+impl ProcessFamily<'_> {
     /// Returns the length of the sets of capabilities. An unknown version is replaced with the newest.
     fn capability_bytes(&mut self, header: usize) -> CallResult<usize> {
-        let version = self.caller.get_u32(header)?;
+        let [version, process]: [u32; 2] = self.caller.get(header)?;
         if !CAPABILITY_VERSIONS.contains(&version) {
-            return self.caller.put(header, &CAPABILITY_VERSIONS[2].to_ne_bytes()).and(Err(Errno(EINVAL)));
+            return self.caller.put_value(header, CAPABILITY_VERSIONS[2]).and(Err(Errno(EINVAL)));
         }
-        let process = self.caller.get_u32(header + 4)? as i32;
+        let process = process as i32;
         if self.caller.process.threads.by_id(process).is_err() {
             self.named_process(process)?;
         }

@@ -49,8 +49,8 @@ calls! { |kernel, thread|
     SYS_geteuid() => Ok(USER_ID.into());
     SYS_getgid() => Ok(USER_ID.into());
     SYS_getegid() => Ok(USER_ID.into());
-    SYS_getresuid(real: Address, effective: Address, saved: Address) => kernel.put_ids([real, effective, saved]);
-    SYS_getresgid(real: Address, effective: Address, saved: Address) => kernel.put_ids([real, effective, saved]);
+    SYS_getresuid(real: Address, effective: Address, saved: Address) => kernel.caller.put_ids([real, effective, saved]);
+    SYS_getresgid(real: Address, effective: Address, saved: Address) => kernel.caller.put_ids([real, effective, saved]);
     SYS_getgroups(room: Signed) => if room < 0 { Err(Errno(EINVAL)) } else { Ok(0) };
     SYS_setuid(id: Signed) => keep_ids(&[id]);
     SYS_setgid(id: Signed) => keep_ids(&[id]);
@@ -64,12 +64,12 @@ calls! { |kernel, thread|
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
     /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.
-    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.named_process(process)?.own {
+    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.family().named_process(process)?.own {
         id if id == kernel.caller.process.id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
         _ => Err(Errno(EPERM)),
     };
     /// A setting that is ignored can be read back.
-    SYS_prctl(option: ProcessOption, word: Dependent) => kernel.control_process(thread, option, word);
+    SYS_prctl(option: ProcessOption, word: Dependent) => kernel.caller.control_process(thread, option, word);
 }
 
 #[derive(Default)]
@@ -95,6 +95,27 @@ impl ProcessAttributes {
         ProcessAttributes { ids, limits: self.limits.clone(), settings, ..Self::default() }
     }
 
+    /// Returns the soft and the hard limit of a resource.
+    pub(super) fn limits(&self, resource: u32) -> [u64; 2] {
+        self.limits.get(&resource).copied().unwrap_or(match resource {
+            RLIMIT_NOFILE => [65_536, 1 << 20],
+            RLIMIT_SIGPENDING => [65_536; 2],
+            RLIMIT_STACK => [8 << 20, RLIM_INFINITY],
+            _ => [RLIM_INFINITY; 2],
+        })
+    }
+
+    fn set_limits(&mut self, resource: u32, [soft, hard]: [u64; 2]) -> CallResult<()> {
+        if soft > hard {
+            return Err(Errno(EINVAL));
+        }
+        if hard > self.limits(resource)[1] {
+            return Err(Errno(EPERM));
+        }
+        self.limits.insert(resource, [soft, hard]);
+        Ok(())
+    }
+
     pub(super) fn parent_death_signal(&self) -> Option<i32> {
         self.settings
             .get(&ProcessOption::PR_SET_PDEATHSIG)
@@ -109,63 +130,31 @@ fn keep_ids(ids: &[i32]) -> CallResult {
 }
 
 impl Caller {
-    /// Returns the soft and the hard limit of a resource.
-    pub(super) fn limits(&self, resource: u32) -> [u64; 2] {
-        self.process.attributes.limits.get(&resource).copied().unwrap_or(match resource {
-            RLIMIT_NOFILE => [65_536, 1 << 20],
-            RLIMIT_SIGPENDING => [65_536; 2],
-            RLIMIT_STACK => [8 << 20, RLIM_INFINITY],
-            _ => [RLIM_INFINITY; 2],
-        })
-    }
-
     pub(super) fn soft_limit(&self, resource: u32) -> u64 {
-        self.limits(resource)[0]
-    }
-}
-
-impl Kernel {
-    fn exchange_limit(
-        &mut self,
-        resource: LimitedResource,
-        new: Option<usize>,
-        old: Option<usize>,
-    ) -> CallResult {
-        let former = self.caller.limits(resource as u32);
-        if let Some(new) = new {
-            let (soft, hard) = (self.caller.get_word(new)? as u64, self.caller.get_word(new + 8)? as u64);
-            match resource as u32 {
-                _ if soft > hard => return Err(Errno(EINVAL)),
-                _ if hard > former[1] => return Err(Errno(EPERM)),
-                resource => self.caller.process.attributes.limits.insert(resource, [soft, hard]),
-            };
-            self.limit_heap();
-        }
-        old.map_or(Ok(()), |old| self.caller.put(old, former.map(u64::to_ne_bytes).as_flattened()))
-            .map(|()| 0)
+        self.process.attributes.limits(resource)[0]
     }
 
     fn put_ids(&mut self, places: [usize; 3]) -> CallResult {
-        places.into_iter().try_for_each(|to| self.caller.put_value(to, USER_ID)).map(|()| 0)
+        places.into_iter().try_for_each(|to| self.put_value(to, USER_ID)).map(|()| 0)
     }
 
     fn control_process(&mut self, thread: usize, option: ProcessOption, word: usize) -> CallResult {
         use ProcessOption as O;
-        let stored = |kernel: &Self, option| {
-            kernel.caller.process.attributes.settings.get(&option).map(|word| *word as i64)
-        };
-        let put_stored = |kernel: &mut Self, option| {
-            kernel.caller.put(word, &(stored(kernel, option).unwrap_or(0) as i32).to_ne_bytes()).map(|()| 0)
+        let stored =
+            |caller: &Self, option| caller.process.attributes.settings.get(&option).map(|word| *word as i64);
+        let put_stored = |caller: &mut Self, option| {
+            caller.put_value(word, stored(caller, option).unwrap_or(0) as i32).map(|()| 0)
         };
         match option {
             O::PR_SET_NAME => {
-                let name = self.caller.string(word)?;
-                self.caller.set_thread_name(thread, &name[..name.len().min(NAME - 1)]);
+                let name = self.string(word)?;
+                self.process.threads.set_name(thread, &name);
                 Ok(0)
             }
             O::PR_GET_NAME => {
-                let name = self.caller.thread_name(thread).to_vec();
-                self.caller.put_fields(word, NAME, &[(0, &name)])
+                let name = self.process.threads.name(thread).to_vec();
+                self.put_struct(word, |to: &mut [u8; NAME]| to[..name.len()].copy_from_slice(&name))
+                    .map(|()| 0)
             }
             O::PR_GET_PDEATHSIG => put_stored(self, O::PR_SET_PDEATHSIG),
             O::PR_GET_CHILD_SUBREAPER => put_stored(self, O::PR_SET_CHILD_SUBREAPER),
@@ -198,9 +187,26 @@ impl Kernel {
             | O::PR_SET_NO_NEW_PRIVS
             | O::PR_SET_THP_DISABLE
             | O::PR_SET_TIMERSLACK => {
-                self.caller.process.attributes.settings.insert(option, word);
+                self.process.attributes.settings.insert(option, word);
                 Ok(0)
             }
         }
+    }
+}
+
+impl Kernel {
+    fn exchange_limit(
+        &mut self,
+        resource: LimitedResource,
+        new: Option<usize>,
+        old: Option<usize>,
+    ) -> CallResult {
+        let former = self.caller.process.attributes.limits(resource as u32);
+        if let Some(new) = new {
+            let new = self.caller.get(new)?;
+            self.caller.process.attributes.set_limits(resource as u32, new)?;
+            self.limit_heap();
+        }
+        old.map_or(Ok(()), |old| self.caller.put_value(old, former)).map(|()| 0)
     }
 }

@@ -44,7 +44,21 @@ unpadded!(u8, i8, u16, i16, u32, i32, u64, i64, usize, isize);
 unpadded!(libc::iovec, libc::pollfd, libc::epoll_event, libc::timespec, libc::timeval);
 
 // Processes and signals.
-plain!(libc::rusage);
+plain!(libc::rusage, libc::sysinfo, libc::utsname, libc::tms, libc::semid_ds, libc::sembuf);
+plain!(libc::stack_t, libc::signalfd_siginfo, SignalInfo);
+
+/// A `siginfo_t`, whose fields libc does not let a caller set.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct SignalInfo {
+    pub(crate) number: i32,
+    error: i32,
+    pub(crate) code: i32,
+    padding: i32,
+    pub(crate) origin: [i32; 2],
+    pub(crate) value: usize,
+    unused: [usize; 12],
+}
 
 // Files.
 unpadded!(linux_raw_sys::general::open_how);

@@ -155,6 +155,10 @@ impl ProcessDescriptors {
         self.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
     }
 
+    pub(super) fn open(&self) -> impl Iterator<Item = (i32, ObjectId)> {
+        (0..).zip(&self.descriptors).filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
+    }
+
     /// The number of descriptors for which Linux would have allocated room.
     pub(super) fn capacity(&self) -> usize {
         self.descriptors.len().next_power_of_two().max(64)
@@ -336,9 +340,7 @@ impl Caller {
     }
 
     pub(super) fn open_descriptors(&self) -> impl Iterator<Item = (i32, ObjectId)> {
-        (0..)
-            .zip(&self.process.descriptors.descriptors)
-            .filter_map(|(fd, entry)| Some((fd, (*entry)?.object)))
+        self.process.descriptors.open()
     }
 
     fn free_descriptor(&self, lowest: usize) -> CallResult<usize> {

@@ -78,7 +78,7 @@ impl Kernel {
         let room =
             self.objects.pipe_of(to.id).map_or(Ok(LONGEST_TRANSFER), |pipe| pipe.borrow().check_room());
         if room == Err(Errno(EPIPE)) {
-            self.raise_sigpipe();
+            self.caller.process.signal_caller(SIGPIPE, &mut self.objects);
         }
         let (most, source) = (most.min(room?), self.objects.pipe_of(from.id).ok());
         let staged = match &source {

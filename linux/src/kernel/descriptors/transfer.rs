@@ -141,7 +141,7 @@ impl Kernel {
         let result = self.write_object(id, buffers, at, status);
         self.objects.get(id)?.flags |= suspended;
         if matches!(result, Err(Errno(EPIPE))) && !flags.has(RWF_NOSIGNAL) {
-            self.raise_sigpipe();
+            self.caller.process.signal_caller(SIGPIPE, &mut self.objects);
         }
         result
     }
@@ -208,7 +208,7 @@ impl Kernel {
                 self.objects.wake(id, WRITABLE);
             }
             ObjectKind::Timer(_) => self.read_timer(id, most)?,
-            &mut ObjectKind::Signals(set) => self.read_signals(set, most)?,
+            &mut ObjectKind::Signals(set) => self.caller.read_signals(set, most)?,
             ObjectKind::Watcher(watcher) => {
                 let events = watcher.take(most)?;
                 self.caller.scratch.extend(events);

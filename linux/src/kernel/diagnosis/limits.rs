@@ -74,7 +74,7 @@ impl Kernel {
         let child = match (self.caller.process.id(), self.caller.process.threads.records().next()) {
             (FIRST_PROCESS, _) | (_, None) => String::new(),
             (id, Some((thread, _))) => {
-                format!(" (process {id} `{}`)", self.caller.thread_name(thread).escape_ascii())
+                format!(" (process {id} `{}`)", self.caller.process.threads.name(thread).escape_ascii())
             }
         };
         self.violate(invariant, &format!("has more than {limit} {unit}{child}"));

@@ -164,11 +164,11 @@ impl Kernel {
     fn thread_label(&mut self, thread: usize) -> String {
         match (
             self.caller.process.threads.get(thread).id - PROCESS_ID as i32,
-            self.caller.thread_name(thread),
+            self.caller.process.threads.name(thread),
         ) {
             (0, _) => "main".to_owned(),
             (ordinal, name)
-                if name == self.caller.thread_name(0)
+                if name == self.caller.process.threads.name(0)
                     && i64::from(self.caller.process.id()) == PROCESS_ID =>
             {
                 format!("#{ordinal}")

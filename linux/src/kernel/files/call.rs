@@ -93,7 +93,7 @@ impl Kernel {
     fn carry_out(&mut self, effect: FileEffect) {
         match effect {
             FileEffect::Crash(loss) => _ = self.crash_in_call(loss),
-            FileEffect::Signal(signal) => self.signal_caller(signal),
+            FileEffect::Signal(signal) => self.caller.process.signal_caller(signal, &mut self.objects),
         }
     }
 

@@ -38,12 +38,12 @@ calls! { |kernel, _|
     SYS_epoll_wait(epoll: Fd, to: Address, room: Signed, timeout: Signed) =>
         kernel.epoll_wait(epoll, to, room, millis(timeout));
     SYS_epoll_pwait(epoll: Fd, to: Address, room: Signed, timeout: Signed, mask: Address, size: Length) => {
-        kernel.mask_during_call(mask, size)?;
+        kernel.caller.mask_during_call(&mut kernel.objects, mask, size)?;
         kernel.epoll_wait(epoll, to, room, millis(timeout))
     };
     SYS_epoll_pwait2(epoll: Fd, to: Address, room: Signed, time: Address, mask: Address, size: Length) => {
         let timeout = kernel.caller.get_time(time)?;
-        kernel.mask_during_call(mask, size)?;
+        kernel.caller.mask_during_call(&mut kernel.objects, mask, size)?;
         kernel.epoll_wait(epoll, to, room, timeout)
     };
 }

@@ -64,7 +64,7 @@ impl Kernel {
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
             ObjectKind::Watcher(watcher) => (with_normal(when(watcher.has_events(), READABLE)), 0),
             ObjectKind::Timer(countdown) => passive(countdown.has_expired(now)),
-            ObjectKind::Signals(set) => passive(self.pending_signals() & set != 0),
+            ObjectKind::Signals(set) => passive(self.caller.process.pending_signals() & set != 0),
             ObjectKind::Process(id) => passive(self.has_process_ended(*id)),
             ObjectKind::Epoll(epoll) => self.epoll_readiness(epoll, now),
             ObjectKind::Ring(ring) => (with_normal(self.ring_readiness(ring)), 0),

@@ -17,7 +17,7 @@ calls! { |kernel, _|
     SYS_poll(array: Address, count: Unsigned, timeout: Signed) => kernel.poll(array, count, millis(timeout));
     SYS_ppoll(array: Address, count: Unsigned, time: Address, mask: Address, size: Length) => {
         let timeout = kernel.caller.get_time(time)?;
-        kernel.mask_during_call(mask, size)?;
+        kernel.caller.mask_during_call(&mut kernel.objects, mask, size)?;
         kernel.put_remainder(time, 1)?;
         kernel.poll(array, count, timeout)
     };
@@ -30,7 +30,7 @@ calls! { |kernel, _|
         let timeout = kernel.caller.get_time(time)?;
         if mask != 0 {
             let (set, size) = (kernel.caller.get_word(mask)?, kernel.caller.get_word(mask + 8)?);
-            kernel.mask_during_call(set, size)?;
+            kernel.caller.mask_during_call(&mut kernel.objects, set, size)?;
         }
         kernel.put_remainder(time, 1)?;
         kernel.select(count, [read, write, except], timeout)

@@ -1,7 +1,7 @@
 //! The end of a process, and the calls that wait for it. Sources: `_exit(2)`, `wait(2)`.
 
 use super::FIRST_PROCESS;
-use super::family::SUPERVISOR;
+use super::family::{ProcessFamily, SUPERVISOR};
 use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::arguments::{Address, Signed, choices, flags};
 use crate::kernel::calls::calls;
@@ -28,9 +28,9 @@ calls! { |kernel, _|
     /// As in a container, all processes of a node end with the first.
     SYS_exit_group(status: Signed) => Err(kernel.end_process(ProcessEnd::Exited(status & 255)));
     SYS_wait4(selector: Signed, to: Address, options: WaitOptions, usage: Address) => {
-        let Some((child, end)) = kernel.await_child(selector, options, usage)? else { return Ok(0) };
+        let Some((child, end)) = kernel.family().await_child(selector, options, usage)? else { return Ok(0) };
         if to != 0 {
-            kernel.caller.put(to, &end.status().to_ne_bytes())?;
+            kernel.caller.put_value(to, end.status())?;
         }
         Ok(child.into())
     };
@@ -39,11 +39,11 @@ calls! { |kernel, _|
             WaitScope::P_ALL => -1,
             WaitScope::P_PID if id > 0 => id,
             WaitScope::P_PGID if id >= 0 => -id,
-            WaitScope::P_PIDFD => kernel.process_of(id)?,
+            WaitScope::P_PIDFD => kernel.family().process_of(id)?,
             _ => return Err(Errno(EINVAL)),
         };
-        let sent = kernel.await_child(selector, options, usage)?.map(|(child, end)| end.signal(child));
-        if to == 0 { Ok(0) } else { kernel.put_signal_info(to, sent.unwrap_or_default()) }
+        let sent = kernel.family().await_child(selector, options, usage)?.map(|(child, end)| end.signal(child));
+        if to == 0 { Ok(0) } else { kernel.caller.put_signal_info(to, sent.unwrap_or_default()) }
     };
 }
 
@@ -105,28 +105,37 @@ impl Kernel {
     }
 
     fn end_child(&mut self, end: ProcessEnd) {
-        let ids = self.caller.process.attributes.ids;
         self.abandon_all_mutexes();
-        self.undo_semaphores();
+        self.semaphores().undo();
         self.release_memory();
         self.close_descriptors(false);
+        self.family().leave(end);
+    }
+}
+
+impl ProcessFamily<'_> {
+    /// Passes the caller's children to the supervisor, and reports its end to its parent.
+    fn leave(&mut self, end: ProcessEnd) {
+        let ids = self.caller.process.attributes.ids;
         for orphan in self.live_processes().into_iter().filter(|other| other.parent == ids.own) {
-            self.in_process(orphan.own, |kernel| {
-                kernel.caller.process.attributes.ids.parent = SUPERVISOR;
-                if let Some(number) = kernel.caller.process.attributes.parent_death_signal() {
-                    kernel.post_signal(SentSignal { number, code: SI_USER, value: 0, ..end.signal(ids.own) });
-                }
-            });
+            let attributes = &mut self.get(orphan.own).expect("it has not ended").attributes;
+            attributes.ids.parent = SUPERVISOR;
+            if let Some(number) = attributes.parent_death_signal() {
+                self.post_signal(
+                    orphan.own,
+                    SentSignal { number, code: SI_USER, value: 0, ..end.signal(ids.own) },
+                );
+            }
         }
-        let is_awaited = self.in_process(ids.parent, |parent| {
-            parent.post_signal(end.signal(ids.own));
-            parent.caller.process.signals.awaits_children()
-        });
-        let program = &mut self.program;
-        program.processes.zombies.retain(|(zombie, _)| zombie.parent != ids.own);
-        program.processes.zombies.extend((is_awaited == Some(true)).then_some((ids, end)));
+        self.post_signal(ids.parent, end.signal(ids.own));
+        self.table.zombies.retain(|(zombie, _)| zombie.parent != ids.own);
+        if self.get(ids.parent).is_some_and(|parent| parent.signals.awaits_children()) {
+            self.table.zombies.push((ids, end));
+        }
         let process = &mut self.caller.process;
-        (process.threads, process.timers, process.signals) = Default::default();
+        process.threads = Default::default();
+        process.timers = Default::default();
+        process.signals = Default::default();
         process.attributes.has_ended = true;
         self.objects.notify(Awaited::Child);
     }
@@ -140,7 +149,7 @@ impl Kernel {
     ) -> CallResult<Option<(i32, ProcessEnd)>> {
         let mut children = self.selected_processes(selector);
         children.retain(|ids| ids.parent == self.caller.process.id());
-        let zombies = &mut self.program.processes.zombies;
+        let zombies = &mut self.table.zombies;
         let (child, end) =
             match zombies.iter().position(|(ids, _)| children.iter().any(|child| child.own == ids.own)) {
                 Some(index) if options.has(WNOWAIT) => zombies[index],

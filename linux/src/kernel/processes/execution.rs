@@ -172,7 +172,9 @@ impl Kernel {
         self.caller.process.threads =
             self.caller.process.threads.fork(thread, self.caller.process.attributes.ids.own);
         self.caller
-            .set_thread_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
+            .process
+            .threads
+            .set_name(thread, start.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default());
         self.caller.process.signals.forget_handlers();
         self.caller.process.timers.keep_only_interval_timers();
         self.close_descriptors(true);

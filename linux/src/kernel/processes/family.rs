@@ -2,16 +2,16 @@
 //!
 //! The first process leads its own session, as under systemd, and is a child of the supervisor.
 
-use super::FIRST_PROCESS;
+use super::{FIRST_PROCESS, NodeProcess, ProcessTable};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Signed, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::descriptors::ObjectKind;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::descriptors::{ObjectKind, ObjectTable};
+use crate::kernel::{CallResult, Caller, Kernel};
 use libc::*;
 
 /// The id of the supervisor, which also adopts and awaits orphans.
-pub(super) const SUPERVISOR: i32 = 1;
+pub(in crate::kernel) const SUPERVISOR: i32 = 1;
 
 flags! {
     struct ProcessFileFlags { modelled: [PIDFD_NONBLOCK], otherwise: EINVAL }
@@ -21,13 +21,13 @@ calls! { |kernel, _|
     SYS_getpid() => Ok(kernel.caller.process.id().into());
     SYS_getppid() => Ok(kernel.caller.process.attributes.ids.parent.into());
     SYS_getpgrp() => Ok(kernel.caller.process.attributes.ids.group.into());
-    SYS_getpgid(process: Signed) => Ok(kernel.named_process(process)?.group.into());
-    SYS_getsid(process: Signed) => Ok(kernel.named_process(process)?.session.into());
+    SYS_getpgid(process: Signed) => Ok(kernel.family().named_process(process)?.group.into());
+    SYS_getsid(process: Signed) => Ok(kernel.family().named_process(process)?.session.into());
     /// The first process of a node leads its session already, as under systemd.
-    SYS_setsid() => kernel.begin_session();
-    SYS_setpgid(process: Signed, group: Signed) => kernel.join_group(process, group);
+    SYS_setsid() => kernel.family().begin_session();
+    SYS_setpgid(process: Signed, group: Signed) => kernel.family().join_group(process, group);
     SYS_pidfd_open(process: Signed, flags: ProcessFileFlags) => {
-        let id = if process <= 0 { Err(Errno(EINVAL)) } else { kernel.named_process(process) }?.own;
+        let id = if process <= 0 { Err(Errno(EINVAL)) } else { kernel.family().named_process(process) }?.own;
         kernel.objects.open(&mut kernel.caller, ObjectKind::Process(id), flags.bits() | O_CLOEXEC)
     };
 }
@@ -46,10 +46,63 @@ impl Default for ProcessIds {
     }
 }
 
+/// All processes of a node, for the calls that concern others than the caller.
+pub(in crate::kernel) struct ProcessFamily<'a> {
+    pub(in crate::kernel) caller: &'a mut Caller,
+    pub(in crate::kernel) objects: &'a mut ObjectTable,
+    pub(super) table: &'a mut ProcessTable,
+}
+
 impl Kernel {
-    /// Returns the processes, including those that have ended and were not awaited.
+    pub(in crate::kernel) fn family(&mut self) -> ProcessFamily<'_> {
+        ProcessFamily::new(&mut self.caller, &mut self.objects, &mut self.program.processes)
+    }
+
+    pub(in crate::kernel) fn has_process_ended(&self, id: i32) -> bool {
+        id != SUPERVISOR && self.processes().all(|process| process.id() != id)
+    }
+}
+
+impl<'a> ProcessFamily<'a> {
+    pub(in crate::kernel) fn new(
+        caller: &'a mut Caller,
+        objects: &'a mut ObjectTable,
+        table: &'a mut ProcessTable,
+    ) -> Self {
+        ProcessFamily { caller, objects, table }
+    }
+
+    /// Returns the processes that have not ended, in no fixed order.
+    pub(in crate::kernel) fn members(&mut self) -> impl Iterator<Item = &mut NodeProcess> {
+        let all = [&mut self.caller.process].into_iter().chain(&mut self.table.parked);
+        all.map(|process| &mut **process).filter(|process| !process.attributes.has_ended)
+    }
+
+    /// Returns a process, unless it has ended.
+    pub(in crate::kernel) fn get(&mut self, id: i32) -> Option<&mut NodeProcess> {
+        self.members().find(|process| process.id() == id)
+    }
+
+    /// Like [`Self::get`], for a change that wakes threads.
+    pub(in crate::kernel) fn with_objects(
+        &mut self,
+        id: i32,
+    ) -> Option<(&mut NodeProcess, &mut ObjectTable)> {
+        let mut all = [&mut self.caller.process].into_iter().chain(&mut self.table.parked);
+        Some((all.find(|process| process.id() == id && !process.attributes.has_ended)?, self.objects))
+    }
+
+    /// Returns the processes that have not ended, the oldest first.
+    pub(super) fn live_processes(&self) -> Vec<ProcessIds> {
+        let all = self.table.parked.iter().chain([&self.caller.process]).map(|process| &process.attributes);
+        let mut ids = Vec::from_iter(all.filter(|own| !own.has_ended).map(|own| own.ids));
+        ids.sort_unstable_by_key(|ids| ids.own);
+        ids
+    }
+
+    /// Returns the same, and then those that have ended and were not awaited.
     fn all_processes(&self) -> impl Iterator<Item = ProcessIds> {
-        self.live_processes().into_iter().chain(self.program.processes.zombies.iter().map(|(ids, _)| *ids))
+        self.live_processes().into_iter().chain(self.table.zombies.iter().map(|(ids, _)| *ids))
     }
 
     /// Returns the process that a call names, where 0 stands for the caller.
@@ -72,10 +125,6 @@ impl Kernel {
         self.all_processes().filter(is_selected).collect()
     }
 
-    pub(in crate::kernel) fn has_process_ended(&self, id: i32) -> bool {
-        id != SUPERVISOR && self.live_processes().iter().all(|ids| ids.own != id)
-    }
-
     /// Returns the process that a descriptor refers to.
     pub(in crate::kernel) fn process_of(&mut self, fd: i32) -> CallResult<i32> {
         match self.objects.get(self.caller.object_id(fd)?)?.kind {
@@ -90,7 +139,8 @@ impl Kernel {
             return Err(Errno(EPERM));
         }
         let ids = &mut self.caller.process.attributes.ids;
-        (ids.group, ids.session) = (own, own);
+        ids.group = own;
+        ids.session = own;
         Ok(own.into())
     }
 
@@ -110,7 +160,9 @@ impl Kernel {
         {
             return Err(Errno(EPERM));
         }
-        self.in_process(target.own, |kernel| kernel.caller.process.attributes.ids.group = group);
+        if let Some(process) = self.get(target.own) {
+            process.attributes.ids.group = group;
+        }
         Ok(0)
     }
 }

@@ -11,7 +11,7 @@ mod semaphores;
 mod spawning;
 
 pub(super) use ending::ProcessEnd;
-pub(super) use family::ProcessIds;
+pub(super) use family::{ProcessFamily, ProcessIds, SUPERVISOR};
 pub(super) use semaphores::SemaphoreTable;
 
 use super::calls::CallEntry;

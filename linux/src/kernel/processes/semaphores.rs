@@ -2,14 +2,15 @@
 //!
 //! As on Linux, the call that changes a value also completes the calls that wait for it, so that none misses a brief state.
 
+use super::ProcessFamily;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel, USER_ID};
+use crate::platform::sys_plain::{self, PlainData};
 use libc::*;
 use std::collections::BTreeMap;
-use std::mem::offset_of;
 
 /// The defaults of `SEMMSL`, `SEMMNI`, `SEMOPM` and `SEMVMX`.
 const LARGEST_SET: usize = 32_000;
@@ -33,12 +34,12 @@ choices! {
 
 calls! { |kernel, thread|
     /// As in a container, semaphores end with the first process of their node.
-    SYS_semget(key: Signed, count: Signed, flags: SemaphoreFlags) => kernel.find_semaphores(key, count as usize, flags);
-    SYS_semop(id: Signed, from: Address, count: Unsigned) => kernel.change_semaphores(thread, id, from, count, 0);
+    SYS_semget(key: Signed, count: Signed, flags: SemaphoreFlags) => kernel.semaphores().find(key, count as usize, flags);
+    SYS_semop(id: Signed, from: Address, count: Unsigned) => kernel.semaphores().change(thread, id, from, count, 0);
     SYS_semtimedop(id: Signed, from: Address, count: Unsigned, timeout: Address) =>
-        kernel.change_semaphores(thread, id, from, count, timeout);
+        kernel.semaphores().change(thread, id, from, count, timeout);
     SYS_semctl(id: Signed, index: Signed, command: SemaphoreCommand, argument: Dependent) =>
-        kernel.control_semaphores(id, index as usize, command, argument);
+        kernel.semaphores().control(id, index as usize, command, argument);
 }
 
 #[derive(Clone, Default)]
@@ -116,13 +117,40 @@ impl SemaphoreRequest {
     }
 }
 
+impl SemaphoreSet {
+    fn describe(&self, status: &mut semid_ds) {
+        status.sem_perm.__key = self.key;
+        status.sem_perm.uid = USER_ID;
+        status.sem_perm.gid = USER_ID;
+        status.sem_perm.cuid = USER_ID;
+        status.sem_perm.cgid = USER_ID;
+        status.sem_perm.mode = self.mode;
+        status.sem_otime = self.operated_at;
+        status.sem_ctime = self.changed_at;
+        status.sem_nsems = self.members.len() as u64;
+    }
+}
+
+/// The semaphores of a node, with the processes that wait for them.
+pub(super) struct SemaphoreCalls<'a> {
+    table: &'a mut SemaphoreTable,
+    family: ProcessFamily<'a>,
+}
+
 impl Kernel {
+    pub(super) fn semaphores(&mut self) -> SemaphoreCalls<'_> {
+        let family = ProcessFamily::new(&mut self.caller, &mut self.objects, &mut self.program.processes);
+        SemaphoreCalls { table: &mut self.program.semaphores, family }
+    }
+}
+
+impl SemaphoreCalls<'_> {
     fn wall_seconds(&mut self) -> i64 {
-        self.caller.wall_clock() / 1_000_000_000
+        self.family.caller.wall_clock() / 1_000_000_000
     }
 
-    fn find_semaphores(&mut self, key: i32, count: usize, flags: SemaphoreFlags) -> CallResult {
-        let (changed_at, table) = (self.wall_seconds(), &mut self.program.semaphores);
+    fn find(&mut self, key: i32, count: usize, flags: SemaphoreFlags) -> CallResult {
+        let (changed_at, table) = (self.wall_seconds(), &mut *self.table);
         match table.sets.iter().find(|(_, set)| key != IPC_PRIVATE && set.key == key) {
             _ if count > LARGEST_SET => Err(Errno(EINVAL)),
             Some(_) if flags.has(IPC_CREAT) && flags.has(IPC_EXCL) => Err(Errno(EEXIST)),
@@ -142,37 +170,26 @@ impl Kernel {
         }
     }
 
-    fn get_shorts(&mut self, from: usize, count: usize) -> CallResult<Vec<u16>> {
-        let (shorts, _) = self.caller.bytes(from, count * size_of::<u16>())?.as_chunks();
-        Ok(shorts.iter().copied().map(u16::from_ne_bytes).collect())
+    fn get_array<T: PlainData>(&mut self, from: usize, count: usize) -> CallResult<Vec<T>> {
+        Ok(self
+            .family
+            .caller
+            .bytes(from, count * size_of::<T>())?
+            .chunks(size_of::<T>())
+            .map(sys_plain::decode)
+            .collect())
     }
 
-    fn get_semaphore_operations(&mut self, from: usize, count: u32) -> CallResult<Vec<sembuf>> {
-        if !(1..=MOST_OPERATIONS).contains(&count) {
-            return Err(Errno(if count == 0 { EINVAL } else { E2BIG }));
-        }
-        let decode = |&[sem_num, change, flags]: &[u16; 3]| sembuf {
-            sem_num,
-            sem_op: change as i16,
-            sem_flg: flags as i16,
-        };
-        Ok(self.get_shorts(from, 3 * count as usize)?.as_chunks().0.iter().map(decode).collect())
-    }
-
-    fn change_semaphores(
-        &mut self,
-        thread: usize,
-        id: i32,
-        from: usize,
-        count: u32,
-        timeout: usize,
-    ) -> CallResult {
-        let timeout = self.caller.get_time(timeout)?;
-        if self.caller.call.phase != CallPhase::Begun {
+    fn change(&mut self, thread: usize, id: i32, from: usize, count: u32, timeout: usize) -> CallResult {
+        let timeout = self.family.caller.get_time(timeout)?;
+        if self.family.caller.call.phase != CallPhase::Begun {
             self.drop_former_waiters();
-            let (operations, process) =
-                (self.get_semaphore_operations(from, count)?, self.caller.process.id());
-            let (now, set) = (self.wall_seconds(), self.program.semaphores.set(id)?);
+            if !(1..=MOST_OPERATIONS).contains(&count) {
+                return Err(Errno(if count == 0 { EINVAL } else { E2BIG }));
+            }
+            let operations: Vec<sembuf> = self.get_array(from, count as usize)?;
+            let process = self.family.caller.process.id();
+            let (now, set) = (self.wall_seconds(), self.table.set(id)?);
             if operations.iter().any(|operation| usize::from(operation.sem_num) >= set.members.len()) {
                 return Err(Errno(EFBIG));
             }
@@ -183,11 +200,11 @@ impl Kernel {
                     return Ok(0);
                 }
                 Some(error) => return Err(Errno(error)),
-                None => self.program.semaphores.waiters.push(request),
+                None => self.table.waiters.push(request),
             }
-            self.caller.call.phase = CallPhase::Begun;
+            self.family.caller.call.phase = CallPhase::Begun;
         }
-        self.caller.wait_at_most(Awaited::Handover, timeout).and(Err(Errno(EAGAIN)))
+        self.family.caller.wait_at_most(Awaited::Handover, timeout).and(Err(Errno(EAGAIN)))
     }
 
     /// Removes the requests that a signal, a timeout or the end of their thread has cancelled.
@@ -196,25 +213,16 @@ impl Kernel {
             matches!(state, ThreadState::Waiting(call, state)
                 if [SYS_semop, SYS_semtimedop].contains(&call.number) && state.phase == CallPhase::Begun)
         };
-        let mut waiters = std::mem::take(&mut self.program.semaphores.waiters);
-        waiters.retain(|waiter| {
-            let waits = |kernel: &mut Self| {
-                kernel
-                    .caller
-                    .process
-                    .threads
-                    .records()
-                    .any(|(thread, record)| thread == waiter.thread && is_queued(record.state))
-            };
-            self.in_process(waiter.process, waits) == Some(true)
+        self.table.waiters.retain(|waiter| {
+            let process = self.family.get(waiter.process);
+            process.and_then(|process| process.threads.state(waiter.thread).copied()).is_some_and(is_queued)
         });
-        self.program.semaphores.waiters = waiters;
     }
 
     fn complete_waiters(&mut self) {
         let now = self.wall_seconds();
         loop {
-            let SemaphoreTable { sets, waiters, .. } = &mut self.program.semaphores;
+            let SemaphoreTable { sets, waiters, .. } = &mut *self.table;
             // Those that only wait for zeros go first, since the others would end that state.
             waiters.sort_by_key(|waiter| waiter.operations.iter().any(|operation| operation.sem_op != 0));
             let completed = waiters.iter_mut().enumerate().find_map(|(index, waiter)| {
@@ -222,15 +230,15 @@ impl Kernel {
             });
             let Some((index, error)) = completed else { return };
             let SemaphoreRequest { process, thread, .. } = waiters.remove(index);
-            self.in_process(process, |kernel| {
-                kernel.caller.process.threads.set_state(thread, ThreadState::Ready(-i64::from(error)))
-            });
+            if let Some(process) = self.family.get(process) {
+                process.threads.set_state(thread, ThreadState::Ready(-i64::from(error)));
+            }
         }
     }
 
     /// Reverts what the current process, which ends, has done with `SEM_UNDO`.
-    pub(super) fn undo_semaphores(&mut self) {
-        let (process, table) = (self.caller.process.id(), &mut self.program.semaphores);
+    pub(super) fn undo(&mut self) {
+        let (process, table) = (self.family.caller.process.id(), &mut *self.table);
         if table.sets.is_empty() {
             return;
         }
@@ -245,17 +253,10 @@ impl Kernel {
         self.complete_waiters();
     }
 
-    fn control_semaphores(
-        &mut self,
-        id: i32,
-        index: usize,
-        command: SemaphoreCommand,
-        argument: usize,
-    ) -> CallResult {
+    fn control(&mut self, id: i32, index: usize, command: SemaphoreCommand, argument: usize) -> CallResult {
         use SemaphoreCommand as C;
         self.drop_former_waiters();
-        let (process, now, set) =
-            (self.caller.process.id(), self.wall_seconds(), self.program.semaphores.set(id)?);
+        let (process, now, set) = (self.family.caller.process.id(), self.wall_seconds(), self.table.set(id)?);
         let count = set.members.len();
         match command {
             C::GETVAL | C::SETVAL | C::GETPID | C::GETNCNT | C::GETZCNT if index >= count => {
@@ -264,7 +265,7 @@ impl Kernel {
             C::GETVAL => return Ok(set.members[index].value.into()),
             C::GETPID => return Ok(set.members[index].last_process.into()),
             C::GETNCNT | C::GETZCNT => {
-                let waiters = self.program.semaphores.waiters.iter().filter(|waiter| waiter.set == id);
+                let waiters = self.table.waiters.iter().filter(|waiter| waiter.set == id);
                 let counted = waiters.map(|waiter| waiter.operations[waiter.blocked]).filter(|blocked| {
                     usize::from(blocked.sem_num) == index
                         && (blocked.sem_op == 0) == matches!(command, C::GETZCNT)
@@ -274,30 +275,19 @@ impl Kernel {
             C::GETALL => {
                 let values =
                     Vec::from_iter(set.members.iter().flat_map(|member| (member.value as u16).to_ne_bytes()));
-                self.caller.put(argument, &values)?;
+                self.family.caller.put(argument, &values)?;
             }
             C::SETVAL => {
                 (set.members[index], set.changed_at) =
                     (SemaphoreState::set_by(process, argument as i32)?, now)
             }
             C::SETALL => {
-                let (values, set) = (self.get_shorts(argument, count)?, self.program.semaphores.set(id)?);
+                let (values, set) = (self.get_array::<u16>(argument, count)?, self.table.set(id)?);
                 let members = values.into_iter().map(|value| SemaphoreState::set_by(process, value.into()));
                 (set.members, set.changed_at) = (members.collect::<CallResult<_>>()?, now);
             }
-            C::IPC_STAT => {
-                let owners = [USER_ID.to_ne_bytes(); 4];
-                let fields = [
-                    (offset_of!(ipc_perm, __key), &set.key.to_ne_bytes()[..]),
-                    (offset_of!(ipc_perm, uid), owners.as_flattened()),
-                    (offset_of!(ipc_perm, mode), &set.mode.to_ne_bytes()),
-                    (offset_of!(semid_ds, sem_otime), &set.operated_at.to_ne_bytes()),
-                    (offset_of!(semid_ds, sem_ctime), &set.changed_at.to_ne_bytes()),
-                    (offset_of!(semid_ds, sem_nsems), &count.to_ne_bytes()),
-                ];
-                self.caller.put_fields(argument, size_of::<semid_ds>(), &fields)?;
-            }
-            C::IPC_RMID => _ = self.program.semaphores.sets.remove(&id),
+            C::IPC_STAT => self.family.caller.put_struct(argument, |status| set.describe(status))?,
+            C::IPC_RMID => _ = self.table.sets.remove(&id),
             C::IPC_SET => {}
         }
         self.complete_waiters();

@@ -298,7 +298,7 @@ impl Kernel {
         if available >= wanted.min(layout.completion_count) || ended != seen {
             return Ok(());
         }
-        self.mask_during_call(mask.0, mask.1)?;
+        self.caller.mask_during_call(&mut self.objects, mask.0, mask.1)?;
         match timeout {
             Some(reading) if flags.has(IORING_ENTER_ABS_TIMER) => {
                 self.wait_until(Awaited::Object(id), CLOCK_MONOTONIC, reading)?

@@ -6,8 +6,10 @@
 
 use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Errno, Wait};
-use crate::kernel::processes::ProcessEnd;
-use crate::kernel::{CallPhase, CallResult, Kernel, SystemCall, pseudo};
+use crate::kernel::descriptors::ObjectTable;
+use crate::kernel::processes::{NodeProcess, ProcessEnd};
+use crate::kernel::waits::QueuedThread;
+use crate::kernel::{CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
 use crate::platform::{INTERRUPTED, RESTART, SignalFrame};
 use libc::*;
 use std::mem::offset_of;
@@ -50,6 +52,68 @@ pub(super) struct HandlerEntry {
     pub(super) sent: SentSignal,
 }
 
+impl NodeProcess {
+    /// Returns the thread that takes a signal: like Linux, the main thread unless that blocks it.
+    fn recipient(&self, sent: &SentSignal) -> Option<usize> {
+        let mut willing =
+            self.threads.records().filter(|(_, own)| own.is_running() && own.mask & bit(sent.number) == 0);
+        willing.find(|(_, own)| sent.thread_id.is_none_or(|id| id == own.id)).map(|(thread, _)| thread)
+    }
+
+    pub(super) fn has_signal_for(&self, thread: usize) -> bool {
+        self.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
+    }
+
+    /// Wakes the threads that have to take the pending signals.
+    pub(in crate::kernel) fn wake_recipients(&self, objects: &mut ObjectTable) {
+        for thread in self.signals.pending.iter().filter_map(|sent| self.recipient(sent)) {
+            objects.wakeups.add_woken(QueuedThread { process: self.id(), thread });
+            objects.wakeups.request_round();
+        }
+    }
+
+    /// Discards the unblocked signals that are ignored, and removes the first other one that has no handler.
+    fn take_unhandled(&mut self) -> Option<i32> {
+        loop {
+            let index = self
+                .signals
+                .first(|sent| !self.signals.handles(sent.number) && self.recipient(sent).is_some())?;
+            let signal = self.signals.pending.remove(index).number;
+            if !self.signals.is_ignored(signal) {
+                return Some(signal);
+            }
+        }
+    }
+
+    /// Removes the signal whose handler a thread has to run next.
+    fn take_handled(&mut self, thread: usize) -> Option<SentSignal> {
+        let index = self.signals.first(|sent| self.recipient(sent) == Some(thread))?;
+        (!self.signals.entering.contains_key(&thread)).then(|| self.signals.pending.remove(index))
+    }
+
+    /// Prepares a thread to run the handler of a signal, after which its call returns `result`.
+    fn begin_handler(&mut self, thread: usize, sent: SentSignal, result: i64, objects: &mut ObjectTable) {
+        let action = self.signals.action(sent.number);
+        let deferred = if action.flags.has(SA_NODEFER) { 0 } else { bit(sent.number) };
+        let mask = self.threads.get(thread).mask;
+        self.replace_mask(thread, mask | action.mask | deferred, objects);
+        if action.flags.has(SA_RESETHAND) {
+            self.signals.actions.insert(sent.number, SignalAction { handler: SIG_DFL, ..action });
+        }
+        let usual = self.signals.usual_masks.remove(&thread).unwrap_or(mask);
+        self.signals.entering.insert(thread, HandlerEntry { action, mask: usual, result, sent });
+    }
+}
+
+impl Caller {
+    pub(super) fn enter_handler(&mut self, thread: usize, frame: usize) -> CallResult {
+        let HandlerEntry { action, mask, result, sent } =
+            self.process.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
+        self.put_value(frame, [action.handler, mask as usize, result as usize])?;
+        self.put_signal_info(frame + offset_of!(SignalFrame, info), sent)
+    }
+}
+
 impl Kernel {
     /// Attempts a call of a thread, which a signal may interrupt.
     #[inline]
@@ -66,44 +130,12 @@ impl Kernel {
         result
     }
 
-    /// Returns the thread that takes a signal: like Linux, the main thread unless that blocks it.
-    fn recipient(&self, sent: &SentSignal) -> Option<usize> {
-        let mut willing = self
-            .caller
-            .process
-            .threads
-            .records()
-            .filter(|(_, own)| own.is_running() && own.mask & bit(sent.number) == 0);
-        willing.find(|(_, own)| sent.thread_id.is_none_or(|id| id == own.id)).map(|(thread, _)| thread)
-    }
-
-    /// Wakes the threads that have to take the pending signals.
-    pub(in crate::kernel) fn wake_recipients(&mut self) {
-        for index in 0..self.caller.process.signals.pending.len() {
-            if let Some(thread) = self.recipient(&self.caller.process.signals.pending[index]) {
-                self.wake_thread(thread);
-            }
-        }
-    }
-
-    pub(super) fn has_signal_for(&self, thread: usize) -> bool {
-        self.caller.process.signals.pending.iter().any(|sent| self.recipient(sent) == Some(thread))
-    }
-
     /// Discards the unblocked signals that are ignored, and ends the program if another one has no handler.
     pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
-        while let Some(index) = self
-            .caller
-            .process
-            .signals
-            .first(|sent| !self.handles(sent.number) && self.recipient(sent).is_some())
-        {
-            match self.caller.process.signals.pending.remove(index).number {
-                signal if self.caller.process.signals.is_ignored(signal) => {}
-                signal => return Err(self.end_process(ProcessEnd::Killed(signal))),
-            }
+        match self.caller.process.take_unhandled() {
+            Some(signal) => Err(self.end_process(ProcessEnd::Killed(signal))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     #[cold]
@@ -120,24 +152,13 @@ impl Kernel {
         if value.is_some()
             && let Some(usual) = self.caller.process.signals.usual_masks.remove(&thread)
         {
-            self.replace_mask(thread, usual);
+            self.caller.process.replace_mask(thread, usual, &mut self.objects);
         }
         self.apply_default_actions()?;
-        let signals = &self.caller.process.signals;
-        let taken = signals.first(|sent| self.recipient(sent) == Some(thread));
-        let Some(index) = taken.filter(|_| !signals.entering.contains_key(&thread)) else { return result };
-        let sent = self.caller.process.signals.pending.remove(index);
+        let Some(sent) = self.caller.process.take_handled(thread) else { return result };
         let action = self.caller.process.signals.action(sent.number);
         let value = value.unwrap_or_else(|| self.interrupt(call, action));
-        let deferred = if action.flags.has(SA_NODEFER) { 0 } else { bit(sent.number) };
-        let mask = self.caller.process.threads.get(thread).mask;
-        self.replace_mask(thread, mask | action.mask | deferred);
-        let signals = &mut self.caller.process.signals;
-        if action.flags.has(SA_RESETHAND) {
-            signals.actions.insert(sent.number, SignalAction { handler: SIG_DFL, ..action });
-        }
-        let usual = signals.usual_masks.remove(&thread).unwrap_or(mask);
-        signals.entering.insert(thread, HandlerEntry { action, mask: usual, result: value, sent });
+        self.caller.process.begin_handler(thread, sent, value, &mut self.objects);
         Ok(INTERRUPTED)
     }
 
@@ -158,20 +179,5 @@ impl Kernel {
             return RESTART;
         }
         -i64::from(if self.put_time_left(call).is_ok() { EINTR } else { EFAULT })
-    }
-
-    pub(super) fn enter_handler(&mut self, thread: usize, frame: usize) -> CallResult {
-        let HandlerEntry { action, mask, result, sent } =
-            self.caller.process.signals.entering.remove(&thread).ok_or(Errno(ENOSYS))?;
-        self.caller.put(
-            frame,
-            [action.handler, mask as usize, result as usize].map(usize::to_ne_bytes).as_flattened(),
-        )?;
-        self.put_signal_info(frame + offset_of!(SignalFrame, info), sent)
-    }
-
-    pub(super) fn leave_handler(&mut self, thread: usize, mask: u64, result: i64) -> CallResult {
-        self.replace_mask(thread, mask);
-        Ok(result)
     }
 }

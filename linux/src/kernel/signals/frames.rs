@@ -14,7 +14,6 @@ use crate::platform::executable::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
 use crate::platform::{INTERRUPTED, RESTART};
 use libc::*;
 use std::mem::offset_of;
-use std::ops::Range;
 
 const WORD: usize = size_of::<usize>();
 /// The bytes below the stack pointer that a function may use.
@@ -64,7 +63,7 @@ impl Kernel {
             self.caller.process.signals.restore_default(SIGSEGV);
             return Some(SystemCall::new(pseudo::EXCEPTION, &[SIGSEGV as usize]));
         }
-        if self.has_signal_for(thread) {
+        if self.caller.process.has_signal_for(thread) {
             // Signals are delivered at the end of a call, and the thread must not run before this one is.
             return Some(SystemCall::new(
                 pseudo::HELD,
@@ -72,21 +71,6 @@ impl Kernel {
             ));
         }
         None
-    }
-
-    /// Returns the stack that a thread has set for handlers.
-    pub(super) fn signal_stack(&mut self, thread: usize) -> Option<Range<usize>> {
-        let (words, _) =
-            self.caller.process.signals.stacks.get(&self.caller.process.threads.get(thread).id)?.as_chunks();
-        let [start, length] = [words[0], words[2]].map(usize::from_ne_bytes);
-        Some(start..start.saturating_add(length))
-    }
-
-    pub(super) fn is_on_signal_stack(&mut self, thread: usize) -> bool {
-        self.runs_image()
-            && self.signal_stack(thread).is_some_and(|stack| {
-                stack.contains(&self.caller.process.space.executable().context(thread)[REG_RSP])
-            })
     }
 
     fn push_frame(
@@ -101,8 +85,12 @@ impl Kernel {
             (true, _) => context[REG_RAX] = result as usize,
             (false, _) => {}
         }
-        let top = match self.signal_stack(thread) {
-            Some(stack) if action.flags.has(SA_ONSTACK) && !self.is_on_signal_stack(thread) => stack.end,
+        let top = match self.caller.process.signal_stack(thread) {
+            Some(stack)
+                if action.flags.has(SA_ONSTACK) && !self.caller.process.is_on_signal_stack(thread) =>
+            {
+                stack.end
+            }
             _ => context[REG_RSP].saturating_sub(RED_ZONE),
         };
         let frame = top.saturating_sub(FRAME) & !63;
@@ -114,8 +102,8 @@ impl Kernel {
             (VECTORS, &context.vectors()),
         ];
         self.caller.put_fields(frame, FRAME, &fields)?;
-        self.put_signal_stack(thread, frame + offset_of!(ucontext_t, uc_stack))?;
-        self.put_signal_info(frame + INFO, sent)?;
+        self.caller.put_signal_stack(thread, frame + offset_of!(ucontext_t, uc_stack))?;
+        self.caller.put_signal_info(frame + INFO, sent)?;
         self.caller.put_value(frame - WORD, action.restorer)?;
         (context[REG_RIP], context[REG_RSP], context[REG_RAX]) = (action.handler, frame - WORD, 0);
         (context[REG_RDI], context[REG_RSI], context[REG_RDX]) = (sent.number as usize, frame + INFO, frame);
@@ -130,7 +118,7 @@ impl Kernel {
         let saved: [u8; INFO] = self.caller.get(frame)?;
         let word = |offset: usize| usize::from_ne_bytes(saved.as_chunks().0[offset / WORD]);
         let vectors = self.caller.get(word(VECTORS_POINTER))?;
-        self.replace_mask(thread, word(MASK) as u64);
+        self.caller.process.replace_mask(thread, word(MASK) as u64, &mut self.objects);
         let context = self.caller.process.space.executable().context(thread);
         context.registers =
             std::array::from_fn::<_, GENERAL_REGISTERS, _>(|index| word(REGISTERS + index * WORD));
@@ -141,7 +129,9 @@ impl Kernel {
 
     /// Sends the signal for a fault of the processor, which ends the process unless a handler can run.
     fn raise_exception(&mut self, thread: usize, number: i32, code: i32, address: usize) -> CallResult {
-        if !self.handles(number) || self.caller.process.threads.get(thread).mask & bit(number) != 0 {
+        if !self.caller.process.signals.handles(number)
+            || self.caller.process.threads.get(thread).mask & bit(number) != 0
+        {
             return Err(self.end_process(ProcessEnd::Killed(number)));
         }
         // To the real kernel, the addresses that the program has not mapped are mapped without access.
@@ -149,7 +139,10 @@ impl Kernel {
             (number, code) == (SIGSEGV, SEGV_ACCERR) && self.caller.process.mappings.is_unmapped(address);
         let (code, origin) =
             (if is_unmapped { SEGV_MAPERR } else { code }, [address as i32, (address >> 32) as i32]);
-        self.post_signal(SentSignal { number, code, origin, value: 0, thread_id: self.caller_id() });
+        self.caller.process.post_signal(
+            SentSignal { number, code, origin, value: 0, thread_id: self.caller.process.caller_id() },
+            &mut self.objects,
+        );
         Ok(0)
     }
 }

@@ -3,13 +3,16 @@
 mod delivery;
 pub(super) mod frames;
 pub(super) mod notification;
+mod sending;
 mod system_calls;
 
 pub(super) use system_calls::CALLS;
 
 use super::CallStop::Errno;
-use super::descriptors::ObjectKind;
-use super::{Awaited, CallResult, Kernel};
+use super::descriptors::{ObjectKind, ObjectTable};
+use super::processes::NodeProcess;
+use super::{Awaited, CallResult, Caller, Kernel};
+use crate::platform::sys_plain::{self, SignalInfo};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -45,6 +48,31 @@ pub(super) struct SentSignal {
     pub(super) thread_id: Option<i32>,
 }
 
+impl SentSignal {
+    /// Returns a signal that the kernel itself sends to a process.
+    pub(super) fn from_kernel(number: i32) -> Self {
+        SentSignal { number, code: SI_KERNEL, ..SentSignal::default() }
+    }
+
+    fn describe(self, record: &mut signalfd_siginfo) {
+        record.ssi_signo = self.number as u32;
+        record.ssi_code = self.code;
+        if self.code == SI_TIMER {
+            record.ssi_tid = self.origin[0] as u32;
+            record.ssi_overrun = self.origin[1] as u32;
+        } else {
+            record.ssi_pid = self.origin[0] as u32;
+            record.ssi_uid = self.origin[1] as u32;
+        }
+        if self.number == SIGCHLD {
+            record.ssi_status = self.value as i32;
+        } else {
+            record.ssi_int = self.value as i32;
+            record.ssi_ptr = self.value as u64;
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct SignalTable {
     actions: BTreeMap<i32, SignalAction>,
@@ -54,7 +82,7 @@ pub(super) struct SignalTable {
     /// The handler that a thread is about to enter.
     entering: BTreeMap<usize, delivery::HandlerEntry>,
     /// The `stack_t` of `sigaltstack`, by thread id.
-    stacks: BTreeMap<i32, [u8; size_of::<stack_t>()]>,
+    stacks: BTreeMap<i32, stack_t>,
     /// The thread whose call is being attempted.
     pub(super) caller: usize,
 }
@@ -101,6 +129,11 @@ impl SignalTable {
         self.actions.get(&signal).copied().unwrap_or(SignalAction { handler, ..SignalAction::default() })
     }
 
+    /// Whether the program has a handler for a signal.
+    fn handles(&self, signal: i32) -> bool {
+        !matches!(self.action(signal).handler, SIG_DFL | SIG_IGN)
+    }
+
     fn is_ignored(&self, signal: i32) -> bool {
         let handler = self.action(signal).handler;
         handler == SIG_IGN || (handler == SIG_DFL && IGNORED_BY_DEFAULT & bit(signal) != 0)
@@ -117,123 +150,115 @@ impl SignalTable {
     }
 }
 
-impl Kernel {
-    /// Creates a signal that the current process sends.
+impl NodeProcess {
+    /// Creates a signal that this process sends.
     fn own_signal(&self, number: i32, code: i32, thread_id: Option<i32>) -> SentSignal {
-        SentSignal {
-            number,
-            code,
-            origin: [self.caller.process.id(), super::USER_ID as i32],
-            value: 0,
-            thread_id,
-        }
+        SentSignal { number, code, origin: [self.id(), super::USER_ID as i32], value: 0, thread_id }
     }
 
     fn caller_id(&self) -> Option<i32> {
-        self.caller.process.threads.id_of(self.caller.process.signals.caller)
+        self.threads.id_of(self.signals.caller)
     }
 
     /// Makes a signal pending. [`Kernel::apply_default_actions`] has to follow, as it does at the end of every call.
-    pub(super) fn post_signal(&mut self, sent: SentSignal) {
-        let pending = &mut self.caller.process.signals.pending;
+    pub(super) fn post_signal(&mut self, sent: SentSignal, objects: &mut ObjectTable) {
+        let pending = &mut self.signals.pending;
         let is_same = |other: &SentSignal| (other.number, other.thread_id) == (sent.number, sent.thread_id);
         if sent.number >= FIRST_REAL_TIME || !pending.iter().any(is_same) {
             pending.push(sent);
         }
-        self.objects.notify(Awaited::Signal);
-        self.wake_recipients();
-        for id in self.caller.open_descriptors().map(|(_, id)| id).collect::<Vec<_>>() {
-            if self.objects.get(id).is_ok_and(|object| matches!(object.kind, ObjectKind::Signals(_))) {
-                self.objects.edge(id);
+        objects.notify(Awaited::Signal);
+        self.wake_recipients(objects);
+        for (_, id) in self.descriptors.open() {
+            if objects.get(id).is_ok_and(|object| matches!(object.kind, ObjectKind::Signals(_))) {
+                objects.edge(id);
             }
         }
     }
 
-    /// Sends a signal from the supervisor to the program.
-    pub(super) fn raise(&mut self, number: i32) -> CallResult<()> {
-        self.post_signal(SentSignal { number, code: SI_USER, origin: [1, 0], ..SentSignal::default() });
-        self.apply_default_actions()
-    }
-
     /// Sends a signal to the calling thread, whose call then fails.
-    pub(super) fn signal_caller(&mut self, number: i32) {
-        self.post_signal(self.own_signal(number, SI_USER, self.caller_id()));
-    }
-
-    pub(super) fn raise_sigpipe(&mut self) {
-        self.signal_caller(SIGPIPE);
+    pub(super) fn signal_caller(&mut self, number: i32, objects: &mut ObjectTable) {
+        self.post_signal(self.own_signal(number, SI_USER, self.caller_id()), objects);
     }
 
     /// Returns the set of the signals that are pending for the calling thread.
     pub(super) fn pending_signals(&self) -> u64 {
         let own = |sent: &&SentSignal| sent.thread_id.is_none() || sent.thread_id == self.caller_id();
-        self.caller.process.signals.pending.iter().filter(own).fold(0, |set, sent| set | bit(sent.number))
-    }
-
-    /// Whether the program has a handler for a signal.
-    pub(super) fn handles(&self, signal: i32) -> bool {
-        !matches!(self.caller.process.signals.action(signal).handler, SIG_DFL | SIG_IGN)
+        self.signals.pending.iter().filter(own).fold(0, |set, sent| set | bit(sent.number))
     }
 
     fn take_signal(&mut self, set: u64) -> Option<SentSignal> {
         let id = self.caller_id();
-        self.caller.process.signals.take(|sent| set & bit(sent.number) != 0 && sent.thread_id.or(id) == id)
+        self.signals.take(|sent| set & bit(sent.number) != 0 && sent.thread_id.or(id) == id)
     }
 
+    fn replace_mask(&mut self, thread: usize, mask: u64, objects: &mut ObjectTable) -> u64 {
+        let former = std::mem::replace(&mut self.threads.get(thread).mask, mask & !UNBLOCKABLE);
+        // Another thread may have to take a pending signal now.
+        self.wake_recipients(objects);
+        former
+    }
+}
+
+impl Caller {
     /// Fills `scratch` with the `signalfd_siginfo` of as many pending signals of a set as fit into `most` bytes.
     pub(super) fn read_signals(&mut self, set: u64, most: usize) -> CallResult<()> {
         const RECORD: usize = size_of::<signalfd_siginfo>();
         if most < RECORD {
             return Err(Errno(EINVAL));
         }
-        while self.caller.scratch.len() + RECORD <= most
-            && let Some(SentSignal { number, code, origin, value, .. }) = self.take_signal(set)
+        while self.scratch.len() + RECORD <= most
+            && let Some(sent) = self.process.take_signal(set)
         {
-            let ([process, user], [timer, overruns]) =
-                if code == SI_TIMER { ([0; 2], origin) } else { (origin, [0; 2]) };
-            let (status, value) = if number == SIGCHLD { (value as i32, 0) } else { (0, value) };
-            let fields = [number, 0, code, process, user, 0, timer, 0, overruns, 0, status, value as i32];
-            self.caller
-                .scratch
-                .extend(fields.into_iter().flat_map(i32::to_ne_bytes).chain(value.to_ne_bytes()));
-            self.caller.scratch.resize(self.caller.scratch.len().next_multiple_of(RECORD), 0);
+            let mut record = [0; RECORD];
+            sys_plain::encode(&mut record, |record| sent.describe(record));
+            self.scratch.extend(record);
         }
-        if self.caller.scratch.is_empty() { Err(Errno(EAGAIN)) } else { Ok(()) }
+        if self.scratch.is_empty() { Err(Errno(EAGAIN)) } else { Ok(()) }
     }
 
     pub(super) fn put_signal_info(&mut self, to: usize, sent: SentSignal) -> CallResult {
-        let fields = [sent.number, 0, sent.code, 0, sent.origin[0], sent.origin[1]].map(i32::to_ne_bytes);
-        self.caller.put_fields(
-            to,
-            size_of::<siginfo_t>(),
-            &[(0, fields.as_flattened()), (24, &sent.value.to_ne_bytes())],
-        )
+        self.put_struct(to, |info: &mut SignalInfo| {
+            info.number = sent.number;
+            info.code = sent.code;
+            info.origin = sent.origin;
+            info.value = sent.value;
+        })?;
+        Ok(0)
     }
 
     fn get_signal_set(&mut self, address: usize, size: usize) -> CallResult<u64> {
         if size != size_of::<u64>() {
             return Err(Errno(EINVAL));
         }
-        Ok(self.caller.get_word(address)? as u64 & !UNBLOCKABLE)
+        Ok(self.get_word(address)? as u64 & !UNBLOCKABLE)
     }
 
     /// Replaces the calling thread's mask by the one at `set`, unless that is null, until its call ends.
     #[inline]
-    pub(super) fn mask_during_call(&mut self, set: usize, size: usize) -> CallResult<()> {
-        let thread = self.caller.process.signals.caller;
-        if set != 0 && !self.caller.process.signals.usual_masks.contains_key(&thread) {
+    pub(super) fn mask_during_call(
+        &mut self,
+        objects: &mut ObjectTable,
+        set: usize,
+        size: usize,
+    ) -> CallResult<()> {
+        let thread = self.process.signals.caller;
+        if set != 0 && !self.process.signals.usual_masks.contains_key(&thread) {
             let mask = self.get_signal_set(set, size)?;
-            let usual = self.replace_mask(thread, mask);
-            self.caller.process.signals.usual_masks.insert(thread, usual);
+            let usual = self.process.replace_mask(thread, mask, objects);
+            self.process.signals.usual_masks.insert(thread, usual);
         }
         Ok(())
     }
+}
 
-    fn replace_mask(&mut self, thread: usize, mask: u64) -> u64 {
-        let former =
-            std::mem::replace(&mut self.caller.process.threads.get(thread).mask, mask & !UNBLOCKABLE);
-        // Another thread may have to take a pending signal now.
-        self.wake_recipients();
-        former
+impl Kernel {
+    /// Sends a signal from the supervisor to the program.
+    pub(super) fn raise(&mut self, number: i32) -> CallResult<()> {
+        self.caller.process.post_signal(
+            SentSignal { number, code: SI_USER, origin: [1, 0], ..SentSignal::default() },
+            &mut self.objects,
+        );
+        self.apply_default_actions()
     }
 }

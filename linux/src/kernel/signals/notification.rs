@@ -1,6 +1,5 @@
 //! Signal-driven input and output (`O_ASYNC` in `fcntl(2)`): the owner of a socket or a pipe receives `SIGIO`.
 
-use super::SentSignal;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{READABLE, WRITABLE};
 use crate::kernel::{CallResult, CallStop, Kernel};
@@ -25,7 +24,7 @@ impl Kernel {
             self.objects.owners.remove(&id);
             return Ok(0);
         }
-        if self.selected_processes(selector).is_empty() {
+        if self.family().selected_processes(selector).is_empty() {
             return Err(CallStop::Errno(ESRCH));
         }
         self.objects.owners.insert(id, ObjectOwner { selector, ..ObjectOwner::default() });
@@ -50,10 +49,7 @@ impl Kernel {
     pub(in crate::kernel) fn notify_owners(&mut self) {
         for id in Vec::from_iter(self.objects.owners.keys().copied()) {
             let Some(selector) = self.take_notification(id) else { continue };
-            let sent = SentSignal { number: SIGIO, code: SI_KERNEL, ..SentSignal::default() };
-            for process in self.selected_processes(selector) {
-                self.in_process(process.own, |kernel| kernel.post_signal(sent));
-            }
+            self.family().post_to_selected(selector, SIGIO);
         }
     }
 }

@@ -22,9 +22,8 @@ pub(in crate::kernel) struct SocketCall<'a> {
     file: Option<CallResult<InodeId>>,
 }
 
-/// What a call needs of the signals, the files or another kind of object.
+/// What a call needs of the files or another kind of object.
 pub(super) enum SocketEffect {
-    RaiseSigpipe,
     Release(ObjectId),
     Close(i32),
     /// The call continues when the file of a Unix socket has been found or created.
@@ -96,7 +95,6 @@ impl Kernel {
         let mut file = None;
         for effect in effects {
             match effect {
-                SocketEffect::RaiseSigpipe => self.raise_sigpipe(),
                 SocketEffect::Release(id) => self.release(id),
                 SocketEffect::Close(fd) => _ = self.close_descriptor(fd),
                 SocketEffect::File { path, creator: Some(id) } => {

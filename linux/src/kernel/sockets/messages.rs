@@ -1,6 +1,6 @@
 //! Sending and receiving: flags, headers of messages, control messages, and waiting.
 
-use super::{EncodedAddress, SocketCall, SocketEffect, SocketOptions};
+use super::{EncodedAddress, SocketCall, SocketOptions};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::flags;
@@ -124,7 +124,7 @@ impl SocketCall<'_> {
             && self.caller.call.transferred == 0
             && self.socket_options(id)?.kind == SOCK_STREAM
         {
-            self.effects.push(SocketEffect::RaiseSigpipe);
+            self.caller.process.signal_caller(SIGPIPE, self.objects);
         }
         result
     }

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::{Ended, Errno, Refused, Wait};
 use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
-use crate::kernel::{Awaited, CallResult, Caller, Kernel, pseudo};
+use crate::kernel::{Awaited, CallResult, Kernel, pseudo};
 use crate::platform::function::sys_stack::StackRequest;
 use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
 use crate::platform::sys_space::{PAGE, THREADS};
@@ -43,7 +43,7 @@ calls! { |kernel, thread|
         if name.len() >= NAME {
             return Err(Errno(ERANGE));
         }
-        kernel.caller.set_thread_name(named, &name);
+        kernel.caller.process.threads.set_name(named, &name);
         Ok(0)
     };
     pseudo::GET_NAME(handle: Address, to: Address, room: Length) => {
@@ -60,16 +60,16 @@ calls! { |kernel, thread|
     };
 }
 
-impl Caller {
+impl super::ThreadTable {
     /// Returns the name of a thread, without a terminator. A thread begins with that of its parent or its program.
-    pub(in crate::kernel) fn thread_name(&self, thread: usize) -> &[u8] {
-        let record = self.process.threads.peek(thread);
+    pub(in crate::kernel) fn name(&self, thread: usize) -> &[u8] {
+        let record = self.peek(thread);
         record.and_then(|record| record.name.split(|byte| *byte == 0).next()).unwrap_or_default()
     }
 
     /// Sets the name of a thread to the first 15 bytes of `name`.
-    pub(in crate::kernel) fn set_thread_name(&mut self, thread: usize, name: &[u8]) {
-        let (stored, length) = (&mut self.process.threads.get(thread).name, name.len().min(NAME - 1));
+    pub(in crate::kernel) fn set_name(&mut self, thread: usize, name: &[u8]) {
+        let (stored, length) = (&mut self.get(thread).name, name.len().min(NAME - 1));
         stored.fill(0);
         stored[..length].copy_from_slice(&name[..length]);
     }
@@ -86,7 +86,7 @@ impl Kernel {
         self.watch_program();
         let stack = StackRequest { top: None, length: DEFAULT_STACK };
         let main = self.create_thread(None, entry, stack).expect("the main thread can be created");
-        self.caller.set_thread_name(main, launch.arguments[0].as_bytes());
+        self.caller.process.threads.set_name(main, launch.arguments[0].as_bytes());
     }
 
     /// Returns the number of the new thread. Numbers are used again, but ids are not.
@@ -174,7 +174,7 @@ impl Kernel {
             ThreadRecord { is_detached: true, .. } => self.caller.process.threads.remove(thread),
             _ => self.caller.process.threads.set_state(thread, ThreadState::Ended(result)),
         }
-        self.wake_recipients();
+        self.caller.process.wake_recipients(&mut self.objects);
         self.objects.notify(Awaited::Thread(thread));
         Err(Ended)
     }

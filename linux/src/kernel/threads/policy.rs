@@ -3,10 +3,12 @@
 //! The attributes are checked, stored and inherited, as for a program with `CAP_SYS_NICE`. They do not restrict the order
 //! of threads, because computation takes no time and so no thread ever waits for a processor.
 
+use super::ThreadTable;
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::processes::ProcessFamily;
 use libc::*;
 use std::ops::RangeInclusive;
 
@@ -14,8 +16,8 @@ use std::ops::RangeInclusive;
 const PROCESSORS: u8 = 0b11;
 const MASK: usize = 8;
 /// The time slices of `SCHED_RR` and of the fair policies, in nanoseconds.
-const ROUND_ROBIN_SLICE: u64 = 100_000_000;
-const FAIR_SLICE: u64 = 4_000_000;
+const ROUND_ROBIN_SLICE: i64 = 100_000_000;
+const FAIR_SLICE: i64 = 4_000_000;
 /// The commands of `membarrier` that are offered: all but those for restartable sequences.
 const BARRIERS: i64 = 0x7f;
 const MEMBARRIER_CMD_GET_REGISTRATIONS: i32 = 1 << 9;
@@ -57,7 +59,7 @@ calls! { |kernel, thread|
             return Err(Errno(EINVAL));
         }
         let affinity = kernel.caller.process.threads.chosen(thread, id)?.scheduling.affinity;
-        kernel.caller.put_fields(to, MASK, &[(0, &[affinity])]).map(|_| MASK as i64)
+        kernel.caller.put_value(to, u64::from(affinity)).map(|()| MASK as i64)
     };
     SYS_sched_setaffinity(id: Signed, length: Unsigned, from: Address) => {
         let affinity = kernel.caller.bytes(from, length.min(1) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
@@ -76,36 +78,36 @@ calls! { |kernel, thread|
     /// Policies and priorities are stored and inherited, and do not restrict the order of threads.
     SYS_sched_setscheduler(id: Signed, word: Dependent, from: Address) with [SchedulingPolicy, PolicyFlags] => {
         let flags = word & SCHED_RESET_ON_FORK as usize;
-        kernel.set_policy(thread, id, (SchedulingPolicy::decode(word ^ flags)?, PolicyFlags::decode(flags)?), from)
+        kernel.family().set_policy(thread, id, (SchedulingPolicy::decode(word ^ flags)?, PolicyFlags::decode(flags)?), from)
     };
     SYS_sched_getscheduler(id: Signed) => {
-        let (policy, flags) = kernel.scheduling(thread, id)?.policy;
+        let (policy, flags) = kernel.family().scheduling(thread, id)?.policy;
         Ok((policy as i32 | flags.bits()).into())
     };
     SYS_sched_setparam(id: Signed, from: Address) => {
-        let policy = kernel.scheduling(thread, id)?.policy;
-        kernel.set_policy(thread, id, policy, from)
+        let policy = kernel.family().scheduling(thread, id)?.policy;
+        kernel.family().set_policy(thread, id, policy, from)
     };
     SYS_sched_getparam(id: Signed, to: Address) => {
-        let priority = kernel.scheduling(thread, id)?.priority;
+        let priority = kernel.family().scheduling(thread, id)?.priority;
         if to == 0 { Err(Errno(EINVAL)) } else { kernel.caller.put_value(to, priority).map(|()| 0) }
     };
     SYS_sched_get_priority_min(policy: SchedulingPolicy) => Ok((*policy.priorities().start()).into());
     SYS_sched_get_priority_max(policy: SchedulingPolicy) => Ok((*policy.priorities().end()).into());
     SYS_sched_rr_get_interval(id: Signed, to: Address) => {
-        let nanos = match kernel.scheduling(thread, id)?.policy.0 {
+        let nanos = match kernel.family().scheduling(thread, id)?.policy.0 {
             SchedulingPolicy::SCHED_FIFO => 0,
             SchedulingPolicy::SCHED_RR => ROUND_ROBIN_SLICE,
             _ => FAIR_SLICE,
         };
-        kernel.caller.put_fields(to, size_of::<timespec>(), &[(8, &nanos.to_ne_bytes())])
+        kernel.caller.put_value(to, timespec { tv_sec: 0, tv_nsec: nanos }).map(|()| 0)
     };
     SYS_getpriority(scope: PriorityScope, id: Signed) => {
-        kernel.in_scope(thread, scope, id).map(|own| 20 - i64::from(own.nice)).max().ok_or(Errno(ESRCH))
+        kernel.family().in_scope(thread, scope, id).map(|own| 20 - i64::from(own.nice)).max().ok_or(Errno(ESRCH))
     };
     SYS_setpriority(scope: PriorityScope, id: Signed, nice: Signed) => {
         let mut result = Err(Errno(ESRCH));
-        for own in kernel.in_scope(thread, scope, id) {
+        for own in kernel.family().in_scope(thread, scope, id) {
             (own.nice, result) = (nice.clamp(-20, 19), Ok(0));
         }
         result
@@ -120,7 +122,7 @@ calls! { |kernel, thread|
         kernel.caller.process.threads.chosen(thread, id)?.scheduling.io_priority = priority as u16;
         Ok(0)
     };
-    SYS_membarrier(command: BarrierCommand, _: BarrierFlags) => kernel.memory_barrier(command);
+    SYS_membarrier(command: BarrierCommand, _: BarrierFlags) => kernel.caller.process.threads.memory_barrier(command);
     /// Fails with `ENOSYS`, as on a kernel that is built without it.
     SYS_rseq() => Err(Errno(ENOSYS));
 }
@@ -161,7 +163,7 @@ impl SchedulingAttributes {
     }
 }
 
-impl Kernel {
+impl ProcessFamily<'_> {
     fn scheduling(&mut self, caller: usize, id: i32) -> CallResult<&mut SchedulingAttributes> {
         if id < 0 {
             Err(Errno(EINVAL))
@@ -202,10 +204,12 @@ impl Kernel {
         });
         chosen.map(|record| &mut record.scheduling)
     }
+}
 
+impl ThreadTable {
     /// One thread runs at a time, so memory is always in order and only the registrations remain to be checked.
     fn memory_barrier(&mut self, command: BarrierCommand) -> CallResult {
-        let used = &mut self.caller.process.threads.barrier_commands;
+        let used = &mut self.barrier_commands;
         match command {
             BarrierCommand::MEMBARRIER_CMD_QUERY => Ok(BARRIERS),
             // The next bit is the command that registers for it.

@@ -348,7 +348,7 @@ impl Kernel {
             (self.caller.process.threads.get(thread).id, &cluster.names[usize::from(self.setup.node)]);
         let mut remark = format!(
             "preempt thread {id} `{}` of {host} for {hold:?}",
-            self.caller.thread_name(thread).escape_ascii()
+            self.caller.process.threads.name(thread).escape_ascii()
         );
         if (1..=MOST_PLACES).contains(&cluster.switches.listed.len()) {
             remark.extend(self.place_of(thread).map(|place| format!(", {place}")));

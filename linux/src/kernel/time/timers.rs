@@ -208,7 +208,7 @@ impl Kernel {
             } else if let Some(mut signal) = timer.signal {
                 timer.overruns = if *id == ALARM { 0 } else { count - 1 };
                 signal.origin[1] = timer.overruns;
-                self.post_signal(signal);
+                self.caller.process.post_signal(signal, &mut self.objects);
                 self.apply_default_actions()?;
             }
         }

@@ -387,7 +387,7 @@ impl FileCall<'_> {
         let Some(thread) = self.thread_named_by(inode) else { return Ok(false) };
         let length = self.caller.length_of(buffers)?;
         self.caller.gather(buffers, length)?;
-        self.caller.set_thread_name(thread, &self.caller.scratch.clone());
+        self.caller.process.threads.set_name(thread, &self.caller.scratch.clone());
         Ok(true)
     }
 

@@ -44,8 +44,12 @@ fn virtual_size(call: &FileCall<'_>) -> u64 {
 }
 
 pub(super) fn name(call: &mut FileCall<'_>, id: i32) -> String {
-    let name =
-        call.caller.process.threads.by_id(id).map_or(&[][..], |thread| call.caller.thread_name(thread));
+    let name = call
+        .caller
+        .process
+        .threads
+        .by_id(id)
+        .map_or(&[][..], |thread| call.caller.process.threads.name(thread));
     format!("{}\n", String::from_utf8_lossy(name))
 }
 
@@ -93,6 +97,8 @@ pub(super) fn limits(call: &mut FileCall<'_>) -> String {
     let rows = (0..).zip(LIMITS).map(|(resource, (name, unit))| {
         let [soft, hard] = call
             .caller
+            .process
+            .attributes
             .limits(resource)
             .map(|limit| if limit == RLIM_INFINITY { "unlimited".into() } else { limit.to_string() });
         row(&format!("Max {name}"), &soft, &hard, unit)

@@ -1,0 +1,83 @@
+//! How a signal reaches another process. Source: `kill(2)`.
+
+use super::{FIRST_REAL_TIME, LAST, SentSignal};
+use crate::kernel::CallResult;
+use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
+use crate::platform::sys_plain::SignalInfo;
+use libc::{
+    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGSTOP, SIGTSTP, SIGTTIN,
+    SIGTTOU,
+};
+
+impl ProcessFamily<'_> {
+    /// Makes a signal pending for a process, unless that has ended.
+    pub(in crate::kernel) fn post_signal(&mut self, id: i32, sent: SentSignal) {
+        if let Some((process, objects)) = self.with_objects(id) {
+            process.post_signal(sent, objects);
+        }
+    }
+
+    /// Sends a signal from the kernel to a process, or to a group if `selector` is negative.
+    pub(in crate::kernel) fn post_to_selected(&mut self, selector: i32, signal: i32) {
+        for ids in self.selected_processes(selector) {
+            self.post_signal(ids.own, SentSignal::from_kernel(signal));
+        }
+    }
+
+    pub(super) fn queue_signal(
+        &mut self,
+        process: i32,
+        thread_id: Option<i32>,
+        number: i32,
+        info: usize,
+    ) -> CallResult {
+        let SignalInfo { code, origin, value, .. } = self.caller.get(info)?;
+        self.send_signal(process, SentSignal { number, code, origin, value, thread_id })
+    }
+
+    pub(super) fn signal_thread(&mut self, process: Option<i32>, id: i32, signal: i32) -> CallResult {
+        let process = process.unwrap_or(self.caller.process.id());
+        self.send_signal(process, self.caller.process.own_signal(signal, SI_TKILL, Some(id)))
+    }
+
+    pub(super) fn signal_selected(&mut self, selector: i32, signal: i32) -> CallResult {
+        let sent = self.caller.process.own_signal(signal, SI_USER, None);
+        if selector > 0 {
+            return self.send_signal(selector, sent);
+        }
+        let mut result = Err(Errno(ESRCH));
+        for process in self.selected_processes(selector) {
+            result = Ok(self.send_signal(process.own, sent)?);
+        }
+        result
+    }
+
+    fn send_signal(&mut self, id: i32, sent: SentSignal) -> CallResult {
+        match (id, sent.thread_id) {
+            (_, Some(..=0)) | (..=0, Some(_)) => return Err(Errno(EINVAL)),
+            (..=0, None) | (SUPERVISOR, Some(_)) => return Err(Errno(ESRCH)),
+            // The supervisor belongs to root.
+            (SUPERVISOR, None) => return Err(Errno(EPERM)),
+            _ => {}
+        }
+        // A process that has ended, but was not awaited, accepts every signal.
+        let Some(process) = self.get(id) else { return self.named_process(id).map(|_| 0) };
+        if let Some(thread) = sent.thread_id {
+            process.threads.by_id(thread)?;
+        }
+        let is_full = process.signals.pending.len() as u64 >= process.attributes.limits(RLIMIT_SIGPENDING)[0];
+        match sent.number {
+            0 => {}
+            SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
+                if process.signals.action(sent.number).handler == SIG_DFL =>
+            {
+                return Err(Refused("a stop of the process"));
+            }
+            FIRST_REAL_TIME..=LAST if is_full => return Err(Errno(EAGAIN)),
+            1..=LAST => self.post_signal(id, sent),
+            _ => return Err(Errno(EINVAL)),
+        }
+        Ok(0)
+    }
+}
