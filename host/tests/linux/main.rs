@@ -20,6 +20,7 @@ mod sys_epoll;
 mod sys_faults;
 mod sys_files;
 mod sys_futexes;
+mod sys_jobs;
 mod sys_memory;
 mod sys_metadata;
 mod sys_netlink;
@@ -31,8 +32,10 @@ mod sys_runner;
 mod sys_signals;
 mod sys_socket_extras;
 mod sys_support;
+mod sys_tasks;
 mod sys_tcp;
 mod sys_tcp_options;
+mod sys_terminals;
 mod sys_threads;
 mod sys_time;
 mod sys_udp;
@@ -67,6 +70,9 @@ fn main() -> std::process::ExitCode {
         sys_children::CASES,
         sys_process::CASES,
         sys_signals::CASES,
+        sys_jobs::CASES,
+        sys_terminals::CASES,
+        sys_tasks::CASES,
         sys_time::CASES,
         // Threads.
         sys_futexes::CASES,

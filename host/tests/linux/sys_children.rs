@@ -22,7 +22,7 @@ cases![
     a_loop_that_a_handler_ends,
 ];
 
-unsafe fn child(main: impl FnOnce()) -> i32 {
+pub unsafe fn child(main: impl FnOnce()) -> i32 {
     let id = fork();
     if id == 0 {
         main();
@@ -31,7 +31,7 @@ unsafe fn child(main: impl FnOnce()) -> i32 {
     id
 }
 
-unsafe fn status_of(selector: i32) -> String {
+pub unsafe fn status_of(selector: i32) -> String {
     let mut status = 0;
     if waitpid(selector, &mut status, 0) < 0 { error_name(errno()) } else { format!("{status:#x}") }
 }

@@ -15,6 +15,9 @@ const NATIVE_JOBS: usize = 6;
 /// Number of native runs of a case before it counts as different. A busy machine may delay one beyond its pauses.
 const NATIVE_ATTEMPTS: usize = 3;
 
+/// The cases whose children wait, which that of a function cannot.
+const ONLY_EXECUTABLES: &[&str] = &["children::", "jobs::", "tasks::", "terminals::session_"];
+
 /// The variable with the index of the case that this executable runs in the model. One job then serves all cases.
 const CASE: &str = "DIFFERENTIAL_CASE";
 
@@ -73,7 +76,7 @@ fn simulated_lines(
     plan.workload.insert(CASE.into(), index as u64);
     let mut ways = vec![("executable", until_first_end(simulate_plan(executable, 0, &plan)))];
 
-    if !name_of(case).starts_with("children::") {
+    if !ONLY_EXECUTABLES.iter().any(|start| name_of(case).starts_with(start)) {
         // SAFETY: a case is a whole program.
         let cluster = Cluster::new().faults([]).clients("case", 1, move || unsafe { function() });
         ways.push(("function", until_first_end(simulate(&cluster, 0))));

@@ -115,6 +115,8 @@ fn every_file_of_the_initial_tree_can_be_read() {
     fn visit(directory: &std::path::Path) {
         for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
             match entry.file_type().unwrap() {
+                // Process 1 belongs to root, and the program has neither locks nor children.
+                _ if ["/proc/1", "locks", "children"].iter().any(|end| entry.path().ends_with(end)) => {}
                 kind if kind.is_dir() => visit(&entry.path()),
                 kind if kind.is_file() => assert!(!fs::read(entry.path()).unwrap().is_empty()),
                 _ => assert!(entry.path().exists(), "{entry:?}"),

@@ -39,8 +39,11 @@ calls! { |kernel, _|
         Ok(length as i64)
     };
     SYS_uname(to: Address) => kernel.caller.put_system_name(to, &kernel.cluster.names[usize::from(kernel.setup.node)]);
-    /// The machine has 16 GiB of free memory, and no load.
-    SYS_sysinfo(to: Address) => kernel.caller.put_system_info(to);
+    /// The machine has 16 GiB of memory, nearly all of it free, and no load.
+    SYS_sysinfo(to: Address) => {
+        let threads: usize = kernel.processes().map(|process| process.threads.running()).sum();
+        kernel.caller.put_system_info(to, 1 + threads + kernel.program.processes.zombies().len())
+    };
     /// The resident memory is constant, and the counters are zero.
     SYS_getrusage(scope: UsageScope, to: Address) => match scope {
         UsageScope::RUSAGE_SELF | UsageScope::RUSAGE_THREAD => {
@@ -80,13 +83,13 @@ impl Caller {
         Ok(0)
     }
 
-    fn put_system_info(&mut self, to: usize) -> CallResult {
+    fn put_system_info(&mut self, to: usize, tasks: usize) -> CallResult {
         let uptime = self.now().div_ceil(1_000_000_000);
         self.put_struct(to, |info: &mut sysinfo| {
             info.uptime = uptime as i64;
             info.totalram = MEMORY;
-            info.freeram = MEMORY;
-            info.procs = 2;
+            info.freeram = MEMORY - RESIDENT;
+            info.procs = tasks as u16;
             info.mem_unit = 1;
         })?;
         Ok(0)

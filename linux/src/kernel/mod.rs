@@ -34,6 +34,7 @@ pub(crate) mod settings;
 mod signals;
 mod sockets;
 mod supervisor;
+mod terminals;
 mod threads;
 mod time;
 mod unix;
@@ -111,6 +112,7 @@ struct RunningProgram {
     processes: processes::ProcessTable,
     segments: Vec<memory::segments::MemorySegment>,
     semaphores: processes::SemaphoreTable,
+    terminals: terminals::TerminalTable,
     /// The number of waits for futexes that have begun.
     futex_waits: u64,
     /// The incomplete last line of each kind of console.

@@ -3,9 +3,10 @@
 use super::CallStop::Errno;
 use super::arguments::Address;
 use super::calls::calls;
+use super::descriptors::ObjectTable;
 use super::processes::ProcessFamily;
 use super::sockets::TYPE_MASK;
-use super::{CallResult, SystemCall};
+use super::{CallResult, Caller, SystemCall};
 use libc::*;
 
 /// The versions of `capget(2)`. The first has one word for each of the three sets, and the others have two.
@@ -50,7 +51,11 @@ calls! { |kernel, _|
 /// a Linux with few options. The user cannot take the call out, and servers are written to do without it.
 #[cold]
 #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
-pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
+pub(super) fn error_when_restricted(
+    call: &SystemCall,
+    caller: &Caller,
+    objects: &ObjectTable,
+) -> Option<i32> {
     let [first, second, third, ..] = call.arguments.map(|word| word as i32);
     Some(match call.number {
         SYS_chroot | SYS_pivot_root | SYS_umount2 | SYS_unshare | SYS_setns | SYS_setdomainname => EPERM,
@@ -65,7 +70,7 @@ pub(super) fn error_when_restricted(call: &SystemCall) -> Option<i32> {
         SYS_socket if second & TYPE_MASK as i32 == SOCK_RAW => EPERM,
         SYS_socket if matches!(third, IPPROTO_ICMP | IPPROTO_ICMPV6) => EACCES,
         SYS_socket => EPROTONOSUPPORT,
-        SYS_ioctl => ENOTTY,
+        SYS_ioctl if caller.object_id(first).is_ok_and(|id| objects.terminal(id).is_none()) => ENOTTY,
         SYS_getsockopt | SYS_setsockopt => ENOPROTOOPT,
         _ => return None,
     })
@@ -78,10 +83,7 @@ impl ProcessFamily<'_> {
         if !CAPABILITY_VERSIONS.contains(&version) {
             return self.caller.put_value(header, CAPABILITY_VERSIONS[2]).and(Err(Errno(EINVAL)));
         }
-        let process = process as i32;
-        if self.caller.process.threads.by_id(process).is_err() {
-            self.named_process(process)?;
-        }
+        self.named_process(process as i32)?;
         Ok(if version == CAPABILITY_VERSIONS[0] { 12 } else { 24 })
     }
 }

@@ -5,7 +5,7 @@
 use super::CallStop::Errno;
 use super::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
-use super::processes::ProcessIds;
+use super::processes::{ChildChange, ProcessIds, SUPERVISOR};
 use super::{CallResult, Kernel, USER_ID, pseudo};
 use crate::kernel::Caller;
 use libc::*;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The length of a thread's name, with its terminator.
 const NAME: usize = 16;
-const CAP_LAST_CAP: u32 = 40;
+pub(super) const CAP_LAST_CAP: u32 = 40;
 
 choices! {
     enum LimitedResource {
@@ -28,13 +28,12 @@ choices! {
     }
     enum ProcessOption {
         modelled: [
-            PR_SET_PDEATHSIG,
+            PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER,
             PR_SET_NAME, PR_GET_NAME, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_GET_KEEPCAPS, PR_GET_NO_NEW_PRIVS,
             PR_GET_CHILD_SUBREAPER, PR_GET_THP_DISABLE, PR_GET_TIMERSLACK, PR_GET_SECCOMP, PR_CAPBSET_READ,
             PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_GET_SECUREBITS,
         ],
         ignored: [
-            PR_SET_CHILD_SUBREAPER => "the supervisor awaits all orphans",
             PR_SET_DUMPABLE | PR_SET_PTRACER | PR_SET_VMA => "they concern only debuggers",
             PR_SET_KEEPCAPS | PR_SET_NO_NEW_PRIVS => "a program never has privileges",
             PR_SET_THP_DISABLE | PR_SET_TIMERSLACK => "they concern only speed",
@@ -61,22 +60,29 @@ calls! { |kernel, thread|
     SYS_setfsuid() => Ok(USER_ID.into());
     SYS_setfsgid() => Ok(USER_ID.into());
     SYS_setgroups() => Err(Errno(EPERM));
-    SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(resource, None, Some(old));
-    SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(resource, Some(new), None);
+    SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(0, resource, None, Some(old));
+    SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(0, resource, Some(new), None);
     /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.
-    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) => match kernel.family().named_process(process)?.own {
-        id if id == kernel.caller.process.id() => kernel.exchange_limit(resource, (new != 0).then_some(new), (old != 0).then_some(old)),
-        _ => Err(Errno(EPERM)),
-    };
+    SYS_prlimit64(process: Signed, resource: LimitedResource, new: Address, old: Address) =>
+        kernel.exchange_limit(process, resource, (new != 0).then_some(new), (old != 0).then_some(old));
     /// A setting that is ignored can be read back.
     SYS_prctl(option: ProcessOption, word: Dependent) => kernel.caller.control_process(thread, option, word);
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct ProcessAttributes {
     pub(super) ids: ProcessIds,
     /// Whether it has ended, and is current only until the next switch.
     pub(super) has_ended: bool,
+    pub(super) is_stopped: bool,
+    /// The addresses of the first argument of an executable, of its first variable, and behind its last one.
+    pub(super) strings: [usize; 3],
+    /// The value of `oom_score_adj`, which is only stored.
+    pub(super) oom_adjustment: i32,
+    /// The number of its controlling terminal.
+    pub(super) terminal: Option<u32>,
+    /// The stop or continuation that its parent has not awaited yet.
+    pub(super) unreported: Option<ChildChange>,
     /// The soft and the hard limits that were changed.
     limits: BTreeMap<u32, [u64; 2]>,
     /// The arguments of the options of `prctl` that are only stored.
@@ -92,7 +98,15 @@ impl ProcessAttributes {
         settings.remove(&ProcessOption::PR_SET_PDEATHSIG);
         settings.remove(&ProcessOption::PR_SET_CHILD_SUBREAPER);
         let ids = ProcessIds { own: child, parent: self.ids.own, ..self.ids };
-        ProcessAttributes { ids, limits: self.limits.clone(), settings, ..Self::default() }
+        ProcessAttributes {
+            ids,
+            terminal: self.terminal,
+            strings: self.strings,
+            oom_adjustment: self.oom_adjustment,
+            limits: self.limits.clone(),
+            settings,
+            ..Self::default()
+        }
     }
 
     /// Returns the soft and the hard limit of a resource.
@@ -114,6 +128,14 @@ impl ProcessAttributes {
         }
         self.limits.insert(resource, [soft, hard]);
         Ok(())
+    }
+
+    pub(super) fn has_no_new_privileges(&self) -> bool {
+        self.settings.contains_key(&ProcessOption::PR_SET_NO_NEW_PRIVS)
+    }
+
+    pub(super) fn adopts_orphans(&self) -> bool {
+        self.settings.get(&ProcessOption::PR_SET_CHILD_SUBREAPER).is_some_and(|word| *word != 0)
     }
 
     pub(super) fn parent_death_signal(&self) -> Option<i32> {
@@ -197,15 +219,19 @@ impl Caller {
 impl Kernel {
     fn exchange_limit(
         &mut self,
+        process: i32,
         resource: LimitedResource,
         new: Option<usize>,
         old: Option<usize>,
     ) -> CallResult {
-        let former = self.caller.process.attributes.limits(resource as u32);
+        let new = new.map(|new| self.caller.get(new)).transpose()?;
+        let mut family = self.family();
+        let id = family.named_process(process)?.own;
+        let attributes = family.attributes(id).ok_or(Errno(if id == SUPERVISOR { EPERM } else { ESRCH }))?;
+        let former = attributes.limits(resource as u32);
         if let Some(new) = new {
-            let new = self.caller.get(new)?;
-            self.caller.process.attributes.set_limits(resource as u32, new)?;
-            self.limit_heap();
+            attributes.set_limits(resource as u32, new)?;
+            self.in_process(id, Self::limit_heap);
         }
         old.map_or(Ok(()), |old| self.caller.put_value(old, former)).map(|()| 0)
     }

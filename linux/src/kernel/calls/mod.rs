@@ -135,7 +135,7 @@ impl Kernel {
         }
         match result {
             Err(CallStop::Refused(_) | CallStop::Unmodelled(..)) if self.runs_image() => {
-                super::optional::error_when_restricted(call)
+                super::optional::error_when_restricted(call, &self.caller, &self.objects)
                     .map_or(result, |error| Err(CallStop::Errno(error)))
             }
             _ => result,

@@ -7,7 +7,8 @@ use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, f
 use crate::kernel::calls::calls;
 use crate::kernel::files::FileRequest;
 use crate::kernel::network::SocketRequest;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::terminals::TerminalRequest;
+use crate::kernel::{CallResult, CallStop, Kernel};
 use libc::*;
 
 // libc lacks these constants of `linux/fcntl.h`.
@@ -23,6 +24,7 @@ const F_CREATED_QUERY: i32 = 1_028;
 const F_GET_RW_HINT: i32 = 1_035;
 const F_SET_RW_HINT: i32 = 1_036;
 
+const ASYNC_TERMINAL: CallStop = CallStop::Refused("`O_ASYNC` on a terminal");
 /// The flags that `F_SETFL` changes. Linux ignores all others.
 const SETTABLE: i32 = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME | O_ASYNC;
 /// The second bytes of the requests of `ioctl` that ext4 and the random devices implement.
@@ -64,9 +66,9 @@ calls! { |kernel, _|
         if fd == new { Err(Errno(EINVAL)) } else { kernel.duplicate_to(fd, new, flags.has(O_CLOEXEC)) };
     SYS_fcntl(fd: Fd, command: Dependent, word: Dependent) with [FileCommand, StatusFlags] =>
         kernel.fcntl(fd, command, word);
-    /// No descriptor is a terminal or a block device. As on ext4, files cannot be cloned
+    /// No descriptor is a block device. As on ext4, files cannot be cloned
     /// (`EOPNOTSUPP`). With `FIOASYNC`, `SIGIO` arrives once the running thread waits.
-    SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest, SocketRequest] =>
+    SYS_ioctl(fd: Fd, request: Dependent, word: Dependent) with [GenericRequest, FileRequest, SocketRequest, TerminalRequest] =>
         kernel.ioctl(fd, request as u32, word);
 }
 
@@ -168,6 +170,9 @@ impl Kernel {
         if flags.has(O_DIRECT) && !matches!(object.kind, ObjectKind::File(_) | ObjectKind::Pipe(_)) {
             return Err(Errno(EINVAL));
         }
+        if flags.has(O_ASYNC) && matches!(object.kind, ObjectKind::Terminal(_)) {
+            return Err(ASYNC_TERMINAL);
+        }
         let ignored = if object.kind.is_socket() || object.kind.is_pipe() { 0 } else { O_ASYNC };
         object.flags = object.flags & !SETTABLE | flags.bits() & !O_NONBLOCK & !ignored;
         object.is_nonblocking = flags.has(O_NONBLOCK);
@@ -187,7 +192,11 @@ impl Kernel {
                 let is_on = self.caller.get_u32(argument)? != 0;
                 let object = self.objects.get(id)?;
                 if is_on && !(object.kind.is_socket() || object.kind.is_pipe()) {
-                    return Err(Errno(ENOTTY));
+                    return Err(if matches!(object.kind, ObjectKind::Terminal(_)) {
+                        ASYNC_TERMINAL
+                    } else {
+                        Errno(ENOTTY)
+                    });
                 }
                 object.flags = if is_on { object.flags | O_ASYNC } else { object.flags & !O_ASYNC };
                 Ok(0)
@@ -204,6 +213,12 @@ impl Kernel {
             (ObjectKind::Unix(socket), TIOCOUTQ) => socket.unsent() as i32,
             (kind, _) if kind.is_socket() => {
                 return self.sockets().socket_ioctl(id, request, argument);
+            }
+            (&ObjectKind::Terminal(end), TIOCGPTPEER) if end.is_master => {
+                return self.with_files(|call| call.open_slave(end.number, argument as i32));
+            }
+            (&ObjectKind::Terminal(end), _) => {
+                return self.terminals().control(end, request, argument).map(|()| 0);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,
             (ObjectKind::Watcher(watcher), FIONREAD) => watcher.unread() as i32,

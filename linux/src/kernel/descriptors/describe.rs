@@ -66,6 +66,8 @@ impl Kernel {
             ObjectKind::Pipe(_) => "a pipe".into(),
             ObjectKind::Unix(socket) => socket.describe(),
             ObjectKind::Netlink(_) => "a netlink socket".into(),
+            ObjectKind::Terminal(end) if end.is_master => format!("the master of /dev/pts/{}", end.number),
+            ObjectKind::Terminal(end) => format!("/dev/pts/{}", end.number),
             ObjectKind::Counter(_) => "an eventfd".into(),
             ObjectKind::Timer { .. } => "a timerfd".into(),
             ObjectKind::Signals(_) => "a signalfd".into(),

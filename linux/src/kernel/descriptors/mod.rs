@@ -42,6 +42,7 @@ pub(super) enum ObjectKind {
     Unix(Box<UnixSocket>),
     Netlink(Box<super::netlink::NetlinkSocket>),
     Pipe(pipes::PipeEnd),
+    Terminal(super::terminals::TerminalEnd),
     Counter(counter::EventCounter),
     /// A `timerfd`.
     Timer(super::time::Countdown),
@@ -80,7 +81,7 @@ impl ObjectKind {
 
     /// Whether it has offsets. Such an object is always ready.
     pub(super) fn is_seekable(&self) -> bool {
-        !(self.is_socket() || self.is_anonymous() || self.is_pipe())
+        !(self.is_socket() || self.is_anonymous() || self.is_pipe() || matches!(self, Self::Terminal(_)))
     }
 }
 
@@ -116,9 +117,9 @@ impl OpenObject {
 }
 
 #[derive(Clone, Copy)]
-struct DescriptorEntry {
-    object: ObjectId,
-    closes_on_exec: bool,
+pub(super) struct DescriptorEntry {
+    pub(super) object: ObjectId,
+    pub(super) closes_on_exec: bool,
     /// Whether the object was opened with `O_PATH`.
     is_path: bool,
 }
@@ -151,7 +152,7 @@ pub(super) struct ObjectTable {
 
 impl ProcessDescriptors {
     #[inline]
-    fn entry(&self, fd: i32) -> CallResult<DescriptorEntry> {
+    pub(super) fn entry(&self, fd: i32) -> CallResult<DescriptorEntry> {
         self.descriptors.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
     }
 
@@ -438,6 +439,7 @@ impl Kernel {
                 epoll.objects().for_each(|watched| self.objects.set_watched(watched, id, false))
             }
             ObjectKind::Pipe(end) => self.close_pipe(id, &end),
+            ObjectKind::Terminal(end) => self.terminals().close(id, end),
             ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
             _ => {}
         }

@@ -91,6 +91,10 @@ impl Kernel {
             self.read_object(id, buffers, at)
         } else if self.objects.get(id)?.kind.is_socket() {
             self.with_sockets(|call| call.read_socket(id, buffers))
+        } else if let Some(end) = self.objects.terminal(id)
+            && self.objects.get(id)?.is_readable()
+        {
+            self.terminals().read(id, end, buffers)
         } else {
             let result = self.read_object(id, buffers, at);
             self.blocking(id, false, result)
@@ -203,6 +207,7 @@ impl Kernel {
                 });
             }
             ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
+            &mut ObjectKind::Terminal(end) => return self.terminals().read_once(end, buffers),
             ObjectKind::Counter(counter) => {
                 self.caller.scratch.extend(counter.take(most)?.to_ne_bytes());
                 self.objects.wake(id, WRITABLE);
@@ -232,6 +237,7 @@ impl Kernel {
                 Ok(count as i64)
             }
             ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.caller.call.transferred),
+            ObjectKind::Terminal(end) => self.terminals().write(end, buffers),
             ObjectKind::Counter(_) => self.write_counter(id, buffers),
             _ => Err(Errno(EINVAL)),
         }

@@ -84,7 +84,11 @@ impl Kernel {
                 cluster: &self.cluster,
                 out: &mut self.out,
             },
-            node: NodeView { setup: &self.setup },
+            node: NodeView {
+                setup: &self.setup,
+                processes: &mut self.program.processes,
+                terminals: &mut self.program.terminals,
+            },
             effect: None,
         }
     }

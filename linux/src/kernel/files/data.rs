@@ -148,6 +148,9 @@ impl FileCall<'_> {
         at: Option<u64>,
     ) -> CallResult<()> {
         let ((inode, flags), most) = (self.regular_file(id)?, self.caller.length_of(buffers)?);
+        if self.files.inode(inode).mount == super::inodes::Mount::Proc {
+            return self.read_snapshot(id, most, at);
+        }
         let start = at.unwrap_or(self.open_inode(id)?.position);
         if start == 0 {
             self.generate(inode);
@@ -227,7 +230,8 @@ impl FileCall<'_> {
         let (id, origin) = (self.caller.object_id(fd)?, SeekOrigin::decode(origin)?);
         let ObjectKind::File(open) = &self.objects.get(id)?.kind else {
             // Devices and objects without an inode accept the call, and have no position.
-            let is_stream = matches!(self.objects.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK);
+            let is_stream = matches!(self.objects.object_mode(id) & S_IFMT, S_IFIFO | S_IFSOCK)
+                || self.objects.terminal(id).is_some();
             return if is_stream { Err(Errno(ESPIPE)) } else { Ok(0) };
         };
         let (inode, position) = (open.inode, open.position);

@@ -22,6 +22,7 @@ pub(super) enum CharacterDevice {
     Random,
     Urandom,
     Console(ConsoleKind),
+    Terminal(crate::kernel::terminals::TerminalDevice),
 }
 
 #[derive(Clone)]
@@ -42,9 +43,10 @@ pub(super) enum InodeKind {
 #[derive(Clone)]
 pub(super) enum LinkTarget {
     Path(std::borrow::Cow<'static, [u8]>),
-    Descriptor(i32),
-    WorkingDirectory,
-    Executable,
+    /// These name their process first.
+    Descriptor(i32, i32),
+    WorkingDirectory(i32),
+    Executable(i32),
 }
 
 /// A mounted file system. The value is its device number.
@@ -55,6 +57,8 @@ pub(super) enum Mount {
     Memory = 5,
     Proc = 22,
     Sys = 23,
+    /// `/dev/pts`.
+    Terminals = 24,
 }
 
 /// The times of a file, in nanoseconds since 1970.

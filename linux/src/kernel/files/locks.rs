@@ -96,6 +96,27 @@ impl LockTable {
 }
 
 impl FileCall<'_> {
+    /// Returns `/proc/locks`, without the requests that wait.
+    pub(super) fn list_locks(&self) -> String {
+        let describe = |(number, lock): (u32, &FileLock)| {
+            let (class, process) = match lock.owner {
+                LockOwner::Process(id) => ("POSIX", id),
+                LockOwner::OpenFile(_) => ("OFDLCK", -1),
+                LockOwner::Flock(id) => ("FLOCK", self.objects.peek(id).map_or(0, |object| object.creator)),
+            };
+            let (device, inode) = match lock.target {
+                LockTarget::File(id) => (self.files.inode(id).mount as u64, super::status::inode_number(id)),
+                LockTarget::Anonymous(number) => (super::status::ANONYMOUS_DEVICE, number),
+            };
+            let access = if lock.kind == LockType::F_WRLCK { "WRITE" } else { "READ" };
+            let last =
+                if lock.bytes.end == UNBOUNDED { "EOF".into() } else { (lock.bytes.end - 1).to_string() };
+            let file = format!("{:02x}:{:02x}:{inode}", major(device), minor(device));
+            format!("{number}: {class:<6} ADVISORY  {access} {process} {file} {} {last}\n", lock.bytes.start)
+        };
+        (1..).zip(&self.files.program.locks.0).map(describe).collect()
+    }
+
     fn lock_target(&mut self, id: ObjectId) -> LockTarget {
         match self.files.inode_of_object(id) {
             Some(inode) => LockTarget::File(inode),

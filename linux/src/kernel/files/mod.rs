@@ -64,6 +64,8 @@ pub(super) struct OpenInode {
     position: u64,
     /// The number of failed syncs that it does not have to report.
     seen_errors: u32,
+    /// The text of a file in `/proc` that is being read.
+    snapshot: Option<Box<[u8]>>,
 }
 
 impl OpenInode {

@@ -23,9 +23,9 @@ flags! {
     struct OpenFlags {
         modelled: [
             O_WRONLY, O_RDWR, O_APPEND, O_CLOEXEC, O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_NOATIME,
-            O_NOFOLLOW, O_NONBLOCK, O_PATH, O_SYNC, O_TMPFILE, O_TRUNC,
+            O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_PATH, O_SYNC, O_TMPFILE, O_TRUNC,
         ],
-        ignored: [O_NOCTTY => "there is no terminal", O_ASYNC | O_LARGEFILE => "they have no effect here on Linux either"],
+        ignored: [O_ASYNC | O_LARGEFILE => "they have no effect here on Linux either"],
     }
     struct MemoryFileFlags {
         modelled: [MFD_CLOEXEC, MFD_ALLOW_SEALING, MFD_EXEC, MFD_NOEXEC_SEAL],
@@ -146,7 +146,12 @@ impl FileCall<'_> {
             InodeKind::Fifo if flags & O_PATH == 0 => self.objects.open_fifo(self.caller, inode, flags)?,
             InodeKind::Device(device) if flags & O_PATH == 0 => self.open_device(device, flags)?,
             _ => {
-                let open = OpenInode { inode, position: 0, seen_errors: self.files.store.open(inode) };
+                let open = OpenInode {
+                    inode,
+                    position: 0,
+                    snapshot: None,
+                    seen_errors: self.files.store.open(inode),
+                };
                 self.objects.open(self.caller, ObjectKind::File(open), flags)?
             }
         };

@@ -184,6 +184,7 @@ impl FileCall<'_> {
                 Mount::Memory => TMPFS_MAGIC,
                 Mount::Proc => PROC_SUPER_MAGIC,
                 Mount::Sys => SYSFS_MAGIC,
+                Mount::Terminals => DEVPTS_SUPER_MAGIC,
             },
             ResolvedFile::Anonymous(id) => match self.objects.object_mode(id) & S_IFMT {
                 S_IFIFO => PIPEFS_MAGIC,

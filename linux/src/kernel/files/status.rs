@@ -46,7 +46,7 @@ const LONG_LINK: u64 = 60;
 const REPORTED_FLAGS: u64 =
     (STATX_ATTR_COMPRESSED | STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND | STATX_ATTR_NODUMP) as u64;
 /// The device number of the objects that are in no directory.
-const ANONYMOUS_DEVICE: u64 = 14;
+pub(super) const ANONYMOUS_DEVICE: u64 = 14;
 
 /// Returns the number that programs see. The root has 2, as on ext4.
 pub(in crate::kernel) fn inode_number(inode: InodeId) -> u64 {
@@ -74,6 +74,7 @@ fn split_time(time: i128) -> (i64, i64) {
 
 fn device_number(device: CharacterDevice) -> u64 {
     match device {
+        CharacterDevice::Terminal(device) => device.number(),
         CharacterDevice::Null => makedev(1, 3),
         CharacterDevice::Zero => makedev(1, 5),
         CharacterDevice::Full => makedev(1, 7),
@@ -105,9 +106,7 @@ impl FileCall<'_> {
                 };
             }
         };
-        if self.files.inode(id).mount != Mount::Proc {
-            self.generate(id);
-        }
+        self.generate(id);
         let links = match self.files.is_directory(id) && !self.files.is_removed(id) {
             true => {
                 2 + self.children(id).iter().filter(|(_, child)| self.files.is_directory(*child)).count()

@@ -138,7 +138,8 @@ impl Kernel {
             lowest -= bytes.len() + 1;
             self.caller.put(lowest, bytes).map(|()| lowest)
         };
-        auxiliary.push((AT_EXECFN, push(&start.path)?));
+        let path = push(&start.path)?;
+        auxiliary.push((AT_EXECFN, path));
         // Programs that change their title rely on the strings being adjacent and in order.
         let mut words = Vec::new();
         for strings in [&start.variables, &start.arguments] {
@@ -154,6 +155,9 @@ impl Kernel {
             (AT_RANDOM, push(random.as_flattened())?),
             (AT_NULL, 0),
         ]);
+        let length = |strings: &[Vec<u8>]| strings.iter().map(|string| string.len() + 1).sum::<usize>();
+        let variables = path - length(&start.variables);
+        self.caller.process.attributes.strings = [variables - length(&start.arguments), variables, path];
         let auxiliary_offset = size_of_val(&words[..]);
         words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();

@@ -96,7 +96,7 @@ pub(crate) struct MappingTable {
     /// Whether `MCL_FUTURE` is in effect.
     pub(super) locks_new: bool,
     /// The memory of an executable up to its break.
-    pub(super) heap: Range<usize>,
+    pub(in crate::kernel) heap: Range<usize>,
     /// Where the first stack of an executable has its auxiliary vector.
     pub(super) auxiliary_vector: Range<usize>,
     /// The memory of its dynamic loader.

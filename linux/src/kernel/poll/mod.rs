@@ -61,6 +61,7 @@ impl Kernel {
             ObjectKind::Pipe(end) => (with_normal(end.readiness()), 0),
             ObjectKind::Unix(socket) => (with_normal(socket.readiness(id, &self.objects)), 0),
             ObjectKind::Netlink(socket) => (with_normal(socket.readiness()), 0),
+            ObjectKind::Terminal(end) => (with_normal(self.program.terminals.readiness(*end)), 0),
             ObjectKind::Counter(counter) => (counter.readiness(), 0),
             ObjectKind::Watcher(watcher) => (with_normal(when(watcher.has_events(), READABLE)), 0),
             ObjectKind::Timer(countdown) => passive(countdown.has_expired(now)),

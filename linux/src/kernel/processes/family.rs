@@ -7,7 +7,8 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Signed, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectKind, ObjectTable};
-use crate::kernel::{CallResult, Caller, Kernel};
+use crate::kernel::process::ProcessAttributes;
+use crate::kernel::{Awaited, CallResult, Caller, Kernel};
 use libc::*;
 
 /// The id of the supervisor, which also adopts and awaits orphans.
@@ -27,8 +28,10 @@ calls! { |kernel, _|
     SYS_setsid() => kernel.family().begin_session();
     SYS_setpgid(process: Signed, group: Signed) => kernel.family().join_group(process, group);
     SYS_pidfd_open(process: Signed, flags: ProcessFileFlags) => {
-        let id = if process <= 0 { Err(Errno(EINVAL)) } else { kernel.family().named_process(process) }?.own;
-        kernel.objects.open(&mut kernel.caller, ObjectKind::Process(id), flags.bits() | O_CLOEXEC)
+        if process <= 0 || kernel.family().named_process(process)?.own != process {
+            return Err(Errno(EINVAL));
+        }
+        kernel.objects.open(&mut kernel.caller, ObjectKind::Process(process), flags.bits() | O_CLOEXEC)
     };
 }
 
@@ -38,6 +41,11 @@ pub(in crate::kernel) struct ProcessIds {
     pub(in crate::kernel) parent: i32,
     pub(in crate::kernel) group: i32,
     pub(in crate::kernel) session: i32,
+}
+
+impl ProcessIds {
+    pub(in crate::kernel) const OF_SUPERVISOR: Self =
+        ProcessIds { own: SUPERVISOR, parent: 0, group: SUPERVISOR, session: SUPERVISOR };
 }
 
 impl Default for ProcessIds {
@@ -102,16 +110,45 @@ impl<'a> ProcessFamily<'a> {
 
     /// Returns the same, and then those that have ended and were not awaited.
     fn all_processes(&self) -> impl Iterator<Item = ProcessIds> {
-        self.live_processes().into_iter().chain(self.table.zombies.iter().map(|(ids, _)| *ids))
+        self.live_processes().into_iter().chain(self.table.zombies.iter().map(|zombie| zombie.attributes.ids))
     }
 
-    /// Returns the process that a call names, where 0 stands for the caller.
-    pub(in crate::kernel) fn named_process(&self, id: i32) -> CallResult<ProcessIds> {
-        match id {
-            0 => Ok(self.caller.process.attributes.ids),
-            SUPERVISOR => Ok(ProcessIds { own: id, parent: 0, group: id, session: id }),
-            _ => self.all_processes().find(|ids| ids.own == id).ok_or(Errno(ESRCH)),
+    /// Returns the attributes of a process, even if it is a zombie.
+    pub(in crate::kernel) fn attributes(&mut self, id: i32) -> Option<&mut ProcessAttributes> {
+        match self.table.zombies.iter().position(|zombie| zombie.attributes.ids.own == id) {
+            Some(index) => Some(&mut self.table.zombies[index].attributes),
+            None => Some(&mut self.get(id)?.attributes),
         }
+    }
+
+    /// Returns the process that a call names by its id or that of a thread, where 0 stands for the caller.
+    pub(in crate::kernel) fn named_process(&self, id: i32) -> CallResult<ProcessIds> {
+        let mut live = [&self.caller.process].into_iter().chain(&self.table.parked);
+        match live.find(|process| id == 0 || process.threads.by_id(id).is_ok()) {
+            Some(process) => Ok(process.attributes.ids),
+            None => self
+                .all_processes()
+                .chain([ProcessIds::OF_SUPERVISOR])
+                .find(|ids| ids.own == id)
+                .ok_or(Errno(ESRCH)),
+        }
+    }
+
+    /// Like Linux, this also accepts a process that has not founded its group yet.
+    pub(in crate::kernel) fn session_of_group(&self, group: i32) -> CallResult<i32> {
+        let mut all = self.all_processes().chain([ProcessIds::OF_SUPERVISOR]);
+        all.find(|ids| ids.group == group || ids.own == group).map(|ids| ids.session).ok_or(Errno(ESRCH))
+    }
+
+    /// Whether no member of a group has a parent in another group of the same session.
+    pub(in crate::kernel) fn is_orphaned(&self, group: i32) -> bool {
+        let all = self.live_processes();
+        let is_controlled = |member: &ProcessIds| {
+            all.iter().any(|parent| {
+                parent.own == member.parent && parent.group != group && parent.session == member.session
+            })
+        };
+        !all.iter().filter(|ids| ids.group == group).any(is_controlled)
     }
 
     /// Returns the processes that the first argument of `kill` or `waitpid` selects.
@@ -141,6 +178,8 @@ impl<'a> ProcessFamily<'a> {
         let ids = &mut self.caller.process.attributes.ids;
         ids.group = own;
         ids.session = own;
+        self.caller.process.attributes.terminal = None;
+        self.objects.notify(Awaited::Child);
         Ok(own.into())
     }
 
@@ -148,7 +187,7 @@ impl<'a> ProcessFamily<'a> {
         let (caller, target) = (self.caller.process.attributes.ids, self.named_process(process)?);
         let group = if group == 0 { target.own } else { group };
         let exists = self.all_processes().any(|ids| (ids.group, ids.session) == (group, caller.session));
-        if group < 0 {
+        if group < 0 || ![0, target.own].contains(&process) {
             return Err(Errno(EINVAL));
         }
         if caller.own != target.own && caller.own != target.parent {
@@ -160,9 +199,11 @@ impl<'a> ProcessFamily<'a> {
         {
             return Err(Errno(EPERM));
         }
-        if let Some(process) = self.get(target.own) {
-            process.attributes.ids.group = group;
+        if let Some(attributes) = self.attributes(target.own) {
+            attributes.ids.group = group;
         }
+        // The parent may be waiting for a group that has no other member.
+        self.objects.notify(Awaited::Child);
         Ok(0)
     }
 }

@@ -10,7 +10,7 @@ mod family;
 mod semaphores;
 mod spawning;
 
-pub(super) use ending::ProcessEnd;
+pub(super) use ending::{ChildChange, ProcessEnd, ZombieProcess};
 pub(super) use family::{ProcessFamily, ProcessIds, SUPERVISOR};
 pub(super) use semaphores::SemaphoreTable;
 
@@ -65,6 +65,14 @@ impl NodeProcess {
     pub(super) fn id(&self) -> i32 {
         self.attributes.ids.own
     }
+
+    /// Returns the name of its oldest thread.
+    pub(super) fn name(&self) -> &[u8] {
+        self.threads
+            .records()
+            .min_by_key(|(_, record)| record.id)
+            .map_or(&[], |(thread, _)| self.threads.name(thread))
+    }
 }
 
 #[derive(Default)]
@@ -72,11 +80,13 @@ pub(super) struct ProcessTable {
     #[expect(clippy::vec_box, reason = "a switch moves only a pointer")]
     pub(super) parked: Vec<Box<NodeProcess>>,
     /// The processes that have ended and were not awaited yet.
-    zombies: Vec<(ProcessIds, ProcessEnd)>,
+    zombies: Vec<ZombieProcess>,
     /// The parents that are suspended until a child executes a program or ends.
     loans: Vec<spawning::ParentLoan>,
     /// The number of ids that threads and processes have taken.
     created: i32,
+    /// The first id that was taken in each tick of the clock, and the beginning of that tick.
+    start_times: Vec<(i32, u64)>,
 }
 
 impl ProcessTable {
@@ -85,9 +95,23 @@ impl ProcessTable {
         FIRST_PROCESS + self.created
     }
 
-    pub(super) fn take_id(&mut self) -> i32 {
+    pub(super) fn take_id(&mut self, now: u64) -> i32 {
+        let tick = now - now % super::machine::CLOCK_TICK;
+        if self.start_times.last().is_none_or(|(_, last)| *last != tick) {
+            self.start_times.push((self.next_id(), tick));
+        }
         self.created += 1;
         self.next_id() - 1
+    }
+
+    /// Returns when a thread or a process was created.
+    pub(super) fn start_time(&self, id: i32) -> u64 {
+        let earlier = &self.start_times[..self.start_times.partition_point(|(first, _)| *first <= id)];
+        earlier.last().map_or(0, |(_, tick)| *tick)
+    }
+
+    pub(super) fn zombies(&self) -> &[ZombieProcess] {
+        &self.zombies
     }
 
     pub(super) fn is_suspended(&self, id: i32) -> bool {
@@ -157,9 +181,11 @@ impl Kernel {
         ids
     }
 
-    /// Returns the processes that are not suspended.
+    /// Returns the processes that are neither stopped nor suspended.
     pub(super) fn active_processes(&self) -> impl Iterator<Item = &NodeProcess> + Clone {
-        self.processes().filter(|process| !self.program.processes.is_suspended(process.id()))
+        self.processes().filter(|process| {
+            !process.attributes.is_stopped && !self.program.processes.is_suspended(process.id())
+        })
     }
 
     /// Switches to one of the processes that have a ready thread, and returns whether there is any.

@@ -130,7 +130,7 @@ impl Kernel {
         if count >= MOST_PROCESSES || count as u64 >= self.caller.soft_limit(RLIMIT_NPROC) {
             return Err(Errno(EAGAIN));
         }
-        let (parent, child) = (self.caller.process.id(), self.program.processes.take_id());
+        let (parent, child) = (self.caller.process.id(), self.program.processes.take_id(self.caller.now()));
         let has_memory = request.flags.has(CLONE_VM);
         self.report_clone(child, request)?;
         self.files.show_system_paths();

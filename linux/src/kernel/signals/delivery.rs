@@ -4,12 +4,14 @@
 //! handler, and gets the true result of its call from `LEAVE_HANDLER`. For a thread of an executable, the kernel
 //! builds a [frame](super::frames) instead.
 
+use super::stopping::STOPPING;
 use super::{SentSignal, SignalAction, bit};
-use crate::kernel::CallStop::{Errno, Wait};
+use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::descriptors::ObjectTable;
-use crate::kernel::processes::{NodeProcess, ProcessEnd};
+use crate::kernel::processes::{FIRST_PROCESS, NodeProcess, ProcessEnd};
+use crate::kernel::threads::ThreadState;
 use crate::kernel::waits::QueuedThread;
-use crate::kernel::{CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
+use crate::kernel::{Awaited, CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
 use crate::platform::{INTERRUPTED, RESTART, SignalFrame};
 use libc::*;
 use std::mem::offset_of;
@@ -130,12 +132,22 @@ impl Kernel {
         result
     }
 
-    /// Discards the unblocked signals that are ignored, and ends the program if another one has no handler.
+    /// Handles the unblocked signals that have no handler. Returns [`Ended`] if one ends the process, and [`Wait`] if one
+    /// stops it.
     pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
-        match self.caller.process.take_unhandled() {
-            Some(signal) => Err(self.end_process(ProcessEnd::Killed(signal))),
-            None => Ok(()),
+        while let Some(signal) = self.caller.process.take_unhandled() {
+            let ids = self.caller.process.attributes.ids;
+            // Only a plan can send `SIGSTOP` to the first process.
+            if STOPPING & bit(signal) == 0 || (signal, ids.own) == (SIGSTOP, FIRST_PROCESS) {
+                return Err(self.end_process(ProcessEnd::Killed(signal)));
+            }
+            // No shell would continue an orphaned group, so the signals of a terminal do not stop it.
+            if signal == SIGSTOP || !self.family().is_orphaned(ids.group) {
+                self.stop_process(signal);
+                return Err(Wait(Awaited::Signal));
+            }
         }
+        Ok(())
     }
 
     #[cold]
@@ -149,12 +161,18 @@ impl Kernel {
             Err(Wait(_)) if self.caller.call.ticket.is_none() && self.caller.call.paused.is_none() => None,
             Err(_) => return result,
         };
-        if value.is_some()
-            && let Some(usual) = self.caller.process.signals.usual_masks.remove(&thread)
-        {
-            self.caller.process.replace_mask(thread, usual, &mut self.objects);
+        if value.is_some() {
+            self.caller.process.restore_usual_mask(thread, &mut self.objects);
         }
-        self.apply_default_actions()?;
+        match (self.apply_default_actions(), value) {
+            // The call returns, or goes on waiting, when the process is continued.
+            (Err(Wait(_)), Some(value)) => {
+                self.caller.process.threads.set_state(thread, ThreadState::Ready(value));
+                return Err(Ended);
+            }
+            (Err(Wait(_)), None) => return result,
+            (applied, _) => applied?,
+        }
         let Some(sent) = self.caller.process.take_handled(thread) else { return result };
         let action = self.caller.process.signals.action(sent.number);
         let value = value.unwrap_or_else(|| self.interrupt(call, action));
@@ -164,6 +182,8 @@ impl Kernel {
 
     /// Ends a call that waits, and returns its result.
     fn interrupt(&mut self, call: &SystemCall, action: SignalAction) -> i64 {
+        // `VTIME` is the only timeout that does not prevent a restart.
+        let is_on_terminal = self.caller.call.held.is_some_and(|(_, id)| self.objects.terminal(id).is_some());
         self.release_held();
         self.caller.process.threads.set_futex(self.caller.process.signals.caller, None);
         if self.caller.call.transferred > 0 && TRANSFERS.contains(&call.number) {
@@ -174,7 +194,8 @@ impl Kernel {
         {
             return batch.done.into();
         }
-        let may_restart = self.caller.call.deadline.is_none() && !NEVER_RESTARTED.contains(&call.number);
+        let may_restart = (self.caller.call.deadline.is_none() || is_on_terminal)
+            && !NEVER_RESTARTED.contains(&call.number);
         if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
             return RESTART;
         }

@@ -4,6 +4,7 @@ mod delivery;
 pub(super) mod frames;
 pub(super) mod notification;
 mod sending;
+mod stopping;
 mod system_calls;
 
 pub(super) use system_calls::CALLS;
@@ -93,6 +94,28 @@ impl SignalTable {
         !self.pending.is_empty()
     }
 
+    pub(super) fn queued(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Returns the set of the signals that are pending for one thread, or for the process.
+    pub(super) fn pending_for(&self, thread_id: Option<i32>) -> u64 {
+        self.pending
+            .iter()
+            .filter(|sent| sent.thread_id == thread_id)
+            .fold(0, |set, sent| set | bit(sent.number))
+    }
+
+    /// Returns the set of the signals whose action is `SIG_IGN`.
+    pub(super) fn ignored(&self) -> u64 {
+        (1..=LAST).filter(|signal| self.action(*signal).handler == SIG_IGN).map(bit).sum()
+    }
+
+    /// Returns the set of the signals that have a handler.
+    pub(super) fn caught(&self) -> u64 {
+        (1..=LAST).filter(|signal| self.handles(*signal)).map(bit).sum()
+    }
+
     /// Returns the pending signal of a POSIX timer.
     pub(super) fn pending_of_timer(&mut self, timer: i32) -> Option<&mut SentSignal> {
         self.pending.iter_mut().find(|sent| sent.code == SI_TIMER && sent.origin[0] == timer)
@@ -152,11 +175,11 @@ impl SignalTable {
 
 impl NodeProcess {
     /// Creates a signal that this process sends.
-    fn own_signal(&self, number: i32, code: i32, thread_id: Option<i32>) -> SentSignal {
+    pub(super) fn own_signal(&self, number: i32, code: i32, thread_id: Option<i32>) -> SentSignal {
         SentSignal { number, code, origin: [self.id(), super::USER_ID as i32], value: 0, thread_id }
     }
 
-    fn caller_id(&self) -> Option<i32> {
+    pub(super) fn caller_id(&self) -> Option<i32> {
         self.threads.id_of(self.signals.caller)
     }
 
@@ -183,13 +206,24 @@ impl NodeProcess {
 
     /// Returns the set of the signals that are pending for the calling thread.
     pub(super) fn pending_signals(&self) -> u64 {
-        let own = |sent: &&SentSignal| sent.thread_id.is_none() || sent.thread_id == self.caller_id();
-        self.signals.pending.iter().filter(own).fold(0, |set, sent| set | bit(sent.number))
+        self.signals.pending_for(None) | self.signals.pending_for(self.caller_id())
+    }
+
+    /// Whether a signal would have no effect on the calling thread now.
+    pub(super) fn blocks_or_ignores(&mut self, signal: i32) -> bool {
+        self.threads.get(self.signals.caller).mask & bit(signal) != 0 || self.signals.is_ignored(signal)
     }
 
     fn take_signal(&mut self, set: u64) -> Option<SentSignal> {
         let id = self.caller_id();
         self.signals.take(|sent| set & bit(sent.number) != 0 && sent.thread_id.or(id) == id)
+    }
+
+    /// Ends what [`Caller::mask_during_call`] has begun.
+    fn restore_usual_mask(&mut self, thread: usize, objects: &mut ObjectTable) {
+        if let Some(usual) = self.signals.usual_masks.remove(&thread) {
+            self.replace_mask(thread, usual, objects);
+        }
     }
 
     fn replace_mask(&mut self, thread: usize, mask: u64, objects: &mut ObjectTable) -> u64 {

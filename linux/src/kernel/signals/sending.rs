@@ -3,16 +3,14 @@
 use super::{FIRST_REAL_TIME, LAST, SentSignal};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
+use crate::kernel::processes::{FIRST_PROCESS, ProcessFamily, SUPERVISOR};
 use crate::platform::sys_plain::SignalInfo;
-use libc::{
-    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGSTOP, SIGTSTP, SIGTTIN,
-    SIGTTOU,
-};
+use libc::{EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIGSTOP};
 
 impl ProcessFamily<'_> {
     /// Makes a signal pending for a process, unless that has ended.
     pub(in crate::kernel) fn post_signal(&mut self, id: i32, sent: SentSignal) {
+        self.control_job(id, sent);
         if let Some((process, objects)) = self.with_objects(id) {
             process.post_signal(sent, objects);
         }
@@ -37,14 +35,14 @@ impl ProcessFamily<'_> {
     }
 
     pub(super) fn signal_thread(&mut self, process: Option<i32>, id: i32, signal: i32) -> CallResult {
-        let process = process.unwrap_or(self.caller.process.id());
+        let process = process.unwrap_or_else(|| self.named_process(id).map_or(id, |ids| ids.own));
         self.send_signal(process, self.caller.process.own_signal(signal, SI_TKILL, Some(id)))
     }
 
-    pub(super) fn signal_selected(&mut self, selector: i32, signal: i32) -> CallResult {
+    pub(in crate::kernel) fn signal_selected(&mut self, selector: i32, signal: i32) -> CallResult {
         let sent = self.caller.process.own_signal(signal, SI_USER, None);
         if selector > 0 {
-            return self.send_signal(selector, sent);
+            return self.send_signal(self.named_process(selector)?.own, sent);
         }
         let mut result = Err(Errno(ESRCH));
         for process in self.selected_processes(selector) {
@@ -69,11 +67,7 @@ impl ProcessFamily<'_> {
         let is_full = process.signals.pending.len() as u64 >= process.attributes.limits(RLIMIT_SIGPENDING)[0];
         match sent.number {
             0 => {}
-            SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
-                if process.signals.action(sent.number).handler == SIG_DFL =>
-            {
-                return Err(Refused("a stop of the process"));
-            }
+            SIGSTOP if id == FIRST_PROCESS => return Err(Refused("a stop of the first process")),
             FIRST_REAL_TIME..=LAST if is_full => return Err(Errno(EAGAIN)),
             1..=LAST => self.post_signal(id, sent),
             _ => return Err(Errno(EINVAL)),

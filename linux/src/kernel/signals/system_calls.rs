@@ -16,11 +16,8 @@ const SS_AUTODISARM: u32 = 1 << 31;
 
 flags! {
     pub(super) struct ActionFlags {
-        modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND, SA_ONSTACK, SA_NOCLDWAIT, SA_RESTORER],
-        ignored: [
-            SA_NOCLDSTOP => "no process is ever stopped",
-            SA_INTERRUPT => "Linux ignores it too",
-        ],
+        modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND, SA_ONSTACK, SA_NOCLDSTOP, SA_NOCLDWAIT, SA_RESTORER],
+        ignored: [SA_INTERRUPT => "Linux ignores it too"],
     }
     struct SignalStackFlags {
         modelled: [SS_DISABLE],
@@ -58,11 +55,15 @@ calls! { |kernel, thread|
         kernel.caller.signal_file(&mut kernel.objects, fd, set, size, SignalFileFlags::default());
     SYS_signalfd4(fd: Fd, set: Address, size: Length, flags: SignalFileFlags) =>
         kernel.caller.signal_file(&mut kernel.objects, fd, set, size, flags);
-    /// A signal that would stop a process is refused.
+    /// `SIGSTOP` is refused for the first process of a node.
     SYS_kill(selector: Signed, signal: Signed) => kernel.family().signal_selected(selector, signal);
     SYS_pidfd_send_signal(fd: Fd, signal: Signed, info: Address) => {
-        let process = kernel.family().process_of(fd)?;
-        if info == 0 { kernel.family().signal_selected(process, signal) } else { kernel.family().queue_signal(process, None, signal, info) }
+        let process = match &kernel.objects.get(kernel.caller.object_id(fd)?)?.kind {
+            ObjectKind::File(open) => open.process().ok_or(Errno(EBADF))?,
+            _ => kernel.family().process_of(fd)?,
+        };
+        let mut family = kernel.family();
+        if info == 0 { family.signal_selected(process, signal) } else { family.queue_signal(process, None, signal, info) }
     };
     SYS_tkill(id: Signed, signal: Signed) => kernel.family().signal_thread(None, id, signal);
     SYS_tgkill(process: Signed, id: Signed, signal: Signed) => kernel.family().signal_thread(Some(process), id, signal);

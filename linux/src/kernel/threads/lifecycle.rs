@@ -121,7 +121,8 @@ impl Kernel {
     }
 
     pub(super) fn add_thread(&mut self, thread: usize, parent: Option<usize>) -> &mut ThreadRecord {
-        let (id, table) = (self.program.processes.take_id(), &mut self.caller.process.threads);
+        let (id, table) =
+            (self.program.processes.take_id(self.caller.now()), &mut self.caller.process.threads);
         let inherited = parent.map(|parent| table.get(parent).inherited()).unwrap_or_default();
         table.insert(thread, ThreadRecord { id, ..inherited })
     }

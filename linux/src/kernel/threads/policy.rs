@@ -4,11 +4,11 @@
 //! of threads, because computation takes no time and so no thread ever waits for a processor.
 
 use super::ThreadTable;
-use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::processes::ProcessFamily;
+use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
+use crate::kernel::{CallResult, USER_ID};
 use libc::*;
 use std::ops::RangeInclusive;
 
@@ -58,20 +58,19 @@ calls! { |kernel, thread|
         if length == 0 || !(length as usize).is_multiple_of(MASK) {
             return Err(Errno(EINVAL));
         }
-        let affinity = kernel.caller.process.threads.chosen(thread, id)?.scheduling.affinity;
+        let affinity = kernel.family().scheduling(thread, id)?.affinity;
         kernel.caller.put_value(to, u64::from(affinity)).map(|()| MASK as i64)
     };
     SYS_sched_setaffinity(id: Signed, length: Unsigned, from: Address) => {
         let affinity = kernel.caller.bytes(from, length.min(1) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
-        let record = kernel.caller.process.threads.chosen(thread, id)?;
-        record.scheduling.affinity = (affinity != 0).then_some(affinity).ok_or(Errno(EINVAL))?;
-        Ok(0)
+        kernel.family().scheduling(thread, id)?;
+        if affinity == 0 {
+            return Err(Errno(EINVAL));
+        }
+        kernel.family().change_scheduling(thread, id, |own| own.affinity = affinity)
     };
     SYS_getcpu(processor: Address, node: Address) => {
-        let own = match kernel.caller.process.threads.get(thread).scheduling.affinity {
-            PROCESSORS => thread as u32 % PROCESSORS.count_ones(),
-            pinned => pinned.trailing_zeros(),
-        };
+        let own = kernel.caller.process.threads.get(thread).scheduling.processor(thread);
         let mut wanted = [(processor, own), (node, 0)].into_iter().filter(|(to, _)| *to != 0);
         wanted.try_for_each(|(to, value)| kernel.caller.put_value(to, value)).map(|()| 0)
     };
@@ -81,46 +80,41 @@ calls! { |kernel, thread|
         kernel.family().set_policy(thread, id, (SchedulingPolicy::decode(word ^ flags)?, PolicyFlags::decode(flags)?), from)
     };
     SYS_sched_getscheduler(id: Signed) => {
-        let (policy, flags) = kernel.family().scheduling(thread, id)?.policy;
+        let (policy, flags) = kernel.family().checked_scheduling(thread, id)?.policy;
         Ok((policy as i32 | flags.bits()).into())
     };
     SYS_sched_setparam(id: Signed, from: Address) => {
-        let policy = kernel.family().scheduling(thread, id)?.policy;
+        let policy = kernel.family().checked_scheduling(thread, id)?.policy;
         kernel.family().set_policy(thread, id, policy, from)
     };
     SYS_sched_getparam(id: Signed, to: Address) => {
-        let priority = kernel.family().scheduling(thread, id)?.priority;
+        let priority = kernel.family().checked_scheduling(thread, id)?.priority;
         if to == 0 { Err(Errno(EINVAL)) } else { kernel.caller.put_value(to, priority).map(|()| 0) }
     };
     SYS_sched_get_priority_min(policy: SchedulingPolicy) => Ok((*policy.priorities().start()).into());
     SYS_sched_get_priority_max(policy: SchedulingPolicy) => Ok((*policy.priorities().end()).into());
     SYS_sched_rr_get_interval(id: Signed, to: Address) => {
-        let nanos = match kernel.family().scheduling(thread, id)?.policy.0 {
+        let nanos = match kernel.family().checked_scheduling(thread, id)?.policy.0 {
             SchedulingPolicy::SCHED_FIFO => 0,
             SchedulingPolicy::SCHED_RR => ROUND_ROBIN_SLICE,
             _ => FAIR_SLICE,
         };
         kernel.caller.put_value(to, timespec { tv_sec: 0, tv_nsec: nanos }).map(|()| 0)
     };
-    SYS_getpriority(scope: PriorityScope, id: Signed) => {
-        kernel.family().in_scope(thread, scope, id).map(|own| 20 - i64::from(own.nice)).max().ok_or(Errno(ESRCH))
-    };
+    SYS_getpriority(scope: PriorityScope, id: Signed) =>
+        kernel.family().for_scope(scope, id, |family, id| Ok(20 - i64::from(family.scheduling(thread, id)?.nice)));
     SYS_setpriority(scope: PriorityScope, id: Signed, nice: Signed) => {
-        let mut result = Err(Errno(ESRCH));
-        for own in kernel.family().in_scope(thread, scope, id) {
-            (own.nice, result) = (nice.clamp(-20, 19), Ok(0));
-        }
-        result
+        let nice = nice.clamp(-20, 19);
+        kernel.family().for_scope(scope, id, |family, id| family.change_scheduling(thread, id, |own| own.nice = nice))
     };
-    SYS_ioprio_get(_: IoPriorityScope, id: Signed) => Ok(kernel.caller.process.threads.chosen(thread, id)?.scheduling.io_priority.into());
+    SYS_ioprio_get(_: IoPriorityScope, id: Signed) => Ok(kernel.family().scheduling(thread, id)?.io_priority.into());
     /// The disk has no scheduler that would use it.
     SYS_ioprio_set(_: IoPriorityScope, id: Signed, priority: Unsigned) => {
         let (class, level) = (priority as u16 >> 13, priority & 7);
         if !matches!((class, level), (0, 0) | (1..=3, _)) {
             return Err(Errno(EINVAL));
         }
-        kernel.caller.process.threads.chosen(thread, id)?.scheduling.io_priority = priority as u16;
-        Ok(0)
+        kernel.family().change_scheduling(thread, id, |own| own.io_priority = priority as u16)
     };
     SYS_membarrier(command: BarrierCommand, _: BarrierFlags) => kernel.caller.process.threads.memory_barrier(command);
     /// Fails with `ENOSYS`, as on a kernel that is built without it.
@@ -135,7 +129,7 @@ impl SchedulingPolicy {
 
 /// What a thread has asked of the scheduler.
 #[derive(Clone, Copy)]
-pub(super) struct SchedulingAttributes {
+pub(in crate::kernel) struct SchedulingAttributes {
     policy: (SchedulingPolicy, PolicyFlags),
     priority: u32,
     nice: i32,
@@ -151,6 +145,29 @@ impl Default for SchedulingAttributes {
 }
 
 impl SchedulingAttributes {
+    pub(in crate::kernel) fn affinity(self) -> u8 {
+        self.affinity
+    }
+
+    /// Returns the processor on which the thread with this number runs.
+    pub(in crate::kernel) fn processor(self, thread: usize) -> u32 {
+        match self.affinity {
+            PROCESSORS => thread as u32 % PROCESSORS.count_ones(),
+            pinned => pinned.trailing_zeros(),
+        }
+    }
+
+    /// Returns `priority`, `nice`, `rt_priority` and `policy` of `proc_pid_stat(5)`.
+    pub(in crate::kernel) fn priorities(self) -> [i32; 4] {
+        let real_time = self.priority as i32;
+        [
+            if real_time > 0 { -1 - real_time } else { 20 + self.nice },
+            self.nice,
+            real_time,
+            self.policy.0 as i32,
+        ]
+    }
+
     /// Returns the attributes with which a child of this thread begins.
     pub(super) fn inherited(self) -> Self {
         match (self.policy.1.has(SCHED_RESET_ON_FORK), self.priority) {
@@ -164,12 +181,38 @@ impl SchedulingAttributes {
 }
 
 impl ProcessFamily<'_> {
-    fn scheduling(&mut self, caller: usize, id: i32) -> CallResult<&mut SchedulingAttributes> {
-        if id < 0 {
-            Err(Errno(EINVAL))
-        } else {
-            Ok(&mut self.caller.process.threads.chosen(caller, id)?.scheduling)
+    /// Returns the attributes of a thread of any process, where 0 stands for the caller. A zombie and the supervisor
+    /// have none.
+    fn find_scheduling(&mut self, caller: usize, id: i32) -> CallResult<Option<&mut SchedulingAttributes>> {
+        let process = self.named_process(id)?.own;
+        Ok(self
+            .get(process)
+            .and_then(|process| process.threads.chosen(caller, id).ok())
+            .map(|record| &mut record.scheduling))
+    }
+
+    fn scheduling(&mut self, caller: usize, id: i32) -> CallResult<SchedulingAttributes> {
+        Ok(self.find_scheduling(caller, id)?.copied().unwrap_or_default())
+    }
+
+    fn change_scheduling(
+        &mut self,
+        caller: usize,
+        id: i32,
+        change: impl FnOnce(&mut SchedulingAttributes),
+    ) -> CallResult {
+        if id == SUPERVISOR {
+            return Err(Errno(EPERM));
         }
+        if let Some(own) = self.find_scheduling(caller, id)? {
+            change(own);
+        }
+        Ok(0)
+    }
+
+    /// Like [`Self::scheduling`], for the calls to which a negative id is invalid.
+    fn checked_scheduling(&mut self, caller: usize, id: i32) -> CallResult<SchedulingAttributes> {
+        if id < 0 { Err(Errno(EINVAL)) } else { self.scheduling(caller, id) }
     }
 
     fn set_policy(
@@ -180,29 +223,37 @@ impl ProcessFamily<'_> {
         from: usize,
     ) -> CallResult {
         let priority = if from == 0 { Err(Errno(EINVAL)) } else { self.caller.get_u32(from) }?;
-        let own = self.scheduling(caller, id)?;
+        self.checked_scheduling(caller, id)?;
         if !policy.0.priorities().contains(&priority) {
             return Err(Errno(EINVAL));
         }
-        (own.policy, own.priority) = (policy, priority);
-        Ok(0)
+        self.change_scheduling(caller, id, |own| {
+            own.policy = policy;
+            own.priority = priority;
+        })
     }
 
-    fn in_scope(
+    /// Calls `action` with the id of each selected thread, and returns the highest result.
+    fn for_scope(
         &mut self,
-        caller: usize,
         scope: PriorityScope,
         id: i32,
-    ) -> impl Iterator<Item = &mut SchedulingAttributes> {
-        let (own, group) =
-            (self.caller.process.threads.get(caller).id, self.caller.process.attributes.ids.group);
-        let running = self.caller.process.threads.records_mut().filter(|record| record.is_running());
-        let chosen = running.filter(move |record| match scope {
-            PriorityScope::PRIO_PROCESS => record.id == if id == 0 { own } else { id },
-            PriorityScope::PRIO_PGRP => id == 0 || id == group,
-            PriorityScope::PRIO_USER => id == 0 || id == crate::kernel::USER_ID as i32,
-        });
-        chosen.map(|record| &mut record.scheduling)
+        action: impl Fn(&mut Self, i32) -> CallResult,
+    ) -> CallResult {
+        let group = match scope {
+            PriorityScope::PRIO_PROCESS => return action(self, id),
+            PriorityScope::PRIO_PGRP => {
+                Some(if id == 0 { self.caller.process.attributes.ids.group } else { id })
+            }
+            PriorityScope::PRIO_USER if id == 0 || id == USER_ID as i32 => None,
+            PriorityScope::PRIO_USER => return Err(Errno(ESRCH)),
+        };
+        let selected =
+            self.members().filter(|process| group.is_none_or(|group| group == process.attributes.ids.group));
+        let threads = Vec::from_iter(
+            selected.flat_map(|process| process.threads.records_mut()).map(|record| record.id),
+        );
+        threads.into_iter().flat_map(|thread| action(self, thread)).max().ok_or(Errno(ESRCH))
     }
 }
 

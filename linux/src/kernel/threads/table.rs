@@ -39,7 +39,7 @@ pub(in crate::kernel) struct ThreadRecord {
     /// The address of its list of robust mutexes.
     pub(super) robust_list: usize,
 
-    pub(super) scheduling: policy::SchedulingAttributes,
+    pub(in crate::kernel) scheduling: policy::SchedulingAttributes,
     pub(super) holds: preemption::ThreadHolds,
     pub(in crate::kernel) image: images::ImageThread,
     /// The signals that it blocks.

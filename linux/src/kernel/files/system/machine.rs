@@ -1,13 +1,21 @@
 //! The contents of the files that describe a node. Sources: `proc(5)`, `hosts(5)`, `tzfile(5)`.
 
-use super::process::thread_ids;
 use crate::kernel::files::FileCall;
 use crate::kernel::files::inodes::{Mount, SECOND};
 use crate::kernel::machine::{CLOCK_TICK, MEMORY, RESIDENT};
 use crate::kernel::network::node_address;
+use crate::kernel::processes::FIRST_PROCESS;
+use crate::platform::PAGE;
 use seedfast_boundary::random::Random;
 
 const PROCESSORS: u64 = 2;
+/// `ps` finds the name of a terminal through this table.
+pub(super) const TERMINAL_DRIVERS: &str = "\
+/dev/tty             /dev/tty        5       0 system:/dev/tty
+/dev/ptmx            /dev/ptmx       5       2 system
+pty_slave            /dev/pts      136 0-1048575 pty:slave
+pty_master           /dev/ptm      128 0-1048575 pty:master
+";
 
 pub(super) fn host_name(call: &mut FileCall<'_>) -> String {
     format!("{}\n", call.cluster.names[usize::from(call.node.setup.node)])
@@ -66,6 +74,7 @@ pub(super) fn memory(_: &mut FileCall<'_>) -> String {
         ("MemFree", free),
         ("MemAvailable", free),
         ("Active", RESIDENT),
+        ("CommitLimit", MEMORY / 2),
         ("Committed_AS", RESIDENT),
     ];
     let unused = "Buffers Cached SwapCached Inactive SwapTotal SwapFree Dirty Writeback Mapped Shmem Slab \
@@ -74,9 +83,15 @@ pub(super) fn memory(_: &mut FileCall<'_>) -> String {
     amounts.map(|(name, bytes)| format!("{:<16}{:>8} kB\n", format!("{name}:"), bytes >> 10)).collect()
 }
 
+/// Returns `/proc/vmstat`. Pages are never faulted in or swapped.
+pub(super) fn paging(_: &mut FileCall<'_>) -> String {
+    let counters = ["pgpgin", "pgpgout", "pswpin", "pswpout", "pgfault", "pgmajfault", "oom_kill"];
+    format!("nr_free_pages {}\n{} 0\n", (MEMORY - RESIDENT) / PAGE as u64, counters.join(" 0\n"))
+}
+
 pub(super) fn load(call: &mut FileCall<'_>) -> String {
-    let ids = thread_ids(call);
-    format!("0.00 0.00 0.00 1/{} {}\n", ids.len(), ids.iter().max().unwrap_or(&1))
+    let [running, all] = ["R", "RSDTZ"].map(|states| call.tasks().count(states));
+    format!("0.00 0.00 0.00 {running}/{all} {}\n", call.node.processes.next_id() - 1)
 }
 
 /// Returns `/proc/stat`. Computation takes no simulated time, so the processors were always idle.
@@ -86,7 +101,11 @@ pub(super) fn activity(call: &mut FileCall<'_>) -> String {
     let each: String =
         (0..PROCESSORS).map(|number| format!("cpu{number} 0 0 0 {idle} 0 0 0 0 0 0\n")).collect();
     let all = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * PROCESSORS);
-    format!("{all}{each}intr 0\nctxt 0\nbtime {booted}\nprocesses 2\nprocs_running 1\nprocs_blocked 0\n")
+    let created = call.node.processes.next_id() - FIRST_PROCESS + 1;
+    let [running, blocked] = ["R", "D"].map(|state| call.tasks().count(state));
+    format!(
+        "{all}{each}intr 0\nctxt 0\nbtime {booted}\nprocesses {created}\nprocs_running {running}\nprocs_blocked {blocked}\nsoftirq 0\n"
+    )
 }
 
 pub(super) fn uptime(call: &mut FileCall<'_>) -> String {
@@ -95,7 +114,7 @@ pub(super) fn uptime(call: &mut FileCall<'_>) -> String {
 }
 
 /// Returns each file system with its source, its path and its type.
-fn mount_table(call: &FileCall<'_>) -> [(Mount, &'static str, &'static str, &'static str); 4] {
+fn mount_table(call: &FileCall<'_>) -> [(Mount, &'static str, &'static str, &'static str); 5] {
     let disk = match call.cluster.files.file_system.magic() {
         libc::XFS_SUPER_MAGIC => "xfs",
         libc::BTRFS_SUPER_MAGIC => "btrfs",
@@ -104,6 +123,7 @@ fn mount_table(call: &FileCall<'_>) -> [(Mount, &'static str, &'static str, &'st
     [
         (Mount::Disk, "/dev/sda1", "/", disk),
         (Mount::Memory, "tmpfs", "/dev", "tmpfs"),
+        (Mount::Terminals, "devpts", "/dev/pts", "devpts"),
         (Mount::Proc, "proc", "/proc", "proc"),
         (Mount::Sys, "sysfs", "/sys", "sysfs"),
     ]

@@ -4,25 +4,30 @@
 //! numbers are fixed, because libc reads some files only once in a process, which must not show in a later run.
 
 mod machine;
-mod process;
+mod tasks;
 
 use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
 use super::names::ROOT;
 use super::paths::ResolvedFile;
 use super::{FileCall, InodeId, NodeFiles, WORKING_DIRECTORY};
+use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
-use crate::kernel::descriptors::{IoBuffers, ObjectKind};
+use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::machine::RELEASE;
-use crate::kernel::{CallResult, PROCESS_ID};
+use crate::kernel::processes::ProcessTable;
+use crate::kernel::terminals::{TerminalDevice, TerminalTable};
 use crate::platform::executable::format::has_magic;
 use InodeKind::{Device, Directory, Generated, Link};
-use libc::{AT_FDCWD, ENOENT};
+use libc::ENOENT;
 use std::borrow::Cow;
+use tasks::TaskEntry;
 
 /// What the generated files show of the node, beside its files and the caller.
 pub(super) struct NodeView<'a> {
     pub(super) setup: &'a crate::kernel::NodeSetup,
+    pub(super) processes: &'a mut ProcessTable,
+    pub(super) terminals: &'a mut TerminalTable,
 }
 
 /// Writes the contents of a file.
@@ -30,11 +35,9 @@ pub(super) struct NodeView<'a> {
 pub(super) enum FileGenerator {
     Text(&'static str),
     OfNode(fn(&mut FileCall<'_>) -> String),
-    /// The contents concern the thread with this id.
-    OfThread(ThreadReport, i32),
+    /// The number of the inode says which file of which task it is.
+    OfTask,
 }
-
-type ThreadReport = fn(&mut FileCall<'_>, i32) -> String;
 
 const fn text(text: &'static str) -> InodeKind {
     Generated(FileGenerator::Text(text))
@@ -44,43 +47,34 @@ const fn of_node(generate: fn(&mut FileCall<'_>) -> String) -> InodeKind {
     Generated(FileGenerator::OfNode(generate))
 }
 
-const fn of_main_thread(generate: ThreadReport) -> InodeKind {
-    Generated(FileGenerator::OfThread(generate, PROCESS_ID as i32))
-}
-
 const fn link(path: &'static str) -> InodeKind {
     Link(LinkTarget::Path(Cow::Borrowed(path.as_bytes())))
 }
 
 /// The inodes that the kernel refers to, which are the first of [`TREE`].
 pub(in crate::kernel) const HOME: InodeId = 1;
-const DESCRIPTORS: InodeId = 2;
-const TASKS: InodeId = 3;
+const PROC: InodeId = 2;
+const TERMINALS: InodeId = 3;
 pub(super) const SHARED_MEMORY: InodeId = 4;
+/// The inode of `/dev/pts/0`.
+const FIRST_TERMINAL: InodeId = 1 << 31;
 /// The inode behind `/proc/self/exe`. Those of programs' files follow it.
 pub(super) const EXECUTABLE: InodeId = TREE.len();
-/// The inodes in `/proc/self/fd` and `/proc/self/task` are numbered from these.
-const FIRST_DESCRIPTOR: InodeId = 1 << 32;
-const FIRST_TASK: InodeId = 1 << 33;
-
-const THREAD_FILES: [(&str, ThreadReport); 3] =
-    [("comm", process::name), ("stat", process::stat), ("status", process::status)];
-/// The distance from the inode of a task to that of its `comm`.
-const NAME_FILE: usize = 1;
-const INODES_PER_TASK: usize = 1 + THREAD_FILES.len();
 
 /// The index of an entry is its inode.
 const TREE: &[(&str, InodeKind)] = &[
     ("", Directory),
     (WORKING_DIRECTORY, Directory),
-    ("/proc/1000/fd", Directory),
-    ("/proc/1000/task", Directory),
+    ("/proc", Directory),
+    ("/dev/pts", Directory),
     ("/dev/shm", Directory),
     ("/data", Directory),
     ("/run", Directory),
+    ("/run/lock", Directory),
     ("/tmp", Directory),
     ("/var", Directory),
     ("/var/lib", Directory),
+    ("/var/lock", link("/run/lock")),
     ("/var/log", Directory),
     ("/var/run", Directory),
     ("/var/tmp", Directory),
@@ -88,10 +82,12 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/dev/fd", link("/proc/self/fd")),
     ("/dev/full", Device(CharacterDevice::Full)),
     ("/dev/null", Device(CharacterDevice::Null)),
+    ("/dev/ptmx", Device(CharacterDevice::Terminal(TerminalDevice::Multiplexer))),
     ("/dev/random", Device(CharacterDevice::Random)),
     ("/dev/stderr", link("/proc/self/fd/2")),
     ("/dev/stdin", link("/proc/self/fd/0")),
     ("/dev/stdout", link("/proc/self/fd/1")),
+    ("/dev/tty", Device(CharacterDevice::Terminal(TerminalDevice::Controlling))),
     ("/dev/urandom", Device(CharacterDevice::Urandom)),
     ("/dev/zero", Device(CharacterDevice::Zero)),
     (ANTITHESIS_PATH, Device(CharacterDevice::Console(ConsoleKind::Antithesis))),
@@ -123,30 +119,19 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/usr/lib", Directory),
     ("/usr/lib/ssl", Directory),
     ("/usr/lib/ssl/cert.pem", link("/etc/ssl/cert.pem")),
-    ("/proc", Directory),
     ("/proc/cpuinfo", of_node(machine::processors)),
     ("/proc/loadavg", of_node(machine::load)),
     ("/proc/meminfo", of_node(machine::memory)),
     ("/proc/mounts", link("self/mounts")),
-    ("/proc/self", link("1000")),
+    ("/proc/self", link("")),
+    ("/proc/thread-self", link("")),
+    ("/proc/locks", of_node(|call| call.list_locks())),
+    ("/proc/tty", Directory),
+    ("/proc/tty/drivers", text(machine::TERMINAL_DRIVERS)),
+    ("/proc/vmstat", of_node(machine::paging)),
     ("/proc/stat", of_node(machine::activity)),
     ("/proc/uptime", of_node(machine::uptime)),
     ("/proc/version", of_node(|_| format!("Linux version {RELEASE} (seedfast) #1 SMP\n"))),
-    ("/proc/1000", Directory),
-    ("/proc/1000/cgroup", text("0::/\n")),
-    ("/proc/1000/cmdline", of_node(|call| call.caller.process.space.launch().arguments.join("\0") + "\0")),
-    ("/proc/1000/comm", of_main_thread(process::name)),
-    ("/proc/1000/cwd", Link(LinkTarget::WorkingDirectory)),
-    ("/proc/1000/environ", of_node(|call| call.caller.process.space.launch().environment.join("\0") + "\0")),
-    ("/proc/1000/exe", Link(LinkTarget::Executable)),
-    ("/proc/1000/limits", of_node(process::limits)),
-    ("/proc/1000/maps", of_node(process::maps)),
-    ("/proc/1000/mountinfo", of_node(machine::mount_details)),
-    ("/proc/1000/mounts", of_node(machine::mounts)),
-    ("/proc/1000/root", link("/")),
-    ("/proc/1000/stat", of_main_thread(process::stat)),
-    ("/proc/1000/statm", of_node(process::memory)),
-    ("/proc/1000/status", of_main_thread(process::status)),
     ("/proc/sys", Directory),
     ("/proc/sys/fs", Directory),
     ("/proc/sys/fs/file-max", text("9223372036854775807\n")),
@@ -167,6 +152,7 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/proc/sys/net/ipv4/ip_local_port_range", text("32768\t60999\n")),
     ("/proc/sys/vm", Directory),
     ("/proc/sys/vm/max_map_count", text("65530\n")),
+    ("/proc/sys/vm/min_free_kbytes", text("67584\n")),
     ("/proc/sys/vm/overcommit_memory", text("0\n")),
     ("/sys", Directory),
     ("/sys/devices", Directory),
@@ -188,16 +174,17 @@ impl NodeFiles {
     /// Creates an inode of the initial tree. The program owns the directories on the disk, so it can write anywhere.
     fn add_system_inode(&mut self, id: InodeId, path: &str, kind: InodeKind) {
         let mount = match path.split('/').nth(1) {
+            _ if id == TERMINALS => Mount::Terminals,
             Some("dev") => Mount::Memory,
             Some("proc") => Mount::Proc,
             Some("sys") => Mount::Sys,
             _ => Mount::Disk,
         };
         let permissions = match (&kind, mount) {
-            _ if id == SHARED_MEMORY || path.ends_with("/tmp") => 0o1777,
+            _ if id == SHARED_MEMORY || path.ends_with("/tmp") || path == "/run/lock" => 0o1777,
             (Link(_), _) => 0o777,
             (Device(_), _) => 0o666,
-            (Directory, Mount::Disk | Mount::Memory) => 0o755,
+            (Directory, Mount::Disk | Mount::Memory | Mount::Terminals) => 0o755,
             (Directory, _) => 0o555,
             (_, Mount::Disk) => 0o644,
             _ => 0o444,
@@ -208,6 +195,12 @@ impl NodeFiles {
             inode.owner = 0;
         }
         self.inodes.insert(id, inode);
+    }
+
+    /// Creates an inode under a number whose former use may still be open.
+    fn renew_inode(&mut self, id: InodeId, inode: Inode) {
+        let opens = self.inodes.get(&id).map_or(0, |former| former.opens);
+        self.inodes.insert(id, Inode { opens, ..inode });
     }
 
     /// Creates the root and its entries, before the first path is resolved.
@@ -229,13 +222,6 @@ impl NodeFiles {
                 self.add_system_inode(id, path, kind.clone());
                 self.names.install((directory, name.to_vec()), id);
             }
-        }
-    }
-
-    fn add_process_entry(&mut self, directory: InodeId, name: impl ToString, id: InodeId, kind: InodeKind) {
-        if !self.inodes.contains_key(&id) {
-            self.add_system_inode(id, "/proc", kind);
-            self.names.install((directory, name.to_string().into()), id);
         }
     }
 
@@ -266,80 +252,51 @@ impl NodeFiles {
 }
 
 impl FileCall<'_> {
-    /// Creates the entries that a directory should have by now.
-    fn update_directory(&mut self, directory: InodeId) {
+    /// Whether a stored entry exists. Those of processes and terminals outlast them.
+    fn is_current(&self, directory: InodeId, inode: InodeId) -> bool {
         match directory {
-            DESCRIPTORS => {
-                for (fd, _) in self.caller.open_descriptors().collect::<Vec<_>>() {
-                    self.files.add_process_entry(
-                        directory,
-                        fd,
-                        FIRST_DESCRIPTOR + fd as usize,
-                        Link(LinkTarget::Descriptor(fd)),
-                    );
-                }
-            }
-            TASKS => {
-                for thread in process::thread_ids(self) {
-                    let task = FIRST_TASK + thread as usize * INODES_PER_TASK;
-                    self.files.add_process_entry(directory, thread, task, Directory);
-                    for (id, (name, generate)) in (task + 1..).zip(THREAD_FILES) {
-                        self.files.add_process_entry(
-                            task,
-                            name,
-                            id,
-                            Generated(FileGenerator::OfThread(generate, thread)),
-                        );
-                    }
-                    self.files.inode_mut(task + NAME_FILE).permissions = 0o666;
-                }
-            }
-            _ => self.files.populate(directory),
-        }
-    }
-
-    /// Whether an inode is visible. Those of closed descriptors and ended threads are not.
-    fn is_current(&self, inode: InodeId) -> bool {
-        match inode {
-            FIRST_TASK.. => {
-                process::thread_ids(self).contains(&(((inode - FIRST_TASK) / INODES_PER_TASK) as i32))
-            }
-            FIRST_DESCRIPTOR..FIRST_TASK => {
-                self.caller.path_object_id((inode - FIRST_DESCRIPTOR) as i32).is_ok()
-            }
+            PROC => TaskEntry::of(inode).is_none(),
+            TERMINALS => inode
+                .checked_sub(FIRST_TERMINAL)
+                .is_none_or(|number| self.node.terminals.is_listed(number as u32)),
             _ => true,
         }
     }
 
-    /// A process sees only itself in `/proc`, in the directory that is stored under the id of the first.
-    fn stored_name<'a>(&self, directory: InodeId, name: &'a [u8]) -> &'a [u8] {
-        if i64::from(self.caller.process.id()) == PROCESS_ID
-            || TREE.get(directory).is_none_or(|(path, _)| *path != "/proc")
-        {
-            return name;
-        }
-        match name {
-            b"1000" => b"",
-            _ if name == b"self" || name == self.caller.process.id().to_string().as_bytes() => b"1000",
-            _ => name,
-        }
-    }
-
     pub(super) fn child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
-        self.update_directory(directory);
-        let found = self.files.names.get(directory, self.stored_name(directory, name));
-        found.or_else(|| self.import(directory, name)).filter(|inode| self.is_current(*inode))
+        if TaskEntry::of(directory).is_some() {
+            return self.task_child(directory, name);
+        }
+        self.files.populate(directory);
+        let found = self.files.names.get(directory, name).filter(|inode| self.is_current(directory, *inode));
+        let own = self.caller.process.id();
+        // These two links depend on who looks them up.
+        let path = match (directory, name) {
+            (PROC, b"self") => own.to_string(),
+            (PROC, b"thread-self") => format!("{own}/task/{}", self.caller.process.caller_id()?),
+            (PROC, _) => return found.or_else(|| self.task_child(PROC, name)),
+            _ => return found.or_else(|| self.import(directory, name)),
+        };
+        self.files.inode_mut(found?).kind = Link(LinkTarget::Path(path.into_bytes().into()));
+        found
     }
 
     pub(super) fn children(&mut self, directory: InodeId) -> Vec<(Vec<u8>, InodeId)> {
-        self.update_directory(directory);
-        let current = self.files.names.entries(directory).filter(|(_, inode)| self.is_current(*inode));
-        current.map(|(name, inode)| (name.to_vec(), inode)).collect()
+        if TaskEntry::of(directory).is_some() {
+            return self.task_children(directory);
+        }
+        self.files.populate(directory);
+        let mut children = if directory == PROC { self.task_children(PROC) } else { Vec::new() };
+        let stored =
+            self.files.names.entries(directory).filter(|(_, inode)| self.is_current(directory, *inode));
+        children.extend(stored.map(|(name, inode)| (name.to_vec(), inode)));
+        children
     }
 
     /// Opens a device, and returns the descriptor.
     pub(super) fn open_device(&mut self, device: CharacterDevice, flags: i32) -> CallResult {
         let kind = match device {
+            CharacterDevice::Terminal(device) => return self.open_terminal(device, flags),
             CharacterDevice::Null => ObjectKind::Null,
             CharacterDevice::Zero => ObjectKind::Zero { is_full: false },
             CharacterDevice::Full => ObjectKind::Zero { is_full: true },
@@ -349,73 +306,92 @@ impl FileCall<'_> {
         self.objects.open(self.caller, kind, flags)
     }
 
+    /// Opens a terminal, and gives a new one its file in `/dev/pts`.
+    fn open_terminal(&mut self, device: TerminalDevice, flags: i32) -> CallResult {
+        let object = self.objects.next_id();
+        let fd = self.node.terminals.open(self.caller, self.objects, device, flags)?;
+        if let Some(end) = self.objects.terminal(object).filter(|end| end.is_master) {
+            let id = FIRST_TERMINAL + end.number as usize;
+            let kind = Device(CharacterDevice::Terminal(TerminalDevice::Slave(end.number)));
+            self.files
+                .renew_inode(id, Inode::new(kind, Mount::Terminals, 0o620, self.caller.wall_clock().into()));
+            self.files.names.install((TERMINALS, end.number.to_string().into()), id);
+        }
+        Ok(fd)
+    }
+
+    pub(in crate::kernel) fn open_slave(&mut self, number: u32, flags: i32) -> CallResult {
+        self.open_descriptor(FIRST_TERMINAL + number as usize, flags)
+    }
+
+    /// Returns what `readlink` reports.
     /// Returns what `readlink` reports.
     pub(super) fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
-        let file = match link {
-            LinkTarget::Path(path) => return Ok(path.to_vec()),
-            LinkTarget::Executable if self.caller.process.space.has_own_runtime() => {
-                ResolvedFile::Inode(self.executable().ok_or(Errno(ENOENT))?)
+        Ok(match link {
+            LinkTarget::Path(path) => path.to_vec(),
+            LinkTarget::Executable(id) if self.inspected(*id)?.space.executable_inode().is_none() => {
+                format!("{WORKING_DIRECTORY}/{}", self.inspected(*id)?.space.launch().arguments[0]).into()
             }
-            LinkTarget::Executable => {
-                return Ok(format!(
-                    "{WORKING_DIRECTORY}/{}",
-                    self.caller.process.space.launch().arguments[0]
-                )
-                .into());
-            }
-            LinkTarget::Descriptor(fd) => self.origin(*fd)?,
-            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD)?,
-        };
-        Ok(match file {
-            ResolvedFile::Inode(inode) => self.files.absolute_path(inode),
-            ResolvedFile::Anonymous(id) => self.objects.object_link(id).into(),
+            magic => match self.follow_magic(magic)? {
+                ResolvedFile::Inode(inode) => self.files.absolute_path(inode),
+                ResolvedFile::Anonymous(id) => self.objects.object_link(id).into(),
+            },
         })
     }
 
     /// Returns where a link leads that has no path.
     pub(super) fn follow_magic(&mut self, link: &LinkTarget) -> CallResult<ResolvedFile> {
-        match link {
-            LinkTarget::Descriptor(fd) => self.origin(*fd),
-            LinkTarget::WorkingDirectory => self.origin(AT_FDCWD),
-            LinkTarget::Executable => self.executable().map(ResolvedFile::Inode).ok_or(Errno(ENOENT)),
-            LinkTarget::Path(_) => unreachable!("a path is walked"),
-        }
-    }
-
-    /// Takes a write to a file that changes the kernel's state. Returns false for any other file.
-    pub(super) fn write_generated(&mut self, inode: InodeId, buffers: IoBuffers) -> CallResult<bool> {
-        let Some(thread) = self.thread_named_by(inode) else { return Ok(false) };
-        let length = self.caller.length_of(buffers)?;
-        self.caller.gather(buffers, length)?;
-        self.caller.process.threads.set_name(thread, &self.caller.scratch.clone());
-        Ok(true)
-    }
-
-    /// Returns the thread that a write to a file renames, which is how glibc names another thread.
-    fn thread_named_by(&self, inode: InodeId) -> Option<usize> {
-        let index = inode.checked_sub(FIRST_TASK).filter(|index| index % INODES_PER_TASK == NAME_FILE)?;
-        self.caller.process.threads.by_id((index / INODES_PER_TASK) as i32).ok()
-    }
-
-    /// Writes the current contents of a file, if it is a generated one.
-    pub(super) fn generate(&mut self, inode: InodeId) {
-        let contents = match self.files.inode(inode).kind {
-            Generated(FileGenerator::Text(text)) => text.to_owned(),
-            Generated(FileGenerator::OfNode(generate)) => generate(self),
-            Generated(FileGenerator::OfThread(generate, _)) if inode < FIRST_TASK => {
-                generate(self, self.caller.process.id())
+        Ok(match *link {
+            LinkTarget::Descriptor(id, fd) => {
+                self.files.file_of(self.inspected(id)?.descriptors.entry(fd).or(Err(Errno(ENOENT)))?.object)
             }
-            Generated(FileGenerator::OfThread(generate, thread)) => generate(self, thread),
-            _ => return,
-        };
-        self.files.store.generate(inode, contents.as_bytes());
+            LinkTarget::WorkingDirectory(id) => ResolvedFile::Inode(self.inspected(id)?.working_directory),
+            LinkTarget::Executable(id) => {
+                let image = self.inspected(id)?.space.executable_inode();
+                ResolvedFile::Inode(image.or_else(|| self.own_executable()).ok_or(Errno(ENOENT))?)
+            }
+            LinkTarget::Path(_) => unreachable!("a path is walked"),
+        })
     }
 
-    /// Returns the inode of the process's executable. That of a function is the test, from which backtraces take names.
-    pub(super) fn executable(&mut self) -> Option<InodeId> {
-        if let Some(inode) = self.caller.process.space.executable_inode() {
-            return Some(inode);
+    fn contents(&mut self, inode: InodeId) -> CallResult<Option<Vec<u8>>> {
+        match self.files.inode(inode).kind {
+            Generated(FileGenerator::Text(text)) => Ok(Some(text.into())),
+            Generated(FileGenerator::OfNode(generate)) => Ok(Some(generate(self).into())),
+            _ => TaskEntry::of(inode).map(|entry| self.task_contents(entry)).transpose(),
         }
+    }
+
+    /// Writes the current contents of a file, if it is a generated one outside `/proc`.
+    pub(super) fn generate(&mut self, inode: InodeId) {
+        if self.files.inode(inode).mount != Mount::Proc
+            && let Ok(Some(contents)) = self.contents(inode)
+        {
+            self.files.store.generate(inode, &contents);
+        }
+    }
+
+    /// Reads a file of `/proc` into `scratch`. Each open file keeps the text that it has begun, so that no line is torn.
+    pub(super) fn read_snapshot(&mut self, id: ObjectId, most: usize, at: Option<u64>) -> CallResult<()> {
+        let open = self.open_inode(id)?;
+        let start = at.unwrap_or(open.position) as usize;
+        let inode = open.inode;
+        let text = match open.snapshot.take() {
+            Some(text) if start > 0 => text,
+            _ => self.contents(inode)?.unwrap_or_default().into(),
+        };
+        let count = text.len().saturating_sub(start).min(most);
+        self.caller.scratch.extend(&text[start.min(text.len())..][..count]);
+        let open = self.open_inode(id)?;
+        open.snapshot = Some(text);
+        if at.is_none() {
+            open.position += count as u64;
+        }
+        Ok(())
+    }
+
+    /// Returns the inode of a function's executable. That is the test, from which backtraces take names.
+    fn own_executable(&mut self) -> Option<InodeId> {
         if !self.files.inodes.contains_key(&EXECUTABLE) {
             let kind = InodeKind::Real(crate::platform::sys_mappings::SharedPages::of_executable()?.into());
             let inode = Inode::new(kind, Mount::Disk, 0o755, self.files.formatted_at);
