@@ -39,7 +39,7 @@ fn walk(directory: &Path) -> Vec<String> {
         files.iter().map(|path| path.strip_prefix(root()).expect("it lies in it").display().to_string());
     let kept = directories.iter().filter(|path| {
         let name = path.file_name().unwrap_or_default();
-        name != "target" && name != ".git"
+        name != "target" && name != ".git" && !path.is_symlink()
     });
     names.chain(kept.flat_map(|path| walk(path))).collect()
 }
