@@ -4,8 +4,8 @@ use crate::campaign::{Flavour, build, build_release};
 use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
-use std::path::PathBuf;
-use std::process::Child;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::time::Instant;
 
@@ -39,6 +39,7 @@ const STEPS: &[CiStep] = &[
     ("guest and power cuts", guest::short),
     ("runs against the specification", || task("traces")),
     ("tests", tests),
+    ("Debian unstable", crate::roots::in_ci),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
@@ -151,35 +152,37 @@ fn clippy() -> TaskResult {
     shell::run(shell::cargo().args(send))
 }
 
-/// Runs clippy over the workspaces that the root excludes. They share a build directory, and with it most dependencies.
+/// Runs clippy over the workspaces that the root excludes, and compiles their released forms.
 pub(crate) fn examples() -> TaskResult {
     let manifest: toml::Table =
         shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
     let excluded =
         manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
-    excluded.filter(|path| path.starts_with("examples/")).try_for_each(|path| {
-        let mut clippy = shell::cargo();
-        clippy.args([
-            "clippy",
-            "--quiet",
-            "--locked",
-            "--all-targets",
-            "--manifest-path",
-            &format!("{path}/Cargo.toml"),
-        ]);
-        if path == "examples/crates" {
-            // The same Rust code, without minutes of compiling SQLite and aws-lc.
-            clippy.args(["--no-default-features", "--features", "ring"]);
+    for path in excluded.filter(|path| path.starts_with("examples/")) {
+        shell::run(in_example("clippy", Path::new(path)).args(["--locked", "--", "-D", "warnings"]))?;
+        for released in crate::interface::released_copies(path)? {
+            shell::run(&mut in_example("check", &released))?;
         }
-        // Nothing is run, and workspaces share a dependency only if their profiles agree.
-        for setting in ["opt-level=0", "debug-assertions=true", "overflow-checks=true"] {
-            clippy.arg(format!("--config=profile.dev.{setting}"));
-            clippy.arg(format!("--config=profile.dev.package.'*'.{setting}"));
-        }
-        shell::run(
-            clippy.args(["--", "-D", "warnings"]).env("CARGO_TARGET_DIR", shell::target().join("examples")),
-        )
-    })
+    }
+    Ok(())
+}
+
+/// Creates a command of cargo for the workspace of an example. They share a build directory, and with it most
+/// dependencies.
+fn in_example(subcommand: &str, folder: &Path) -> Command {
+    let mut cargo = shell::cargo();
+    cargo.args([subcommand, "--quiet", "--all-targets", "--manifest-path"]).arg(folder.join("Cargo.toml"));
+    if folder.ends_with("examples/crates") {
+        // The same Rust code, without minutes of compiling SQLite and aws-lc.
+        cargo.args(["--no-default-features", "--features", "ring"]);
+    }
+    // Nothing is run, and workspaces share a dependency only if their profiles agree.
+    for setting in ["opt-level=0", "debug=false", "debug-assertions=true", "overflow-checks=true"] {
+        cargo.arg(format!("--config=profile.dev.{setting}"));
+        cargo.arg(format!("--config=profile.dev.package.'*'.{setting}"));
+    }
+    cargo.env("CARGO_TARGET_DIR", shell::target().join("examples")).env("CARGO_INCREMENTAL", "0");
+    cargo
 }
 
 /// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same

@@ -2,7 +2,7 @@
 //! processes, and checks each verdict.
 
 use crate::campaign::{Binary, Flavour, build};
-use crate::{TaskError, TaskResult, cannot, ci, failed, shell};
+use crate::{TaskError, TaskResult, cannot, ci, failed, interface, shell};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -68,11 +68,23 @@ pub(crate) fn in_ci() -> TaskResult {
 }
 
 impl ClusterExample {
+    /// Checks the file of this tree, and that of each release whose examples differ.
     fn check(&self, binary: &Binary, first: u64, count: u64) -> TaskResult {
-        let file = format!("{DIRECTORY}/{}.toml", self.name);
+        let name = format!("{}.toml", self.name);
+        self.check_file(&format!("{DIRECTORY}/{name}"), binary, first, count)?;
+        for released in interface::released_copies(DIRECTORY)?.iter().filter(|copy| copy.join(&name).exists())
+        {
+            let programs = shell::root().join(DIRECTORY).join("bin");
+            shell::text(shell::command("ln").arg("-s").arg(programs).arg(released))?;
+            self.check_file(&shell::name(&released.join(&name)), binary, first, count)?;
+        }
+        Ok(())
+    }
+
+    fn check_file(&self, file: &str, binary: &Binary, first: u64, count: u64) -> TaskResult {
         let seeds = format!("{first}..{}", first.saturating_add(count));
         eprintln!("$ seedfast run {file} --seeds {seeds} --keep-going");
-        let campaign = || binary.run(&[&file, "--seeds", &seeds, "--keep-going", "--rerun", "0"]);
+        let campaign = || binary.run(&[file, "--seeds", &seeds, "--keep-going", "--rerun", "0"]);
         let (summary, again) = (campaign()?, campaign()?);
         if summary["trace_hash_sum"] != again["trace_hash_sum"] || !summary["stuck"].is_null() {
             return failed(
@@ -111,19 +123,25 @@ pub(crate) fn package(file: &str, name: &str, service: Option<&str>) -> TaskResu
     if Path::new(file).exists() {
         return Ok(());
     }
-    let is_root = shell::text(shell::command("id").arg("-u"))?.trim() == "0";
-    let as_root = |line: &str| {
-        let mut command = shell::command("env");
-        shell::run(command.args(if is_root { &[][..] } else { &["sudo", "-n", "env"] }).args(line.split(' ')))
-    };
-    let apt = "DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=300";
-    as_root(&format!("{apt} update"))
-        .and_then(|()| as_root(&format!("{apt} install --no-install-recommends {name}")))
-        .map_err(|_| TaskError::Cannot(format!("{file} is missing: install the package {name}")))?;
+    install(name).map_err(|_| TaskError::Cannot(format!("{file} is missing: install the package {name}")))?;
     match service.filter(|_| Path::new("/run/systemd/system").exists()) {
         Some(service) => as_root(&format!("systemctl disable --now {service}")),
         None => Ok(()),
     }
+}
+
+/// Installs the newest version of a package of Debian.
+pub(crate) fn install(name: &str) -> TaskResult {
+    let apt = "DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=300";
+    as_root(&format!("{apt} update"))
+        .and_then(|()| as_root(&format!("{apt} install --no-install-recommends {name}")))
+        .or_else(|why| cannot(format!("the package {name} cannot be installed: {why}")))
+}
+
+fn as_root(line: &str) -> TaskResult {
+    let is_root = shell::text(shell::command("id").arg("-u"))?.trim() == "0";
+    let mut command = shell::command("env");
+    shell::run(command.args(if is_root { &[][..] } else { &["sudo", "-n", "env"] }).args(line.split(' ')))
 }
 
 /// Copies a program to where the cluster files expect it.

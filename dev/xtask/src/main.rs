@@ -20,6 +20,7 @@ mod mutants;
 mod newcomer;
 mod parallel;
 mod python;
+mod roots;
 mod shell;
 mod spec;
 mod suites;
@@ -61,6 +62,8 @@ enum DevelopmentTask {
     Executables(executables::ExecutablesArgs),
     /// Runs the tests of other projects on Linux and in the model, and compares them (docs/internals/executables.md)
     Suites(suites::SuitesArgs),
+    /// Runs functions, executables, reports and replays in Debian 12, 13 and unstable (docs/internals/roots.md)
+    Roots(roots::RootsArgs),
     /// Lints Python files and checks their types (needs Python with venv)
     Python,
     /// Lints JavaScript files and checks their types (needs npm)
@@ -142,6 +145,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
         DevelopmentTask::Suites(args) => suites::run(&args),
+        DevelopmentTask::Roots(args) => roots::run(&args),
         DevelopmentTask::Python => python::run(),
         DevelopmentTask::Javascript => javascript::run(),
         DevelopmentTask::Interface(args) => interface::run(&args),

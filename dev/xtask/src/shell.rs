@@ -40,7 +40,14 @@ pub(crate) fn cargo() -> Command {
 /// Builds the whole workspace as its tests use it, including its programs. A selection of packages would have another
 /// selection of features, and would build every crate again.
 pub(crate) fn build_tests() -> TaskResult {
-    run(cargo().args(["test", "--no-run", "--quiet", "--locked", "--workspace"]))
+    run(&mut test_build())
+}
+
+/// Creates the command of [`build_tests`].
+pub(crate) fn test_build() -> Command {
+    let mut cargo = cargo();
+    cargo.args(["test", "--no-run", "--quiet", "--locked", "--workspace"]);
+    cargo
 }
 
 /// Formats the command as it would be typed in a shell.

@@ -7,7 +7,7 @@ use super::listing::ItemListing;
 use super::{RELEASES, file, json, none};
 use crate::{TaskResult, cannot, shell};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The oldest version of rustdoc's JSON that is understood: that of Rust 1.95.
 const OLDEST_FORMAT: u64 = 57;
@@ -18,7 +18,8 @@ pub(super) const RUSTDOC_FLAGS: &str =
 /// A package of Seedfast that has a library.
 pub(super) struct Library {
     pub(super) package: String,
-    pub(super) directory: PathBuf,
+    /// Its path in the workspace.
+    pub(super) folder: String,
     features: Vec<String>,
 }
 
@@ -34,9 +35,10 @@ pub(super) fn libraries(tree: &Path) -> TaskResult<BTreeMap<String, Library>> {
         let features = &package["features"];
         let declared = features.as_object()?.keys().map(|name| format!("feature {name}"));
         let defaults = each(&features["default"]).map(|name| format!("default-feature {}", text(name)));
+        let directory = Path::new(text(&package["manifest_path"])).parent()?;
         let library = Library {
             package: text(&package["name"]).to_owned(),
-            directory: Path::new(text(&package["manifest_path"])).parent()?.to_owned(),
+            folder: directory.strip_prefix(text(&metadata["workspace_root"])).ok()?.display().to_string(),
             features: declared.chain(defaults).collect(),
         };
         Some((text(&target["name"]).to_owned(), library))

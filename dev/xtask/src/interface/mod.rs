@@ -3,14 +3,18 @@
 mod compare;
 mod crates;
 mod exceptions;
+mod folders;
 mod items;
 mod listing;
 mod names;
 mod programs;
+mod scripts;
 mod server;
 mod signature;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use programs::released_copies;
 
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use std::path::PathBuf;
@@ -21,15 +25,23 @@ struct Release {
     commit: &'static str,
 }
 
-/// The releases, from the oldest. Each has the listings `VERSION.items` and `VERSION.names`.
-const RELEASES: [Release; 2] =
-    [Release { version: "0.1.0", commit: "edcd701" }, Release { version: "0.1.1", commit: "29cd609" }];
+/// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
+const RELEASES: [Release; 3] = [
+    Release { version: "0.1.0", commit: "edcd701" },
+    Release { version: "0.1.1", commit: "29cd609" },
+    Release { version: "0.1.2", commit: "057c2a2" },
+];
 
 /// A check: its name and its function.
-type InterfaceCheck = (&'static str, fn() -> TaskResult);
+type InterfaceCheck = (&'static str, fn(&InterfaceArgs) -> TaskResult);
 
-const CHECKS: [InterfaceCheck; 3] =
-    [("items", items::check), ("programs", programs::check), ("names", names::check)];
+const CHECKS: [InterfaceCheck; 5] = [
+    ("folders", |_| folders::check()),
+    ("items", |_| items::check()),
+    ("programs", |_| programs::check()),
+    ("names", |args| names::check(&args.binaries()?)),
+    ("scripts", |args| scripts::check(&args.binaries()?)),
+];
 
 #[derive(clap::Args)]
 pub(crate) struct InterfaceArgs {
@@ -42,28 +54,39 @@ pub(crate) struct InterfaceArgs {
     /// Checkout of the release to record [default: this tree]
     #[arg(long, value_name = "DIR")]
     tree: Option<PathBuf>,
-    /// Binaries of that checkout
+    /// Binaries of that checkout, or those to check [default: those of this tree]
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
+}
+
+impl InterfaceArgs {
+    /// Returns the directory of the binaries, and builds those of this tree if none is given.
+    fn binaries(&self) -> TaskResult<PathBuf> {
+        match &self.binaries {
+            Some(directory) => Ok(shell::root().join(directory)),
+            None => shell::build_tests().map(|()| shell::target().join("debug")),
+        }
+    }
 }
 
 /// Runs the named checks or all of them, or records the listings of a release.
 pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
     let is_chosen = |name: &str| args.names.is_empty() || args.names.iter().any(|chosen| chosen == name);
     let Some(version) = &args.record else {
-        return CHECKS.iter().filter(|(name, _)| is_chosen(name)).try_for_each(|(_, check)| check());
+        return CHECKS.iter().filter(|(name, _)| is_chosen(name)).try_for_each(|(_, check)| check(args));
     };
-    let given = |path: &Option<PathBuf>| path.as_ref().map(|path| shell::root().join(path));
-    let (tree, binaries) = match (given(&args.tree), given(&args.binaries)) {
-        (Some(tree), Some(binaries)) => (tree, binaries),
-        (None, None) => (shell::root().to_owned(), names::build()?),
-        _ => return cannot("--tree and --binaries describe the same release: give both or neither"),
-    };
+    if args.tree.is_some() != args.binaries.is_some() {
+        return cannot("--tree and --binaries describe the same release: give both or neither");
+    }
+    let tree = shell::root().join(args.tree.clone().unwrap_or_default());
+    if is_chosen("folders") {
+        shell::write(&file(&format!("{version}.folders")), folders::record(&tree)?)?;
+    }
     if is_chosen("items") {
         shell::write(&file(&format!("{version}.items")), items::record(&tree)?)?;
     }
     if is_chosen("names") {
-        shell::write(&file(&format!("{version}.names")), names::record(&binaries)?)?;
+        shell::write(&file(&format!("{version}.names")), names::record(&args.binaries()?)?)?;
     }
     Ok(())
 }

@@ -2,11 +2,24 @@
 
 use super::crates::each;
 use super::{RELEASES, entries, file, json, none, scratch, server};
-use crate::{TaskResult, shell};
+use crate::{TaskResult, failed, shell};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The places of a cluster file that take one of a set of words, each with a file that has `?` there.
+const CHOICES: [(&str, &str); 9] = [
+    ("key", "? = 1"),
+    ("key server", "server.a.? = 1"),
+    ("key server.ready", "server.a = { command = 'true', ready.? = 1 }"),
+    ("key client", "client.a.? = 1"),
+    ("key after_heal", "after_heal.a.? = 1"),
+    ("key judges", "judges.a.? = 1"),
+    ("value faults", "faults = '?'"),
+    ("value without", "without = '?'"),
+    ("value file_system", "file_system = '?'"),
+];
 
 /// Runs the binaries of one build, and collects one line for each name.
 pub(super) struct NameCollector<'a> {
@@ -106,6 +119,10 @@ impl NameCollector<'_> {
         )?;
         let seed = &campaign["failed"][0]["seed"];
         self.json_of(&format!("seedfast shrink toy-double-vote {seed} --jobs 1 --json"))?;
+        self.json_of(&format!("seedfast why toy-double-vote {seed} --runs 100 --jobs 1 --json"))?;
+        self.json_of(&format!("seedfast fixed campaign/toy-double-vote-{seed}.repro --jobs 1 --json"))?;
+        let explored = self.output("seedfast explore toy --deviations power --jobs 1 --json")?;
+        self.fields("explore-schedules", &json(&explored, "an exploration")?);
         self.json_of("seedfast explore journal --media disk --seeds 0..1 --depth 1 --json")?;
         let scenarios = self.json_of("seedfast scenarios --json")?;
         let scenarios = each(&scenarios["scenarios"]).filter_map(|scenario| scenario["name"].as_str());
@@ -125,6 +142,22 @@ impl NameCollector<'_> {
         Ok(())
     }
 
+    /// Collects the keys and values of cluster files, which the error for a word that resembles none of them lists.
+    fn cluster_files(&mut self) -> TaskResult {
+        for (place, text) in CHOICES {
+            shell::write(&self.directory.join("choice.toml"), text.replace('?', "0000000000"))?;
+            let error = shell::output(&mut self.command("seedfast run choice.toml"))?.stderr;
+            let error = String::from_utf8_lossy(&error);
+            let Some((_, words)) = error.split_once("write one of ") else {
+                return failed(format!(
+                    "the error for `{text}` should list the valid words, but is: {error}"
+                ));
+            };
+            self.names.extend(words.trim().split(", ").map(|word| format!("cluster-file {place} {word}")));
+        }
+        Ok(())
+    }
+
     /// Whether a flag that the help does not show is accepted all the same.
     fn accepts(&self, flag: &str) -> bool {
         shell::output(&mut self.command(&format!("{flag} --help")))
@@ -137,13 +170,9 @@ fn collect(binaries: &Path) -> TaskResult<NameCollector<'_>> {
     collector.help("seedfast")?;
     collector.help("seedfast-kv")?;
     collector.simulator()?;
+    collector.cluster_files()?;
     server::collect(&mut collector)?;
     Ok(collector)
-}
-
-/// Builds the binaries of this tree, and returns their directory.
-pub(super) fn build() -> TaskResult<PathBuf> {
-    shell::build_tests().map(|()| shell::target().join("debug"))
 }
 
 /// Returns the listing of the binaries in a directory.
@@ -155,10 +184,9 @@ pub(super) fn record(binaries: &Path) -> TaskResult<String> {
     Ok(names.iter().filter(|name| !has_type(name)).map(|name| format!("{name}\n")).collect())
 }
 
-/// Fails if the binaries of this tree lack a name that a release had.
-pub(super) fn check() -> TaskResult {
-    let binaries = build()?;
-    let (today, mut problems) = (collect(&binaries)?, Vec::new());
+/// Fails if the binaries lack a name that a release had.
+pub(super) fn check(binaries: &Path) -> TaskResult {
+    let (today, mut problems) = (collect(binaries)?, Vec::new());
     for release in &RELEASES {
         let listing = shell::read(&file(&format!("{}.names", release.version)))?;
         println!("{}: {} names", release.version, entries(&listing).count());

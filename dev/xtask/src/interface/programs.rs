@@ -2,11 +2,11 @@
 //!
 //! The sources come from git's history. They become the targets of one generated package.
 
-use super::items::{libraries, released};
-use super::{RELEASES, Release, entries, file, scratch};
+use super::items::released;
+use super::{RELEASES, Release, entries, file, folders, scratch};
 use crate::{TaskResult, failed, shell};
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 /// Extracts the tree of a release. Returns false, and reports it, if this clone lacks the commit.
@@ -25,6 +25,39 @@ fn extract(Release { version, commit }: &Release, into: &Path) -> TaskResult<boo
     shell::text(shell::command("tar").arg("-xmf").arg(&archive).arg("-C").arg(into)).map(|_| true)
 }
 
+/// Returns the paths of a release in the text of `dev/xtask/interface/programs`.
+fn listed<'a>(list: &'a str, release: &Release) -> impl Iterator<Item = &'a str> {
+    entries(list).filter_map(|line| line.strip_prefix(release.version)?.strip_prefix(' '))
+}
+
+/// Extracts a folder of examples from each release that lists it, and makes the copies depend on this tree. A release in
+/// which the folder is as in this tree needs no check of its own, and has no copy.
+pub(crate) fn released_copies(folder: &str) -> TaskResult<Vec<PathBuf>> {
+    let list = shell::read(&file("programs"))?;
+    let mut copies = Vec::new();
+    for release in &RELEASES {
+        let is_listed = listed(&list, release).any(|path| path.strip_suffix('/') == Some(folder));
+        let compare = ["diff", "--quiet", release.commit, "--", folder, ":!*.lock", ":!*.md"];
+        if !is_listed || shell::text(shell::command("git").args(compare)).is_ok() {
+            continue;
+        }
+        let tree = scratch(&format!("{folder}-{}", release.version))?;
+        if !extract(release, &tree)? {
+            continue;
+        }
+        let manifest = tree.join(folder).join("Cargo.toml");
+        if manifest.exists() {
+            let here = format!("path = \"{}/", shell::root().display());
+            let text = shell::read(&manifest)?.replace("path = \"../../", &here);
+            // Without this table, cargo would take the copy for a member of this tree's workspace.
+            let table = if text.contains("[workspace]") { "" } else { "[workspace]\n" };
+            shell::write(&manifest, text + table)?;
+        }
+        copies.push(tree.join(folder));
+    }
+    Ok(copies)
+}
+
 /// Returns a program that imports every path of a release. The listing cannot show that a private import shadows a
 /// name that is re-exported by a glob.
 fn imports(release: &Release) -> TaskResult<String> {
@@ -36,39 +69,31 @@ fn imports(release: &Release) -> TaskResult<String> {
 /// Fails unless every program in `dev/xtask/interface/programs` compiles.
 pub(super) fn check() -> TaskResult {
     let (directory, list) = (scratch("programs")?, shell::read(&file("programs"))?);
-    let mut dependencies = String::new();
-    for library in libraries(shell::root())?.values() {
-        let _ = writeln!(dependencies, "{} = {{ path = {:?} }}", library.package, library.directory);
-    }
     let mut members = Vec::new();
     for release in &RELEASES {
         let tree = directory.join(release.version);
+        let dependencies = shell::read(&file("dependencies.toml"))? + &folders::dependencies(release)?;
         shell::write(&tree.join("imports.rs"), imports(release)?)?;
         let has_history = extract(release, &tree)?;
         let mut manifest = String::new();
         let mut own = String::new();
-        let programs =
-            entries(&list).filter_map(|line| line.strip_prefix(release.version)?.strip_prefix(' '));
+        let programs = listed(&list, release).filter(|path| has_history && !path.ends_with('/'));
         let mut count = 0;
-        for (number, path) in programs.filter(|_| has_history).chain(["imports.rs"]).enumerate() {
+        for (number, path) in programs.chain(["imports.rs"]).enumerate() {
             count = number;
             if let Some(example) = path.strip_suffix("/src/lib.rs") {
                 // The library of an example is a package of its own, which its tests depend on.
                 let name = example.replace("examples/", "example-");
                 let package = package(&name, release.version);
-                shell::write(
-                    &tree.join(example).join("Cargo.toml"),
-                    format!("{package}[dependencies]\n{dependencies}"),
-                )?;
+                shell::write(&tree.join(example).join("Cargo.toml"), format!("{package}{dependencies}"))?;
                 let _ = writeln!(own, "{name} = {{ path = {example:?} }}");
             } else {
                 let kind = if path.contains("/tests/") { "test" } else { "example" };
                 let _ = writeln!(manifest, "[[{kind}]]\nname = \"program{number}\"\npath = {path:?}");
             }
         }
-        let foreign = shell::read(&file("dependencies.toml"))?;
         let package = package("released-programs", release.version);
-        shell::write(&tree.join("Cargo.toml"), format!("{package}{foreign}{dependencies}{own}{manifest}"))?;
+        shell::write(&tree.join("Cargo.toml"), format!("{package}{dependencies}{own}{manifest}"))?;
         println!("{}: {count} programs", release.version);
         members.push(tree);
     }
@@ -98,7 +123,8 @@ fn compile(tree: &Path) -> TaskResult {
     cargo.env("CARGO_TARGET_DIR", shell::target());
     // Tests name the binaries of their own package, which they would only need to run.
     cargo.envs(
-        ["seedfast", "seedfast-kv", "bank", "teller"].map(|name| (format!("CARGO_BIN_EXE_{name}"), name)),
+        ["seedfast", "seedfast-kv", "bank", "teller", "craq"]
+            .map(|name| (format!("CARGO_BIN_EXE_{name}"), name)),
     );
     shell::run(&mut cargo).or_else(|_| {
         failed(format!(

@@ -52,7 +52,7 @@ impl ExpectedVerdict {
     /// The command found no violation.
     pub(crate) const HELD: Self = ExpectedVerdict { word: "HELD", exit_code: 0 };
     /// The command found a violation.
-    const BROKEN: Self = ExpectedVerdict { word: "BROKEN", exit_code: 1 };
+    pub(crate) const BROKEN: Self = ExpectedVerdict { word: "BROKEN", exit_code: 1 };
     /// A test under `cargo test` found a violation.
     const FAILED_TEST: Self = ExpectedVerdict { word: "BROKEN", exit_code: 101 };
 
@@ -76,7 +76,7 @@ impl ExpectedVerdict {
 }
 
 /// Returns the rest of the first line of a report that begins with `label`, such as `replay it`.
-fn labelled<'a>(report: &'a str, label: &str) -> TaskResult<&'a str> {
+pub(crate) fn labelled<'a>(report: &'a str, label: &str) -> TaskResult<&'a str> {
     let found = report.lines().find_map(|line| line.trim().strip_prefix(label));
     found.map_or_else(
         || failed(format!("no line begins with `{label}` in:\n{report}")),
