@@ -1,5 +1,6 @@
 //! The recordings, bundles and campaigns that each release has written (`fixtures/`).
 
+use crate::binary;
 use crate::fakes::{Ran, Scratch, read_text, seedfast_over};
 use seedfast::bundle::Bundle;
 use seedfast_core::recording::{MAGIC, RecordingReader, seal};
@@ -32,6 +33,7 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
             let commit = match &*release.name() {
                 "0.1.0" => "edcd701",
                 "0.1.1" => "29cd609",
+                "0.1.2-057c2a2" => "057c2a2",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
@@ -74,11 +76,13 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
             .map(|file| file.file_name().to_string_lossy().into_owned())
             .find(|name| name.ends_with(".repro"));
         let bundle = scratch.file(&name.expect("a bundle"));
-        let verdict = Bundle::read(bundle.as_ref()).expect("a bundle").verdict.expect("a verdict");
+        let stored = Bundle::read(bundle.as_ref()).expect("a bundle");
+        let rate = if stored.rate.is_some() { "former rate  1 of 27 seeds" } else { "former rate  unknown" };
+        let verdict = stored.verdict.expect("a verdict");
         seedfast(&["replay", &bundle, "--check"]).exits(1).prints(&verdict.trace_hash);
         seedfast(&["show", &bundle, "--out", &scratch.file("picture.html")]);
         assert!(read_text(scratch.file("picture.html")).contains("toy-double-vote"));
-        seedfast(&["fixed", &bundle, "--out", scratch.path()]).exits(1).prints("former rate  unknown");
+        seedfast(&["fixed", &bundle, "--out", scratch.path()]).exits(1).prints(rate);
         seedfast(&["shrink", &bundle, "--out", &scratch.file("small.repro")]);
         seedfast(&["replay", &scratch.file("small.repro")]).exits(1);
 
@@ -91,6 +95,30 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
             ran.exits(2).notes("commit ");
             assert_eq!(read_text(scratch.file("campaign.json")), before);
         }
+    }
+}
+
+#[test]
+fn explorations_and_campaigns_of_cluster_files_are_merged_and_replayed() {
+    let parts = Vec::from_iter(releases().iter().flat_map(|release| release.parts()));
+    for (name, invariant) in [("exploration", "T1"), ("cluster-file", "nothing is lost")] {
+        let mut replayed = 0;
+        for part in parts.iter().filter(|part| part.name() == name) {
+            let scratch = Scratch::new(&format!("release-{name}"));
+            part.unpack(&scratch.0);
+            // Only the binary runs cluster files.
+            let run = |arguments: &[&str]| binary::ended(binary::seedfast(arguments).output());
+            run(&["merge", scratch.path()]).exits(1).prints(invariant);
+            let files = std::fs::read_dir(&scratch.0).expect("it was unpacked").flatten();
+            for bundle in
+                files.map(|file| file.path().display().to_string()).filter(|path| path.ends_with(".repro"))
+            {
+                assert!(!Bundle::read(bundle.as_ref()).expect("a bundle").is_edited(), "{bundle}");
+                run(&["replay", &bundle]).exits(1).prints(invariant);
+                replayed += 1;
+            }
+        }
+        assert!(replayed > 0, "no release has a bundle in {name}/");
     }
 }
 
