@@ -16,7 +16,6 @@ mod network;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
 pub(crate) mod readiness;
-pub mod record;
 pub(crate) mod scene;
 pub(crate) mod switches;
 
@@ -31,9 +30,6 @@ use std::ops::RangeInclusive;
 use std::process::Termination;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-
-/// The variable that holds a node's instance.
-pub(crate) const INSTANCE: &str = "SEEDFAST_INSTANCE";
 
 /// A judge with a state of its own, for one run.
 pub(crate) type RunObserver = Box<dyn FnMut(Seen<'_>) -> Result<(), Violation>>;

@@ -1,9 +1,10 @@
 //! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
 
+use crate::INSTANCE;
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::ProgramScene;
-use crate::cluster::{Cluster, INSTANCE, ProgramSpec};
+use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
     ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,

@@ -1,19 +1,6 @@
-//! The file systems whose behaviour in a power loss can be simulated.
+//! How each file system behaves in a power loss.
 
-/// The crash model of the nodes' files. `docs/simulating/crashes.md` compares them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum FileSystem {
-    /// Only what POSIX promises. It includes every state that the other models leave.
-    #[default]
-    Posix,
-    /// ext4 with its default options, `data=ordered` and `auto_da_alloc`.
-    Ext4,
-    /// XFS.
-    Xfs,
-    /// btrfs, with copy-on-write.
-    Btrfs,
-}
+pub(crate) use crate::file_system::FileSystem;
 
 impl FileSystem {
     /// Returns the type that `statfs` reports.

@@ -23,7 +23,11 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 pub(crate) const MARKER: &str = "[history] ";
 
 fn print(number: u64, text: impl Display) {
-    if crate::platform::function::sys_names::is_simulated() {
+    let is_simulated = cfg_select! {
+        has_model => crate::platform::function::sys_names::is_simulated(),
+        _ => false,
+    };
+    if is_simulated {
         println!("{MARKER}{number} {text}");
     }
 }
