@@ -13,6 +13,10 @@ pub(super) struct Caller {
     pub(super) call: CallState,
     /// The number of the kernel's turn in which the attempt is made.
     pub(super) turn: u64,
+    /// The monotonic clock at the beginning of that turn.
+    pub(super) turn_began: u64,
+    /// Whether a fault may still set the wall clock.
+    pub(super) may_clock_step: bool,
     /// The bytes that the call transfers.
     pub(super) scratch: Vec<u8>,
     /// The bytes on their way from one object to another, as in `splice`.
@@ -27,6 +31,8 @@ impl Caller {
             process: NodeProcess::first(space),
             call: CallState::default(),
             turn: 0,
+            turn_began: 0,
+            may_clock_step: false,
             scratch: Vec::new(),
             staged: Vec::new(),
             polled: Vec::new(),

@@ -110,7 +110,7 @@ fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
 #[derive(Default)]
 struct RunningProgram {
     processes: processes::ProcessTable,
-    segments: Vec<memory::segments::MemorySegment>,
+    segments: memory::segments::SegmentTable,
     semaphores: processes::SemaphoreTable,
     terminals: terminals::TerminalTable,
     /// The number of waits for futexes that have begun.
@@ -122,8 +122,6 @@ struct RunningProgram {
 /// The state of the current turn.
 #[derive(Default)]
 struct KernelTurn {
-    /// The monotonic clock at its beginning.
-    began: u64,
     incarnation: Incarnation,
 
     /// Whether it ends although a thread is ready, so that the next one has to follow at once.
@@ -211,7 +209,9 @@ impl Kernel {
         let wall_offset =
             now.wall.0.wrapping_sub(monotonic as i64).wrapping_add(self.cluster.calendar.offset);
         let step = wall_offset.wrapping_sub(std::mem::replace(&mut clock.wall_offset, wall_offset));
-        (self.turn.began, clock.budget) = (clock.monotonic, CALLS_PER_TURN);
+        clock.budget = CALLS_PER_TURN;
+        self.caller.turn_began = self.caller.now();
+        self.caller.may_clock_step = self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
         if step != 0 {
             self.follow_clock_step(step);
             self.wake_timed_calls();

@@ -231,7 +231,7 @@ impl Kernel {
         let former = attributes.limits(resource as u32);
         if let Some(new) = new {
             attributes.set_limits(resource as u32, new)?;
-            self.in_process(id, Self::limit_heap);
+            self.in_process(id, |kernel| kernel.caller.limit_heap());
         }
         old.map_or(Ok(()), |old| self.caller.put_value(old, former)).map(|()| 0)
     }

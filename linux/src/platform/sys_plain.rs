@@ -40,6 +40,9 @@ macro_rules! unpadded {
 
 unpadded!(u8, i8, u16, i16, u32, i32, u64, i64, usize, isize);
 
+// Memory and timers.
+plain!(libc::shmid_ds, libc::sigevent);
+
 // Descriptors and time.
 unpadded!(libc::iovec, libc::pollfd, libc::epoll_event, libc::timespec, libc::timeval);
 

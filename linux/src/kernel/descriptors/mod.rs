@@ -478,7 +478,7 @@ impl Kernel {
     pub(super) fn descriptors_deadline(&self) -> Option<u64> {
         let table = &self.objects;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
-            ObjectKind::Timer(countdown) => self.countdown_deadline(countdown),
+            ObjectKind::Timer(countdown) => countdown.deadline(&self.caller),
             ObjectKind::Ring(ring) => ring.next_attempt(),
             _ => None,
         });

@@ -212,7 +212,7 @@ impl Kernel {
                 self.caller.scratch.extend(counter.take(most)?.to_ne_bytes());
                 self.objects.wake(id, WRITABLE);
             }
-            ObjectKind::Timer(_) => self.read_timer(id, most)?,
+            ObjectKind::Timer(_) => self.objects.read_timer(&mut self.caller, id, most)?,
             &mut ObjectKind::Signals(set) => self.caller.read_signals(set, most)?,
             ObjectKind::Watcher(watcher) => {
                 let events = watcher.take(most)?;

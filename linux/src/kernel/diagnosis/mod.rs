@@ -236,7 +236,7 @@ impl Kernel {
         if !self.runs_image() {
             self.caller.process.space.function().stop_for_debugger(thread);
         } else if let Some(files) = self.diagnosis().core_files.take()
-            && let Err(why) = self.dump_core(thread, &files)
+            && let Err(why) = self.caller.dump_core(thread, &files)
         {
             self.cluster.findings.core_error.replace(Some(format!(
                 "cannot write {} ({why}); set TMPDIR to another directory",

@@ -22,9 +22,9 @@ pub(super) use file_calls;
 
 /// An operation on the files of a node, with all that it can reach.
 pub(in crate::kernel) struct FileCall<'a> {
-    pub(super) files: &'a mut NodeFiles,
-    pub(super) caller: &'a mut Caller,
-    pub(super) objects: &'a mut ObjectTable,
+    pub(in crate::kernel) files: &'a mut NodeFiles,
+    pub(in crate::kernel) caller: &'a mut Caller,
+    pub(in crate::kernel) objects: &'a mut ObjectTable,
     pub(super) cluster: &'a ClusterState,
     pub(super) random: &'a mut Random,
     pub(super) crashes: CrashCounter<'a>,

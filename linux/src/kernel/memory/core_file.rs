@@ -3,7 +3,7 @@
 //! A debugger that attached to the real process would see one thread, and the simulator as its program.
 
 use super::MappedRegion;
-use crate::kernel::Kernel;
+use crate::kernel::Caller;
 use crate::kernel::diagnosis::CorePaths;
 use crate::platform::sys_space::PAGE;
 use libc::*;
@@ -85,13 +85,12 @@ fn is_dumped(region: &MappedRegion) -> bool {
     region.protection & PROT_READ != 0 && (region.protection & PROT_EXEC == 0 || region.source.is_none())
 }
 
-impl Kernel {
+impl Caller {
     /// Writes the current process, with `thread` as the one that the debugger selects.
     pub(in crate::kernel) fn dump_core(&mut self, thread: usize, files: &CorePaths) -> io::Result<()> {
         self.provide_executable(files)?;
         let notes = self.core_notes(thread);
-        let regions =
-            Vec::from_iter(self.caller.process.mappings.regions().filter(|own| is_dumped(own)).cloned());
+        let regions = Vec::from_iter(self.process.mappings.regions().filter(|own| is_dumped(own)).cloned());
         let (file, mut headers) = (
             File::options().write(true).create_new(true).mode(0o600).open(&files.core)?,
             file_header(1 + regions.len()),
@@ -110,8 +109,8 @@ impl Kernel {
 
     /// Links to the executable, or copies one that exists only on the node's disk.
     fn provide_executable(&self, files: &CorePaths) -> io::Result<()> {
-        let inode = self.caller.process.space.executable_inode();
-        let mut sources = self.caller.process.mappings.regions().filter_map(|region| region.source.as_ref());
+        let inode = self.process.space.executable_inode();
+        let mut sources = self.process.mappings.regions().filter_map(|region| region.source.as_ref());
         let Some(program) = sources.find(|source| Some(source.inode) == inode) else { return Ok(()) };
         match program.pages.machine_path() {
             Some(path) => symlink(path, &files.executable),
@@ -123,12 +122,12 @@ impl Kernel {
     }
 
     fn core_notes(&mut self, selected: usize) -> Vec<u8> {
-        let running = self.caller.process.threads.records().filter(|(_, record)| record.is_running());
+        let running = self.process.threads.records().filter(|(_, record)| record.is_running());
         let mut threads = Vec::from_iter(running.map(|(thread, record)| (thread, record.id)));
         threads.sort_by_key(|(thread, _)| *thread != selected);
         let mut notes = Vec::new();
         for (thread, id) in threads {
-            let context = self.caller.process.space.executable().context(thread);
+            let context = self.process.space.executable().context(thread);
             let general =
                 REGISTER_OFFSETS.map(|(register, offset)| (STATUS_REGISTERS + offset, context[register]));
             let tls = (STATUS_REGISTERS + offset_of!(user_regs_struct, fs_base), context.tls);
@@ -137,8 +136,8 @@ impl Kernel {
             notes.extend(note(NT_FPREGSET, &context.vectors()[..size_of::<user_fpregs_struct>()]));
         }
         // The debugger finds the executable and the list of libraries through this.
-        let auxiliary = self.caller.process.mappings.auxiliary_vector.clone();
-        notes.extend(note(NT_AUXV, self.caller.bytes(auxiliary.start, auxiliary.len()).unwrap_or_default()));
+        let auxiliary = self.process.mappings.auxiliary_vector.clone();
+        notes.extend(note(NT_AUXV, self.bytes(auxiliary.start, auxiliary.len()).unwrap_or_default()));
         notes
     }
 
@@ -146,10 +145,10 @@ impl Kernel {
     fn dump_region(&mut self, region: &MappedRegion, file: &File, offset: usize) -> io::Result<()> {
         let pages = match region.pages() {
             Some(source) => region.range.clone().take(source.length() as usize).step_by(PAGE).collect(),
-            None => self.caller.process.space.executable().touched_pages(region.range.clone())?,
+            None => self.process.space.executable().touched_pages(region.range.clone())?,
         };
         for page in pages {
-            if let Ok(bytes) = self.caller.bytes(page, PAGE)
+            if let Ok(bytes) = self.bytes(page, PAGE)
                 && *bytes != [0; PAGE]
             {
                 file.write_all_at(bytes, (offset + page - region.range.start) as u64)?;

@@ -4,7 +4,7 @@
 
 use super::regions::MappedRegion;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller};
 use libc::{ENOMEM, PROT_WRITE, RLIM_INFINITY, RLIMIT_AS, RLIMIT_DATA};
 use std::ops::Range;
 
@@ -14,10 +14,10 @@ impl MappedRegion {
     }
 }
 
-impl Kernel {
+impl Caller {
     /// Returns what the mappings outside `replaced` leave of a limit, in bytes.
     fn left_by_mappings(&self, resource: u32, replaced: &Range<usize>) -> usize {
-        let (limit, table) = (self.caller.soft_limit(resource), &self.caller.process.mappings);
+        let (limit, table) = (self.soft_limit(resource), &self.process.mappings);
         if limit == RLIM_INFINITY {
             return usize::MAX;
         }
@@ -34,7 +34,7 @@ impl Kernel {
         bytes: usize,
         replaced: &Range<usize>,
     ) -> CallResult<()> {
-        let heap = self.caller.process.space.global_heap().map_or(0, |heap| heap.least_requested());
+        let heap = self.process.space.global_heap().map_or(0, |heap| heap.least_requested());
         if heap + bytes > self.left_by_mappings(resource, replaced) { Err(Errno(ENOMEM)) } else { Ok(()) }
     }
 
@@ -42,7 +42,7 @@ impl Kernel {
     pub(in crate::kernel) fn limit_heap(&mut self) {
         let limit =
             self.left_by_mappings(RLIMIT_AS, &(0..0)).min(self.left_by_mappings(RLIMIT_DATA, &(0..0)));
-        if let Some(heap) = self.caller.process.space.global_heap() {
+        if let Some(heap) = self.process.space.global_heap() {
             heap.limit = limit;
         }
     }

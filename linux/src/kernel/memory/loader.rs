@@ -2,15 +2,15 @@
 //!
 //! The model chooses every address, so the real kernel's randomisation does not reach a program.
 
-use super::{MapFlags, MappedRegion};
+use super::{MapFlags, MappedRegion, MappingSource};
 use crate::kernel::CallStop::Refused;
 use crate::kernel::arguments::Address;
 use crate::kernel::calls::calls;
-use crate::kernel::files::InodeId;
 use crate::kernel::machine::CLOCK_TICK;
-use crate::kernel::{CallResult, Kernel, USER_ID};
+use crate::kernel::{CallResult, Caller, USER_ID};
 use crate::platform::{ElfProgram, LOW, PAGE, RELOCATED_BASE, ThreadContext};
 use libc::*;
+use seedfast_boundary::random::Random;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -22,8 +22,14 @@ const WRITABLE: i32 = PROT_READ | PROT_WRITE;
 
 calls! { |kernel, _|
     /// Only an executable has a break.
-    SYS_brk(end: Address) => if kernel.caller.process.space.is_mapped_by_kernel() { kernel.move_break(end) } else { Err(Refused("a system call")) };
+    SYS_brk(end: Address) => match kernel.caller.process.space.is_mapped_by_kernel() {
+        true => kernel.with_memory(|call| call.caller.move_break(end)),
+        false => Err(Refused("a system call")),
+    };
 }
+
+/// A file that is open for the loader, and its headers.
+pub(in crate::kernel) type OpenProgram<'a> = (MappingSource, &'a ElfProgram);
 
 /// The strings that `execve` passes to a program.
 pub(in crate::kernel) struct ProgramStart {
@@ -32,15 +38,15 @@ pub(in crate::kernel) struct ProgramStart {
     pub(in crate::kernel) variables: Vec<Vec<u8>>,
 }
 
-impl Kernel {
+impl Caller {
     /// Maps zeros wherever there is room.
     fn map_anywhere(&mut self, length: usize, protection: i32) -> CallResult<Range<usize>> {
         let range = self.place(0, length, MapFlags::default())?;
         self.map_region(MappedRegion::anonymous(range.clone(), protection)).map(|_| range)
     }
 
-    fn map_segments(&mut self, (inode, program): (InodeId, &ElfProgram), base: usize) -> CallResult<()> {
-        let source = Some(Rc::new(self.open_executable(inode)?));
+    fn map_segments(&mut self, (source, program): OpenProgram<'_>, base: usize) -> CallResult<()> {
+        let source = Some(Rc::new(source));
         for segment in program.segments.iter().filter(|segment| segment.p_memsz > 0) {
             let bits = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)];
             let protection =
@@ -60,7 +66,7 @@ impl Kernel {
                 })?;
             }
             if segment.p_memsz > segment.p_filesz && protection & PROT_WRITE != 0 {
-                self.caller.writable(stored_end, zeros.start - stored_end)?.fill(0);
+                self.writable(stored_end, zeros.start - stored_end)?.fill(0);
             }
             if !zeros.is_empty() {
                 self.map_region(MappedRegion::anonymous(zeros, protection))?;
@@ -69,50 +75,43 @@ impl Kernel {
         Ok(())
     }
 
-    /// Makes the instructions of a file's mapping trap whose results would differ from run to run.
-    pub(super) fn patch_code(&mut self, region: &MappedRegion) -> CallResult<()> {
-        let Some(source) = &region.source else { return Ok(()) };
-        self.with_files(|call| call.note_executed(&source.pages));
-        let executable = self.caller.process.space.executable();
-        Ok(executable.patch_code(&region.range, region.protection, &source.pages, region.offset as usize)?)
-    }
-
     /// Fills an empty address space, and returns the registers with which the program begins.
     pub(in crate::kernel) fn load_program(
         &mut self,
-        (inode, program): (InodeId, &ElfProgram),
-        loader: Option<(InodeId, &ElfProgram)>,
+        (source, program): OpenProgram<'_>,
+        loader: Option<OpenProgram<'_>>,
         start: &ProgramStart,
+        random: &mut Random,
     ) -> CallResult<ThreadContext> {
-        let length = self.caller.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
+        let length = self.soft_limit(RLIMIT_STACK).clamp(SHORTEST_STACK, LONGEST_STACK);
         let stack = self.map_anywhere(length as usize, WRITABLE)?;
-        self.caller.process.mappings.update(&stack, |part| part.is_stack = true);
+        self.process.mappings.update(&stack, |part| part.is_stack = true);
         self.map_anywhere(STACK_GUARD, PROT_NONE)?;
         let vdso = self.map_anywhere(2 * PAGE, PROT_READ | PROT_EXEC)?;
-        self.caller.process.space.executable().write_vdso(vdso.start)?;
-        self.caller.process.space.executable().add_stub_room(vdso.start + PAGE..vdso.end);
+        self.process.space.executable().write_vdso(vdso.start)?;
+        self.process.space.executable().add_stub_room(vdso.start + PAGE..vdso.end);
 
         let base = if program.header.e_type == ET_DYN { RELOCATED_BASE } else { 0 };
-        self.map_segments((inode, program), base)?;
+        self.map_segments((source, program), base)?;
         let lowest = base + program.segments[0].p_vaddr as usize / PAGE * PAGE;
         if self.is_free(&(lowest.saturating_sub(PAGE)..lowest))? {
             self.map_region(MappedRegion::anonymous(lowest - PAGE..lowest, PROT_READ | PROT_EXEC))?;
-            self.caller.process.space.executable().add_stub_room(lowest - PAGE..lowest);
+            self.process.space.executable().add_stub_room(lowest - PAGE..lowest);
         }
-        self.caller.process.mappings.heap = base + program.end()..base + program.end();
+        self.process.mappings.heap = base + program.end()..base + program.end();
         let entry = base + program.header.e_entry as usize;
         let (mut loader_base, mut first_instruction) = (0, entry);
-        if let Some((inode, loader)) = loader {
+        if let Some((source, loader)) = loader {
             loader_base = self.place(0, loader.end(), MapFlags::default())?.start;
-            self.caller.process.mappings.loader = loader_base..loader_base + loader.end();
+            self.process.mappings.loader = loader_base..loader_base + loader.end();
             first_instruction = loader_base + loader.header.e_entry as usize;
-            self.map_segments((inode, loader), loader_base)?;
+            self.map_segments((source, loader), loader_base)?;
         }
         let mut auxiliary = vec![
             (AT_SYSINFO_EHDR, vdso.start),
             (AT_PAGESZ, PAGE),
             (AT_CLKTCK, 1_000_000_000 / CLOCK_TICK as usize),
-            (AT_HWCAP, self.caller.process.space.executable().hardware_capabilities()),
+            (AT_HWCAP, self.process.space.executable().hardware_capabilities()),
             (AT_PHDR, base + program.headers_address()),
             (AT_PHENT, size_of::<Elf64_Phdr>()),
             (AT_PHNUM, program.header.e_phnum.into()),
@@ -121,7 +120,7 @@ impl Kernel {
             (AT_SECURE, 0),
         ];
         auxiliary.extend([AT_UID, AT_EUID, AT_GID, AT_EGID].map(|kind| (kind, USER_ID as usize)));
-        Ok(ThreadContext::new(first_instruction, self.fill_stack(stack.end, start, auxiliary)?))
+        Ok(ThreadContext::new(first_instruction, self.fill_stack(stack.end, start, random, auxiliary)?))
     }
 
     /// Writes the strings, and below them the vectors that point to them. Returns the stack pointer.
@@ -129,14 +128,15 @@ impl Kernel {
         &mut self,
         top: usize,
         start: &ProgramStart,
+        random: &mut Random,
         mut auxiliary: Vec<(u64, usize)>,
     ) -> CallResult<usize> {
-        let random = [self.random.next(), self.random.next()].map(u64::to_ne_bytes);
+        let random = [random.next(), random.next()].map(u64::to_ne_bytes);
         let mut lowest = top - size_of::<usize>();
         let mut push = |bytes: &[u8]| {
             // The stack consists of zeros, so each string has its terminator.
             lowest -= bytes.len() + 1;
-            self.caller.put(lowest, bytes).map(|()| lowest)
+            self.put(lowest, bytes).map(|()| lowest)
         };
         let path = push(&start.path)?;
         auxiliary.push((AT_EXECFN, path));
@@ -157,18 +157,18 @@ impl Kernel {
         ]);
         let length = |strings: &[Vec<u8>]| strings.iter().map(|string| string.len() + 1).sum::<usize>();
         let variables = path - length(&start.variables);
-        self.caller.process.attributes.strings = [variables - length(&start.arguments), variables, path];
+        self.process.attributes.strings = [variables - length(&start.arguments), variables, path];
         let auxiliary_offset = size_of_val(&words[..]);
         words.extend(auxiliary.into_iter().flat_map(|(kind, value)| [kind as usize, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(usize::to_ne_bytes).collect();
         let pointer = (lowest - bytes.len()) & !15;
-        self.caller.process.mappings.auxiliary_vector = pointer + auxiliary_offset..pointer + bytes.len();
-        self.caller.put(pointer, &bytes).map(|()| pointer)
+        self.process.mappings.auxiliary_vector = pointer + auxiliary_offset..pointer + bytes.len();
+        self.put(pointer, &bytes).map(|()| pointer)
     }
 
     /// Returns the new end of the heap, or the former one if it cannot move.
     fn move_break(&mut self, end: usize) -> CallResult {
-        let heap = self.caller.process.mappings.heap.clone();
+        let heap = self.process.mappings.heap.clone();
         let [former, new] = [heap.end, end.min(LOW.end)].map(|end| end.next_multiple_of(PAGE));
         if !(heap.start..LOW.end).contains(&end) || (new > former && !self.is_free(&(former..new))?) {
             return Ok(heap.end as i64);
@@ -186,7 +186,7 @@ impl Kernel {
         } else if new < former {
             self.unmap(new, former - new)?;
         }
-        self.caller.process.mappings.heap.end = end;
+        self.process.mappings.heap.end = end;
         Ok(end as i64)
     }
 }

@@ -91,6 +91,8 @@ impl MappedRegion {
 
 #[derive(Clone, Default)]
 pub(crate) struct MappingTable {
+    /// The files of the regions that the current call has removed.
+    unmapped: Vec<Rc<MappingSource>>,
     /// The regions by their end. They do not overlap.
     regions: BTreeMap<usize, MappedRegion>,
     /// Whether `MCL_FUTURE` is in effect.
@@ -180,7 +182,7 @@ impl MappingTable {
     }
 
     /// Removes the mapped parts of a range, and returns them.
-    pub(super) fn remove(&mut self, range: &Range<usize>) -> Vec<MappedRegion> {
+    fn remove(&mut self, range: &Range<usize>) -> Vec<MappedRegion> {
         let parts: Vec<_> = self.within(range).collect();
         for part in &parts {
             let (_, whole) =
@@ -189,6 +191,16 @@ impl MappingTable {
             self.insert(whole.clipped(&(range.end..usize::MAX)));
         }
         parts
+    }
+
+    pub(super) fn unmap(&mut self, range: &Range<usize>) {
+        let removed = self.remove(range);
+        self.unmapped.extend(removed.into_iter().filter_map(|region| region.source));
+    }
+
+    /// Returns the files whose last region was removed, in all processes.
+    pub(super) fn take_unmapped_files(&mut self) -> Vec<MappingSource> {
+        self.unmapped.drain(..).filter_map(Rc::into_inner).collect()
     }
 
     pub(super) fn update(&mut self, range: &Range<usize>, change: impl Fn(&mut MappedRegion)) {

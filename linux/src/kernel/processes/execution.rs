@@ -1,10 +1,10 @@
 //! The calls that replace the program of a process. Sources: `execve(2)`, `arch_prctl(2)`.
 
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::{self, Errno, Refused};
 use crate::kernel::arguments::{Address, Fd, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
-use crate::kernel::memory::loader::ProgramStart;
+use crate::kernel::memory::loader::{OpenProgram, ProgramStart};
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
 use crate::platform::USER_END;
@@ -21,6 +21,7 @@ const LONGEST_STRINGS: usize = 2 << 20;
 const EXECUTION_TIME: u64 = 2_000_000;
 /// The status with which a shell reports a program that it cannot start.
 const CANNOT_EXECUTE: i32 = 127;
+const UNLOADABLE: CallStop = Refused("an executable with a layout");
 const ARCH_SET_GS: i32 = 0x1001;
 const ARCH_SET_FS: i32 = 0x1002;
 const ARCH_GET_FS: i32 = 0x1003;
@@ -141,6 +142,12 @@ impl Kernel {
         Err(Errno(ELOOP))
     }
 
+    fn open_program<'a>(&mut self, inode: InodeId, headers: &'a ElfProgram) -> CallResult<OpenProgram<'a>> {
+        let source = self.open_executable(inode).or(Err(UNLOADABLE))?;
+        self.with_files(|call| call.note_executed(&source.pages));
+        Ok((source, headers))
+    }
+
     fn execute(&mut self, thread: usize, fd: i32, flags: i32, mut start: ProgramStart) -> CallResult {
         self.files.show_system_paths();
         let (inode, program) = self.find_program(fd, flags, &mut start)?;
@@ -165,9 +172,11 @@ impl Kernel {
             environment: start.variables.iter().map(text).collect(),
         };
         self.caller.process.space.execute(Rc::new(launch), inode)?;
-        *self.caller.process.space.executable().context(thread) = self
-            .load_program((inode, &program), loader.as_ref().map(|(inode, loader)| (*inode, loader)), &start)
-            .or(Err(Refused("an executable with a layout")))?;
+        let program = self.open_program(inode, &program)?;
+        let loader = loader.as_ref().map(|(inode, loader)| self.open_program(*inode, loader)).transpose()?;
+        let registers =
+            self.caller.load_program(program, loader, &start, &mut self.random).or(Err(UNLOADABLE))?;
+        *self.caller.process.space.executable().context(thread) = registers;
 
         self.caller.process.threads =
             self.caller.process.threads.fork(thread, self.caller.process.attributes.ids.own);

@@ -201,7 +201,7 @@ impl Kernel {
     /// Returns when the first waiting call or timer of a process is due.
     #[inline]
     pub(super) fn process_deadline(&self, process: &NodeProcess) -> Option<u64> {
-        earlier(process.threads.next_attempt(), self.timers_deadline(&process.timers))
+        earlier(process.threads.next_attempt(), process.timers.deadline(&self.caller))
     }
 
     /// Returns the same for all processes.

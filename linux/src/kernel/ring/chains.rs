@@ -298,8 +298,8 @@ impl Kernel {
         let flags = RingTimeoutFlags::decode(timeout.entry.options as usize)?;
         match (flags.has(IORING_TIMEOUT_ABS), flags.has(IORING_TIMEOUT_REALTIME)) {
             (false, _) => self.caller.wait_at_most(Awaited::Time, Some(timeout.time)),
-            (true, true) => self.wait_until(Awaited::Time, CLOCK_REALTIME, timeout.time),
-            (true, false) => self.wait_until(Awaited::Time, CLOCK_MONOTONIC, timeout.time),
+            (true, true) => self.caller.wait_until(Awaited::Time, CLOCK_REALTIME, timeout.time),
+            (true, false) => self.caller.wait_until(Awaited::Time, CLOCK_MONOTONIC, timeout.time),
         }
     }
 

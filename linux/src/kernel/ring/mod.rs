@@ -301,7 +301,7 @@ impl Kernel {
         self.caller.mask_during_call(&mut self.objects, mask.0, mask.1)?;
         match timeout {
             Some(reading) if flags.has(IORING_ENTER_ABS_TIMER) => {
-                self.wait_until(Awaited::Object(id), CLOCK_MONOTONIC, reading)?
+                self.caller.wait_until(Awaited::Object(id), CLOCK_MONOTONIC, reading)?
             }
             _ => self.caller.wait_at_most(Awaited::Object(id), timeout)?,
         }

@@ -199,6 +199,6 @@ impl Kernel {
         if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
             return RESTART;
         }
-        -i64::from(if self.put_time_left(call).is_ok() { EINTR } else { EFAULT })
+        -i64::from(if self.caller.put_time_left(call).is_ok() { EINTR } else { EFAULT })
     }
 }

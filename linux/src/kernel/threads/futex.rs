@@ -182,7 +182,7 @@ impl Kernel {
         }
         let waited = match timeout {
             FutexTimeout::After(nanos) => self.caller.wait_at_most(Awaited::Handover, nanos),
-            FutexTimeout::At(clock, reading) => self.wait_until(Awaited::Handover, clock, reading),
+            FutexTimeout::At(clock, reading) => self.caller.wait_until(Awaited::Handover, clock, reading),
         };
         if waited.is_ok() {
             self.caller.process.threads.set_futex(thread, None);

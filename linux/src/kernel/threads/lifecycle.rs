@@ -144,7 +144,10 @@ impl Kernel {
         }
         let ThreadState::Ended(result) = threads.get(thread).state else {
             let deadline = self.caller.get_time(deadline)?.ok_or(Wait(Awaited::Thread(thread)))?;
-            return self.wait_until(Awaited::Thread(thread), clock, deadline).and(Err(Errno(ETIMEDOUT)));
+            return self
+                .caller
+                .wait_until(Awaited::Thread(thread), clock, deadline)
+                .and(Err(Errno(ETIMEDOUT)));
         };
         threads.remove(thread);
         if to != 0 {

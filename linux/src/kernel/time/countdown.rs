@@ -1,7 +1,7 @@
 //! What all kinds of timers have in common.
 
 use super::is_wall;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller};
 
 /// A timer that expires once or periodically.
 #[derive(Clone, Copy, Default)]
@@ -36,6 +36,13 @@ impl Countdown {
         self.due.map_or(0, |due| due - now)
     }
 
+    /// Returns when the kernel needs a turn for it.
+    pub(in crate::kernel) fn deadline(&self, caller: &Caller) -> Option<u64> {
+        // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
+        let due = self.due.filter(|due| *due > caller.turn_began)?;
+        Some(caller.next_check(due, self.follows_wall_clock))
+    }
+
     pub(super) fn follow_step(&mut self, step: i64) {
         if self.follows_wall_clock {
             self.due = self.due.map(|due| due.saturating_sub_signed(step));
@@ -44,7 +51,7 @@ impl Countdown {
     }
 }
 
-impl Kernel {
+impl Caller {
     /// Reads an `itimerspec` or an `itimerval`.
     pub(super) fn get_countdown(
         &mut self,
@@ -53,9 +60,8 @@ impl Kernel {
         clock: i32,
         is_absolute: bool,
     ) -> CallResult<Countdown> {
-        let (period, time) =
-            (self.caller.get_duration(address, unit)?, self.caller.get_duration(address + 16, unit)?);
-        let (page, follows_wall_clock) = (*self.caller.clock(), is_absolute && is_wall(clock));
+        let (period, time) = (self.get_duration(address, unit)?, self.get_duration(address + 16, unit)?);
+        let (page, follows_wall_clock) = (*self.clock(), is_absolute && is_wall(clock));
         let due = match is_absolute {
             true if follows_wall_clock => time.saturating_sub_signed(page.wall_offset),
             true => time,
@@ -73,19 +79,12 @@ impl Kernel {
     /// Writes an `itimerspec` or an `itimerval`.
     pub(super) fn put_countdown(&mut self, address: usize, unit: u64, countdown: Countdown) -> CallResult {
         // Some time has passed since the timer was set, as on a real machine.
-        let left = countdown.left(self.caller.now());
-        self.caller.put_duration(address, countdown.period, unit)?;
-        self.caller.put_duration(
+        let left = countdown.left(self.now());
+        self.put_duration(address, countdown.period, unit)?;
+        self.put_duration(
             address + 16,
             if left > unit { left - 1 } else { left.next_multiple_of(unit) },
             unit,
         )
-    }
-
-    /// Returns when the kernel needs a turn for a timer.
-    pub(in crate::kernel) fn countdown_deadline(&self, countdown: &Countdown) -> Option<u64> {
-        // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
-        let due = countdown.due.filter(|due| *due > self.turn.began)?;
-        Some(self.next_check(due, countdown.follows_wall_clock))
     }
 }

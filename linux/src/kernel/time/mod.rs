@@ -8,7 +8,7 @@ pub(super) use countdown::Countdown;
 use super::CallStop::{Errno, Refused, Wait};
 use super::arguments::{Address, CallArgument, Dependent, Vocabulary, choices, flags};
 use super::calls::calls;
-use super::{CallResult, Kernel, SystemCall};
+use super::{CallResult, SystemCall};
 use crate::kernel::{Awaited, Caller};
 use crate::platform::{is_in_page, is_wall};
 use libc::*;
@@ -66,7 +66,7 @@ calls! { |kernel, _|
     };
     /// The coarse clocks are as exact as the others.
     SYS_clock_getres(_: AnyClock, to: Address) => if to == 0 { Ok(0) } else { kernel.caller.put_duration(to, 1, NANO) };
-    SYS_gettimeofday(to: Address, zone: Address) => kernel.time_of_day(to, zone);
+    SYS_gettimeofday(to: Address, zone: Address) => kernel.caller.time_of_day(to, zone);
     SYS_time(to: Address) => {
         let (seconds, _) = kernel.caller.clock().read_parts(CLOCK_REALTIME);
         if to == 0 { Ok(seconds) } else { kernel.caller.put_value(to, seconds).map(|()| seconds) }
@@ -76,9 +76,9 @@ calls! { |kernel, _|
     /// Programs have no privileges.
     SYS_settimeofday() => Err(Errno(EPERM));
     /// An executable sleeps for at least a millisecond.
-    SYS_nanosleep(time: Address) => kernel.sleep(CLOCK_MONOTONIC, DeadlineFlags::default(), time);
+    SYS_nanosleep(time: Address) => kernel.caller.sleep(CLOCK_MONOTONIC, DeadlineFlags::default(), time);
     /// A wait for processor time is refused.
-    SYS_clock_nanosleep(clock: AnyClock, flags: DeadlineFlags, time: Address) => kernel.sleep(clock, flags, time);
+    SYS_clock_nanosleep(clock: AnyClock, flags: DeadlineFlags, time: Address) => kernel.caller.sleep(clock, flags, time);
 }
 
 /// Checks that sleeps and timers can use a clock.
@@ -103,7 +103,7 @@ impl Caller {
 
     /// Reads a `timespec` or a `timeval` as nanoseconds.
     pub(super) fn get_duration(&mut self, address: usize, unit: u64) -> CallResult<u64> {
-        let (seconds, fraction) = (self.get_word(address)? as u64, self.get_word(address + 8)? as u64);
+        let [seconds, fraction] = self.get::<[u64; 2]>(address)?;
         if seconds > i64::MAX as u64 || fraction >= SECOND / unit {
             return Err(Errno(EINVAL));
         }
@@ -117,8 +117,7 @@ impl Caller {
 
     /// Writes nanoseconds as a `timespec` or a `timeval`.
     pub(super) fn put_duration(&mut self, address: usize, nanos: u64, unit: u64) -> CallResult {
-        self.put(address, [nanos / SECOND, nanos % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
-            .map(|()| 0)
+        self.put_value(address, [nanos / SECOND, nanos % SECOND / unit]).map(|()| 0)
     }
 
     /// Reads the program's processor time, in nanoseconds.
@@ -126,21 +125,19 @@ impl Caller {
         self.process.attributes.processor_time += PROCESSOR_STEP;
         self.process.attributes.processor_time
     }
-}
 
-impl Kernel {
     /// Returns when a clock has this reading, even if it steps meanwhile.
     pub(super) fn wait_until(&mut self, awaited: Awaited, clock: i32, due: u64) -> CallResult<()> {
-        let left = self.caller.until(clock, due);
-        let deadline = self.caller.now().saturating_add(left);
-        self.caller.call.deadline = Some(self.next_check(deadline, is_wall(clock)));
+        let left = self.until(clock, due);
+        let deadline = self.now().saturating_add(left);
+        self.call.deadline = Some(self.next_check(deadline, is_wall(clock)));
         if left == 0 { Ok(()) } else { Err(Wait(awaited)) }
     }
 
     /// Returns when the kernel needs a turn for a deadline on the monotonic clock.
     fn next_check(&self, deadline: u64, follows_wall_clock: bool) -> u64 {
-        let may_step = follows_wall_clock && self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
-        if may_step { deadline.min(self.turn.began + STEP_CHECK) } else { deadline }
+        let may_step = follows_wall_clock && self.may_clock_step;
+        if may_step { deadline.min(self.turn_began + STEP_CHECK) } else { deadline }
     }
 
     /// Writes what is left of its timeout for a call that a signal interrupts, if it reports that.
@@ -152,27 +149,31 @@ impl Kernel {
             (libc::SYS_select, [.., to, _]) => (to, MICRO),
             _ => return Ok(0),
         };
-        let left = self.caller.call.deadline.unwrap_or(0).saturating_sub(self.caller.now());
-        if address == 0 { Ok(0) } else { self.caller.put_duration(address, left, unit) }
+        let left = self.call.deadline.unwrap_or(0).saturating_sub(self.now());
+        if address == 0 { Ok(0) } else { self.put_duration(address, left, unit) }
     }
 
     fn time_of_day(&mut self, to: usize, zone: usize) -> CallResult {
         if zone != 0 {
-            self.caller.put(zone, &[0; 8])?;
+            self.put(zone, &[0; 8])?;
         }
-        let reading = self.caller.clock().read(CLOCK_REALTIME);
-        if to == 0 { Ok(0) } else { self.caller.put_duration(to, reading, MICRO) }
+        let reading = self.clock().read(CLOCK_REALTIME);
+        if to == 0 { Ok(0) } else { self.put_duration(to, reading, MICRO) }
     }
 
     fn sleep(&mut self, clock: i32, flags: DeadlineFlags, time: usize) -> CallResult {
         check_waitable(clock)?;
-        let time = self.caller.get_duration(time, NANO)?;
+        let time = self.get_duration(time, NANO)?;
         if flags.has(TIMER_ABSTIME) {
             self.wait_until(Awaited::Time, clock, time)?
         } else {
-            self.caller.wait_at_most(
+            self.wait_at_most(
                 Awaited::Time,
-                Some(if self.runs_image() && time > 0 { time.max(SHORTEST_SLEEP) } else { time }),
+                Some(if self.process.space.has_own_runtime() && time > 0 {
+                    time.max(SHORTEST_SLEEP)
+                } else {
+                    time
+                }),
             )?
         }
         Ok(0)

@@ -4,9 +4,9 @@ use super::{AnyClock, Countdown, DeadlineFlags, MICRO, NANO, SECOND, check_waita
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::descriptors::{ObjectId, ObjectKind};
+use crate::kernel::descriptors::{ObjectId, ObjectKind, ObjectTable};
 use crate::kernel::signals::SentSignal;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller, Kernel};
 use libc::*;
 use std::collections::BTreeMap;
 
@@ -32,34 +32,34 @@ calls! { |kernel, _|
     SYS_timerfd_create(clock: TimerFileClock, flags: TimerFileFlags) =>
         kernel.objects.open(&mut kernel.caller, ObjectKind::Timer(Countdown { clock: clock as i32, ..Countdown::default() }), flags.bits());
     SYS_timerfd_settime(fd: Fd, flags: TimerFileSetting, new: Address, old: Address) =>
-        kernel.set_timer_file(fd, flags, new, old);
+        kernel.objects.set_timer_file(&mut kernel.caller, fd, flags, new, old);
     SYS_timerfd_gettime(fd: Fd, to: Address) => {
-        let countdown = *kernel.timer_file(kernel.caller.object_id(fd)?)?;
-        kernel.put_countdown(to, NANO, countdown)
+        let countdown = *kernel.objects.timer_file(kernel.caller.object_id(fd)?)?;
+        kernel.caller.put_countdown(to, NANO, countdown)
     };
-    SYS_alarm(seconds: Unsigned) => Ok(kernel.set_alarm(seconds.into()) as i64);
+    SYS_alarm(seconds: Unsigned) => Ok(kernel.caller.set_alarm(seconds.into()) as i64);
     /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
     SYS_setitimer(which: IntervalTimer, new: Address, old: Address) => {
-        let new = if new == 0 { Countdown::default() } else { kernel.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
+        let new = if new == 0 { Countdown::default() } else { kernel.caller.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
         let former = kernel.caller.process.timers.interval(which).replace(new);
-        if old == 0 { Ok(0) } else { kernel.put_countdown(old, MICRO, former) }
+        if old == 0 { Ok(0) } else { kernel.caller.put_countdown(old, MICRO, former) }
     };
     SYS_getitimer(which: IntervalTimer, to: Address) => {
         let countdown = kernel.caller.process.timers.interval(which).countdown;
-        kernel.put_countdown(to, MICRO, countdown)
+        kernel.caller.put_countdown(to, MICRO, countdown)
     };
     /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
-    SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.create_timer(clock, event, to);
+    SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.caller.create_timer(clock, event, to);
     SYS_timer_settime(id: Signed, flags: DeadlineFlags, new: Address, old: Address) => {
         let clock = kernel.caller.process.timers.get(id)?.countdown.clock;
-        let new = kernel.get_countdown(new, NANO, clock, flags.has(TIMER_ABSTIME))?;
+        let new = kernel.caller.get_countdown(new, NANO, clock, flags.has(TIMER_ABSTIME))?;
         let former = kernel.caller.process.timers.get(id)?.replace(new);
         kernel.expire_timers()?;
-        if old == 0 { Ok(0) } else { kernel.put_countdown(old, NANO, former) }
+        if old == 0 { Ok(0) } else { kernel.caller.put_countdown(old, NANO, former) }
     };
     SYS_timer_gettime(id: Signed, to: Address) => {
         let countdown = kernel.caller.process.timers.get(id)?.countdown;
-        kernel.put_countdown(to, NANO, countdown)
+        kernel.caller.put_countdown(to, NANO, countdown)
     };
     SYS_timer_getoverrun(id: Signed) => Ok(kernel.caller.process.timers.get(id)?.overruns.into());
     SYS_timer_delete(id: Signed) => {
@@ -98,6 +98,11 @@ impl SignalTimers {
         self.by_id.retain(|id, _| *id <= ALARM);
     }
 
+    #[inline]
+    pub(in crate::kernel) fn deadline(&self, caller: &Caller) -> Option<u64> {
+        self.by_id.values().filter_map(|timer| timer.countdown.deadline(caller)).min()
+    }
+
     fn interval(&mut self, which: IntervalTimer) -> &mut SignalTimer {
         let signal = (which == IntervalTimer::ITIMER_REAL).then(|| SentSignal {
             number: SIGALRM,
@@ -112,44 +117,58 @@ impl SignalTimers {
     }
 }
 
-impl Kernel {
+impl ObjectTable {
     fn timer_file(&mut self, id: ObjectId) -> CallResult<&mut Countdown> {
-        match &mut self.objects.get(id)?.kind {
+        match &mut self.get(id)?.kind {
             ObjectKind::Timer(countdown) => Ok(countdown),
             _ => Err(Errno(EINVAL)),
         }
     }
 
-    fn set_timer_file(&mut self, fd: i32, flags: TimerFileSetting, new: usize, old: usize) -> CallResult {
-        let id = self.caller.object_id(fd)?;
+    fn set_timer_file(
+        &mut self,
+        caller: &mut Caller,
+        fd: i32,
+        flags: TimerFileSetting,
+        new: usize,
+        old: usize,
+    ) -> CallResult {
+        let id = caller.object_id(fd)?;
         let former = *self.timer_file(id)?;
-        let new = self.get_countdown(new, NANO, former.clock, flags.has(TFD_TIMER_ABSTIME))?;
+        let new = caller.get_countdown(new, NANO, former.clock, flags.has(TFD_TIMER_ABSTIME))?;
         *self.timer_file(id)? = Countdown { cancels_on_step: flags.has(TFD_TIMER_CANCEL_ON_SET), ..new };
-        self.objects.edge(id);
-        if old == 0 { Ok(0) } else { self.put_countdown(old, NANO, former) }
+        self.edge(id);
+        if old == 0 { Ok(0) } else { caller.put_countdown(old, NANO, former) }
     }
 
     /// Fills `scratch` with the number of expiries.
-    pub(in crate::kernel) fn read_timer(&mut self, id: ObjectId, most: usize) -> CallResult<()> {
+    pub(in crate::kernel) fn read_timer(
+        &mut self,
+        caller: &mut Caller,
+        id: ObjectId,
+        most: usize,
+    ) -> CallResult<()> {
         if most < size_of::<u64>() {
             return Err(Errno(EINVAL));
         }
-        let (now, countdown) = (self.caller.now(), self.timer_file(id)?);
+        let (now, countdown) = (caller.now(), self.timer_file(id)?);
         if !countdown.has_expired(now) {
             return Err(Errno(EAGAIN));
         }
         let (count, is_cancelled) = (countdown.consume(now), std::mem::take(&mut countdown.is_cancelled));
         // The next expiry is a new event for edge-triggered watches.
-        self.objects.edge(id);
-        self.caller.scratch.extend(count.to_ne_bytes());
+        self.edge(id);
+        caller.scratch.extend(count.to_ne_bytes());
         if is_cancelled { Err(Errno(ECANCELED)) } else { Ok(()) }
     }
+}
 
+impl Caller {
     /// Returns the seconds that were left, rounded, but not to zero.
     fn set_alarm(&mut self, seconds: u64) -> u64 {
-        let now = self.caller.now();
+        let now = self.now();
         let new = Countdown { due: (seconds > 0).then_some(now + seconds * SECOND), ..Countdown::default() };
-        let left = self.caller.process.timers.interval(IntervalTimer::ITIMER_REAL).replace(new).left(now);
+        let left = self.process.timers.interval(IntervalTimer::ITIMER_REAL).replace(new).left(now);
         (left.saturating_add(SECOND / 2) / SECOND).max(u64::from(left > 0))
     }
 
@@ -158,7 +177,7 @@ impl Kernel {
         if !counts_computation {
             check_waitable(clock)?;
         }
-        let id = self.caller.process.timers.next_id;
+        let id = self.process.timers.next_id;
         let mut signal = SentSignal {
             number: SIGALRM,
             code: SI_TIMER,
@@ -167,29 +186,33 @@ impl Kernel {
             thread_id: None,
         };
         let mut notice = TimerNotice::SIGEV_SIGNAL;
+        let mut thread_id = 0;
         if event != 0 {
-            (signal.value, signal.number) =
-                (self.caller.get_word(event)?, self.caller.get_u32(event + 8)? as i32);
-            notice = TimerNotice::decode(self.caller.get_u32(event + 12)? as usize)?;
+            let event: sigevent = self.get(event)?;
+            signal.value = event.sigev_value.sival_ptr.addr();
+            signal.number = event.sigev_signo;
+            notice = TimerNotice::decode(event.sigev_notify as usize)?;
+            thread_id = event.sigev_notify_thread_id;
         }
         let signal = match notice {
             TimerNotice::SIGEV_NONE => None,
             _ if !(1..=SIGRTMAX()).contains(&signal.number) => return Err(Errno(EINVAL)),
             TimerNotice::SIGEV_SIGNAL => Some(signal),
             TimerNotice::SIGEV_THREAD_ID => {
-                let thread_id = self.caller.get_u32(event + 16)? as i32;
-                self.caller.process.threads.by_id(thread_id).or(Err(Errno(EINVAL)))?;
+                self.process.threads.by_id(thread_id).or(Err(Errno(EINVAL)))?;
                 Some(SentSignal { thread_id: Some(thread_id), ..signal })
             }
         };
         let signal = signal.filter(|_| !counts_computation);
-        self.caller.put_value(to, id)?;
+        self.put_value(to, id)?;
         let countdown = Countdown { clock, ..Countdown::default() };
-        self.caller.process.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
-        self.caller.process.timers.next_id += 1;
+        self.process.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
+        self.process.timers.next_id += 1;
         Ok(0)
     }
+}
 
+impl Kernel {
     /// Sends the signals of the timers that have expired, which may end the program.
     #[inline]
     pub(in crate::kernel) fn expire_timers(&mut self) -> CallResult<()> {
@@ -215,11 +238,6 @@ impl Kernel {
         Ok(())
     }
 
-    #[inline]
-    pub(in crate::kernel) fn timers_deadline(&self, timers: &SignalTimers) -> Option<u64> {
-        timers.by_id.values().filter_map(|timer| self.countdown_deadline(&timer.countdown)).min()
-    }
-
     /// Moves the timers that were set to a reading of the wall clock, which has stepped.
     pub(in crate::kernel) fn follow_clock_step(&mut self, step: i64) {
         let parked = self.program.processes.parked.iter_mut().map(|other| &mut other.timers);
@@ -227,7 +245,7 @@ impl Kernel {
             timers.by_id.values_mut().for_each(|timer| timer.countdown.follow_step(step));
         }
         for id in self.objects.active.clone() {
-            if let Ok(countdown) = self.timer_file(id) {
+            if let Ok(countdown) = self.objects.timer_file(id) {
                 countdown.follow_step(step);
             }
         }
