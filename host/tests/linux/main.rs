@@ -26,6 +26,7 @@ mod sys_metadata;
 mod sys_netlink;
 mod sys_paths;
 mod sys_pipes;
+mod sys_pointers;
 mod sys_process;
 mod sys_rings;
 mod sys_runner;
@@ -63,6 +64,7 @@ fn main() -> std::process::ExitCode {
         sys_contents::CASES,
         sys_files::CASES,
         sys_memory::CASES,
+        sys_pointers::CASES,
         sys_metadata::CASES,
         sys_paths::CASES,
         sys_watches::CASES,

@@ -32,8 +32,6 @@ macro_rules! quantities {
 quantities! {
     /// A file descriptor, or `AT_FDCWD`.
     Fd: i32;
-    /// An address in the program's memory.
-    Address: usize;
     /// A `size_t`.
     Length: usize;
     /// An `off_t`.
@@ -44,6 +42,19 @@ quantities! {
     Unsigned: u32;
     /// A word whose type depends on another argument. The call decodes it.
     Dependent: usize;
+}
+
+/// An address in the program's memory. One in the kernel's half stays there, but far enough from the end of all addresses
+/// that adding an offset cannot overflow.
+pub(crate) enum Address {}
+
+impl CallArgument for Address {
+    type Value = usize;
+
+    #[inline(always)]
+    fn decode(word: usize) -> CallResult<usize> {
+        Ok(if (word as isize) < 0 { word & !(1 << 62) } else { word })
+    }
 }
 
 /// The name of a constant of Linux, and its value.

@@ -41,8 +41,8 @@ impl Caller {
             IoBuffers::One(address, length) => Ok((address, length)),
             IoBuffers::Staged(length) => Ok((0, length)),
             IoBuffers::Vector(array, _) => {
-                let entry = array + size_of::<iovec>() * index;
-                Ok((self.get_word(entry)?, self.get_word(entry + 8)?))
+                let entry: iovec = self.get(array.saturating_add(size_of::<iovec>() * index))?;
+                Ok((entry.iov_base.addr(), entry.iov_len))
             }
         }
     }
@@ -75,7 +75,7 @@ impl Caller {
             let taken = (length - skipped).min(most.min(LONGEST_TRANSFER) - self.scratch.len());
             self.scratch.extend_from_slice(match buffers {
                 IoBuffers::Staged(_) => &self.staged[skipped..skipped + taken],
-                _ => self.process.space.bytes(address + skipped, taken)?,
+                _ => self.process.space.bytes(address.saturating_add(skipped), taken)?,
             });
         }
         Ok(self.scratch.len())
@@ -92,7 +92,11 @@ impl Caller {
             let bytes = &self.scratch[done..self.scratch.len().min(done + length - skipped)];
             match buffers {
                 IoBuffers::Staged(_) => bytes.clone_into(&mut self.staged),
-                _ => self.process.space.writable(address + skipped, bytes.len())?.copy_from_slice(bytes),
+                _ => self
+                    .process
+                    .space
+                    .writable(address.saturating_add(skipped), bytes.len())?
+                    .copy_from_slice(bytes),
             }
             done += bytes.len();
         }

@@ -94,13 +94,13 @@ impl Kernel {
     fn transferred(&mut self, call: &SystemCall, count: usize) -> Option<String> {
         let [_, mut address, mut length, ..] = call.arguments;
         if matches!(call.number, SYS_sendmsg | SYS_recvmsg) {
-            address = self.caller.get_word(address + offset_of!(msghdr, msg_iov)).ok()?;
+            address = self.caller.get_word(address.checked_add(offset_of!(msghdr, msg_iov))?).ok()?;
         }
         if !matches!(
             call.number,
             SYS_read | SYS_write | SYS_pread64 | SYS_pwrite64 | SYS_sendto | SYS_recvfrom
         ) {
-            length = self.caller.get_word(address + offset_of!(iovec, iov_len)).ok()?;
+            length = self.caller.get_word(address.checked_add(offset_of!(iovec, iov_len))?).ok()?;
             address = self.caller.get_word(address).ok()?;
         }
         Some(quoted(self.caller.bytes(address, length.min(count).min(TEXT_BYTES)).ok()?, count))

@@ -301,6 +301,11 @@ impl Kernel {
             return Err(Errno(EMFILE));
         }
         (resources.files, resources.allocatable) = (vec![None; count as usize], 0..count as usize);
+        if array != 0
+            && let Err(stop) = self.caller.bytes(array, size_of::<i32>() * count as usize)
+        {
+            return self.unregister_files(id).and(Err(stop));
+        }
         if array != 0 && self.update_files(id, 0, array, count) != Ok(count.into()) {
             return self.unregister_files(id).and(Err(Errno(EBADF)));
         }

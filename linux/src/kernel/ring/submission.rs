@@ -232,7 +232,8 @@ impl Kernel {
                 operation.time = self.get_ring_time(entry.offset)?
             }
             Op::IORING_OP_READV if entry.has(IOSQE_BUFFER_SELECT) => {
-                entry.length = self.caller.get_u32(entry.address + offset_of!(iovec, iov_len))?
+                entry.length =
+                    self.caller.get_u32(entry.address.saturating_add(offset_of!(iovec, iov_len)))?
             }
             Op::IORING_OP_READV | Op::IORING_OP_WRITEV => {
                 entry.address = self.copy_vector(chain, entry.address, length)?
@@ -317,8 +318,8 @@ impl Kernel {
 
     pub(super) fn vector_of_header(&mut self, header: usize) -> CallResult<(usize, usize)> {
         Ok((
-            self.caller.get_word(header + offset_of!(msghdr, msg_iov))?,
-            self.caller.get_word(header + offset_of!(msghdr, msg_iovlen))?,
+            self.caller.get_word(header.saturating_add(offset_of!(msghdr, msg_iov)))?,
+            self.caller.get_word(header.saturating_add(offset_of!(msghdr, msg_iovlen)))?,
         ))
     }
 }

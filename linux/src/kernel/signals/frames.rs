@@ -6,7 +6,7 @@
 use super::delivery::HandlerEntry;
 use super::{SentSignal, bit};
 use crate::kernel::CallStop::Refused;
-use crate::kernel::arguments::{Address, Signed};
+use crate::kernel::arguments::{Dependent, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
@@ -36,7 +36,7 @@ calls! { |kernel, thread|
         true => kernel.pop_frame(thread).map_err(|_| kernel.end_process(ProcessEnd::Killed(SIGSEGV))),
         false => Err(Refused("a system call")),
     };
-    pseudo::EXCEPTION(signal: Signed, code: Signed, address: Address) => kernel.raise_exception(thread, signal, code, address);
+    pseudo::EXCEPTION(signal: Signed, code: Signed, address: Dependent) => kernel.raise_exception(thread, signal, code, address);
 }
 
 impl Kernel {

@@ -62,7 +62,7 @@ calls! { |kernel, thread|
         kernel.caller.put_value(to, u64::from(affinity)).map(|()| MASK as i64)
     };
     SYS_sched_setaffinity(id: Signed, length: Unsigned, from: Address) => {
-        let affinity = kernel.caller.bytes(from, length.min(1) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
+        let affinity = kernel.caller.bytes(from, length.min(8) as usize)?.first().map_or(0, |mask| mask & PROCESSORS);
         kernel.family().scheduling(thread, id)?;
         if affinity == 0 {
             return Err(Errno(EINVAL));
