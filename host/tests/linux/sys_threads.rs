@@ -5,6 +5,7 @@ use std::hint::black_box;
 use std::thread::{Builder, spawn};
 
 cases![
+    more_than_a_thousand,
     ids,
     names,
     joining,
@@ -241,4 +242,13 @@ unsafe fn barriers() {
     for (command, flags) in [(8, 0), (16, 0), (8, 0), (32, 0), (64, 0), (32, 0), (2, 0), (3, 0), (8, 1)] {
         show("barrier", syscall(SYS_membarrier, command, flags, 0));
     }
+}
+
+unsafe fn more_than_a_thousand() {
+    const COUNT: usize = 1_100;
+    let all = &std::sync::Barrier::new(COUNT);
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..COUNT).map(|_| scope.spawn(|| all.wait())));
+        say("joined", threads.into_iter().flat_map(|thread| thread.join()).count());
+    });
 }

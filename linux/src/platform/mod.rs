@@ -37,7 +37,6 @@ pub(crate) mod sys_space {
     pub(crate) use super::function::sys_inspect;
     pub(crate) use super::sys_mappings::map;
     pub(crate) use super::sys_node::{install, job_control, leave_nodes};
-    pub(crate) const THREADS: usize = 1024;
 }
 
 /// A program has named memory that it cannot access in that way.

@@ -49,6 +49,7 @@ pub(super) trait CodeRunner: Sized {
     fn mapping_area(&mut self) -> PlatformResult<&mut MappingArea>;
     fn has_unlisted(&self, range: &Range<usize>) -> bool;
     fn launch(&self) -> &Launch;
+    fn check_thread(&self, thread: usize) -> PlatformResult<()>;
     fn resume(&mut self, thread: usize, result: i64, random: &mut Random, map: &dyn MemoryMap) -> SystemCall;
     fn sites(&self) -> &'static [CodeSite];
     fn is_counting(&self, thread: usize) -> bool;
@@ -106,6 +107,11 @@ impl AddressSpace {
             AnyRunner::Function(own) => own.take_back(child.function(), has_memory),
             AnyRunner::Executable(own) => own.take_back(child.executable(), has_memory),
         }
+    }
+
+    /// Fails unless the process can have a thread with this number.
+    pub(crate) fn check_thread(&self, thread: usize) -> PlatformResult<()> {
+        dispatch!(&self.runner, own => own.check_thread(thread))
     }
 
     /// Runs a thread, whose last call returned `result`, until the kernel has to act.

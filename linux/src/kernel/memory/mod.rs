@@ -6,6 +6,7 @@
 mod core_file;
 mod limits;
 pub(super) mod loader;
+mod occupancy;
 pub(super) mod paging;
 mod regions;
 pub(super) mod segments;
@@ -162,7 +163,7 @@ impl Caller {
     fn replace_regions(&mut self, region: MappedRegion) -> i64 {
         let start = region.range.start;
         self.process.mappings.unmap(&region.range);
-        self.process.mappings.insert(region);
+        self.process.mappings.map(region);
         self.limit_heap();
         start as i64
     }

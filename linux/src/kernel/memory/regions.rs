@@ -1,5 +1,6 @@
 //! The table of a program's mappings.
 
+use super::occupancy::OccupiedRuns;
 use crate::kernel::CallResult;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::files::InodeId;
@@ -95,6 +96,7 @@ pub(crate) struct MappingTable {
     unmapped: Vec<Rc<MappingSource>>,
     /// The regions by their end. They do not overlap.
     regions: BTreeMap<usize, MappedRegion>,
+    runs: OccupiedRuns,
     /// Whether `MCL_FUTURE` is in effect.
     pub(super) locks_new: bool,
     /// The memory of an executable up to its break.
@@ -163,19 +165,17 @@ impl MappingTable {
             .any(|source| source.inode == inode && source.may_write)
     }
 
-    /// Returns the highest free range of a length, as Linux chooses it.
     pub(super) fn find_free(&self, area: Range<usize>, length: usize) -> Option<Range<usize>> {
-        let mut end = area.end;
-        for region in self.regions.values().rev().take_while(|region| region.range.end > area.start) {
-            if end.saturating_sub(region.range.end) >= length {
-                break;
-            }
-            end = region.range.start.clamp(area.start, end);
-        }
-        (end - area.start >= length).then(|| end - length..end)
+        self.runs.find_free(area, length)
     }
 
-    pub(super) fn insert(&mut self, region: MappedRegion) {
+    /// Adds a region at free addresses.
+    pub(super) fn map(&mut self, region: MappedRegion) {
+        self.runs.insert(&region.range);
+        self.insert(region);
+    }
+
+    fn insert(&mut self, region: MappedRegion) {
         if !region.range.is_empty() {
             self.regions.insert(region.range.end, region);
         }
@@ -194,8 +194,10 @@ impl MappingTable {
     }
 
     pub(super) fn unmap(&mut self, range: &Range<usize>) {
-        let removed = self.remove(range);
-        self.unmapped.extend(removed.into_iter().filter_map(|region| region.source));
+        for region in self.remove(range) {
+            self.runs.remove(&region.range);
+            self.unmapped.extend(region.source);
+        }
     }
 
     /// Returns the files whose last region was removed, in all processes.

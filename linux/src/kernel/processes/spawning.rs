@@ -127,8 +127,11 @@ impl Kernel {
     fn create_process(&mut self, thread: usize, request: CloneRequest) -> CallResult {
         self.caller.take_time(FORK_TIME)?;
         let count = self.program.processes.parked.len() + 1;
-        if count >= MOST_PROCESSES || count as u64 >= self.caller.soft_limit(RLIMIT_NPROC) {
+        if count as u64 >= self.caller.soft_limit(RLIMIT_NPROC) {
             return Err(Errno(EAGAIN));
+        }
+        if count >= MOST_PROCESSES {
+            return Err(Refused("a number of processes (over 512 on a node)"));
         }
         let (parent, child) = (self.caller.process.id(), self.program.processes.take_id(self.caller.now()));
         let has_memory = request.flags.has(CLONE_VM);

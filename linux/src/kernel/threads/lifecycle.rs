@@ -8,7 +8,7 @@ use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{Awaited, CallResult, Kernel, pseudo};
 use crate::platform::function::sys_stack::StackRequest;
 use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
-use crate::platform::sys_space::{PAGE, THREADS};
+use crate::platform::sys_space::PAGE;
 use libc::*;
 use std::rc::Rc;
 
@@ -96,9 +96,6 @@ impl Kernel {
         entry: ThreadEntry,
         stack: StackRequest,
     ) -> CallResult<usize> {
-        if self.is_forked_function() {
-            return Err(Refused("a thread in the child of a function"));
-        }
         let (thread, id) = (self.free_thread()?, self.program.processes.next_id());
         let spawned = self.caller.process.space.function().spawn(thread, id, entry, stack)?;
         let record = self.add_thread(thread, parent);
@@ -113,11 +110,11 @@ impl Kernel {
     pub(super) fn free_thread(&self) -> CallResult<usize> {
         let table = &self.caller.process.threads;
         let thread = table.first_free();
-        if thread < THREADS && (table.running() as u64) < self.caller.soft_limit(RLIMIT_NPROC) {
-            Ok(thread)
-        } else {
-            Err(Errno(EAGAIN))
+        if table.running() as u64 >= self.caller.soft_limit(RLIMIT_NPROC) {
+            return Err(Errno(EAGAIN));
         }
+        self.caller.process.space.check_thread(thread)?;
+        Ok(thread)
     }
 
     pub(super) fn add_thread(&mut self, thread: usize, parent: Option<usize>) -> &mut ThreadRecord {

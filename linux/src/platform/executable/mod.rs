@@ -21,7 +21,8 @@ use crate::platform::space::{CodeRunner, MemoryMap};
 use crate::platform::sys_memory::{self, RealMemory};
 use crate::platform::sys_node::NodeLink;
 use crate::platform::{
-    BadAddress, CodeSite, LOW, MAPPED, MappingArea, NO_REAL_PROCESS, PlatformResult, SystemCall, pseudo,
+    BadAddress, CodeSite, LOW, MAPPED, MappingArea, NO_REAL_PROCESS, PlatformError, PlatformResult,
+    SystemCall, pseudo,
 };
 use cycles::SearchEnd;
 use libc::*;
@@ -32,6 +33,9 @@ use std::rc::Rc;
 use sys_context::{DIRECT, MachineTrap, ThreadContext};
 use sys_process::{ProcessUse, RealProcess};
 use sys_scan::{ESCAPE, PATCH};
+
+/// A stack and its guard are two real mappings, of which Linux allows 65,530 by default.
+const MOST_THREADS: usize = 30_000;
 
 /// A process that runs an executable.
 pub(crate) struct ExecutableSpace {
@@ -67,6 +71,13 @@ impl CodeRunner for ExecutableSpace {
 
     fn has_unlisted(&self, range: &Range<usize>) -> bool {
         self.memory.rings.contains(&range.start)
+    }
+
+    fn check_thread(&self, thread: usize) -> PlatformResult<()> {
+        if thread >= MOST_THREADS {
+            return Err(PlatformError::Unsupported("a number of threads (over 30,000 in a process)"));
+        }
+        Ok(())
     }
 
     fn launch(&self) -> &Launch {

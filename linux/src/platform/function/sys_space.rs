@@ -126,14 +126,7 @@ impl FunctionSpace {
         entry: ThreadEntry,
         mut stack: StackRequest,
     ) -> PlatformResult<(usize, usize)> {
-        if self.borrowed.is_some() {
-            return Err(Unsupported("a thread in the child of a function"));
-        }
-        if thread >= FUNCTION_THREADS {
-            return Err(Unsupported(
-                "a number of threads (over 8,192 in a function; an executable may have more)",
-            ));
-        }
+        assert!(thread < FUNCTION_THREADS, "the number was checked");
         self.memory.enter();
         let former = self.stack_of(thread);
         if self.node.part(LONG_STACKS).contains(&former.start) && former.len() == stack.length {
@@ -243,6 +236,18 @@ impl CodeRunner for FunctionSpace {
 
     fn has_unlisted(&self, range: &Range<usize>) -> bool {
         !MAPPED.contains(&range.start) && is_mapped(range)
+    }
+
+    fn check_thread(&self, thread: usize) -> PlatformResult<()> {
+        if self.borrowed.is_some() {
+            return Err(Unsupported("a thread in the child of a function"));
+        }
+        if thread >= FUNCTION_THREADS {
+            return Err(Unsupported(
+                "a number of threads (over 8,192 in a function; an executable may have more)",
+            ));
+        }
+        Ok(())
     }
 
     fn launch(&self) -> &Launch {
