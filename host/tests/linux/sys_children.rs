@@ -9,6 +9,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 cases![
+    calibration_against_the_clock,
     waiting,
     groups_and_orphans,
     inheritance,
@@ -250,4 +251,16 @@ unsafe fn semaphores() {
     let process = waiter(-9);
     say("removed", (semctl(id, 0, IPC_RMID), status_of(process)));
     show("gone", apply(&[one(0, 1, 0)]));
+}
+
+/// Doubles a batch of work until it takes long enough. The case is here because it holds only for executables.
+unsafe fn calibration_against_the_clock() {
+    for goal in [1, 10, 500].map(Duration::from_micros) {
+        let began = Instant::now();
+        let has_ended = (0..24).any(|doublings| {
+            (0..1 << doublings).for_each(|round| _ = std::hint::black_box(round));
+            began.elapsed() >= goal
+        });
+        say("ended", has_ended);
+    }
 }

@@ -3,6 +3,7 @@
 use crate::sys_support::*;
 
 cases![
+    timers_of_processor_time,
     clocks_advance,
     the_wall_clock_is_in_this_century,
     sleep_takes_no_processor_time,
@@ -157,4 +158,30 @@ unsafe fn computing_takes_processor_time() {
     let before = reading(clock);
     while reading(clock) - before < Duration::from_millis(2) {}
     say("process", reading(CLOCK_PROCESS_CPUTIME_ID) >= Duration::from_millis(2));
+}
+
+unsafe fn timers_of_processor_time() {
+    use std::sync::atomic::{AtomicI32, Ordering::SeqCst};
+    static RECEIVED: AtomicI32 = AtomicI32::new(0);
+    extern "C" fn note(number: i32) {
+        RECEIVED.store(number, SeqCst);
+    }
+    for number in [SIGVTALRM, SIGPROF, SIGALRM] {
+        signal(number, note as *const () as usize);
+    }
+    let sleep_then_compute = || {
+        pause_for(80);
+        say("after a sleep", RECEIVED.load(SeqCst));
+        let began = Instant::now();
+        while RECEIVED.load(SeqCst) == 0 && began.elapsed() < Duration::from_secs(5) {}
+        say("after computing", RECEIVED.swap(0, SeqCst));
+    };
+    for which in [ITIMER_VIRTUAL, ITIMER_PROF] {
+        setitimer(which, &itimerval { it_interval: micros(0), it_value: micros(40) }, null_mut());
+        sleep_then_compute();
+    }
+    let mut timer = null_mut();
+    timer_create(CLOCK_PROCESS_CPUTIME_ID, null_mut(), &mut timer);
+    timer_settime(timer, 0, &itimerspec { it_interval: nanos(0), it_value: nanos(40) }, null_mut());
+    sleep_then_compute();
 }

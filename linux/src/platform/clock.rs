@@ -27,6 +27,8 @@ pub(crate) struct ClockPage {
     pub(crate) wall_offset: i64,
     /// Number of calls and readings that are left until time has to pass.
     pub(crate) budget: i32,
+    /// Number of readings that the running thread of an executable has left until they become calls.
+    pub(crate) free_readings: i32,
     /// The state of the generator of the times between readings of the cycle counter.
     pub(crate) jitter: u64,
 }

@@ -40,20 +40,8 @@ calls! { |kernel, thread|
 }
 
 impl Kernel {
-    /// Runs a thread, whose last call returned `result`, until its next call.
-    #[inline(always)]
-    pub(in crate::kernel) fn resume_thread(&mut self, thread: usize, result: i64) -> SystemCall {
-        if self.caller.process.space.has_own_runtime()
-            && let Some(event) = self.prepare_return(thread, result)
-        {
-            return event;
-        }
-        let process = &mut *self.caller.process;
-        process.space.resume(thread, result, &mut self.random, &process.mappings)
-    }
-
     /// Enters the handler that is due. Returns the event that the kernel has to handle before the thread runs.
-    fn prepare_return(&mut self, thread: usize, result: i64) -> Option<SystemCall> {
+    pub(in crate::kernel) fn prepare_return(&mut self, thread: usize, result: i64) -> Option<SystemCall> {
         self.files.note_result(result);
         if result == INTERRUPTED
             && let Some(entry) = self.caller.process.signals.entering.remove(&thread)

@@ -26,6 +26,7 @@ pub(in crate::kernel) struct ImageThread {
     /// The time for which it has been held in an endless loop, and the turn in which the last hold ended.
     looped: u64,
     released_in: u64,
+    pub(in crate::kernel) pace: crate::kernel::time::ReadingPace,
 }
 
 impl Kernel {
@@ -69,6 +70,7 @@ impl Kernel {
         let waited = if own.released_in == turn { own.looped } else { 0 };
         let hold = FIRST_LOOP_HOLD + waited / 2;
         own.looped = waited + hold;
+        self.caller.use_processor(hold);
         Err(self.caller.pause(hold))
     }
 }

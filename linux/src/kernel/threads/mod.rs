@@ -5,6 +5,7 @@ mod images;
 mod lifecycle;
 mod policy;
 mod preemption;
+mod resuming;
 mod spinning;
 mod table;
 
@@ -71,6 +72,7 @@ impl Kernel {
             clock.budget -= i32::from(call.may_be_preempted);
             if clock.budget < 0 && call.may_be_preempted {
                 let lasts = self.caller.process.threads.get(thread).holds.busy.next_polling_hold();
+                self.caller.use_processor(lasts);
                 self.caller.pause(lasts);
             }
             let mut value = self.attempt(thread, &call).filter(|_| self.run_task_work());

@@ -120,6 +120,7 @@ impl Kernel {
             holds.spinning = 0;
         }
         let nanos = holds.next_spinning_hold(u64::MAX);
+        self.caller.use_processor(nanos);
         self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
     }
 

@@ -1,13 +1,13 @@
 //! What all kinds of timers have in common.
 
-use super::is_wall;
+use super::{is_processor_clock, is_wall};
 use crate::kernel::{CallResult, Caller};
 
 /// A timer that expires once or periodically.
 #[derive(Clone, Copy, Default)]
 pub(in crate::kernel) struct Countdown {
     pub(super) clock: i32,
-    /// The first expiry that was not consumed, on the monotonic clock.
+    /// The first expiry that was not consumed, on the monotonic clock or on that of processor time.
     pub(super) due: Option<u64>,
     pub(super) period: u64,
     /// Whether it was set to a reading of the wall clock, so that a step moves it.
@@ -38,6 +38,10 @@ impl Countdown {
 
     /// Returns when the kernel needs a turn for it.
     pub(in crate::kernel) fn deadline(&self, caller: &Caller) -> Option<u64> {
+        // A process that keeps using the processor is held, and has its turns for that.
+        if is_processor_clock(self.clock) {
+            return None;
+        }
         // A timer stays expired until it is read. Waiting calls have seen it if it was so when the turn began.
         let due = self.due.filter(|due| *due > caller.turn_began)?;
         Some(caller.next_check(due, self.follows_wall_clock))
@@ -52,6 +56,11 @@ impl Countdown {
 }
 
 impl Caller {
+    /// Reads the time against which the timers of a clock run.
+    fn timer_reading(&mut self, clock: i32) -> u64 {
+        if is_processor_clock(clock) { self.processor_time() } else { self.now() }
+    }
+
     /// Reads an `itimerspec` or an `itimerval`.
     pub(super) fn get_countdown(
         &mut self,
@@ -65,7 +74,7 @@ impl Caller {
         let due = match is_absolute {
             true if follows_wall_clock => time.saturating_sub_signed(page.wall_offset),
             true => time,
-            false => page.monotonic.saturating_add(time),
+            false => self.timer_reading(clock).saturating_add(time),
         };
         Ok(Countdown {
             clock,
@@ -79,7 +88,7 @@ impl Caller {
     /// Writes an `itimerspec` or an `itimerval`.
     pub(super) fn put_countdown(&mut self, address: usize, unit: u64, countdown: Countdown) -> CallResult {
         // Some time has passed since the timer was set, as on a real machine.
-        let left = countdown.left(self.now());
+        let left = countdown.left(self.timer_reading(countdown.clock));
         self.put_duration(address, countdown.period, unit)?;
         self.put_duration(
             address + 16,

@@ -1,9 +1,11 @@
 //! Clocks and sleeps.
 
 mod countdown;
+mod pace;
 pub(super) mod timers;
 
 pub(super) use countdown::Countdown;
+pub(super) use pace::ReadingPace;
 
 use super::CallStop::{Errno, Refused, Wait};
 use super::arguments::{Address, CallArgument, Dependent, Vocabulary, choices, flags};
@@ -58,9 +60,13 @@ flags! {
     struct DeadlineFlags { modelled: [TIMER_ABSTIME] }
 }
 
-calls! { |kernel, _|
-    /// Computation takes no simulated time. The clocks of processor time advance by 10 µs with each reading.
+calls! { |kernel, thread|
+    /// Computation takes no simulated time. The clocks of processor time advance by 10 µs with each reading, and while a
+    /// thread polls or spins. The threads of a process share one.
     SYS_clock_gettime(clock: AnyClock, to: Address) => {
+        if let Some(nanos) = kernel.caller.process.threads.get(thread).image.pace.pause() {
+            kernel.caller.take_time(nanos)?;
+        }
         let reading = if is_in_page(clock) { kernel.caller.clock().read(clock) } else { kernel.caller.processor_time() };
         kernel.caller.put_duration(to, reading, NANO)
     };
@@ -79,6 +85,10 @@ calls! { |kernel, _|
     SYS_nanosleep(time: Address) => kernel.caller.sleep(CLOCK_MONOTONIC, DeadlineFlags::default(), time);
     /// A wait for processor time is refused.
     SYS_clock_nanosleep(clock: AnyClock, flags: DeadlineFlags, time: Address) => kernel.caller.sleep(clock, flags, time);
+}
+
+fn is_processor_clock(clock: i32) -> bool {
+    matches!(clock, CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID)
 }
 
 /// Checks that sleeps and timers can use a clock.
@@ -118,6 +128,11 @@ impl Caller {
     /// Writes nanoseconds as a `timespec` or a `timeval`.
     pub(super) fn put_duration(&mut self, address: usize, nanos: u64, unit: u64) -> CallResult {
         self.put_value(address, [nanos / SECOND, nanos % SECOND / unit]).map(|()| 0)
+    }
+
+    /// Counts the time for which a thread that never waits is held. On Linux it would be running.
+    pub(super) fn use_processor(&mut self, nanos: u64) {
+        self.process.attributes.processor_time += nanos;
     }
 
     /// Reads the program's processor time, in nanoseconds.

@@ -1,6 +1,6 @@
 //! Timers: those that are read through a descriptor, and those that send a signal.
 
-use super::{AnyClock, Countdown, DeadlineFlags, MICRO, NANO, SECOND, check_waitable};
+use super::{AnyClock, Countdown, DeadlineFlags, MICRO, NANO, SECOND, check_waitable, is_processor_clock};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
@@ -38,9 +38,10 @@ calls! { |kernel, _|
         kernel.caller.put_countdown(to, NANO, countdown)
     };
     SYS_alarm(seconds: Unsigned) => Ok(kernel.caller.set_alarm(seconds.into()) as i64);
-    /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
+    /// A timer of processor time follows the clock that `clock_gettime` describes.
     SYS_setitimer(which: IntervalTimer, new: Address, old: Address) => {
-        let new = if new == 0 { Countdown::default() } else { kernel.caller.get_countdown(new, MICRO, CLOCK_MONOTONIC, false)? };
+        let clock = if which == IntervalTimer::ITIMER_REAL { CLOCK_MONOTONIC } else { CLOCK_PROCESS_CPUTIME_ID };
+        let new = if new == 0 { Countdown::default() } else { kernel.caller.get_countdown(new, MICRO, clock, false)? };
         let former = kernel.caller.process.timers.interval(which).replace(new);
         if old == 0 { Ok(0) } else { kernel.caller.put_countdown(old, MICRO, former) }
     };
@@ -48,7 +49,7 @@ calls! { |kernel, _|
         let countdown = kernel.caller.process.timers.interval(which).countdown;
         kernel.caller.put_countdown(to, MICRO, countdown)
     };
-    /// A timer of processor time, such as that of a watchdog, sends no signal, because computation takes no time.
+    /// A timer of processor time follows the clock that `clock_gettime` describes.
     SYS_timer_create(clock: AnyClock, event: Address, to: Address) with [TimerNotice] => kernel.caller.create_timer(clock, event, to);
     SYS_timer_settime(id: Signed, flags: DeadlineFlags, new: Address, old: Address) => {
         let clock = kernel.caller.process.timers.get(id)?.countdown.clock;
@@ -104,11 +105,12 @@ impl SignalTimers {
     }
 
     fn interval(&mut self, which: IntervalTimer) -> &mut SignalTimer {
-        let signal = (which == IntervalTimer::ITIMER_REAL).then(|| SentSignal {
-            number: SIGALRM,
-            code: SI_KERNEL,
-            ..SentSignal::default()
-        });
+        let number = match which {
+            IntervalTimer::ITIMER_REAL => SIGALRM,
+            IntervalTimer::ITIMER_VIRTUAL => SIGVTALRM,
+            IntervalTimer::ITIMER_PROF => SIGPROF,
+        };
+        let signal = Some(SentSignal { number, code: SI_KERNEL, ..SentSignal::default() });
         self.by_id.entry(ALARM - which as i32).or_insert(SignalTimer { signal, ..SignalTimer::default() })
     }
 
@@ -173,8 +175,7 @@ impl Caller {
     }
 
     fn create_timer(&mut self, clock: i32, event: usize, to: usize) -> CallResult {
-        let counts_computation = matches!(clock, CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID);
-        if !counts_computation {
+        if !is_processor_clock(clock) {
             check_waitable(clock)?;
         }
         let id = self.process.timers.next_id;
@@ -203,7 +204,6 @@ impl Caller {
                 Some(SentSignal { thread_id: Some(thread_id), ..signal })
             }
         };
-        let signal = signal.filter(|_| !counts_computation);
         self.put_value(to, id)?;
         let countdown = Countdown { clock, ..Countdown::default() };
         self.process.timers.by_id.insert(id, SignalTimer { countdown, signal, overruns: 0 });
@@ -221,15 +221,23 @@ impl Kernel {
 
     fn signal_expired_timers(&mut self) -> CallResult<()> {
         let now = self.caller.now();
-        while let Some((id, timer)) =
-            self.caller.process.timers.by_id.iter_mut().find(|(_, timer)| timer.countdown.has_expired(now))
+        let used = self.caller.process.attributes.processor_time;
+        let reading =
+            |timer: &SignalTimer| if is_processor_clock(timer.countdown.clock) { used } else { now };
+        while let Some((id, timer)) = self
+            .caller
+            .process
+            .timers
+            .by_id
+            .iter_mut()
+            .find(|(_, timer)| timer.countdown.has_expired(reading(timer)))
         {
-            let count = i32::try_from(timer.countdown.consume(now)).unwrap_or(i32::MAX);
+            let count = i32::try_from(timer.countdown.consume(reading(timer))).unwrap_or(i32::MAX);
             if let Some(pending) = self.caller.process.signals.pending_of_timer(*id) {
                 timer.overruns = timer.overruns.saturating_add(count);
                 pending.origin[1] = timer.overruns;
             } else if let Some(mut signal) = timer.signal {
-                timer.overruns = if *id == ALARM { 0 } else { count - 1 };
+                timer.overruns = if *id <= ALARM { 0 } else { count - 1 };
                 signal.origin[1] = timer.overruns;
                 self.caller.process.post_signal(signal, &mut self.objects);
                 self.apply_default_actions()?;

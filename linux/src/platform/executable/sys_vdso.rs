@@ -28,13 +28,14 @@ const MONOTONIC_CLOCKS: u32 =
     1 << CLOCK_MONOTONIC | 1 << CLOCK_MONOTONIC_RAW | 1 << CLOCK_MONOTONIC_COARSE | 1 << CLOCK_BOOTTIME;
 
 /// The functions of [`NAMES`]. Like `ClockPage::read`, a reading advances the clock by a nanosecond. Once the budget of
-/// the turn is used up it becomes a call, at which the thread can be preempted.
+/// the turn or of the thread is used up it becomes a call, at which the thread can be preempted.
 #[unsafe(naked)]
 unsafe extern "C" fn functions() {
     std::arch::naked_asm!(
         "2: cmp edi, 32; jae 4f",
         "mov eax, {wall} | {steady}; bt eax, edi; jnc 4f",
         "mov rcx, {clock}",
+        "dec dword ptr [rcx + {free}]; js 4f",
         "dec dword ptr [rcx + {budget}]; js 4f",
         "inc qword ptr [rcx + {monotonic}]; mov rax, [rcx + {monotonic}]",
         "mov edx, {wall}; bt edx, edi; jnc 3f",
@@ -60,6 +61,7 @@ unsafe extern "C" fn functions() {
         wall = const WALL_CLOCKS,
         steady = const MONOTONIC_CLOCKS,
         clock = const CLOCK,
+        free = const offset_of!(ClockPage, free_readings),
         budget = const offset_of!(ClockPage, budget),
         monotonic = const offset_of!(ClockPage, monotonic),
         offset = const offset_of!(ClockPage, wall_offset),
