@@ -17,6 +17,8 @@ pub(super) struct Caller {
     pub(super) turn_began: u64,
     /// Whether a fault may still set the wall clock.
     pub(super) may_clock_step: bool,
+    /// The latest deadline of any call that has waited for the wall clock.
+    pub(super) last_wall_deadline: u64,
     /// The bytes that the call transfers.
     pub(super) scratch: Vec<u8>,
     /// The bytes on their way from one object to another, as in `splice`.
@@ -33,6 +35,7 @@ impl Caller {
             turn: 0,
             turn_began: 0,
             may_clock_step: false,
+            last_wall_deadline: 0,
             scratch: Vec::new(),
             staged: Vec::new(),
             polled: Vec::new(),

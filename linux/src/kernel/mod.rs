@@ -256,6 +256,7 @@ impl Kernel {
             self.descriptors_deadline(),
             self.network.deadline(),
             self.supervisor.deadline(),
+            self.caller.step_check(),
             std::mem::take(&mut self.turn.is_cut_short).then(|| self.caller.now() + 1),
         ];
         if let Some(due) = deadlines.into_iter().fold(None, earlier)

@@ -145,8 +145,18 @@ impl Caller {
     pub(super) fn wait_until(&mut self, awaited: Awaited, clock: i32, due: u64) -> CallResult<()> {
         let left = self.until(clock, due);
         let deadline = self.now().saturating_add(left);
-        self.call.deadline = Some(self.next_check(deadline, is_wall(clock)));
+        self.call.deadline = Some(deadline);
+        if is_wall(clock) {
+            self.last_wall_deadline = self.last_wall_deadline.max(deadline);
+        }
         if left == 0 { Ok(()) } else { Err(Wait(awaited)) }
+    }
+
+    /// Returns when the node has to look for a step of the wall clock, which wakes the calls that wait for it.
+    #[inline]
+    pub(super) fn step_check(&self) -> Option<u64> {
+        let due = self.turn_began + STEP_CHECK;
+        (self.may_clock_step && due < self.last_wall_deadline).then_some(due)
     }
 
     /// Returns when the kernel needs a turn for a deadline on the monotonic clock.
