@@ -293,6 +293,9 @@ impl ObjectTable {
         self.wakeups.wake_all(&mut object.waiters);
         let mut index = 0;
         while let Some(&epoll) = self.peek(id).and_then(|object| object.watched_by.get(index)) {
+            if let Ok(OpenObject { kind: ObjectKind::Epoll(instance), .. }) = self.get(epoll) {
+                instance.add_candidate(id);
+            }
             self.notify_object(epoll);
             index += 1;
         }

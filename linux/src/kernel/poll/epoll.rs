@@ -7,6 +7,7 @@ use crate::kernel::calls::calls;
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
+use std::ops::Range;
 
 const EVENT: usize = size_of::<epoll_event>();
 /// Maximum number of instances in a chain in which each watches the next.
@@ -52,7 +53,9 @@ struct EpollWatch {
     fd: i32,
     object: ObjectId,
     interest: EpollInterest,
-    data: [u8; 8],
+    data: u64,
+    /// How many watches were added before it.
+    ordinal: u64,
     /// The version of the object's state at the last report.
     reported: Option<u64>,
     /// The sequence number with which it entered what Linux calls the ready list, while it is there.
@@ -61,12 +64,32 @@ struct EpollWatch {
 
 #[derive(Default)]
 pub(in crate::kernel) struct EpollObject {
+    /// The watches, ordered by their objects.
     watches: Vec<EpollWatch>,
+    /// The objects that may be ready, in order. A wait examines no others.
+    candidates: Vec<ObjectId>,
+    /// The number of watches that were ever added.
+    added: u64,
     /// The indexes and states of the ready watches during a wait. It is kept for its allocation.
     ready: Vec<(usize, PolledState)>,
 }
 
+/// Returns the indexes of the watches of an object.
+#[inline]
+fn watches_of(watches: &[EpollWatch], object: ObjectId) -> Range<usize> {
+    let first = watches.partition_point(|watch| watch.object < object);
+    first..first + watches[first..].iter().take_while(|watch| watch.object == object).count()
+}
+
 impl EpollObject {
+    /// Notes that a watched object has changed.
+    #[inline]
+    pub(in crate::kernel) fn add_candidate(&mut self, object: ObjectId) {
+        if let Err(index) = self.candidates.binary_search(&object) {
+            self.candidates.insert(index, object);
+        }
+    }
+
     /// Returns the object of each watch.
     pub(in crate::kernel) fn objects(&self) -> impl Iterator<Item = ObjectId> {
         self.watches.iter().map(|watch| watch.object)
@@ -158,24 +181,34 @@ impl Kernel {
         use EpollOperation::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD};
         let (interest, data) = match operation {
             EPOLL_CTL_DEL => Default::default(),
-            _ => (EpollInterest::decode(self.caller.get_u32(event)? as usize)?, self.caller.get(event + 4)?),
+            _ => {
+                let event: epoll_event = self.caller.get(event)?;
+                (EpollInterest::decode(event.events as usize)?, event.u64)
+            }
         };
         let (epoll, object, now) =
             (self.caller.object_id(epoll)?, self.caller.object_id(fd)?, self.caller.now());
-        let mut new = EpollWatch { fd, object, interest, data, reported: None, queued: None };
+        let mut new = EpollWatch { fd, object, interest, data, ordinal: 0, reported: None, queued: None };
         self.check_watch(epoll, &new, operation == EPOLL_CTL_ADD)?;
         let is_ready = operation != EPOLL_CTL_DEL && self.pending_report(&new, now).is_some();
         new.queued = is_ready.then(|| self.objects.next_sequence());
-        let watches = &mut self.epoll(epoll)?.watches;
-        match (operation, watches.iter().position(|watch| (watch.fd, watch.object) == (fd, object))) {
-            (EPOLL_CTL_ADD, None) => watches.push(new),
+        let instance = self.epoll(epoll)?;
+        instance.add_candidate(object);
+        let watches = &mut instance.watches;
+        let of_object = watches_of(watches, object);
+        match (operation, of_object.clone().find(|index| watches[*index].fd == fd)) {
+            (EPOLL_CTL_ADD, None) => {
+                watches.insert(of_object.end, EpollWatch { ordinal: instance.added, ..new });
+                instance.added += 1;
+            }
             (EPOLL_CTL_ADD, Some(_)) => return Err(Errno(EEXIST)),
             (_, None) => return Err(Errno(ENOENT)),
             (EPOLL_CTL_MOD, Some(index)) if watches[index].interest.has(EPOLLEXCLUSIVE) => {
                 return Err(Errno(EINVAL));
             }
             (EPOLL_CTL_MOD, Some(index)) => {
-                watches[index] = EpollWatch { queued: watches[index].queued.or(new.queued), ..new }
+                let EpollWatch { ordinal, queued, .. } = watches[index];
+                watches[index] = EpollWatch { ordinal, queued: queued.or(new.queued), ..new }
             }
             (EPOLL_CTL_DEL, Some(index)) => _ = watches.remove(index),
         }
@@ -193,9 +226,13 @@ impl Kernel {
         if !(1..=i32::MAX / EVENT as i32).contains(&room) {
             return Err(Errno(EINVAL));
         }
-        let mut epoll = std::mem::take(self.epoll(id)?);
-        let result = self.report_events(&mut epoll, to, room as usize);
-        *self.epoll(id)? = epoll;
+        let mut result = Ok(0);
+        if !self.epoll(id)?.candidates.is_empty() || self.cluster.supervision.checks_wakeups {
+            let mut epoll = std::mem::take(self.epoll(id)?);
+            self.collect_ready(&mut epoll);
+            result = self.report_events(&mut epoll, to, room as usize);
+            *self.epoll(id)? = epoll;
+        }
         if let Ok(0) = result {
             self.objects.hold(&mut self.caller, Some(fd), id);
             self.caller.wait_at_most(Awaited::Object(id), timeout)?;
@@ -203,40 +240,59 @@ impl Kernel {
         result
     }
 
+    /// Lists the watches that are ready, and drops the candidates that will announce their next change.
+    #[inline]
+    fn collect_ready(&self, EpollObject { watches, candidates, ready, .. }: &mut EpollObject) {
+        let now = self.caller.now();
+        ready.clear();
+        candidates.retain(|id| {
+            let indexes = watches_of(watches, *id);
+            let Some(object) = self.objects.peek(*id).filter(|_| !indexes.is_empty()) else {
+                // The candidates are in order, so this moves no watch that is listed already.
+                watches.drain(indexes);
+                return false;
+            };
+            let listed = ready.len();
+            for index in indexes {
+                let watch = &mut watches[index];
+                if let Some(state) = self.pending_report(watch, now) {
+                    watch.queued.get_or_insert(state.woken);
+                    ready.push((index, state));
+                } else {
+                    watch.queued = None;
+                }
+            }
+            // Other kinds depend on time, on the caller or on another object.
+            let announces =
+                matches!(object.kind, ObjectKind::Socket(_) | ObjectKind::Pipe(_) | ObjectKind::Counter(_));
+            ready.len() > listed || !announces
+        });
+        if self.cluster.supervision.checks_wakeups {
+            let all = watches.iter().filter(|watch| self.pending_report(watch, now).is_some());
+            assert_eq!(all.count(), ready.len(), "a wake-up was lost: an object in `epoll` is ready");
+        }
+    }
+
     /// Reports the watches that have been ready longest.
     #[inline]
     fn report_events(
         &mut self,
-        EpollObject { watches, ready }: &mut EpollObject,
+        EpollObject { watches, ready, .. }: &mut EpollObject,
         to: usize,
         room: usize,
     ) -> CallResult {
-        let (now, mut has_closed) = (self.caller.now(), false);
-        ready.clear();
-        for (index, watch) in watches.iter_mut().enumerate() {
-            if let Some(state) = self.pending_report(watch, now) {
-                watch.queued.get_or_insert(state.woken);
-                ready.push((index, state));
-            } else {
-                watch.queued = None;
-                has_closed |= self.objects.peek(watch.object).is_none();
-            }
-        }
         if ready.len() > 1 {
-            ready.sort_by_key(|(index, _)| watches[*index].queued);
+            ready.sort_by_key(|(index, _)| (watches[*index].queued, watches[*index].ordinal));
             ready.truncate(room);
         }
         for (place, (index, state)) in ready.iter().enumerate() {
-            let (watch, event) = (&mut watches[*index], self.caller.writable(to + place * EVENT, EVENT)?);
-            event[..4].copy_from_slice(&state.events.to_ne_bytes());
-            event[4..].copy_from_slice(&watch.data);
+            let watch = &mut watches[*index];
+            self.caller
+                .put_value(to + place * EVENT, epoll_event { events: state.events, u64: watch.data })?;
             watch.reported = Some(state.version);
             // A level-triggered watch goes to the end of the list, so that all get their turn.
             watch.queued =
                 (!watch.interest.has(EPOLLET | EPOLLONESHOT)).then(|| self.objects.next_sequence());
-        }
-        if has_closed {
-            watches.retain(|watch| self.objects.peek(watch.object).is_some());
         }
         Ok(ready.len() as i64)
     }

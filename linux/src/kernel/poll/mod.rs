@@ -1,6 +1,6 @@
 //! The readiness of objects, and the calls that wait for it.
 //!
-//! Nothing is queued. A wait examines all watched objects, and an edge-triggered watch compares the object's wake-ups
+//! No event is stored. A wait examines the objects themselves, and an edge-triggered watch compares the object's wake-ups
 //! with those at its last report.
 
 pub(super) mod epoll;

@@ -54,7 +54,7 @@ impl Kernel {
     fn put_remainder(&mut self, time: usize, unit: u64) -> CallResult<()> {
         let Some(deadline) = self.caller.call.deadline else { return Ok(()) };
         let left = deadline.saturating_sub(self.caller.now());
-        self.caller.put(time, [left / SECOND, left % SECOND / unit].map(u64::to_ne_bytes).as_flattened())
+        self.caller.put_duration(time, left, unit).map(drop)
     }
 
     fn events_of(&mut self, fd: i32, interest: u32) -> Option<u32> {
@@ -70,9 +70,9 @@ impl Kernel {
         self.caller.polled.clear();
         let mut ready = 0;
         for entry in (0..count as usize).map(|index| array + index * size_of::<pollfd>()) {
-            let fd = self.caller.get_u32(entry)? as i32;
-            let interest = u16::from_ne_bytes(self.caller.get(entry + offset_of!(pollfd, events))?);
-            let events = self.events_of(fd, interest.into()).unwrap_or(when(fd >= 0, POLLNVAL as u32));
+            let pollfd { fd, events: interest, .. } = self.caller.get(entry)?;
+            let events =
+                self.events_of(fd, (interest as u16).into()).unwrap_or(when(fd >= 0, POLLNVAL as u32));
             self.caller.put(entry + offset_of!(pollfd, revents), &(events as u16).to_ne_bytes())?;
             ready += i64::from(events != 0);
         }
