@@ -231,6 +231,30 @@ fn sim_does_not_depend_on_paxos() {
 }
 
 #[test]
+fn each_layer_of_linux_uses_only_those_below_it() {
+    let above_the_kernel =
+        ["crate::cluster", "crate::Cluster", "crate::job", "seedfast_campaign", "seedfast_harness"];
+    let found = lines(rust(), |name, code| {
+        let is_platform = name.starts_with("linux/src/platform/");
+        let is_inner = is_platform || name.starts_with("linux/src/kernel/");
+        (is_inner && above_the_kernel.iter().any(|path| code.contains(path)))
+            || (is_platform && code.contains("crate::kernel"))
+    });
+    none(found, "pass this in from the layer above");
+}
+
+#[test]
+fn subsystems_of_linux_do_not_reach_the_whole_kernel() {
+    let subsystems = ["files", "netlink", "network", "sockets", "unix"];
+    let found = lines(rust(), |name, code| {
+        subsystems.iter().any(|folder| name.starts_with(&format!("linux/src/kernel/{folder}/")))
+            && !name.ends_with("/call.rs")
+            && words(code).any(|word| word == "Kernel")
+    });
+    none(found, "only `call.rs` may name the kernel; borrow there what the subsystem needs");
+}
+
+#[test]
 fn no_file_contains_an_absolute_path_of_one_machine() {
     let places =
         [concat!("/ho", "me/"), concat!("/ro", "ot/"), concat!("/wo", "rk/"), concat!("/Us", "ers/")];

@@ -41,6 +41,7 @@ mod sys_threads;
 mod sys_time;
 mod sys_udp;
 mod sys_unix;
+mod sys_waits;
 mod sys_watches;
 
 fn main() -> std::process::ExitCode {
@@ -79,5 +80,6 @@ fn main() -> std::process::ExitCode {
         // Threads.
         sys_futexes::CASES,
         sys_threads::CASES,
+        sys_waits::CASES,
     ])
 }

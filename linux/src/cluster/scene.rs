@@ -15,9 +15,9 @@ use std::rc::Rc;
 const _: () = assert!(VIOLATION.0 == seedfast_campaign::VIOLATION.0);
 
 /// One incarnation of a node.
-struct NodeProcess(Rc<RefCell<Kernel>>);
+struct KernelIncarnation(Rc<RefCell<Kernel>>);
 
-impl Process for NodeProcess {
+impl Process for KernelIncarnation {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.0.borrow_mut().turn(now, input, out);
     }
@@ -116,7 +116,7 @@ impl ProgramScene {
 
 impl Scene for ProgramScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        Box::new(NodeProcess(self.kernel(node).clone()))
+        Box::new(KernelIncarnation(self.kernel(node).clone()))
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {

@@ -144,11 +144,9 @@ pub(crate) struct Kernel {
     network: network::NetworkStack,
     files: files::NodeFiles,
     turn: KernelTurn,
-
     random: Random,
     /// The world's outbox, during a turn.
     out: Outbox,
-
     locks: diagnosis::LockWatch,
     /// `None` outside a diagnostic replay.
     diagnosis: Option<Box<diagnosis::NodeDiagnosis>>,
@@ -167,10 +165,8 @@ impl Kernel {
             supervisor: supervisor::Supervisor::default(),
             crash_points: crash_points::CrashPoints::default(),
             turn: KernelTurn::default(),
-
             random: Random::from_seed(0),
             out: Outbox::new(true),
-
             locks: diagnosis::LockWatch::default(),
             diagnosis: None,
         }

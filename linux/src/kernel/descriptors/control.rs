@@ -145,7 +145,7 @@ impl Kernel {
                 ObjectKind::Console(_) => Ok(PIPE_CAPACITY as i64),
                 _ => Ok(self.objects.pipe_of(id)?.borrow().capacity as i64),
             },
-            Command::F_SETPIPE_SZ => self.resize_pipe(id, number as u32),
+            Command::F_SETPIPE_SZ => self.objects.resize_pipe(id, number as u32),
             Command::F_SETOWN => self.set_object_owner(id, number),
             Command::F_GETOWN => Ok(self.object_owner(id).into()),
             Command::F_GETOWN_EX => {

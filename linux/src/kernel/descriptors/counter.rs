@@ -1,11 +1,12 @@
 //! `eventfd`.
 
+use super::ObjectTable;
 use super::{IoBuffers, ObjectId, ObjectKind};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Unsigned, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::poll::{READABLE, WRITABLE, when};
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller};
 use libc::*;
 
 const HIGHEST_COUNT: u64 = u64::MAX - 1;
@@ -15,8 +16,8 @@ flags! {
 }
 
 calls! { |kernel, _|
-    SYS_eventfd(count: Unsigned) => kernel.open_counter(count, CounterFlags::default());
-    SYS_eventfd2(count: Unsigned, flags: CounterFlags) => kernel.open_counter(count, flags);
+    SYS_eventfd(count: Unsigned) => kernel.objects.open_counter(&mut kernel.caller, count, CounterFlags::default());
+    SYS_eventfd2(count: Unsigned, flags: CounterFlags) => kernel.objects.open_counter(&mut kernel.caller, count, flags);
 }
 
 /// An `eventfd`.
@@ -44,19 +45,24 @@ impl EventCounter {
     }
 }
 
-impl Kernel {
-    fn open_counter(&mut self, count: u32, flags: CounterFlags) -> CallResult {
+impl ObjectTable {
+    fn open_counter(&mut self, caller: &mut Caller, count: u32, flags: CounterFlags) -> CallResult {
         let counter = EventCounter { count: count.into(), is_semaphore: flags.has(EFD_SEMAPHORE) };
-        self.objects.open(&mut self.caller, ObjectKind::Counter(counter), flags.bits())
+        self.open(caller, ObjectKind::Counter(counter), flags.bits())
     }
 
     /// Adds the value in each buffer that the call has not transferred yet.
-    pub(super) fn write_counter(&mut self, id: ObjectId, buffers: IoBuffers) -> CallResult {
+    pub(super) fn write_counter(
+        &mut self,
+        caller: &mut Caller,
+        id: ObjectId,
+        buffers: IoBuffers,
+    ) -> CallResult {
         let mut written = 0;
-        for index in self.caller.call.transferred / size_of::<u64>()..buffers.count() {
-            let result = match self.caller.buffer(buffers, index)? {
+        for index in caller.call.transferred / size_of::<u64>()..buffers.count() {
+            let result = match caller.buffer(buffers, index)? {
                 (address, 8) => {
-                    self.caller.get_word(address).and_then(|added| self.add_to_counter(id, added as u64))
+                    caller.get_word(address).and_then(|added| self.add_to_counter(id, added as u64))
                 }
                 _ => Err(Errno(EINVAL)),
             };
@@ -70,12 +76,12 @@ impl Kernel {
     }
 
     pub(in crate::kernel) fn add_to_counter(&mut self, id: ObjectId, added: u64) -> CallResult<()> {
-        let ObjectKind::Counter(counter) = &mut self.objects.get(id)?.kind else { return Err(Errno(EINVAL)) };
+        let ObjectKind::Counter(counter) = &mut self.get(id)?.kind else { return Err(Errno(EINVAL)) };
         if counter.count > HIGHEST_COUNT.checked_sub(added).ok_or(Errno(EINVAL))? {
             return Err(Errno(EAGAIN));
         }
         counter.count += added;
-        self.objects.wake(id, READABLE);
+        self.wake(id, READABLE);
         Ok(())
     }
 }

@@ -4,12 +4,14 @@ mod buffers;
 pub(super) mod control;
 pub(super) mod counter;
 mod describe;
+mod lifetime;
 pub(super) mod pipes;
 pub(super) mod splice;
 pub(super) mod transfer;
 
 pub(super) use buffers::IoBuffers;
 
+use super::CallResult;
 use super::CallStop::Errno;
 use super::console::ConsoleKind;
 use super::files::OpenInode;
@@ -18,7 +20,6 @@ use super::poll::{EpollObject, READABLE, WRITABLE};
 use super::ring::RingObject;
 use super::unix::{UnixDirectory, UnixSocket};
 use super::waits::{QueuedThread, WaitQueue, Wakeups};
-use super::{CallResult, Kernel};
 use crate::kernel::{Awaited, Caller};
 use libc::*;
 use std::collections::BTreeMap;
@@ -132,7 +133,7 @@ pub(super) struct ProcessDescriptors {
     first_free: usize,
     /// The rings that threads have registered, by thread and index.
     pub(super) registered_rings: BTreeMap<(usize, u32), ObjectId>,
-    /// The objects that the waiting calls of an executable [hold](Kernel::hold). Those of a function end with its node.
+    /// The objects that the waiting calls of an executable [hold](ObjectTable::hold). Those of a function end with its node.
     held: Vec<ObjectId>,
 }
 
@@ -365,126 +366,5 @@ impl Caller {
         let first = self.free_descriptor(0)?;
         let pair = [first, self.free_descriptor(first + 1)?];
         self.put(to, pair.map(|fd| (fd as i32).to_ne_bytes()).as_flattened())
-    }
-}
-
-impl Kernel {
-    pub(super) fn open_console(&mut self) {
-        for (kind, mode) in [
-            (ObjectKind::Null, O_RDONLY),
-            (ObjectKind::Console(ConsoleKind::Output), O_WRONLY),
-            (ObjectKind::Console(ConsoleKind::Errors), O_WRONLY),
-        ] {
-            self.objects.open(&mut self.caller, kind, mode).expect("a new program has free descriptors");
-        }
-    }
-
-    pub(super) fn close_descriptor(&mut self, fd: i32) -> CallResult {
-        let id = self.caller.path_object_id(fd)?;
-        let table = &mut self.caller.process.descriptors;
-        table.descriptors[fd as usize] = None;
-        table.first_free = table.first_free.min(fd as usize);
-        self.with_files(|call| call.drop_process_locks(id));
-        // A `poll` of another thread reports the descriptor as invalid.
-        self.objects.notify(Awaited::Object(id));
-        self.release(id);
-        Ok(0)
-    }
-
-    /// Removes a reference to an object, and the object with the last one.
-    pub(super) fn release(&mut self, id: ObjectId) {
-        let Ok(object) = self.objects.get(id) else { return };
-        object.references -= 1;
-        if object.references == 0 {
-            self.destroy(id);
-        }
-    }
-
-    /// Releases the object of a call that has ended or was interrupted.
-    #[inline]
-    pub(super) fn release_held(&mut self) {
-        if let Some((_, id)) = self.caller.call.held.take() {
-            if self.runs_image()
-                && let Some(index) = self.caller.process.descriptors.held.iter().position(|held| *held == id)
-            {
-                self.caller.process.descriptors.held.swap_remove(index);
-            }
-            self.release(id);
-        }
-    }
-
-    /// [Holds](Self::hold) the object on which a call waits for a peer.
-    #[inline]
-    #[expect(non_upper_case_globals, reason = "libc names the system calls so")]
-    pub(super) fn hold_for(&mut self, call: &super::SystemCall) {
-        let fd = call.arguments[0] as i32;
-        if let SYS_read | SYS_readv | SYS_preadv2 | SYS_write | SYS_writev | SYS_pwritev2 | SYS_accept
-        | SYS_accept4 | SYS_connect | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_recvfrom
-        | SYS_recvmsg | SYS_recvmmsg = call.number
-            && self.caller.call.ticket.is_none()
-            && self.caller.call.paused.is_none()
-            && let Ok(id) = self.caller.object_id(fd)
-        {
-            self.objects.hold(&mut self.caller, Some(fd), id);
-        }
-    }
-
-    fn destroy(&mut self, id: ObjectId) {
-        self.objects.notify(Awaited::Object(id));
-        let Some(object) = self.objects.objects[id].take() else { return };
-        self.objects.active.retain(|active| *active != id);
-        self.with_files(|call| call.release_object(id, object.flags));
-        match object.kind {
-            ObjectKind::Socket(socket) => self.sockets().close_socket(&socket),
-            ObjectKind::Unix(socket) => self.close_unix(id, *socket),
-            ObjectKind::Watcher(_) => self.files.close_watcher(id),
-            ObjectKind::Epoll(epoll) => {
-                epoll.objects().for_each(|watched| self.objects.set_watched(watched, id, false))
-            }
-            ObjectKind::Pipe(end) => self.close_pipe(id, &end),
-            ObjectKind::Terminal(end) => self.terminals().close(id, end),
-            ObjectKind::Ring(ring) => ring.objects().for_each(|held| self.release(held)),
-            _ => {}
-        }
-    }
-
-    /// Returns the descriptors with which a child begins.
-    pub(super) fn fork_descriptors(&mut self) -> ProcessDescriptors {
-        let descriptors = self.caller.process.descriptors.descriptors.clone();
-        descriptors.iter().flatten().for_each(|entry| self.objects.retain(entry.object));
-        ProcessDescriptors { descriptors, ..ProcessDescriptors::default() }
-    }
-
-    /// Releases what the current process has open when it ends, or when it executes another program.
-    pub(super) fn close_descriptors(&mut self, is_for_exec: bool) {
-        let own = &mut self.caller.process.descriptors;
-        let (held, rings) = (std::mem::take(&mut own.held), std::mem::take(&mut own.registered_rings));
-        held.into_iter().chain(rings.into_values()).for_each(|id| self.release(id));
-        for fd in 0..self.caller.process.descriptors.descriptors.len() as i32 {
-            if self
-                .caller
-                .process
-                .descriptors
-                .entry(fd)
-                .is_ok_and(|entry| entry.closes_on_exec || !is_for_exec)
-            {
-                self.close_descriptor(fd).expect("it is open");
-            }
-        }
-    }
-
-    pub(super) fn close_all(&mut self) {
-        (0..self.objects.objects.len()).for_each(|id| self.destroy(id));
-    }
-
-    /// Returns when the next timer, or the next operation of a ring, is due.
-    pub(super) fn descriptors_deadline(&self) -> Option<u64> {
-        let table = &self.objects;
-        let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
-            ObjectKind::Timer(countdown) => countdown.deadline(&self.caller),
-            ObjectKind::Ring(ring) => ring.next_attempt(),
-            _ => None,
-        });
-        deadlines.min()
     }
 }

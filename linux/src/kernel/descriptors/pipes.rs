@@ -9,7 +9,7 @@ use crate::kernel::arguments::{Address, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
 use crate::kernel::poll::{FAILED, HUNG_UP, READABLE, WRITABLE, when};
-use crate::kernel::{Awaited, CallResult, Caller, Kernel};
+use crate::kernel::{Awaited, CallResult, Caller};
 use libc::*;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -26,8 +26,8 @@ flags! {
 }
 
 calls! { |kernel, _|
-    SYS_pipe(to: Address) => kernel.open_pipe(to, PipeFlags::default());
-    SYS_pipe2(to: Address, flags: PipeFlags) => kernel.open_pipe(to, flags);
+    SYS_pipe(to: Address) => kernel.objects.open_pipe(&mut kernel.caller, to, PipeFlags::default());
+    SYS_pipe2(to: Address, flags: PipeFlags) => kernel.objects.open_pipe(&mut kernel.caller, to, flags);
 }
 
 struct PipePage {
@@ -179,15 +179,13 @@ impl ObjectTable {
         }
         self.add_descriptor(caller, id, 0, flags & O_CLOEXEC != 0)
     }
-}
 
-impl Kernel {
-    fn open_pipe(&mut self, to: usize, flags: PipeFlags) -> CallResult {
-        self.caller.put_free_pair(to)?;
-        let pipe = self.objects.new_pipe(None);
+    fn open_pipe(&mut self, caller: &mut Caller, to: usize, flags: PipeFlags) -> CallResult {
+        caller.put_free_pair(to)?;
+        let pipe = self.new_pipe(None);
         for status in [O_RDONLY | flags.bits() & !O_DIRECT, O_WRONLY | flags.bits()] {
-            let id = self.objects.create_end(&self.caller, &pipe, status);
-            self.objects.add_descriptor(&mut self.caller, id, 0, flags.has(O_CLOEXEC))?;
+            let id = self.create_end(caller, &pipe, status);
+            self.add_descriptor(caller, id, 0, flags.has(O_CLOEXEC))?;
         }
         Ok(0)
     }
@@ -197,33 +195,43 @@ impl Kernel {
         readers.ends.retain(|end| *end != id);
         writers.ends.retain(|end| *end != id);
         if readers.ends.is_empty() || writers.ends.is_empty() {
-            readers.ends.iter().chain(&writers.ends).for_each(|end| self.objects.edge(*end));
+            readers.ends.iter().chain(&writers.ends).for_each(|end| self.edge(*end));
         }
     }
 
-    pub(super) fn read_pipe(&mut self, id: ObjectId, buffers: IoBuffers, most: usize) -> CallResult {
-        let pipe = self.objects.pipe_of(id)?;
-        let count = self.peek_pipe(&pipe.borrow(), buffers, most)?;
+    pub(super) fn read_pipe(
+        &mut self,
+        caller: &mut Caller,
+        id: ObjectId,
+        buffers: IoBuffers,
+        most: usize,
+    ) -> CallResult {
+        let pipe = self.pipe_of(id)?;
+        let count = self.peek_pipe(caller, &pipe.borrow(), buffers, most)?;
         self.consume_pipe(&mut pipe.borrow_mut(), count as usize);
         Ok(count)
     }
 
     /// Copies what a read of `most` bytes gets, and leaves it in the pipe.
-    pub(super) fn peek_pipe(&mut self, pipe: &PipeBuffer, buffers: IoBuffers, most: usize) -> CallResult {
+    pub(super) fn peek_pipe(
+        &mut self,
+        caller: &mut Caller,
+        pipe: &PipeBuffer,
+        buffers: IoBuffers,
+        most: usize,
+    ) -> CallResult {
         if most > 0 && pipe.pages.is_empty() && !pipe.writers.ends.is_empty() {
             return Err(Errno(EAGAIN));
         }
-        self.caller.scratch.clear();
+        caller.scratch.clear();
         for page in &pipe.pages {
             let unread = &page.bytes[page.read..];
-            self.caller
-                .scratch
-                .extend_from_slice(&unread[..unread.len().min(most - self.caller.scratch.len())]);
-            if page.is_packet || self.caller.scratch.len() == most {
+            caller.scratch.extend_from_slice(&unread[..unread.len().min(most - caller.scratch.len())]);
+            if page.is_packet || caller.scratch.len() == most {
                 break;
             }
         }
-        self.caller.scatter(buffers)
+        caller.scatter(buffers)
     }
 
     pub(super) fn consume_pipe(&mut self, pipe: &mut PipeBuffer, mut count: usize) {
@@ -237,16 +245,22 @@ impl Kernel {
             }
         }
         if was_full && pipe.room() > 0 {
-            pipe.writers.ends.iter().for_each(|end| self.objects.wake(*end, WRITABLE));
+            pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
         }
     }
 
     /// Writes as many as fit of the `left` bytes that the call has not transferred yet.
-    pub(super) fn write_pipe(&mut self, id: ObjectId, buffers: IoBuffers, left: usize) -> CallResult {
+    pub(super) fn write_pipe(
+        &mut self,
+        caller: &mut Caller,
+        id: ObjectId,
+        buffers: IoBuffers,
+        left: usize,
+    ) -> CallResult {
         if left == 0 {
             return Ok(0);
         }
-        let (pipe, is_packet) = (self.objects.pipe_of(id)?, self.objects.get(id)?.flags & O_DIRECT != 0);
+        let (pipe, is_packet) = (self.pipe_of(id)?, self.get(id)?.flags & O_DIRECT != 0);
         let (mut pipe, odd) = (pipe.borrow_mut(), left % PIPE_BUF);
         let fits =
             pipe.pages.back().is_some_and(|last| !last.is_packet && last.bytes.len() + odd <= PIPE_BUF);
@@ -255,8 +269,8 @@ impl Kernel {
             Err(Errno(EAGAIN)) if merged > 0 => 0,
             room => room?,
         };
-        let count = self.caller.gather(buffers, merged + room)?;
-        let (first, rest) = self.caller.scratch.split_at(merged);
+        let count = caller.gather(buffers, merged + room)?;
+        let (first, rest) = caller.scratch.split_at(merged);
         if let Some(last) = pipe.pages.back_mut() {
             last.bytes.extend_from_slice(first);
         }
@@ -265,12 +279,12 @@ impl Kernel {
             read: 0,
             is_packet,
         }));
-        pipe.readers.ends.iter().for_each(|end| self.objects.wake(*end, READABLE));
+        pipe.readers.ends.iter().for_each(|end| self.wake(*end, READABLE));
         Ok(count as i64)
     }
 
     pub(super) fn resize_pipe(&mut self, id: ObjectId, wanted: u32) -> CallResult {
-        let pipe = self.objects.pipe_of(id)?;
+        let pipe = self.pipe_of(id)?;
         let mut pipe = pipe.borrow_mut();
         let capacity = PIPE_BUF.max(wanted.checked_next_power_of_two().ok_or(Errno(EINVAL))? as usize);
         if capacity > LARGEST_CAPACITY {
@@ -280,7 +294,7 @@ impl Kernel {
             return Err(Errno(EBUSY));
         }
         pipe.capacity = capacity;
-        pipe.writers.ends.iter().for_each(|end| self.objects.wake(*end, WRITABLE));
+        pipe.writers.ends.iter().for_each(|end| self.wake(*end, WRITABLE));
         Ok(capacity as i64)
     }
 }

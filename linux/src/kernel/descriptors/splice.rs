@@ -82,7 +82,7 @@ impl Kernel {
         }
         let (most, source) = (most.min(room?), self.objects.pipe_of(from.id).ok());
         let staged = match &source {
-            Some(pipe) => self.peek_pipe(&pipe.borrow(), Staged(most), most),
+            Some(pipe) => self.objects.peek_pipe(&mut self.caller, &pipe.borrow(), Staged(most), most),
             None => self.read_object(from.id, Staged(most), from_at),
         };
         let count = match staged {
@@ -91,7 +91,7 @@ impl Kernel {
             staged => self.write_once(to.id, Staged(staged? as usize), to_at, TransferFlags::default())?,
         };
         if let Some(pipe) = source.filter(|_| consumes) {
-            self.consume_pipe(&mut pipe.borrow_mut(), count as usize);
+            self.objects.consume_pipe(&mut pipe.borrow_mut(), count as usize);
         }
         for (end, at) in [(from, from_at), (to, to_at)] {
             match (at.map(|at| at + count as u64), end.offset) {

@@ -206,7 +206,7 @@ impl Kernel {
                     call.try_receive(id, buffers, MessageFlags::default(), &mut ReceivedMessage::default())
                 });
             }
-            ObjectKind::Pipe(_) => return self.read_pipe(id, buffers, most),
+            ObjectKind::Pipe(_) => return self.objects.read_pipe(&mut self.caller, id, buffers, most),
             &mut ObjectKind::Terminal(end) => return self.terminals().read_once(end, buffers),
             ObjectKind::Counter(counter) => {
                 self.caller.scratch.extend(counter.take(most)?.to_ne_bytes());
@@ -236,9 +236,12 @@ impl Kernel {
                 self.print(console);
                 Ok(count as i64)
             }
-            ObjectKind::Pipe(_) => self.write_pipe(id, buffers, length - self.caller.call.transferred),
+            ObjectKind::Pipe(_) => {
+                let left = length - self.caller.call.transferred;
+                self.objects.write_pipe(&mut self.caller, id, buffers, left)
+            }
+            ObjectKind::Counter(_) => self.objects.write_counter(&mut self.caller, id, buffers),
             ObjectKind::Terminal(end) => self.terminals().write(end, buffers),
-            ObjectKind::Counter(_) => self.write_counter(id, buffers),
             _ => Err(Errno(EINVAL)),
         }
     }

@@ -346,7 +346,7 @@ impl Kernel {
                 && self.caller.get_u32(layout.queues + COMPLETION_FLAGS)? & IORING_CQ_EVENTFD_DISABLED == 0
             {
                 // A counter that is full is readable already.
-                let _ = self.add_to_counter(counter, 1);
+                let _ = self.objects.add_to_counter(counter, 1);
             }
         }
         Ok(())
