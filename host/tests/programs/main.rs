@@ -6,6 +6,7 @@ mod executables;
 mod explore;
 mod files;
 mod judges;
+mod names;
 mod network;
 mod races;
 mod refusals;

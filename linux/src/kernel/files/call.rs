@@ -86,6 +86,7 @@ impl Kernel {
             },
             node: NodeView {
                 setup: &self.setup,
+                network: &self.network,
                 processes: &mut self.program.processes,
                 terminals: &mut self.program.terminals,
             },

@@ -20,9 +20,12 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The files that make an executable's own libc resolve names from `/etc/hosts`.
+/// The files that make an executable's own libc resolve names from `/etc/hosts`, and then by DNS.
 const RESOLVER_FILES: [(&str, &str); 2] = [
-    ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\nservices: files\nprotocols: files\n"),
+    (
+        "/etc/nsswitch.conf",
+        "passwd: files\ngroup: files\nhosts: files dns\nservices: files\nprotocols: files\n",
+    ),
     ("/etc/host.conf", "multi on\n"),
 ];
 

@@ -1,13 +1,14 @@
-//! Interfaces, addresses, routes and host names.
+//! Interfaces, addresses and routes.
 //!
 //! Programs that were written for one machine bind and dial loopback addresses. So that they run unchanged, a socket on
 //! loopback is reachable from other nodes, and a loopback port that the node itself does not use leads to the one other
 //! node that does. `Cluster::strict_loopback` turns both off.
 
+use super::names::NAME_SERVER;
 use super::{InternetSocket, NetworkStack};
-use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::sockets::{EncodedAddress, OptionValue, SocketCall};
+use crate::kernel::{CallResult, ClusterState};
 use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use seedfast_boundary::{NodeId, PeerSet};
@@ -221,6 +222,13 @@ pub(super) struct IpRoute {
 }
 
 impl NetworkStack {
+    /// Returns the node to which a port of loopback leads, unless none there has bound it.
+    pub(super) fn loopback_host(&self, cluster: &ClusterState, port: (u16, bool)) -> Option<u8> {
+        let nodes = *cluster.ports.borrow().0.get(&port)?;
+        let is_shared = nodes.len() == 1 && !self.has_strict_loopback;
+        nodes.iter().map(|node| node.0).find(|node| is_shared || *node == self.node)
+    }
+
     /// Returns the interface that has an address.
     pub(super) fn interface_of(&self, ip: IpAddr) -> Option<NetworkInterface> {
         let ethernet = (ip == node_address(self.node)).then_some(NetworkInterface::Ethernet);
@@ -249,9 +257,8 @@ impl SocketCall<'_> {
                 }),
             )
         } else if ip.is_loopback() {
-            let nodes =
-                self.cluster.ports.borrow().0.get(&(to.port(), socket.is_udp())).copied().unwrap_or_default();
-            (nodes.iter().next().filter(|_| nodes.len() == 1 && !is_strict).map_or(own, |node| node.0), true)
+            let host = self.network.loopback_host(self.cluster, (to.port(), socket.is_udp()));
+            (host.filter(|_| to != NAME_SERVER).unwrap_or(own), true)
         } else {
             let mut nodes = 0..self.cluster.names.len() as u8;
             (nodes.find(|node| ip == node_address(*node)).ok_or(Errno(ENETUNREACH))?, false)
@@ -269,34 +276,5 @@ impl SocketCall<'_> {
         }
         let chosen = if is_loopback && node == own { localhost_like(ip) } else { node_address(own).into() };
         Ok(IpRoute { node, source: bound.unwrap_or(chosen), interface })
-    }
-
-    /// Writes the name of the host that has an address, and returns its length, which is 0 if there is none.
-    pub(in crate::kernel) fn host_name(&mut self, address: Ipv4Addr, to: usize) -> CallResult {
-        let found = self.cluster.names.iter().zip(0..).find(|(_, node)| node_address(*node) == address);
-        let name = found.map(|(name, _)| name.clone()).unwrap_or_default();
-        self.caller.put(to, name.as_bytes()).map(|()| name.len() as i64)
-    }
-
-    /// Writes the nodes that a host name stands for, and returns their number. `shop-1` is one node, and `shop` all
-    /// nodes of that program, beginning with a drawn one. A domain behind the name is ignored.
-    pub(in crate::kernel) fn resolve(&mut self, name: usize, to: usize) -> CallResult {
-        let name = self.caller.string(name)?;
-        let name = String::from_utf8_lossy(name.split(|byte| *byte == b'.').next().unwrap_or_default());
-        let matches =
-            |host: &str| host == name || host.rsplit_once('-').is_some_and(|(program, _)| program == name);
-        let mut nodes: Vec<u8> = self
-            .cluster
-            .names
-            .iter()
-            .zip(0..)
-            .filter(|(host, _)| matches(host))
-            .map(|(_, node)| node)
-            .collect();
-        if nodes.len() > 1 {
-            let first = self.random.below(nodes.len() as u64) as usize;
-            nodes.rotate_left(first);
-        }
-        self.caller.put(to, &nodes).map(|()| nodes.len() as i64)
     }
 }

@@ -61,6 +61,8 @@ pub(super) enum ConnectionOwner {
     Program,
     /// Its last bytes and its end are still being delivered.
     Kernel,
+    /// The DNS server of the node.
+    NameServer,
 }
 
 /// What the options of a socket make of the timers, in nanoseconds.
@@ -283,6 +285,9 @@ impl SocketCall<'_> {
             | when(!was_writable && connection.is_writable(&socket.options), WRITABLE);
         if from == RemoteEnd::Node(self.network.node) {
             connection.pipe.acknowledge(Instant::from_nanos(now));
+            if connection.owner == ConnectionOwner::NameServer {
+                self.serve_dns_stream(slot);
+            }
             self.flush(slot);
         }
         // Without an event, an acknowledgement may still end a `close` that lingers, or make some room for a `send`.
@@ -307,9 +312,11 @@ impl SocketCall<'_> {
     }
 
     fn open_or_refuse(&mut self, key: ConnectionKey, chunk: &StreamChunk<'_>) {
-        if chunk.has(flag::OPEN)
-            && !self.network.accepted.contains(&key)
-            && let Some((from, to)) = self.network.ends_of(key, chunk.port)
+        let is_new = chunk.has(flag::OPEN) && !self.network.accepted.contains(&key);
+        let ends = self.network.ends_of(key, chunk.port).filter(|_| is_new);
+        if ends.is_some_and(|(_, to)| self.network.is_name_server(to, false)) {
+            self.accept_dns_stream(key, chunk);
+        } else if let Some((from, to)) = ends
             && let Some(listening) = self.network.receiver(false, from, to)
         {
             let listener = &self.network.sockets[listening];

@@ -203,6 +203,8 @@ impl SocketCall<'_> {
             {
                 self.queue_datagram(slot, datagram.clone());
             }
+        } else if self.network.is_name_server(datagram.to, true) {
+            self.serve_dns_datagram(&datagram);
         } else if let Some(slot) = self.network.receiver(true, datagram.from, datagram.to) {
             self.queue_datagram(slot, datagram);
         } else {
@@ -211,7 +213,7 @@ impl SocketCall<'_> {
         }
     }
 
-    fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
+    pub(super) fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
         let (time, socket) = (self.caller.wall_clock(), &mut self.network.sockets[slot]);
         let queues = &mut socket.datagrams;
         let is_full =

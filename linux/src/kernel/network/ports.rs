@@ -55,7 +55,7 @@ impl PortClaim {
 }
 
 impl NetworkStack {
-    fn holders(&self, port: u16, is_udp: bool) -> impl Iterator<Item = SocketSlot> {
+    pub(super) fn holders(&self, port: u16, is_udp: bool) -> impl Iterator<Item = SocketSlot> {
         self.ports.held.range((port, is_udp, 0)..(port, is_udp, usize::MAX)).map(|(_, _, slot)| *slot)
     }
 

@@ -1,6 +1,7 @@
 //! Runs functions of the test as programs. Their threads are coroutines in the process of the job.
 
 pub(crate) mod imports;
+mod stub_resolver;
 pub(crate) mod symbols;
 pub(crate) mod sys_code;
 pub(crate) mod sys_coverage;

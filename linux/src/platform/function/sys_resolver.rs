@@ -91,7 +91,10 @@ fn addresses(
         (_, Some(ip)) => vec![if family == AF_INET { ip.to_canonical() } else { ip }],
         _ if has(libc::AI_NUMERICHOST) => Vec::new(),
         (Some(name), _) if name.eq_ignore_ascii_case("localhost") => vec![Ipv4Addr::LOCALHOST.into()],
-        _ => hosts(),
+        (Some(name), _) => match hosts() {
+            hosts if hosts.is_empty() => super::stub_resolver::look_up(name)?,
+            hosts => hosts,
+        },
     };
     let permitted = found.into_iter().filter_map(|ip| match (ip, family) {
         (IpAddr::V4(ip), AF_INET6) => {

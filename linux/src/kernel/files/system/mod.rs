@@ -25,6 +25,7 @@ use tasks::TaskEntry;
 
 /// What the generated files show of the node, beside its files and the caller.
 pub(super) struct NodeView<'a> {
+    pub(super) network: &'a crate::kernel::network::NetworkStack,
     pub(super) setup: &'a crate::kernel::NodeSetup,
     pub(super) processes: &'a mut ProcessTable,
     pub(super) terminals: &'a mut TerminalTable,
@@ -106,7 +107,7 @@ const TREE: &[(&str, InodeKind)] = &[
             "root:x:0:0:root:/root:/bin/sh\nservice:x:1000:1000::/srv:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n",
         ),
     ),
-    ("/etc/resolv.conf", text("nameserver 127.0.0.1\n")),
+    ("/etc/resolv.conf", of_node(|call| call.node.network.resolver_configuration(call.cluster))),
     ("/etc/timezone", text("Etc/UTC\n")),
     ("/etc/ssl", Directory),
     ("/etc/ssl/cert.pem", link("certs/ca-certificates.crt")),
