@@ -1,10 +1,11 @@
-//! What netlink reports about loopback, which is the same on every machine: `netlink(7)`, `rtnetlink(7)`.
+//! What netlink reports about loopback, which is the same on every machine: `netlink(7)`, `rtnetlink(7)`, `sock_diag(7)`.
 
 use crate::sys_support::*;
 
-cases![ports, links, addresses, routes, malformed_requests];
+cases![ports, links, addresses, routes, malformed_requests, internet_sockets, unix_sockets, socket_tables];
 
 const SEQUENCE: i32 = 77;
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
 
 unsafe fn route_socket() -> i32 {
     socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK, NETLINK_ROUTE)
@@ -19,7 +20,10 @@ unsafe fn port(fd: i32) -> i32 {
 /// Sends a request, prints its errors and its end, and returns the bodies of the other responses.
 unsafe fn ask(kind: u16, flags: i32, body: &[i32]) -> Vec<Vec<i32>> {
     let header = [16 + 4 * body.len() as i32, (flags | NLM_F_REQUEST) << 16 | i32::from(kind), SEQUENCE, 0];
-    let (fd, request) = (route_socket(), [&header, body].concat());
+    let is_diag = kind == SOCK_DIAG_BY_FAMILY;
+    let fd =
+        socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK, if is_diag { NETLINK_SOCK_DIAG } else { NETLINK_ROUTE });
+    let request = [&header, body].concat();
     show("write", write(fd, request.as_ptr().cast(), 4 * request.len()));
     ready("asked", fd);
     let (mut words, mut bodies) = (vec![0i32; 1 << 13], Vec::new());
@@ -30,7 +34,7 @@ unsafe fn ask(kind: u16, flags: i32, body: &[i32]) -> Vec<Vec<i32>> {
             match message[1] & 0xffff {
                 NLMSG_ERROR | NLMSG_DONE => say("end", (message[1], &message[4..])),
                 response => {
-                    assert_eq!(response, i32::from(kind) - 2);
+                    assert_eq!(response, i32::from(if is_diag { kind } else { kind - 2 }));
                     bodies.push(message[4..].to_vec());
                 }
             }
@@ -107,4 +111,102 @@ unsafe fn malformed_requests() {
     ask(NLMSG_NOOP as u16, NLM_F_ACK, &[]);
     ask(RTM_GETLINK, NLM_F_DUMP, &[]);
     ask(RTM_GETLINK, 0, &[0]);
+}
+
+/// Returns the index of the descriptor that has an inode.
+unsafe fn owner(descriptors: &[i32], inode: i32) -> Option<usize> {
+    descriptors.iter().position(|fd| status(*fd).st_ino as i32 == inode)
+}
+
+/// Returns a listener, a client that has sent bytes and is not accepted, and both ends of a half-closed connection.
+/// No other test uses their address, where connections in `TIME_WAIT` could have the same port.
+unsafe fn busy_listener() -> [i32; 4] {
+    let [server, waiting, closing] = [stream(), stream(), stream()];
+    bind_to(server, ([127, 0, 7, 7], 0).into());
+    listen(server, 7);
+    dial(closing, local(server));
+    let accepted = take(server);
+    shutdown(closing, SHUT_WR);
+    get("end", accepted, 1);
+    dial(waiting, local(server));
+    put(waiting, b"abc");
+    // The acknowledgement of the end may be delayed.
+    pause_for(250);
+    [server, waiting, closing, accepted]
+}
+
+unsafe fn internet_sockets() {
+    let sockets = busy_listener();
+    let port = i32::from(local(sockets[0]).port());
+    let address = i32::from_ne_bytes([127, 0, 7, 7]);
+    let request = |states| [IPPROTO_TCP << 8 | AF_INET, states, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, -1, -1];
+    let show_all = |flags, request: &[i32]| {
+        // These are the family and the state, the addresses, the queues, and the inode.
+        let summary = |entry: &Vec<i32>| {
+            (entry[0] & 0xffff, entry[2], entry[6], entry[14], entry[15], owner(&sockets, entry[17]))
+        };
+        let mut entries = Vec::from_iter(ask(SOCK_DIAG_BY_FAMILY, flags, request).iter().map(summary));
+        entries.sort_unstable();
+        say("sockets", entries);
+    };
+    // The filters are those of `ss src` and `ss dst`.
+    for (code, states) in [(7, 0xfbf), (7, 1 << 10), (8, 0xfbf)] {
+        let filter = [1 << 16 | 20, 20 << 16 | 16 << 8 | code, 32 << 8 | AF_INET, port, address];
+        show_all(NLM_F_DUMP, &[&request(states)[..], &filter].concat());
+    }
+    let mut exact = request(0);
+    exact[2..4].copy_from_slice(&[(port as u16).to_be().into(), address]);
+    show_all(0, &exact);
+    show_all(NLM_F_DUMP, &exact[..2]);
+}
+
+unsafe fn unix_sockets() {
+    use std::os::fd::IntoRawFd;
+    use std::os::unix::net::{UnixListener, UnixStream};
+    let server = UnixListener::bind("socket").unwrap().into_raw_fd();
+    listen(server, 3);
+    let [client, waiting] = ["socket"; 2].map(|name| UnixStream::connect(name).unwrap().into_raw_fd());
+    let sockets = [server, client, waiting, take(server), socket(AF_UNIX, SOCK_DGRAM, 0)];
+    shutdown(client, SHUT_WR);
+    let table = std::fs::read("/proc/net/unix").unwrap();
+    for inode in sockets.map(|fd| status(fd).st_ino as i32) {
+        let entry = |show| ask(SOCK_DIAG_BY_FAMILY, 0, &[AF_UNIX, 0, inode, show, -1, -1]).remove(0);
+        let with_name_and_queues = entry(0x11);
+        say("entry", (with_name_and_queues[0], &with_name_and_queues[4..]));
+        let with_peers = entry(0xc);
+        say("peer", (with_peers[4], owner(&sockets, with_peers[5])));
+        let text = String::from_utf8_lossy(&table);
+        let mut rows = text.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+        let row = rows.find(|row| row.get(6) == Some(&&*inode.to_string())).unwrap();
+        say("row", (&row[2..6], &row[7..]));
+    }
+    ask(SOCK_DIAG_BY_FAMILY, 0, &[AF_UNIX, 0, 0, 0, -1, -1]);
+}
+
+unsafe fn socket_tables() {
+    let datagrams = socket(AF_INET, SOCK_DGRAM, 0);
+    bind_to(datagrams, ([127, 0, 7, 7], 0).into());
+    let sockets = [&busy_listener()[..], &[datagrams]].concat();
+    let show_rows = |table, fd| {
+        let address = format!("0707007F:{:04X}", local(fd).port());
+        // Linux may skip or repeat a row while other processes open sockets.
+        let text = String::from_iter((0..3).map(|_| std::fs::read_to_string(table).unwrap()));
+        let summary = |line: &str| {
+            let row = Vec::from_iter(line.split_whitespace());
+            let owner = owner(&sockets, row[9].parse::<u32>().unwrap() as i32);
+            format!("{} {} {} {owner:?} {}", row[1] == address, row[3], row[4], row.len())
+        };
+        say("heading", text.lines().next().map(str::trim));
+        say(
+            "rows",
+            std::collections::BTreeSet::from_iter(
+                text.lines().filter(|line| line.contains(&address)).map(summary),
+            ),
+        );
+    };
+    show_rows("/proc/net/udp", datagrams);
+    show_rows("/proc/net/tcp", sockets[0]);
+    shutdown(sockets[3], SHUT_WR);
+    settle();
+    show_rows("/proc/net/tcp", sockets[0]);
 }

@@ -3,6 +3,7 @@
 //! `bytemuck` and `zerocopy` have such traits, but a crate cannot implement theirs for the structures of `libc`.
 #![expect(unsafe_code, reason = "values are converted from and to their bytes")]
 
+use super::socket_abi;
 use std::mem::MaybeUninit;
 use std::{ptr, slice};
 
@@ -76,7 +77,10 @@ unpadded!(libc::in_addr, libc::in_pktinfo, libc::in6_pktinfo, libc::sock_extende
 unpadded!(libc::ip_mreq, libc::ip_mreqn, libc::ip_mreq_source, libc::ipv6_mreq, libc::linger, libc::nlmsghdr);
 unpadded!(linux_raw_sys::netlink::ifinfomsg, linux_raw_sys::netlink::ifaddrmsg);
 unpadded!(linux_raw_sys::netlink::rtmsg, linux_raw_sys::netlink::rtattr);
-unpadded!(super::socket_abi::InterfaceList, super::socket_abi::InterfaceRequest);
+unpadded!(socket_abi::InterfaceList, socket_abi::InterfaceRequest);
+unpadded!(socket_abi::InetDiagRequest, socket_abi::OldInetDiagRequest, socket_abi::InetDiagResponse);
+unpadded!(socket_abi::InetDiagInstruction, socket_abi::InetDiagCondition);
+unpadded!(socket_abi::UnixDiagRequest, socket_abi::UnixDiagResponse);
 
 // Rings.
 plain!(linux_raw_sys::io_uring::io_uring_params);

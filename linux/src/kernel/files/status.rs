@@ -85,6 +85,13 @@ fn device_number(device: CharacterDevice) -> u64 {
     }
 }
 
+impl super::NodeFiles {
+    /// Returns `st_dev` and `st_ino`.
+    pub(in crate::kernel) fn device_and_number(&self, id: super::InodeId) -> (u64, u64) {
+        (self.inode(id).mount as u64, inode_number(id))
+    }
+}
+
 impl FileCall<'_> {
     fn file_status(&mut self, file: ResolvedFile) -> FileStatus {
         let id = match file {

@@ -1,7 +1,9 @@
-//! Netlink sockets, through which programs ask the kernel for their interfaces. Source: `netlink(7)`.
+//! Netlink sockets, through which programs ask the kernel for interfaces and sockets. Source: `netlink(7)`.
 //!
 //! Interfaces never change, so a subscription to a group is accepted and receives nothing.
 
+mod diag;
+mod diag_filter;
 mod route;
 
 pub(super) use route::RouteRequest;
@@ -9,7 +11,7 @@ pub(super) use route::RouteRequest;
 use super::CallResult;
 use super::CallStop::{Errno, Refused};
 use super::arguments::{CallArgument, choices};
-use super::descriptors::{ObjectId, ObjectKind};
+use super::descriptors::{ObjectId, ObjectKind, ObjectTable};
 use super::poll::{READABLE, WRITABLE, when};
 use super::sockets::{
     EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall, SocketFlags,
@@ -22,6 +24,8 @@ use std::collections::VecDeque;
 
 const HEADER: usize = size_of::<nlmsghdr>();
 const ALIGNMENT: usize = 4;
+/// The length at which a dump continues in another datagram, so that a buffer of one page suffices (`NLMSG_GOODSIZE`).
+const DUMP_DATAGRAM: usize = 3_776;
 /// The flag of an acknowledgement that quotes only the header of its request.
 const NLM_F_CAPPED: i32 = 0x100;
 /// Ports count down from this one once the id of the process is taken.
@@ -29,9 +33,9 @@ const FIRST_SPARE_PORT: i32 = -4_097;
 
 choices! {
     pub(super) enum NetlinkProtocol {
-        modelled: [NETLINK_ROUTE],
+        modelled: [NETLINK_ROUTE, NETLINK_SOCK_DIAG],
         refused: [
-            NETLINK_USERSOCK, NETLINK_SOCK_DIAG, NETLINK_XFRM, NETLINK_AUDIT, NETLINK_CONNECTOR, NETLINK_NETFILTER,
+            NETLINK_USERSOCK, NETLINK_XFRM, NETLINK_AUDIT, NETLINK_CONNECTOR, NETLINK_NETFILTER,
             NETLINK_KOBJECT_UEVENT, NETLINK_GENERIC,
         ],
         otherwise: EPROTONOSUPPORT,
@@ -97,16 +101,15 @@ fn attribute<T>(body: &[u8], wanted: u16) -> Option<OptionValue<'_>> {
     }
 }
 
+fn push_attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
+    body.extend(bytes_of(&rtattr { rta_len: (size_of::<rtattr>() + value.len()) as u16, rta_type: kind }));
+    body.extend(value);
+    body.resize(body.len().next_multiple_of(ALIGNMENT), 0);
+}
+
 fn with_attributes(header: impl Unpadded, attributes: &[(u16, &[u8])]) -> Vec<u8> {
     let mut body = bytes_of(&header).to_vec();
-    for (kind, value) in attributes {
-        body.extend(bytes_of(&rtattr {
-            rta_len: (size_of::<rtattr>() + value.len()) as u16,
-            rta_type: *kind,
-        }));
-        body.extend(*value);
-        body.resize(body.len().next_multiple_of(ALIGNMENT), 0);
-    }
+    attributes.iter().for_each(|(kind, value)| push_attribute(&mut body, *kind, value));
     body
 }
 
@@ -115,6 +118,13 @@ fn check_is_kernel(address: &[u8]) -> CallResult<()> {
         NetlinkAddress::KERNEL => Ok(()),
         _ => Err(Refused("a netlink peer other than the kernel")),
     }
+}
+
+/// The type and the bodies of the responses to a request.
+enum NetlinkReply {
+    None,
+    One(i32, Vec<u8>),
+    Dump(i32, Vec<Vec<u8>>),
 }
 
 pub(super) struct NetlinkSocket {
@@ -128,47 +138,65 @@ impl NetlinkSocket {
         WRITABLE | when(!self.received.is_empty(), READABLE)
     }
 
-    /// Queues the responses to one message.
-    fn respond(&mut self, request: &[u8], node: u8) -> CallResult<()> {
-        let header: nlmsghdr = OptionValue(request).get()?;
-        let kind = i32::from(header.nlmsg_type);
-        let flags = i32::from(header.nlmsg_flags);
-        let port = self.local.port;
-        let message = |kind: i32, flags: i32, body: &[u8]| {
-            let header = nlmsghdr {
-                nlmsg_len: (HEADER + body.len()) as u32,
-                nlmsg_type: kind as u16,
-                nlmsg_flags: flags as u16,
-                nlmsg_seq: header.nlmsg_seq,
-                nlmsg_pid: port as u32,
-            };
-            [bytes_of(&header), body].concat()
+    /// Returns its protocol, its port and its groups.
+    pub(super) fn listed(&self) -> (i32, u32, u32) {
+        (self.options.protocol, self.local.port as u32, self.local.groups)
+    }
+
+    fn response(&self, request: &nlmsghdr, kind: i32, flags: i32, body: &[u8]) -> Vec<u8> {
+        let header = nlmsghdr {
+            nlmsg_len: (HEADER + body.len()) as u32,
+            nlmsg_type: kind as u16,
+            nlmsg_flags: flags as u16,
+            nlmsg_seq: request.nlmsg_seq,
+            nlmsg_pid: self.local.port as u32,
         };
-        let (body, mut error) = (&request[HEADER..], 0);
-        // Linux only acknowledges any other message.
-        if flags & NLM_F_REQUEST != 0 && kind >= NLMSG_MIN_TYPE && !body.is_empty() {
-            let kind = RouteRequest::decode(kind as usize)?;
-            if flags & NLM_F_DUMP != 0 {
-                let entries =
-                    kind.dump(body, self.options.is_on(SOL_NETLINK, NETLINK_GET_STRICT_CHK), node)?;
-                let parts: Vec<u8> =
-                    entries.iter().flat_map(|entry| message(kind.response(), NLM_F_MULTI, entry)).collect();
-                self.received.extend((!parts.is_empty()).then_some(parts));
-                self.received.push_back(message(NLMSG_DONE, NLM_F_MULTI, &[0; 4]));
-                return Ok(());
-            }
-            match kind.look_up(body, node) {
-                Err(Errno(number)) => error = -number,
-                entry => self.received.push_back(message(kind.response(), 0, &entry?)),
+        [bytes_of(&header), body].concat()
+    }
+
+    fn queue_dump(&mut self, request: &nlmsghdr, kind: i32, entries: &[Vec<u8>]) {
+        let mut datagrams = Vec::<Vec<u8>>::new();
+        for part in entries.iter().map(|entry| self.response(request, kind, NLM_F_MULTI, entry)) {
+            match datagrams.last_mut() {
+                Some(last) if last.len() + part.len() <= DUMP_DATAGRAM => last.extend(part),
+                _ => datagrams.push(part),
             }
         }
-        if error != 0 || flags & NLM_F_ACK != 0 {
+        datagrams.push(self.response(request, NLMSG_DONE, NLM_F_MULTI, bytes_of(&0i32)));
+        self.received.extend(datagrams);
+    }
+
+    /// Queues the responses to one message.
+    fn respond(&mut self, request: &[u8], result: CallResult<NetlinkReply>) -> CallResult<()> {
+        let header: nlmsghdr = OptionValue(request).get()?;
+        let mut error = 0;
+        match result {
+            Ok(NetlinkReply::Dump(kind, entries)) => {
+                self.queue_dump(&header, kind, &entries);
+                return Ok(());
+            }
+            Ok(NetlinkReply::One(kind, entry)) => {
+                self.received.push_back(self.response(&header, kind, 0, &entry))
+            }
+            Ok(NetlinkReply::None) => {}
+            Err(Errno(number)) => error = -number,
+            Err(stop) => return Err(stop),
+        }
+        if error != 0 || i32::from(header.nlmsg_flags) & NLM_F_ACK != 0 {
             let is_capped = error == 0 || self.options.is_on(SOL_NETLINK, NETLINK_CAP_ACK);
             let (flags, quoted) = if is_capped { (NLM_F_CAPPED, &request[..HEADER]) } else { (0, request) };
-            self.received.push_back(message(NLMSG_ERROR, flags, &[&error.to_ne_bytes(), quoted].concat()));
+            let body = [bytes_of(&error), quoted].concat();
+            self.received.push_back(self.response(&header, NLMSG_ERROR, flags, &body));
         }
         Ok(())
     }
+}
+
+pub(super) fn netlink_sockets(objects: &ObjectTable) -> impl Iterator<Item = (ObjectId, &NetlinkSocket)> {
+    (0..objects.next_id()).filter_map(|id| match &objects.peek(id)?.kind {
+        ObjectKind::Netlink(socket) => Some((id, &**socket)),
+        _ => None,
+    })
 }
 
 impl SocketCall<'_> {
@@ -189,25 +217,27 @@ impl SocketCall<'_> {
         self.objects.open(self.caller, ObjectKind::Netlink(Box::new(socket)), flags.bits())
     }
 
-    fn is_netlink_port_used(&self, port: i32) -> bool {
-        let mut objects = (0..self.objects.next_id()).filter_map(|id| self.objects.peek(id));
-        objects.any(|object| matches!(&object.kind, ObjectKind::Netlink(socket) if socket.local.port == port))
+    fn is_netlink_port_used(&self, protocol: i32, port: i32) -> bool {
+        netlink_sockets(self.objects)
+            .any(|(_, one)| one.options.protocol == protocol && one.local.port == port)
     }
 
     fn ensure_netlink_port(&mut self, id: ObjectId) -> CallResult<()> {
         if self.netlink(id)?.local.port == 0 {
+            let protocol = self.netlink(id)?.options.protocol;
             let mut ports = [self.caller.process.id()].into_iter().chain((i32::MIN..=FIRST_SPARE_PORT).rev());
             self.netlink(id)?.local.port =
-                ports.find(|port| !self.is_netlink_port_used(*port)).ok_or(Errno(EADDRINUSE))?;
+                ports.find(|port| !self.is_netlink_port_used(protocol, *port)).ok_or(Errno(EADDRINUSE))?;
         }
         Ok(())
     }
 
     pub(super) fn bind_netlink(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         let address = NetlinkAddress::decode(address)?;
+        let protocol = self.netlink(id)?.options.protocol;
         let former = self.netlink(id)?.local.port;
         match former {
-            0 if address.port != 0 && self.is_netlink_port_used(address.port) => {
+            0 if address.port != 0 && self.is_netlink_port_used(protocol, address.port) => {
                 return Err(Errno(EADDRINUSE));
             }
             port if port != 0 && port != address.port => return Err(Errno(EINVAL)),
@@ -225,8 +255,34 @@ impl SocketCall<'_> {
         Ok(if of_peer { NetlinkAddress::KERNEL } else { self.netlink(id)?.local }.encode())
     }
 
+    fn netlink_reply(&mut self, id: ObjectId, header: &nlmsghdr, body: &[u8]) -> CallResult<NetlinkReply> {
+        let kind = i32::from(header.nlmsg_type);
+        let flags = i32::from(header.nlmsg_flags);
+        // Linux only acknowledges such a message.
+        if flags & NLM_F_REQUEST == 0 || kind < NLMSG_MIN_TYPE || body.is_empty() {
+            return Ok(NetlinkReply::None);
+        }
+        let is_dump = flags & NLM_F_DUMP != 0;
+        let options = &self.netlink(id)?.options;
+        if options.protocol == NETLINK_SOCK_DIAG {
+            let entries = self.diagnose_sockets(kind, body, is_dump)?;
+            return Ok(if is_dump {
+                NetlinkReply::Dump(kind, entries)
+            } else {
+                NetlinkReply::One(kind, entries.concat())
+            });
+        }
+        let is_strict = options.is_on(SOL_NETLINK, NETLINK_GET_STRICT_CHK);
+        let request = RouteRequest::decode(kind as usize)?;
+        Ok(if is_dump {
+            NetlinkReply::Dump(request.response(), request.dump(body, is_strict, self.network.node())?)
+        } else {
+            NetlinkReply::One(request.response(), request.look_up(body, self.network.node())?)
+        })
+    }
+
     pub(super) fn send_netlink(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
-        let (length, node) = (self.caller.length_of(message.buffers)?, self.network.node());
+        let length = self.caller.length_of(message.buffers)?;
         match length {
             _ if message.flags.has(MSG_OOB) => return Err(Errno(EOPNOTSUPP)),
             0 => return Err(Errno(ENODATA)),
@@ -241,7 +297,8 @@ impl SocketCall<'_> {
             && let Some(request) =
                 bytes[at..].get(..header.nlmsg_len as usize).filter(|request| request.len() >= HEADER)
         {
-            self.netlink(id)?.respond(request, node)?;
+            let reply = self.netlink_reply(id, &header, &request[HEADER..]);
+            self.netlink(id)?.respond(request, reply)?;
             at += request.len().next_multiple_of(ALIGNMENT);
         }
         self.objects.wake(id, READABLE);

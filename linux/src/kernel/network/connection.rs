@@ -418,10 +418,10 @@ impl SocketCall<'_> {
         let mut cut = (split_percent > 0 && self.random.below(100) < split_percent)
             .then(|| self.random.next() as usize);
         loop {
-            let frame = self.network.next_frame.get_or_insert_with(|| self.out.buffer());
+            let frame = self.network.links.next_frame.get_or_insert_with(|| self.out.buffer());
             let shorten = |most| cut.map_or(most, |cut| 1 + cut % most);
             let has_chunk = connection.pipe.emit(Instant::from_nanos(now), shorten, frame);
-            let Some(frame) = self.network.next_frame.take_if(|_| has_chunk) else { break };
+            let Some(frame) = self.network.links.next_frame.take_if(|_| has_chunk) else { break };
             cut = None;
             self.send_frame(key.peer, key.kind(), frame);
             connection = self.network.sockets[slot].open_connection().expect("the frame is only queued");

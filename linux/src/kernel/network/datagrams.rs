@@ -89,7 +89,7 @@ pub(super) struct DatagramQueues {
     pub(super) refused: VecDeque<Datagram>,
     /// What both queues take of the receive buffer.
     pub(super) charged: usize,
-    drops: u32,
+    pub(super) drops: u32,
     /// The datagram that `MSG_MORE` or `UDP_CORK` holds back.
     pub(super) corked: Option<Box<(IpRoute, Datagram)>>,
     pub(super) memberships: Vec<GroupMembership>,

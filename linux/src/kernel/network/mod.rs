@@ -9,6 +9,7 @@ mod datagrams;
 pub(crate) mod dns;
 mod error_queue;
 mod http;
+mod listing;
 mod names;
 mod options;
 mod ports;
@@ -17,8 +18,9 @@ mod tcp;
 mod udp;
 
 pub(crate) use address::{NetworkInterface, NetworkSettings, PortDirectory, encode_address, node_address};
+pub(super) use listing::ListedSocket;
 pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
-pub(super) use queries::SocketRequest;
+pub(super) use queries::{SocketRequest, TcpState};
 pub(super) use udp::{Ipv4Control, Ipv6Control, SocketControl};
 
 use super::CallResult;
@@ -123,15 +125,25 @@ pub(super) struct NetworkStack {
     connections: BTreeMap<ConnectionKey, SocketSlot>,
     activity: activity::ConnectionActivity,
     ports: ports::PortTable,
-    loopback: VecDeque<(Kind, Buffer)>,
+    links: NodeLinks,
     /// Every connection that was accepted. Like the initial sequence numbers of TCP, this keeps late copies of frames
     /// from opening one a second time.
     accepted: BTreeSet<ConnectionKey>,
     /// Counts the streams and the ephemeral ports.
     opened: u64,
     order: DatagramOrder,
+}
+
+/// The frames of both interfaces.
+#[derive(Default)]
+struct NodeLinks {
+    loopback: VecDeque<(Kind, Buffer)>,
     /// The buffer for the next chunk. Most attempts to emit one find nothing to send.
     next_frame: Option<BufferMut>,
+    looped: listing::FrameCount,
+    /// The counts of the Ethernet interface.
+    received: listing::FrameCount,
+    sent: listing::FrameCount,
 }
 
 impl NetworkStack {
@@ -150,6 +162,7 @@ impl NetworkStack {
 
     pub(super) fn lose_power(&mut self) {
         self.connections.clear();
+        self.links = NodeLinks::default();
         self.activity = activity::ConnectionActivity::default();
         self.ports = ports::PortTable::default();
     }
@@ -271,13 +284,16 @@ impl SocketCall<'_> {
     #[inline]
     fn send_frame(&mut self, to: RemoteEnd, kind: Kind, frame: BufferMut) {
         let frame = frame.freeze();
+        if to != RemoteEnd::Node(self.network.node) {
+            self.network.links.sent.add(&frame);
+        }
         match to {
             RemoteEnd::Client(connection) => self.out.respond(connection, frame),
             RemoteEnd::Node(node) if node != self.network.node => {
                 self.out.send(PeerSet::one(NodeId(node)), kind, GroupId(0), frame)
             }
             RemoteEnd::Node(_) => {
-                self.network.loopback.push_back((kind, frame));
+                self.network.links.loopback.push_back((kind, frame));
                 self.objects.wakeups.request_round();
             }
         }
@@ -285,12 +301,15 @@ impl SocketCall<'_> {
 
     #[inline]
     pub(super) fn deliver_loopback(&mut self) {
-        while let Some((kind, frame)) = self.network.loopback.pop_front() {
+        while let Some((kind, frame)) = self.network.links.loopback.pop_front() {
             self.receive(self.network.node, kind, frame);
         }
     }
 
     pub(super) fn receive(&mut self, from: u8, kind: Kind, frame: Buffer) {
+        let links = &mut self.network.links;
+        let count = if from == self.network.node { &mut links.looped } else { &mut links.received };
+        count.add(&frame);
         match kind {
             DATAGRAM => self.receive_datagram(from, &frame),
             PORT_UNREACHABLE => self.receive_unreachable(&frame),
@@ -300,6 +319,7 @@ impl SocketCall<'_> {
     }
 
     pub(super) fn receive_from_client(&mut self, connection: ConnectionId, frame: Buffer) {
+        self.network.links.received.add(&frame);
         self.receive_chunk(RemoteEnd::Client(connection), FROM_OPENER, &frame);
         self.out.pool().recycle(frame);
     }
@@ -313,6 +333,6 @@ impl SocketCall<'_> {
         self.network.sockets.clear();
         self.network.free_slots.clear();
         self.network.ports.held.clear();
-        self.network.loopback.clear();
+        self.network.links.loopback.clear();
     }
 }

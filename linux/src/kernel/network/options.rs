@@ -113,6 +113,10 @@ fn is_membership(level: i32, name: i32) -> bool {
 }
 
 impl SocketOptions {
+    pub(in crate::kernel) fn congestion_control(&self) -> &'static str {
+        CONGESTION_CONTROLS[self.setting(SOL_TCP, TCP_CONGESTION) as usize]
+    }
+
     /// Returns the value of an option, or its default.
     pub(super) fn setting(&self, level: i32, name: i32) -> i32 {
         self.value(level, name).unwrap_or_else(|| default_and_range(level, name).0)
@@ -302,7 +306,7 @@ impl SocketCall<'_> {
             (SOL_TCP, TCP_ULP) | (SOL_IP, IP_OPTIONS) => return Ok(Vec::new()),
             (SOL_TCP, TCP_INFO) => return Ok(padded(&[socket.tcp_state() as u8], size_of::<tcp_info>())),
             (SOL_TCP, TCP_CONGESTION) => {
-                return Ok(padded(CONGESTION_CONTROLS[setting as usize].as_bytes(), CONGESTION_NAME));
+                return Ok(padded(socket.options.congestion_control().as_bytes(), CONGESTION_NAME));
             }
             (SOL_TCP, TCP_MAXSEG) if !socket.options.is_on(level, name) => {
                 mtu().map_or(setting, |mtu| mtu - SEGMENT_HEADERS)

@@ -1,13 +1,14 @@
 //! Which socket holds which port: `bind`, its conflicts, and the search for the receiver of a frame.
 
 use super::address::{decode_address, is_group};
+use super::listing::ClosedConnection;
 use super::{InternetSocket, NetworkInterface, NetworkStack, SECOND, SocketSlot};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::sockets::SocketCall;
 use libc::*;
 use seedfast_boundary::checksum::xxh3_64;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 
@@ -21,6 +22,8 @@ pub(super) struct PortTable {
     pub(super) held: BTreeSet<(u16, bool, SocketSlot)>,
     /// When the last `TIME_WAIT` of each port and claim ends.
     time_waits: BTreeMap<(u16, Option<PortClaim>), u64>,
+    /// The connections in `TIME_WAIT`, the oldest first.
+    pub(super) closed: VecDeque<ClosedConnection>,
 }
 
 /// What decides whether two sockets can have the same port.
@@ -92,6 +95,9 @@ impl NetworkStack {
     pub(super) fn begin_time_wait(&mut self, slot: SocketSlot, now: u64) {
         let socket = &self.sockets[slot];
         self.ports.time_waits.insert((socket.local.port(), Some(PortClaim::of(socket))), now + TIME_WAIT);
+        let closed = &mut self.ports.closed;
+        closed.drain(..closed.partition_point(|one| one.until <= now));
+        closed.push_back(ClosedConnection { ends: socket.listed_ends(), until: now + TIME_WAIT });
     }
 
     /// Fails if another socket, or a connection in `TIME_WAIT`, keeps this socket from having an address.

@@ -30,11 +30,13 @@ choices! {
 
 /// The states of TCP that a program can see, with the numbers of `tcp_info`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TcpState {
+pub(in crate::kernel) enum TcpState {
     Established = 1,
     SynSent = 2,
+    SynReceived = 3,
     FinWait1 = 4,
     FinWait2 = 5,
+    TimeWait = 6,
     Closed = 7,
     CloseWait = 8,
     LastAck = 9,
@@ -52,6 +54,7 @@ impl InternetSocket {
             None if self.options.is_listening => TcpState::Listen,
             None => TcpState::Closed,
             Some(Pipe { opening: true, .. }) => TcpState::SynSent,
+            Some(Pipe { confirmed: false, .. }) => TcpState::SynReceived,
             Some(Pipe { closed: false, ended: false, .. }) => TcpState::Established,
             Some(Pipe { closed: false, .. }) => TcpState::CloseWait,
             Some(Pipe { ended: true, .. }) => TcpState::LastAck,

@@ -2,9 +2,8 @@
 
 use crate::kernel::CallStop::{Ended, Wait};
 use crate::kernel::descriptors::{ObjectId, ObjectTable};
-use crate::kernel::files::InodeId;
 use crate::kernel::network::NetworkStack;
-use crate::kernel::unix::UnixSocket;
+use crate::kernel::unix::{SocketFile, UnixSocket};
 use crate::kernel::{Awaited, CallResult, Caller, ClusterState, Kernel};
 use seedfast_boundary::Outbox;
 use seedfast_boundary::random::Random;
@@ -19,7 +18,7 @@ pub(in crate::kernel) struct SocketCall<'a> {
     pub(in crate::kernel) out: &'a mut Outbox,
     pub(super) effects: Vec<SocketEffect>,
     /// The result of the [`SocketEffect::File`] of the previous attempt.
-    file: Option<CallResult<InodeId>>,
+    file: Option<CallResult<SocketFile>>,
 }
 
 /// What a call needs of the files or another kind of object.
@@ -45,7 +44,7 @@ impl SocketCall<'_> {
         &mut self,
         path: &[u8],
         creator: Option<ObjectId>,
-    ) -> CallResult<CallResult<InodeId>> {
+    ) -> CallResult<CallResult<SocketFile>> {
         self.file.take().ok_or_else(|| {
             self.effects.push(SocketEffect::File { path: path.to_vec(), creator });
             Wait(Awaited::Disk)
@@ -91,17 +90,19 @@ impl Kernel {
 
     /// Returns the file that the call has asked for, if any.
     #[cold]
-    fn apply_socket_effects(&mut self, effects: Vec<SocketEffect>) -> Option<CallResult<InodeId>> {
+    fn apply_socket_effects(&mut self, effects: Vec<SocketEffect>) -> Option<CallResult<SocketFile>> {
         let mut file = None;
         for effect in effects {
             match effect {
                 SocketEffect::Release(id) => self.release(id),
                 SocketEffect::Close(fd) => _ = self.close_descriptor(fd),
-                SocketEffect::File { path, creator: Some(id) } => {
-                    file = Some(self.with_files(|call| call.create_socket_file(id, &path)))
-                }
-                SocketEffect::File { path, creator: None } => {
-                    file = Some(self.with_files(|call| call.find_socket_file(&path)))
+                SocketEffect::File { path, creator } => {
+                    let inode = self.with_files(|call| match creator {
+                        Some(id) => call.create_socket_file(id, &path),
+                        None => call.find_socket_file(&path),
+                    });
+                    let numbers = inode.map(|inode| self.files.device_and_number(inode));
+                    file = Some(numbers.map(|(device, number)| SocketFile { device, number }));
                 }
             }
         }

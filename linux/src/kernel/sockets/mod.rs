@@ -53,7 +53,7 @@ calls! { |kernel, _|
     pseudo::HOST_NAME(address: Unsigned, to: Address) =>
         kernel.with_sockets(|call| call.host_name(address.into(), to));
     pseudo::OWN_NODE() => Ok(kernel.setup.node.into());
-    /// Netlink reports links, addresses and routes, which never change. Other domains fail as in a service with
+    /// Netlink reports links, addresses, routes and sockets. Other domains fail as in a service with
     /// `RestrictAddressFamilies`.
     SYS_socket(domain: Dependent, kind: Dependent, protocol: Dependent)
         with [SocketDomain, SocketType, SocketFlags, InternetProtocol, NetlinkProtocol] =>

@@ -148,6 +148,11 @@ impl SocketOptions {
         self.error.take().map_or(Ok(()), |error| Err(Errno(error)))
     }
 
+    /// Returns the counters `SK_MEMINFO_*`, of which all but the sizes of the buffers are zero.
+    pub(in crate::kernel) fn memory_info(&self) -> Vec<u8> {
+        bytes_of(&[0, self.receive_buffer as u32, 0, self.send_buffer as u32, 0, 0, 0, 0, 0]).into()
+    }
+
     fn set(&mut self, option: SocketOption, value: OptionValue<'_>) -> CallResult<()> {
         use SocketOption as O;
         let number = match option {
@@ -326,11 +331,7 @@ impl SocketCall<'_> {
             }
             O::SO_PEERGROUPS if options.domain != AF_UNIX => return Err(Errno(ENODATA)),
             O::SO_ATTACH_FILTER | O::SO_PEERGROUPS => return Ok(Vec::new()),
-            O::SO_MEMINFO => {
-                let counters =
-                    [0, options.receive_buffer as u32, 0, options.send_buffer as u32, 0, 0, 0, 0, 0];
-                return Ok(bytes_of(&counters).into());
-            }
+            O::SO_MEMINFO => return Ok(options.memory_info()),
             O::SO_COOKIE => return Ok((id + 1).to_ne_bytes().into()),
             O::SO_LINGER => {
                 let value = linger { l_onoff: stored.unwrap_or(0), l_linger: options.linger_time as i32 };

@@ -3,14 +3,16 @@
 //! Both ends are objects of one program. A connection's second end exists from `connect` on, and gets its descriptor
 //! from `accept`.
 
+mod listing;
 mod messages;
+
+pub(super) use listing::{ListedUnixSocket, list_unix_sockets};
 
 use super::CallResult;
 use super::CallStop::Errno;
 use super::arguments::{Address, Dependent};
 use super::calls::calls;
 use super::descriptors::{ObjectId, ObjectKind, ObjectTable};
-use super::files::InodeId;
 use super::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use super::sockets::{EncodedAddress, SocketCall, SocketOptions, SocketType, decode_socket_type};
 use crate::kernel::Awaited;
@@ -34,10 +36,17 @@ pub(super) struct UnixDirectory {
     datagram: Vec<ObjectId>,
 }
 
+/// The device and the inode number of a socket's file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SocketFile {
+    pub(super) device: u64,
+    pub(super) number: u64,
+}
+
 /// What leads to a bound socket.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum UnixName {
-    File(InodeId),
+    File(SocketFile),
     /// A type of socket and a name. Each type has its own abstract names.
     Abstract(i32, Vec<u8>),
 }

@@ -4,6 +4,7 @@
 //! numbers are fixed, because libc reads some files only once in a process, which must not show in a later run.
 
 mod machine;
+mod net;
 mod tasks;
 
 use super::inodes::{CharacterDevice, Inode, InodeKind, LinkTarget, Mount};
@@ -133,6 +134,26 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/proc/stat", of_node(machine::activity)),
     ("/proc/uptime", of_node(machine::uptime)),
     ("/proc/version", of_node(|_| format!("Linux version {RELEASE} (seedfast) #1 SMP\n"))),
+    ("/proc/net", Directory),
+    ("/proc/net/arp", text(net::ARP)),
+    ("/proc/net/dev", of_node(net::devices)),
+    ("/proc/net/if_inet6", text(net::IPV6_ADDRESSES)),
+    ("/proc/net/igmp", of_node(net::groups)),
+    ("/proc/net/igmp6", of_node(net::ipv6_groups)),
+    ("/proc/net/ipv6_route", of_node(net::ipv6_routes)),
+    ("/proc/net/netlink", of_node(net::netlink)),
+    ("/proc/net/packet", text(net::PACKET)),
+    ("/proc/net/raw", of_node(net::raw::<{ libc::AF_INET }>)),
+    ("/proc/net/raw6", of_node(net::raw::<{ libc::AF_INET6 }>)),
+    ("/proc/net/route", of_node(net::routes)),
+    ("/proc/net/snmp", of_node(net::tcp_statistics)),
+    ("/proc/net/sockstat", of_node(net::socket_counts)),
+    ("/proc/net/sockstat6", of_node(net::ipv6_socket_counts)),
+    ("/proc/net/tcp", of_node(net::tcp::<{ libc::AF_INET }>)),
+    ("/proc/net/tcp6", of_node(net::tcp::<{ libc::AF_INET6 }>)),
+    ("/proc/net/udp", of_node(net::udp::<{ libc::AF_INET }>)),
+    ("/proc/net/udp6", of_node(net::udp::<{ libc::AF_INET6 }>)),
+    ("/proc/net/unix", of_node(net::unix)),
     ("/proc/sys", Directory),
     ("/proc/sys/fs", Directory),
     ("/proc/sys/fs/file-max", text("9223372036854775807\n")),
