@@ -149,3 +149,35 @@ fn the_address_of_an_interface_resolves_to_its_host() {
     };
     assert_eq!(run(&silent_server().clients("client", 1, client), 1).printed(), [r#"["eth0", "client-0"]"#]);
 }
+
+/// Not every kernel has MPTCP, so this is no case of the differential suite.
+#[test]
+fn multipath_tcp_falls_back_unless_both_ends_ask_for_it() {
+    const SOL_MPTCP: i32 = 284;
+    fn main() {
+        let protocols = [libc::IPPROTO_TCP, libc::IPPROTO_MPTCP];
+        for pair in protocols.into_iter().flat_map(|one| protocols.map(|other| [one, other])) {
+            // SAFETY: each buffer has the length that is passed with it.
+            unsafe {
+                let [client, listener] = pair.map(|one| libc::socket(libc::AF_INET, libc::SOCK_STREAM, one));
+                let mut address: libc::sockaddr = std::mem::zeroed();
+                libc::listen(listener, 1);
+                libc::getsockname(listener, &mut address, &mut 16);
+                libc::connect(client, &address, 16);
+                let get = |fd, level, name| {
+                    let mut value = -1;
+                    libc::getsockopt(fd, level, name, (&raw mut value).cast(), &mut 4);
+                    value
+                };
+                let ends = [client, libc::accept(listener, &mut address, &mut 16)];
+                println!(
+                    "{:?}",
+                    ends.map(|fd| (get(fd, libc::SOL_SOCKET, libc::SO_PROTOCOL), get(fd, SOL_MPTCP, 1)))
+                );
+            }
+        }
+    }
+    let expected =
+        ["[(6, -1), (6, -1)]", "[(6, -1), (6, -1)]", "[(262, -1), (6, -1)]", "[(262, 0), (262, 0)]"];
+    assert_eq!(alone(main).printed(), expected);
+}

@@ -10,8 +10,8 @@
 use super::activity::ActivityEntry;
 use super::http::HttpExchange;
 use super::{
-    FROM_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, NetworkStack, RemoteEnd, SECOND, SocketSlot,
-    node_address,
+    FROM_ACCEPTOR, FROM_MULTIPATH_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, NetworkStack, RemoteEnd,
+    SECOND, SocketSlot, node_address,
 };
 use crate::kernel::earlier;
 use crate::kernel::poll::{READABLE, WRITABLE, when};
@@ -245,7 +245,11 @@ impl SocketCall<'_> {
     pub(super) fn receive_chunk(&mut self, from: RemoteEnd, kind: Kind, frame: &[u8]) {
         let Ok(chunk) = StreamChunk::decode(frame) else { return };
         let (key, now) = (
-            ConnectionKey { peer: from, stream: chunk.stream, is_opener: kind == FROM_ACCEPTOR },
+            ConnectionKey {
+                peer: from,
+                stream: chunk.stream,
+                is_opener: matches!(kind, FROM_ACCEPTOR | FROM_MULTIPATH_ACCEPTOR),
+            },
             self.caller.now(),
         );
         let Some(&slot) = self.network.connections.get(&key) else { return self.open_or_refuse(key, &chunk) };
@@ -268,6 +272,9 @@ impl SocketCall<'_> {
         if socket.is_read_shut && pipe.closed && !chunk.payload.is_empty() && pipe.has_new_bytes(&chunk) {
             // No program will read these bytes, and the peer has to learn that.
             return self.abort_connection(slot, ECONNRESET);
+        }
+        if pipe.opening && key.offers_multipath() && kind == FROM_ACCEPTOR {
+            socket.options.fall_back_to_tcp();
         }
         let phase = |pipe: &Pipe| (pipe.opening, pipe.ended, pipe.end_acknowledged);
         let (before, received, unacknowledged) = (phase(pipe), pipe.received(), pipe.unacknowledged());
@@ -325,6 +332,9 @@ impl SocketCall<'_> {
             }
             let mut socket = InternetSocket::new(listener.options.clone());
             (socket.options.is_listening, socket.peer) = (false, Some(from));
+            if socket.options.is_multipath() {
+                socket.options.set_multipath(key.offers_multipath());
+            }
             let pipe = Pipe::accept(
                 chunk,
                 socket.options.receive_buffer as u64,
@@ -423,7 +433,9 @@ impl SocketCall<'_> {
             let has_chunk = connection.pipe.emit(Instant::from_nanos(now), shorten, frame);
             let Some(frame) = self.network.links.next_frame.take_if(|_| has_chunk) else { break };
             cut = None;
-            self.send_frame(key.peer, key.kind(), frame);
+            let agrees =
+                key.offers_multipath() && !key.is_opener && self.network.options(slot).is_multipath();
+            self.send_frame(key.peer, if agrees { FROM_MULTIPATH_ACCEPTOR } else { key.kind() }, frame);
             connection = self.network.sockets[slot].open_connection().expect("the frame is only queued");
         }
         if connection.pipe.awaits_ack() {

@@ -10,6 +10,7 @@ pub(crate) mod dns;
 mod error_queue;
 mod http;
 mod listing;
+mod multipath;
 mod names;
 mod options;
 mod ports;
@@ -41,6 +42,7 @@ const FROM_OPENER: Kind = Kind(1);
 const FROM_ACCEPTOR: Kind = Kind(2);
 const DATAGRAM: Kind = Kind(3);
 const PORT_UNREACHABLE: Kind = Kind(4);
+const FROM_MULTIPATH_ACCEPTOR: Kind = Kind(5);
 /// The default capacity of each buffer of TCP, in bytes.
 const STREAM_BUFFER: usize = 256 << 10;
 const MILLI: u64 = 1_000_000;
@@ -48,8 +50,7 @@ const SECOND: u64 = 1_000 * MILLI;
 
 choices! {
     pub(super) enum InternetProtocol {
-        modelled: [IPPROTO_IP, IPPROTO_TCP, IPPROTO_UDP],
-        ignored: [IPPROTO_MPTCP => "with one path it is TCP"],
+        modelled: [IPPROTO_IP, IPPROTO_TCP, IPPROTO_UDP, IPPROTO_MPTCP],
         refused: [IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_SCTP, IPPROTO_UDPLITE],
         otherwise: EPROTONOSUPPORT,
     }
@@ -235,6 +236,9 @@ impl SocketCall<'_> {
             (SocketType::SOCK_STREAM, P::IPPROTO_IP | P::IPPROTO_TCP | P::IPPROTO_MPTCP) => {
                 let mut options = SocketOptions::new(domain, SOCK_STREAM, IPPROTO_TCP);
                 (options.send_buffer, options.receive_buffer) = (STREAM_BUFFER, STREAM_BUFFER);
+                if protocol == P::IPPROTO_MPTCP {
+                    options.set_multipath(true);
+                }
                 options
             }
             (SocketType::SOCK_DGRAM, P::IPPROTO_IP | P::IPPROTO_UDP) => {

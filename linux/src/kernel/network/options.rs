@@ -2,6 +2,7 @@
 
 use super::address::{decode_address, decode_ipv4};
 use super::datagrams::GroupMembership;
+use super::multipath::{SOL_MPTCP, multipath_option};
 use super::{NetworkInterface, NetworkStack, SocketSlot};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
@@ -294,6 +295,9 @@ impl SocketCall<'_> {
     ) -> CallResult<Vec<u8>> {
         let (slot, _) = self.internet(id)?;
         let socket = &self.network.sockets[slot];
+        if level == SOL_MPTCP && socket.options.is_multipath() {
+            return multipath_option(name);
+        }
         socket.options.check_option(level, name, EOPNOTSUPP)?;
         let mtu =
             || self.route(socket, socket.peer.ok_or(Errno(ENOTCONN))?).map(|route| route.interface.mtu());

@@ -2,6 +2,7 @@
 
 use super::address::family_of;
 use super::connection::{ConnectionKey, ConnectionOwner};
+use super::multipath::MULTIPATH_OFFER;
 use super::{InternetSocket, RemoteEnd, SECOND, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
@@ -109,7 +110,9 @@ impl SocketCall<'_> {
             local.set_port(network.ephemeral_port(false, |_, _| true).ok_or(Errno(EADDRNOTAVAIL))?);
         }
         network.hold_port(slot, local);
-        let (stream, socket) = (network.opened << 16 | u64::from(local.port()), &mut network.sockets[slot]);
+        let socket = &mut network.sockets[slot];
+        let offer = if socket.options.is_multipath() { MULTIPATH_OFFER } else { 0 };
+        let stream = offer | network.opened << 16 | u64::from(local.port());
         (socket.peer, socket.options.error) = (Some(to), None);
         let pipe = Pipe::open(stream, to.port(), socket.options.receive_buffer as u64);
         let key = ConnectionKey { peer: RemoteEnd::Node(route.node), stream, is_opener: true };

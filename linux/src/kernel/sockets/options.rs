@@ -312,7 +312,7 @@ impl SocketCall<'_> {
             O::SO_ERROR => options.error.take().unwrap_or(0),
             O::SO_TYPE => options.kind,
             O::SO_DOMAIN => options.domain,
-            O::SO_PROTOCOL => options.protocol,
+            O::SO_PROTOCOL => stored.unwrap_or(options.protocol),
             O::SO_ACCEPTCONN => options.is_listening.into(),
             O::SO_SNDBUF => options.send_buffer as i32,
             O::SO_RCVBUF => options.receive_buffer as i32,
