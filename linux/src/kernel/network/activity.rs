@@ -98,8 +98,13 @@ impl SocketCall<'_> {
                 continue;
             }
             self.flush(slot);
-            // One that has ended has left the list.
-            index += usize::from(self.network.sockets[slot].open_connection().is_some());
+            match self.network.sockets[slot].open_connection() {
+                // A pipe whose own half is closed never counts as idle, although it may wait for the other for ever.
+                Some(one) if one.pipe.deadline().is_none() => self.network.activity.mark_idle(slot, one),
+                Some(_) => index += 1,
+                // It has ended, and left the list.
+                None => {}
+            }
         }
         self.objects.wakeups.needs_round()
     }
