@@ -11,6 +11,7 @@ pub(crate) mod executable;
 pub(crate) mod function;
 pub(crate) mod processor;
 pub(crate) mod pseudo;
+pub(crate) mod ring_abi;
 pub(crate) mod socket_abi;
 mod space;
 pub(crate) mod sys_mappings;

@@ -3,7 +3,8 @@
 //! `bytemuck` and `zerocopy` have such traits, but a crate cannot implement theirs for the structures of `libc`.
 #![expect(unsafe_code, reason = "values are converted from and to their bytes")]
 
-use super::socket_abi;
+use super::{ring_abi, socket_abi};
+use linux_raw_sys::io_uring;
 use std::mem::MaybeUninit;
 use std::{ptr, slice};
 
@@ -83,7 +84,11 @@ unpadded!(socket_abi::InetDiagInstruction, socket_abi::InetDiagCondition);
 unpadded!(socket_abi::UnixDiagRequest, socket_abi::UnixDiagResponse);
 
 // Rings.
-plain!(linux_raw_sys::io_uring::io_uring_params);
+unpadded!(ring_abi::SubmissionEntry, ring_abi::CompletionEntry, io_uring::io_uring_params);
+unpadded!(io_uring::io_uring_rsrc_update, io_uring::io_uring_buf_status, io_uring::io_uring_probe_op);
+plain!(io_uring::io_uring_rsrc_register, io_uring::io_uring_rsrc_update2, io_uring::io_uring_getevents_arg);
+plain!(io_uring::io_uring_buf, io_uring::io_uring_buf_reg, io_uring::io_uring_sync_cancel_reg);
+plain!(io_uring::io_uring_file_index_range);
 
 /// Returns the value that the first bytes stand for.
 ///

@@ -61,7 +61,7 @@ impl Kernel {
         if (operation as i32, value as u32) != (FUTEX_WAIT | FUTEX_PRIVATE_FLAG, CONTENDED) {
             return None;
         }
-        let id = owner(self.get_words(word).ok()?)?;
+        let id = owner(self.caller.get(word).ok()?)?;
         let holder = self.caller.process.threads.by_id(id).ok()?;
         // The locks of other libraries, whose neighbours in memory may look like anything, wait through this function.
         (!self.code_places(waiter).first()?.is_in_function("syscall")).then_some(holder)

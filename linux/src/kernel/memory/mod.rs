@@ -48,7 +48,7 @@ calls! { |kernel, _|
     SYS_mmap(at: Address, length: Length, protection: PageProtection, flags: MapFlags, fd: Fd, offset: Offset) =>
         match kernel.with_memory(|call| call.map(at, length, protection, flags, (fd, offset)))? {
             Some(start) => Ok(start),
-            None => kernel.ring_memory(fd, offset as usize)?.ok_or(Errno(EINVAL)),
+            None => kernel.objects.ring_memory(kernel.caller.object_id(fd)?, offset as usize)?.ok_or(Errno(EINVAL)),
         };
     SYS_munmap(at: Address, length: Length) => kernel.with_memory(|call| call.caller.unmap(at, length));
     /// The protection of stacks and statics cannot change.

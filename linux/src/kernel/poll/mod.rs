@@ -68,7 +68,7 @@ impl Kernel {
             ObjectKind::Signals(set) => passive(self.caller.process.pending_signals() & set != 0),
             ObjectKind::Process(id) => passive(self.has_process_ended(*id)),
             ObjectKind::Epoll(epoll) => self.epoll_readiness(epoll, now),
-            ObjectKind::Ring(ring) => (with_normal(self.ring_readiness(ring)), 0),
+            ObjectKind::Ring(ring) => (with_normal(ring.readiness(&self.caller)), 0),
             ObjectKind::Console(_) => (with_normal(WRITABLE), 0),
             _ => (with_normal(READABLE | WRITABLE), 0),
         };

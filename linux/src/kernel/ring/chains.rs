@@ -1,13 +1,12 @@
 //! The operations in flight: links, drains, timeouts and cancellation.
 
 use super::abi::{RingOpcode as Op, *};
-use super::submission::SubmissionEntry;
-use super::{CompletionEntry, RingObject, invalid_if};
+use super::{CompletionEntry, RingObject, SubmissionEntry, invalid_if};
 use crate::kernel::CallStop::{Errno, Refused, Unmodelled, Wait};
 use crate::kernel::arguments::CallArgument;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::when;
-use crate::kernel::{Awaited, CallResult, CallState, Kernel, SystemCall};
+use crate::kernel::{Awaited, CallResult, CallState, Caller, Kernel, SystemCall};
 use libc::*;
 use std::collections::VecDeque;
 
@@ -137,13 +136,41 @@ impl RingObject {
             .ok_or(Errno(ENOENT))
     }
 
+    /// Cancels the operations that match in what the flags select: user data, a descriptor and an opcode.
+    pub(super) fn cancel_matching(
+        &mut self,
+        caller: &Caller,
+        flags: u32,
+        (user_data, fd, code): (usize, i32, u8),
+    ) -> CallResult {
+        let flags = RingCancelFlags::decode(flags as usize)?;
+        let (takes_any, has_key) =
+            (flags.has(IORING_ASYNC_CANCEL_ANY), flags.has(IORING_ASYNC_CANCEL_FD | IORING_ASYNC_CANCEL_OP));
+        invalid_if(takes_any && has_key)?;
+        let by_user_data = !takes_any && (!has_key || flags.has(IORING_ASYNC_CANCEL_USERDATA));
+        let object = flags
+            .has(IORING_ASYNC_CANCEL_FD)
+            .then(|| self.resources.file(caller, fd, flags.has(IORING_ASYNC_CANCEL_FD_FIXED)))
+            .transpose()?;
+        let matching = self.waiting().filter(|one| {
+            (!by_user_data || one.entry.user_data == user_data as u64)
+                && (object.is_none() || one.object == object)
+                && (!flags.has(IORING_ASYNC_CANCEL_OP) || one.entry.code == code)
+        });
+        let mut results = matching.map(RingOperation::cancel);
+        if takes_any || flags.has(IORING_ASYNC_CANCEL_ALL) {
+            Ok(results.count() as i64)
+        } else {
+            results.next().unwrap_or(Err(Errno(ENOENT)))
+        }
+    }
+
     fn report(
         &mut self,
         operation: &RingOperation,
         RingOutcome { result, flags, .. }: RingOutcome,
         is_inline: bool,
     ) {
-        const IORING_NOTIF_USAGE_ZC_COPIED: u32 = 1 << 31;
         let completion = CompletionEntry { user_data: operation.entry.user_data, result, flags };
         if let Op::IORING_OP_SEND_ZC | Op::IORING_OP_SENDMSG_ZC = operation.opcode {
             let usage =
@@ -211,7 +238,7 @@ impl Kernel {
 
     /// Attempts the operations of a ring until all of them wait, and passes their completions on.
     pub(super) fn advance_ring(&mut self, id: ObjectId) -> CallResult<()> {
-        self.ring(id)?;
+        self.objects.ring(id)?;
         let caller = self.caller.call;
         while self.advance_chains(id)? {}
         self.caller.call = caller;
@@ -221,8 +248,8 @@ impl Kernel {
     /// Attempts the first operation of each chain, in the order of submission. Returns whether any has ended.
     fn advance_chains(&mut self, id: ObjectId) -> CallResult<bool> {
         let mut has_advanced = false;
-        for index in 0..self.ring(id)?.chains.len() {
-            let drains = self.ring(id)?.chains[index].drains;
+        for index in 0..self.objects.ring(id)?.chains.len() {
+            let drains = self.objects.ring(id)?.chains[index].drains;
             if !drains || index == 0 {
                 has_advanced |= self.advance_chain(id, index)?;
             }
@@ -230,12 +257,12 @@ impl Kernel {
                 break;
             }
         }
-        self.ring(id)?.chains.retain(|chain| !chain.operations.is_empty());
+        self.objects.ring(id)?.chains.retain(|chain| !chain.operations.is_empty());
         Ok(has_advanced)
     }
 
     fn advance_chain(&mut self, id: ObjectId, index: usize) -> CallResult<bool> {
-        let ring = self.ring(id)?;
+        let ring = self.objects.ring(id)?;
         let overflows = ring.completed.len() + ring.deferred.len() >= ring.layout.completion_count as usize;
         let chain = &mut ring.chains[index];
         let (mut operation, is_inline) =
@@ -245,7 +272,7 @@ impl Kernel {
         let result = verdict
             .map_or_else(|| self.operate(id, &mut operation), |result| Ok(RingOutcome::failure(result)));
         (operation.state, operation.has_started) = (self.caller.call, true);
-        self.ring(id)?.chains[index].operations[0] = operation;
+        self.objects.ring(id)?.chains[index].operations[0] = operation;
         let end = match result {
             Ok(end) => end,
             Err(Wait(_)) => return self.advance_link_timeout(id, index),
@@ -265,9 +292,9 @@ impl Kernel {
         };
         // A multishot operation ends when the queue overflows.
         if end.flags & IORING_CQE_F_MORE != 0 && !overflows {
-            self.ring(id)?.report(&operation, end, is_inline);
+            self.objects.ring(id)?.report(&operation, end, is_inline);
         } else {
-            self.ring(id)?.finish(
+            self.objects.ring(id)?.finish(
                 index,
                 RingOutcome { flags: end.flags & !IORING_CQE_F_MORE, ..end },
                 is_inline,
@@ -280,13 +307,13 @@ impl Kernel {
 
     /// Cancels the first operation of a chain if it has a timeout that has expired, and returns whether it has.
     fn advance_link_timeout(&mut self, id: ObjectId, index: usize) -> CallResult<bool> {
-        let Some(timeout) = self.ring(id)?.chains[index].timeout() else { return Ok(false) };
+        let Some(timeout) = self.objects.ring(id)?.chains[index].timeout() else { return Ok(false) };
         self.caller.call = timeout.state;
         if self.wait_for_timeout(&timeout).is_err() {
-            self.ring(id)?.chains[index].operations[1].state = self.caller.call;
+            self.objects.ring(id)?.chains[index].operations[1].state = self.caller.call;
             return Ok(false);
         }
-        let ring = self.ring(id)?;
+        let ring = self.objects.ring(id)?;
         let operations = &mut ring.chains[index].operations;
         operations.remove(1);
         let error = if operations[0].cancel().is_ok() { ETIME } else { EALREADY };
@@ -300,35 +327,6 @@ impl Kernel {
             (false, _) => self.caller.wait_at_most(Awaited::Time, Some(timeout.time)),
             (true, true) => self.caller.wait_until(Awaited::Time, CLOCK_REALTIME, timeout.time),
             (true, false) => self.caller.wait_until(Awaited::Time, CLOCK_MONOTONIC, timeout.time),
-        }
-    }
-
-    /// Cancels the operations that match in what the flags select: user data, a descriptor and an opcode.
-    pub(super) fn cancel_matching(
-        &mut self,
-        id: ObjectId,
-        flags: u32,
-        (user_data, fd, code): (usize, i32, u8),
-    ) -> CallResult {
-        let flags = RingCancelFlags::decode(flags as usize)?;
-        let (takes_any, has_key) =
-            (flags.has(IORING_ASYNC_CANCEL_ANY), flags.has(IORING_ASYNC_CANCEL_FD | IORING_ASYNC_CANCEL_OP));
-        invalid_if(takes_any && has_key)?;
-        let by_user_data = !takes_any && (!has_key || flags.has(IORING_ASYNC_CANCEL_USERDATA));
-        let object = flags
-            .has(IORING_ASYNC_CANCEL_FD)
-            .then(|| self.ring_file(id, fd, flags.has(IORING_ASYNC_CANCEL_FD_FIXED)))
-            .transpose()?;
-        let matching = self.ring(id)?.waiting().filter(|one| {
-            (!by_user_data || one.entry.user_data == user_data as u64)
-                && (object.is_none() || one.object == object)
-                && (!flags.has(IORING_ASYNC_CANCEL_OP) || one.entry.code == code)
-        });
-        let mut results = matching.map(RingOperation::cancel);
-        if takes_any || flags.has(IORING_ASYNC_CANCEL_ALL) {
-            Ok(results.count() as i64)
-        } else {
-            results.next().unwrap_or(Err(Errno(ENOENT)))
         }
     }
 }

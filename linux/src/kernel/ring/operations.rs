@@ -1,9 +1,8 @@
 //! What each opcode does. Most are a system call with its arguments in other places.
 
-use super::CompletionEntry;
 use super::abi::{RingOpcode as Op, *};
 use super::chains::{RingOperation, RingOutcome};
-use super::submission::SubmissionEntry;
+use super::{CompletionEntry, RingObject, SubmissionEntry};
 use crate::kernel::CallStop::{Errno, Refused, Wait};
 use crate::kernel::arguments::CallArgument;
 use crate::kernel::descriptors::ObjectId;
@@ -13,7 +12,6 @@ use libc::*;
 
 /// The descriptor by which the system call of an operation names that operation's object.
 const OWN_DESCRIPTOR: i32 = i32::MAX;
-const SPLICE_F_FD_IN_FIXED: u32 = 1 << 31;
 
 impl Op {
     pub(super) fn is_read_or_write(self) -> bool {
@@ -67,13 +65,41 @@ pub(super) fn waiting_unless(is_nonblocking: bool, result: CallResult) -> CallRe
     if matches!(result, Err(Errno(EAGAIN))) && !is_nonblocking { Err(Wait(Awaited::Polled)) } else { result }
 }
 
+impl RingObject {
+    fn change_poll(&mut self, entry: &SubmissionEntry) -> CallResult {
+        let poll = self.find(Op::IORING_OP_POLL_ADD, entry.address)?;
+        if entry.length & IORING_POLL_UPDATE_EVENTS != 0 {
+            (poll.entry.options, poll.mark) = (entry.options, None);
+        }
+        if entry.length & IORING_POLL_UPDATE_USER_DATA != 0 {
+            poll.entry.user_data = entry.offset as u64;
+        }
+        if entry.length == 0 { poll.cancel() } else { Ok(0) }
+    }
+
+    fn change_timeout(&mut self, change: &RingOperation) -> CallResult {
+        let timeout = self.find(Op::IORING_OP_TIMEOUT, change.entry.address)?;
+        if change.entry.options == 0 {
+            return timeout.cancel();
+        }
+        timeout.entry.options =
+            timeout.entry.options & !IORING_TIMEOUT_ABS | change.entry.options & IORING_TIMEOUT_ABS;
+        (timeout.time, timeout.entry.offset, timeout.state.deadline) = (change.time, 0, None);
+        Ok(0)
+    }
+}
+
 impl Kernel {
     /// Returns the object of an operation. It is looked up when the operation starts, and then stays open.
     pub(super) fn object_of(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<ObjectId> {
         if let Some(object) = operation.object {
             return Ok(object);
         }
-        let object = self.ring_file(id, operation.entry.fd, operation.entry.has(IOSQE_FIXED_FILE))?;
+        let object = self.objects.ring(id)?.resources.file(
+            &self.caller,
+            operation.entry.fd,
+            operation.entry.has(IOSQE_FIXED_FILE),
+        )?;
         self.objects.retain(object);
         Ok(*operation.object.insert(object))
     }
@@ -146,7 +172,7 @@ impl Kernel {
                 )
             }
             Op::IORING_OP_CLOSE if entry.slot != 0 => self.remove_file(id, entry.slot - 1),
-            Op::IORING_OP_CLOSE if self.ring(self.caller.path_object_id(entry.fd)?).is_ok() => {
+            Op::IORING_OP_CLOSE if self.objects.ring(self.caller.path_object_id(entry.fd)?).is_ok() => {
                 Err(Errno(EBADF))
             }
             Op::IORING_OP_CLOSE => self.call_for(id, operation, SystemCall::new(SYS_close, &[fd])),
@@ -164,13 +190,15 @@ impl Kernel {
                 Err(Refused("`IORING_FILE_INDEX_ALLOC` in an update"))
             }
             Op::IORING_OP_FILES_UPDATE => self.update_files(id, offset as u32, address, entry.length),
-            Op::IORING_OP_PROVIDE_BUFFERS => self.ring(id)?.resources.provide_buffers(&entry),
-            Op::IORING_OP_REMOVE_BUFFERS => self.ring(id)?.resources.remove_buffers(&entry),
-            Op::IORING_OP_ASYNC_CANCEL => {
-                self.cancel_matching(id, entry.options, (address, entry.fd, length as u8))
-            }
-            Op::IORING_OP_POLL_REMOVE => self.change_poll(id, &entry),
-            Op::IORING_OP_TIMEOUT_REMOVE => self.change_timeout(id, operation),
+            Op::IORING_OP_PROVIDE_BUFFERS => self.objects.ring(id)?.resources.provide_buffers(&entry),
+            Op::IORING_OP_REMOVE_BUFFERS => self.objects.ring(id)?.resources.remove_buffers(&entry),
+            Op::IORING_OP_ASYNC_CANCEL => self.objects.ring(id)?.cancel_matching(
+                &self.caller,
+                entry.options,
+                (address, entry.fd, length as u8),
+            ),
+            Op::IORING_OP_POLL_REMOVE => self.objects.ring(id)?.change_poll(&entry),
+            Op::IORING_OP_TIMEOUT_REMOVE => self.objects.ring(id)?.change_timeout(operation),
             Op::IORING_OP_MSG_RING => self.message_ring(id, operation),
         };
         result.map(|value| RingOutcome { has_failed: value < 0, ..RingOutcome::success(value, 0) })
@@ -231,21 +259,11 @@ impl Kernel {
         Ok(RingOutcome::success(state.events.into(), when(repeats, IORING_CQE_F_MORE)))
     }
 
-    fn change_poll(&mut self, id: ObjectId, entry: &SubmissionEntry) -> CallResult {
-        let poll = self.ring(id)?.find(Op::IORING_OP_POLL_ADD, entry.address)?;
-        if entry.length & IORING_POLL_UPDATE_EVENTS != 0 {
-            (poll.entry.options, poll.mark) = (entry.options, None);
-        }
-        if entry.length & IORING_POLL_UPDATE_USER_DATA != 0 {
-            poll.entry.user_data = entry.offset as u64;
-        }
-        if entry.length == 0 { poll.cancel() } else { Ok(0) }
-    }
-
     fn ring_timeout(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult<RingOutcome> {
         let (flags, count) =
             (RingTimeoutFlags::decode(operation.entry.options as usize)?, operation.entry.offset);
-        let (repeats, completions) = (flags.has(IORING_TIMEOUT_MULTISHOT), self.ring(id)?.completions);
+        let (repeats, completions) =
+            (flags.has(IORING_TIMEOUT_MULTISHOT), self.objects.ring(id)?.completions);
         if !repeats
             && count > 0
             && completions >= *operation.mark.get_or_insert(completions + u64::from(count as u32))
@@ -259,23 +277,13 @@ impl Kernel {
         Ok(RingOutcome { result: -ETIME, flags: when(repeats && count != 1, IORING_CQE_F_MORE), has_failed })
     }
 
-    fn change_timeout(&mut self, id: ObjectId, change: &RingOperation) -> CallResult {
-        let timeout = self.ring(id)?.find(Op::IORING_OP_TIMEOUT, change.entry.address)?;
-        if change.entry.options == 0 {
-            return timeout.cancel();
-        }
-        timeout.entry.options =
-            timeout.entry.options & !IORING_TIMEOUT_ABS | change.entry.options & IORING_TIMEOUT_ABS;
-        (timeout.time, timeout.entry.offset, timeout.state.deadline) = (change.time, 0, None);
-        Ok(0)
-    }
-
     fn message_ring(&mut self, id: ObjectId, operation: &mut RingOperation) -> CallResult {
         let (entry, target) = (operation.entry, self.object_of(id, operation)?);
         let RingMessageKind::IORING_MSG_DATA = RingMessageKind::decode(entry.address)?;
         let passes_flags = RingMessageFlags::decode(entry.options as usize)?.has(IORING_MSG_RING_FLAGS_PASS);
         super::invalid_if(entry.slot != 0 && !passes_flags)?;
-        let ring = self.ring(target).ok().filter(|ring| ring.issuer.is_some()).ok_or(Errno(EBADFD))?;
+        let ring =
+            self.objects.ring(target).ok().filter(|ring| ring.issuer.is_some()).ok_or(Errno(EBADFD))?;
         ring.push_completion(
             CompletionEntry {
                 user_data: entry.offset as u64,

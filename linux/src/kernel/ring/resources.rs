@@ -1,28 +1,22 @@
-//! `io_uring_register`, and what a ring keeps for its operations: files, buffers and an `eventfd`.
+//! What a ring keeps for its operations: files, buffers and an `eventfd`.
 
-use super::abi::{RingCommand as Command, *};
+use super::SubmissionEntry;
+use super::abi::*;
 use super::invalid_if;
-use super::submission::SubmissionEntry;
-use crate::kernel::CallStop::{Errno, Refused, Wait};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::CallArgument;
-use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
-use crate::kernel::{Awaited, CallResult, Kernel};
+use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectTable};
+use crate::kernel::{CallResult, Caller, Kernel};
 use libc::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-const IORING_REGISTER_USE_REGISTERED_RING: u32 = 1 << 31;
-const IORING_REGISTER_FILES_SKIP: i32 = -2;
 /// The index that asks for any free one.
-const ANY_INDEX: u32 = u32::MAX;
-/// Maximum number of rings that a thread can register.
-const MOST_RINGS: u32 = 16;
+pub(super) const ANY_INDEX: u32 = IORING_FILE_INDEX_ALLOC as u32;
 const MOST_REGISTERED_BUFFERS: u32 = 1 << 14;
 const LONGEST_REGISTERED_BUFFER: usize = 1 << 30;
 /// Maximum number of buffers in a group.
 const MOST_PROVIDED_BUFFERS: usize = 1 << 16;
-/// The length of `io_uring_rsrc_register` and of `io_uring_rsrc_update2`.
-const RESOURCE_ARGUMENT: u32 = 32;
 
 #[derive(Clone, Copy)]
 pub(super) struct ProvidedBuffer {
@@ -78,7 +72,7 @@ impl RingResources {
         let group = self.groups.entry(entry.buffer).or_insert(BufferGroup::Listed(VecDeque::new()));
         let BufferGroup::Listed(list) = group else { return Err(Errno(EINVAL)) };
         list.extend((0..count).map(|index| ProvidedBuffer {
-            address: entry.address + index * length as usize,
+            address: entry.address.wrapping_add(index * length as usize),
             length,
             number: (first + index) as u16,
         }));
@@ -102,11 +96,93 @@ impl RingResources {
         }
     }
 
-    fn head_of_shared(&self, group: u16) -> CallResult<u16> {
+    pub(super) fn head_of_shared(&self, group: u16) -> CallResult<u16> {
         match self.groups.get(&group).ok_or(Errno(ENOENT))? {
             BufferGroup::Shared { head, .. } => Ok(*head),
             BufferGroup::Listed(_) => Err(Errno(EINVAL)),
         }
+    }
+
+    /// Returns the object of a descriptor, or the file that is registered with a ring under this index.
+    pub(super) fn file(&self, caller: &Caller, fd: i32, is_registered: bool) -> CallResult<ObjectId> {
+        if !is_registered {
+            return caller.object_id(fd);
+        }
+        self.files.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
+    }
+
+    /// Registers buffers, or empty places for them if `array` is null.
+    pub(super) fn register_buffers(&mut self, caller: &mut Caller, array: usize, count: u32) -> CallResult {
+        if !self.buffers.is_empty() {
+            return Err(Errno(EBUSY));
+        }
+        invalid_if(!(1..=MOST_REGISTERED_BUFFERS).contains(&count))?;
+        self.buffers = if array == 0 {
+            vec![Range::default(); count as usize]
+        } else {
+            get_buffers(caller, array, count)?
+        };
+        Ok(0)
+    }
+
+    pub(super) fn register_group(&mut self, caller: &mut Caller, argument: usize) -> CallResult {
+        let io_uring_buf_reg { ring_addr, ring_entries, bgid: group, flags, resv } = caller.get(argument)?;
+        let entries = ring_addr as usize;
+        let count = u16::try_from(ring_entries).or(Err(Errno(EINVAL)))?;
+        BufferRingFlags::decode(flags.into())?;
+        invalid_if(resv != [0; 3] || !count.is_power_of_two() || !entries.is_multiple_of(4_096))?;
+        caller.bytes(entries, size_of::<io_uring_buf>() * usize::from(count))?;
+        let groups = &mut self.groups;
+        if groups.get(&group).is_some_and(|old| !matches!(old, BufferGroup::Listed(list) if list.is_empty()))
+        {
+            return Err(Errno(EEXIST));
+        }
+        groups.insert(group, BufferGroup::Shared { entries, count, head: 0 });
+        Ok(0)
+    }
+
+    /// Returns the next buffer of a group, which keeps it until [`RingResources::consume_provided`].
+    pub(super) fn next_provided(&mut self, caller: &mut Caller, group: u16) -> CallResult<ProvidedBuffer> {
+        match *self.groups.get(&group).ok_or(Errno(ENOBUFS))? {
+            BufferGroup::Listed(ref list) => list.front().copied().ok_or(Errno(ENOBUFS)),
+            BufferGroup::Shared { entries, count, head } => {
+                // The tail lies in the reserved field of the first entry.
+                if caller.get::<io_uring_buf>(entries)?.resv == head {
+                    return Err(Errno(ENOBUFS));
+                }
+                let entry: io_uring_buf =
+                    caller.get(entries + size_of::<io_uring_buf>() * usize::from(head % count))?;
+                Ok(ProvidedBuffer { address: entry.addr as usize, length: entry.len, number: entry.bid })
+            }
+        }
+    }
+
+    pub(super) fn update_buffers(
+        &mut self,
+        caller: &mut Caller,
+        update: &io_uring_rsrc_update2,
+    ) -> CallResult {
+        let range = updated_range(self.buffers.len(), update.offset, update.nr)?;
+        self.buffers[range].clone_from_slice(&get_buffers(caller, update.data as usize, update.nr)?);
+        Ok(update.nr.into())
+    }
+
+    pub(super) fn unregister_buffers(&mut self) -> CallResult {
+        std::mem::take(&mut self.buffers).first().map(|_| 0).ok_or(Errno(ENXIO))
+    }
+
+    pub(super) fn unregister_group(&mut self, group: u16) -> CallResult {
+        self.head_of_shared(group)?;
+        self.groups.remove(&group);
+        Ok(0)
+    }
+
+    pub(super) fn set_allocatable(&mut self, range: io_uring_file_index_range) -> CallResult {
+        let range = range.off as usize..range.off as usize + range.len as usize;
+        invalid_if(range.end > self.files.len())?;
+        self.allocatable = range;
+        self.next_index = 0;
+        Ok(0)
     }
 
     fn free_index(&self) -> CallResult<usize> {
@@ -124,175 +200,26 @@ fn updated_range(length: usize, first: u32, count: u32) -> CallResult<Range<usiz
     if length == 0 { Err(Errno(ENXIO)) } else { invalid_if(count == 0 || range.end > length).map(|()| range) }
 }
 
-impl Kernel {
-    fn resources(&mut self, id: ObjectId) -> CallResult<&mut RingResources> {
+fn get_buffers(caller: &mut Caller, array: usize, count: u32) -> CallResult<Vec<Range<usize>>> {
+    let get = |index| match caller.buffer(IoBuffers::vector(array, count as usize), index)? {
+        (0, 0) => Ok(0..0),
+        (start @ 1.., length @ 1..=LONGEST_REGISTERED_BUFFER) => Ok(start..start.saturating_add(length)),
+        _ => Err(Errno(EFAULT)),
+    };
+    (0..count as usize).map(get).collect()
+}
+
+impl ObjectTable {
+    pub(super) fn ring_resources(&mut self, id: ObjectId) -> CallResult<&mut RingResources> {
         Ok(&mut self.ring(id)?.resources)
     }
+}
 
-    /// Returns the object of a descriptor, or the ring that a thread has registered under this index.
-    pub(super) fn ring_named(&mut self, thread: usize, fd: i32, is_registered: bool) -> CallResult<ObjectId> {
-        if !is_registered {
-            return self.caller.object_id(fd);
-        }
-        invalid_if(fd as u32 >= MOST_RINGS)?;
-        self.caller
-            .process
-            .descriptors
-            .registered_rings
-            .get(&(thread, fd as u32))
-            .copied()
-            .ok_or(Errno(EBADF))
-    }
-
-    /// Returns the object of a descriptor, or the file that is registered with a ring under this index.
-    pub(super) fn ring_file(&mut self, id: ObjectId, fd: i32, is_registered: bool) -> CallResult<ObjectId> {
-        if !is_registered {
-            return self.caller.object_id(fd);
-        }
-        self.resources(id)?.files.get(fd as usize).copied().flatten().ok_or(Errno(EBADF))
-    }
-
-    pub(super) fn ring_register(
-        &mut self,
-        thread: usize,
-        fd: i32,
-        word: u32,
-        argument: usize,
-        count: u32,
-    ) -> CallResult {
-        let command = Command::decode((word & !IORING_REGISTER_USE_REGISTERED_RING) as usize)?;
-        let id = self.ring_named(thread, fd, word & IORING_REGISTER_USE_REGISTERED_RING != 0)?;
-        self.ring(id)?.check_issuer(thread)?;
-        match command {
-            Command::IORING_REGISTER_BUFFERS | Command::IORING_REGISTER_FILES if argument == 0 => {
-                Err(Errno(EFAULT))
-            }
-            Command::IORING_UNREGISTER_BUFFERS
-            | Command::IORING_UNREGISTER_FILES
-            | Command::IORING_UNREGISTER_EVENTFD
-            | Command::IORING_REGISTER_ENABLE_RINGS
-                if argument != 0 || count != 0 =>
-            {
-                Err(Errno(EINVAL))
-            }
-            Command::IORING_REGISTER_EVENTFD
-            | Command::IORING_REGISTER_PBUF_RING
-            | Command::IORING_UNREGISTER_PBUF_RING
-            | Command::IORING_REGISTER_PBUF_STATUS
-            | Command::IORING_REGISTER_SYNC_CANCEL
-                if count != 1 =>
-            {
-                Err(Errno(EINVAL))
-            }
-            Command::IORING_REGISTER_BUFFERS => self.register_buffers(id, argument, count),
-            Command::IORING_REGISTER_FILES => self.register_files(id, argument, count),
-            Command::IORING_REGISTER_BUFFERS2
-            | Command::IORING_REGISTER_FILES2
-            | Command::IORING_REGISTER_BUFFERS_UPDATE
-            | Command::IORING_REGISTER_FILES_UPDATE2 => {
-                invalid_if(count != RESOURCE_ARGUMENT)?;
-                self.register_with_structure(id, command, argument)
-            }
-            Command::IORING_REGISTER_FILES_UPDATE => {
-                let (first, array) = (self.caller.get_u32(argument)?, self.caller.get_word(argument + 8)?);
-                self.update_files(id, first, array, count)
-            }
-            Command::IORING_UNREGISTER_BUFFERS => {
-                std::mem::take(&mut self.resources(id)?.buffers).first().map(|_| 0).ok_or(Errno(ENXIO))
-            }
-            Command::IORING_UNREGISTER_FILES => self.unregister_files(id),
-            Command::IORING_REGISTER_FILE_ALLOC_RANGE => {
-                let ([first, count], resources) = (self.get_words(argument)?, self.resources(id)?);
-                let range = first as usize..first as usize + count as usize;
-                invalid_if(range.end > resources.files.len())?;
-                (resources.allocatable, resources.next_index) = (range, 0);
-                Ok(0)
-            }
-            Command::IORING_REGISTER_EVENTFD => self.register_counter(id, argument),
-            Command::IORING_UNREGISTER_EVENTFD => {
-                let counter = self.resources(id)?.counter.take().ok_or(Errno(ENXIO))?;
-                self.release(counter);
-                Ok(0)
-            }
-            Command::IORING_REGISTER_PROBE => self.probe_opcodes(argument, count),
-            Command::IORING_REGISTER_ENABLE_RINGS if self.ring(id)?.issuer.is_some() => Err(Errno(EBADFD)),
-            Command::IORING_REGISTER_ENABLE_RINGS => {
-                self.ring(id)?.issuer = Some(thread);
-                Ok(0)
-            }
-            Command::IORING_REGISTER_RING_FDS => self.register_rings(thread, argument, count, true),
-            Command::IORING_UNREGISTER_RING_FDS => self.register_rings(thread, argument, count, false),
-            Command::IORING_REGISTER_PBUF_RING => self.register_group(id, argument),
-            Command::IORING_UNREGISTER_PBUF_RING => {
-                let (group, resources) = (self.caller.get_u32(argument + 12)? as u16, self.resources(id)?);
-                resources.head_of_shared(group)?;
-                resources.groups.remove(&group);
-                Ok(0)
-            }
-            Command::IORING_REGISTER_PBUF_STATUS => {
-                let group = self.caller.get_u32(argument)? as u16;
-                let head = self.resources(id)?.head_of_shared(group)?;
-                self.put_words(argument + 4, &[head.into()]).map(|()| 0)
-            }
-            Command::IORING_REGISTER_SYNC_CANCEL => self.cancel_and_wait(id, argument),
-            Command::IORING_REGISTER_IOWQ_AFF
-            | Command::IORING_UNREGISTER_IOWQ_AFF
-            | Command::IORING_REGISTER_IOWQ_MAX_WORKERS
-            | Command::IORING_REGISTER_NAPI
-            | Command::IORING_UNREGISTER_NAPI => Ok(0),
-        }
-    }
-
-    fn register_with_structure(&mut self, id: ObjectId, command: Command, argument: usize) -> CallResult {
-        let [first, flags, .., updated, _] = self.get_words::<8>(argument)?;
-        let is_update = matches!(
-            command,
-            Command::IORING_REGISTER_BUFFERS_UPDATE | Command::IORING_REGISTER_FILES_UPDATE2
-        );
-        let (count, pointers) = if is_update { (updated, argument + 8) } else { (first, argument + 16) };
-        let (array, tags) = (self.caller.get_word(pointers)?, self.caller.get_word(pointers + 8)?);
-        invalid_if(
-            RingResourceFlags::decode(flags as usize)?.has(IORING_RSRC_REGISTER_SPARSE) && array != 0,
-        )?;
-        if tags != 0 && self.caller.bytes(tags, 8 * count as usize)?.iter().any(|byte| *byte != 0) {
-            return Err(Refused("a tag of a registered file or buffer"));
-        }
-        match command {
-            Command::IORING_REGISTER_BUFFERS2 => self.register_buffers(id, array, count),
-            Command::IORING_REGISTER_FILES2 => self.register_files(id, array, count),
-            Command::IORING_REGISTER_FILES_UPDATE2 => self.update_files(id, first, array, count),
-            _ => {
-                let range = updated_range(self.resources(id)?.buffers.len(), first, count)?;
-                let buffers = self.get_buffers(array, count)?;
-                self.resources(id)?.buffers[range].clone_from_slice(&buffers);
-                Ok(count.into())
-            }
-        }
-    }
-
-    fn get_buffers(&mut self, array: usize, count: u32) -> CallResult<Vec<Range<usize>>> {
-        let get = |index| match self.caller.buffer(IoBuffers::vector(array, count as usize), index)? {
-            (0, 0) => Ok(0..0),
-            (start @ 1.., length @ 1..=LONGEST_REGISTERED_BUFFER) => Ok(start..start.saturating_add(length)),
-            _ => Err(Errno(EFAULT)),
-        };
-        (0..count as usize).map(get).collect()
-    }
-
-    /// Registers buffers, or empty places for them if `array` is null.
-    fn register_buffers(&mut self, id: ObjectId, array: usize, count: u32) -> CallResult {
-        if !self.resources(id)?.buffers.is_empty() {
-            return Err(Errno(EBUSY));
-        }
-        invalid_if(!(1..=MOST_REGISTERED_BUFFERS).contains(&count))?;
-        self.resources(id)?.buffers =
-            if array == 0 { vec![Range::default(); count as usize] } else { self.get_buffers(array, count)? };
-        Ok(0)
-    }
-
+// To replace a registered file may close it, which can concern any part of the kernel.
+impl Kernel {
     /// Registers files, or empty places for them if `array` is null.
-    fn register_files(&mut self, id: ObjectId, array: usize, count: u32) -> CallResult {
-        let (limit, resources) = (self.caller.soft_limit(RLIMIT_NOFILE), self.resources(id)?);
+    pub(super) fn register_files(&mut self, id: ObjectId, array: usize, count: u32) -> CallResult {
+        let (limit, resources) = (self.caller.soft_limit(RLIMIT_NOFILE), self.objects.ring_resources(id)?);
         if !resources.files.is_empty() {
             return Err(Errno(EBUSY));
         }
@@ -309,19 +236,19 @@ impl Kernel {
         if array != 0 && self.update_files(id, 0, array, count) != Ok(count.into()) {
             return self.unregister_files(id).and(Err(Errno(EBADF)));
         }
-        self.resources(id)?.next_index = 0;
+        self.objects.ring_resources(id)?.next_index = 0;
         Ok(0)
     }
 
-    fn unregister_files(&mut self, id: ObjectId) -> CallResult {
-        let files = std::mem::take(&mut self.resources(id)?.files);
+    pub(super) fn unregister_files(&mut self, id: ObjectId) -> CallResult {
+        let files = std::mem::take(&mut self.objects.ring_resources(id)?.files);
         files.iter().flatten().for_each(|file| self.release(*file));
         if files.is_empty() { Err(Errno(ENXIO)) } else { Ok(0) }
     }
 
     /// Replaces a registered file, and returns whether there was one.
     fn set_file(&mut self, id: ObjectId, index: usize, file: Option<ObjectId>) -> CallResult<bool> {
-        let resources = self.resources(id)?;
+        let resources = self.objects.ring_resources(id)?;
         updated_range(resources.files.len(), index as u32, 1)?;
         let former = std::mem::replace(&mut resources.files[index], file);
         if former.or(file).is_some() {
@@ -333,12 +260,14 @@ impl Kernel {
     }
 
     pub(super) fn update_files(&mut self, id: ObjectId, first: u32, array: usize, count: u32) -> CallResult {
-        for (done, index) in updated_range(self.resources(id)?.files.len(), first, count)?.enumerate() {
-            let fd = self.caller.get_u32(array + 4 * done)? as i32;
+        for (done, index) in
+            updated_range(self.objects.ring_resources(id)?.files.len(), first, count)?.enumerate()
+        {
+            let fd = self.caller.get_u32(array + size_of::<i32>() * done)? as i32;
             if fd == IORING_REGISTER_FILES_SKIP {
                 continue;
             }
-            let file = self.caller.object_id(fd).ok().filter(|file| self.ring(*file).is_err());
+            let file = self.caller.object_id(fd).ok().filter(|file| self.objects.ring(*file).is_err());
             self.set_file(id, index, file)?;
             if file.is_none() && fd != -1 {
                 return if done == 0 { Err(Errno(EBADF)) } else { Ok(done as i64) };
@@ -356,119 +285,12 @@ impl Kernel {
     pub(super) fn place_file(&mut self, id: ObjectId, fd: i64, slot: u32) -> CallResult {
         let index = match slot {
             0 => return Ok(fd),
-            ANY_INDEX => self.resources(id)?.free_index(),
+            ANY_INDEX => self.objects.ring_resources(id)?.free_index(),
             _ => Ok(slot as usize - 1),
         };
         let placed =
             index.and_then(|index| self.set_file(id, index, self.caller.path_object_id(fd as i32).ok()));
         self.close_descriptor(fd as i32)?;
         placed.and(index).map(|index| if slot == ANY_INDEX { index as i64 } else { 0 })
-    }
-
-    fn register_counter(&mut self, id: ObjectId, argument: usize) -> CallResult {
-        if self.resources(id)?.counter.is_some() {
-            return Err(Errno(EBUSY));
-        }
-        let counter = self.caller.get_u32(argument).and_then(|fd| self.caller.object_id(fd as i32))?;
-        invalid_if(!matches!(self.objects.get(counter)?.kind, ObjectKind::Counter(_)))?;
-        self.objects.retain(counter);
-        self.resources(id)?.counter = Some(counter);
-        Ok(0)
-    }
-
-    fn probe_opcodes(&mut self, to: usize, room: u32) -> CallResult {
-        const HEADER: usize = 16;
-        const ENTRY: usize = 8;
-        let count = room.min(IORING_OP_LISTEN + 1) as usize;
-        invalid_if(
-            to == 0
-                || room > 256
-                || self.caller.bytes(to, HEADER + ENTRY * count)?.iter().any(|byte| *byte != 0),
-        )?;
-        self.caller.put(to, &[IORING_OP_LISTEN as u8, count as u8])?;
-        for code in 0..count {
-            self.caller
-                .put(to + HEADER + ENTRY * code, &[code as u8, 0, RingOpcode::decode(code).is_ok().into()])?;
-        }
-        Ok(0)
-    }
-
-    /// Registers or unregisters the rings in an array of `io_uring_rsrc_update`.
-    fn register_rings(&mut self, thread: usize, array: usize, count: u32, adds: bool) -> CallResult {
-        invalid_if(!(1..=MOST_RINGS).contains(&count))?;
-        for update in (0..count as usize).map(|position| array + 16 * position) {
-            let [index, reserved, fd] = self.get_words(update)?;
-            invalid_if(reserved != 0 || (index >= MOST_RINGS && !(adds && index == ANY_INDEX)))?;
-            if !adds {
-                self.caller
-                    .process
-                    .descriptors
-                    .registered_rings
-                    .remove(&(thread, index))
-                    .into_iter()
-                    .for_each(|id| self.release(id));
-                continue;
-            }
-            let id = self.caller.object_id(fd as i32)?;
-            self.ring(id)?;
-            let rings = &mut self.caller.process.descriptors.registered_rings;
-            let is_free =
-                |one: &u32| (index == ANY_INDEX || index == *one) && !rings.contains_key(&(thread, *one));
-            let index = (0..MOST_RINGS).find(is_free).ok_or(Errno(EBUSY))?;
-            rings.insert((thread, index), id);
-            self.objects.retain(id);
-            self.caller.put_value(update, index)?;
-        }
-        Ok(count.into())
-    }
-
-    fn register_group(&mut self, id: ObjectId, argument: usize) -> CallResult {
-        let (entries, [_, _, count, packed, reserved @ ..]) =
-            (self.caller.get_word(argument)?, self.get_words::<10>(argument)?);
-        let (group, count) = (packed as u16, u16::try_from(count).or(Err(Errno(EINVAL)))?);
-        BufferRingFlags::decode(packed as usize >> 16)?;
-        invalid_if(reserved != [0; 6] || !count.is_power_of_two() || entries % 4_096 != 0)?;
-        self.caller.bytes(entries, 16 * usize::from(count))?;
-        let groups = &mut self.resources(id)?.groups;
-        if groups.get(&group).is_some_and(|old| !matches!(old, BufferGroup::Listed(list) if list.is_empty()))
-        {
-            return Err(Errno(EEXIST));
-        }
-        groups.insert(group, BufferGroup::Shared { entries, count, head: 0 });
-        Ok(0)
-    }
-
-    /// Returns the next buffer of a group, which keeps it until [`RingResources::consume_provided`].
-    pub(super) fn next_provided(&mut self, id: ObjectId, group: u16) -> CallResult<ProvidedBuffer> {
-        match *self.resources(id)?.groups.get(&group).ok_or(Errno(ENOBUFS))? {
-            BufferGroup::Listed(ref list) => list.front().copied().ok_or(Errno(ENOBUFS)),
-            BufferGroup::Shared { entries, count, head } => {
-                // The tail lies in the first entry.
-                if u16::from_ne_bytes(self.caller.get(entries + 14)?) == head {
-                    return Err(Errno(ENOBUFS));
-                }
-                let entry = entries + 16 * usize::from(head % count);
-                let [_, _, length, number] = self.get_words(entry)?;
-                Ok(ProvidedBuffer { address: self.caller.get_word(entry)?, length, number: number as u16 })
-            }
-        }
-    }
-
-    /// Cancels operations, and waits for the end of one that has reached the file system.
-    fn cancel_and_wait(&mut self, id: ObjectId, argument: usize) -> CallResult {
-        let (user_data, [_, _, fd, flags, .., code]) =
-            (self.caller.get_word(argument)?, self.get_words::<9>(argument)?);
-        let has_waited = !self.caller.call.begin();
-        let result = self.cancel_matching(id, flags, (user_data, fd as i32, code as u8));
-        self.advance_ring(id)?;
-        match result {
-            Err(Errno(ENOENT)) if has_waited => Ok(0),
-            Err(Errno(EALREADY)) => {
-                // A time of -1 stands for no timeout.
-                let timeout = self.caller.get_time(argument + 16).or(Err(Wait(Awaited::Disk)))?;
-                self.caller.wait_at_most(Awaited::Disk, timeout).and(Err(Errno(ETIME)))
-            }
-            result => result,
-        }
     }
 }

@@ -2,59 +2,15 @@
 
 use super::abi::{RingOpcode as Op, *};
 use super::chains::{OperationChain, RingOperation};
-use super::{DROPPED, SUBMISSIONS, invalid_if};
+use super::{RingObject, SubmissionEntry, invalid_if};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::CallArgument;
-use crate::kernel::descriptors::ObjectId;
 use crate::kernel::sockets::SocketFlags;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller};
+use crate::platform::sys_plain;
 use libc::*;
-use std::mem::offset_of;
-
-/// A `struct io_uring_sqe`. What most fields mean depends on the opcode.
-#[derive(Clone, Copy, Default)]
-pub(super) struct SubmissionEntry {
-    pub(super) code: u8,
-    flags: u8,
-    /// `ioprio`, which holds flags for operations on sockets.
-    pub(super) priority: u16,
-    pub(super) fd: i32,
-    /// `off`, or `addr2`.
-    pub(super) offset: usize,
-    pub(super) address: usize,
-    pub(super) length: u32,
-    /// The flags that belong to the opcode.
-    pub(super) options: u32,
-    pub(super) user_data: u64,
-    /// `buf_index`, or `buf_group`.
-    pub(super) buffer: u16,
-    personality: u16,
-    /// `file_index`, `splice_fd_in` or `addr_len`.
-    pub(super) slot: u32,
-    /// Whether `addr3` or `attr_type_mask` is set.
-    has_extension: bool,
-}
 
 impl SubmissionEntry {
-    fn from_words(words: [u32; 16]) -> Self {
-        let wide = |index: usize| words[index] as usize | (words[index + 1] as usize) << 32;
-        SubmissionEntry {
-            code: words[0] as u8,
-            flags: (words[0] >> 8) as u8,
-            priority: (words[0] >> 16) as u16,
-            fd: words[1] as i32,
-            offset: wide(2),
-            address: wide(4),
-            length: words[6],
-            options: words[7],
-            user_data: wide(8) as u64,
-            buffer: words[10] as u16,
-            personality: (words[10] >> 16) as u16,
-            slot: words[11],
-            has_extension: words[12..] != [0; 4],
-        }
-    }
-
     /// Whether any of these `IOSQE_` flags is set.
     pub(super) fn has(&self, flags: u32) -> bool {
         u32::from(self.flags) & flags != 0
@@ -112,7 +68,7 @@ impl SubmissionEntry {
         SubmissionFlags::decode(self.flags.into())?;
         invalid_if(self.personality != 0 || self.reserved_fields(opcode) != 0)?;
         match (opcode, self.has(IOSQE_BUFFER_SELECT)) {
-            _ if self.has_extension => return Err(Refused("`addr3` or an attribute of io_uring")),
+            _ if self.extension != [0; 2] => return Err(Refused("`addr3` or an attribute of io_uring")),
             (Op::IORING_OP_READ_MULTISHOT, false) => return Err(Errno(EINVAL)),
             (Op::IORING_OP_READ | Op::IORING_OP_RECV | Op::IORING_OP_READ_MULTISHOT, _) | (_, false) => {}
             (Op::IORING_OP_READV, _) => invalid_if(self.length != 1)?,
@@ -170,96 +126,98 @@ impl SubmissionEntry {
     }
 }
 
-impl Kernel {
+impl RingObject {
     /// Turns at most `most` entries into operations, and returns their number.
-    pub(super) fn take_submissions(&mut self, thread: usize, id: ObjectId, most: u32) -> CallResult<u32> {
-        let layout = self.ring(id)?.layout;
-        let count = self.queue_length(layout, SUBMISSIONS).min(layout.submission_count).min(most);
-        let (mut head, mut taken, mut open_chain) =
-            (self.caller.get_u32(layout.queues + SUBMISSIONS)?, 0, None);
-        while taken < count {
-            let mut index = head % layout.submission_count;
-            head = head.wrapping_add(1);
-            if !layout.flags.has(IORING_SETUP_NO_SQARRAY) {
-                index = self.caller.get_u32(layout.queues + layout.array_offset() + 4 * index as usize)?;
-            }
-            if index >= layout.submission_count {
-                let dropped = self.caller.get_u32(layout.queues + DROPPED)?;
-                self.caller.put(layout.queues + DROPPED, &dropped.wrapping_add(1).to_ne_bytes())?;
-                break;
-            }
+    pub(super) fn take_submissions(
+        &mut self,
+        caller: &mut Caller,
+        thread: usize,
+        most: u32,
+    ) -> CallResult<u32> {
+        let layout = self.layout;
+        let count = layout.queued_submissions(caller).min(most);
+        let mut taken = 0;
+        let mut open_chain = None::<OperationChain>;
+        while taken < count
+            && let Some(entry) = layout.pop_submission(caller)?
+        {
             taken += 1;
-            let entry = SubmissionEntry::from_words(
-                self.get_words(layout.entries + layout.submission_size() * index as usize)?,
-            );
             let (chain, mut operation) =
                 (open_chain.get_or_insert_default(), RingOperation::new(thread, entry));
-            match self.prepare(layout.flags, &mut operation, chain) {
+            match chain.prepare(caller, layout.flags, &mut operation) {
                 Err(Errno(number)) => operation.verdict = Some(-number),
                 result => result?,
             }
             chain.push(operation);
             if !entry.has(IOSQE_IO_LINK | IOSQE_IO_HARDLINK) {
-                self.ring(id)?.chains.extend(open_chain.take());
+                self.chains.extend(open_chain.take());
                 if operation.verdict.is_some() && !layout.flags.has(IORING_SETUP_SUBMIT_ALL) {
                     break;
                 }
             }
         }
-        self.ring(id)?.chains.extend(open_chain);
-        self.caller.put_value(layout.queues + SUBMISSIONS, head).map(|()| taken)
+        self.chains.extend(open_chain);
+        Ok(taken)
     }
+}
 
+/// Reads a `timespec`, whose nanoseconds may exceed a second here.
+fn get_time(caller: &mut Caller, address: usize) -> CallResult<u64> {
+    let timespec { tv_sec, tv_nsec } = caller.get(address)?;
+    invalid_if(tv_sec < 0 || tv_nsec < 0)?;
+    Ok(tv_sec.saturating_mul(1_000_000_000).saturating_add(tv_nsec) as u64)
+}
+
+impl OperationChain {
     /// Checks an operation, and copies its arguments other than buffers, which the program may reuse from now on.
     fn prepare(
         &mut self,
+        caller: &mut Caller,
         setup: RingSetupFlags,
         operation: &mut RingOperation,
-        chain: &mut OperationChain,
     ) -> CallResult<()> {
         let entry = &mut operation.entry;
         let opcode = Op::decode(entry.code.into())?;
         entry.check(opcode)?;
         entry.check_options(opcode)?;
         invalid_if(setup.has(IORING_SETUP_IOPOLL) && !opcode.suits_polled_devices())?;
-        invalid_if(opcode == Op::IORING_OP_LINK_TIMEOUT && !chain.accepts_timeout())?;
+        invalid_if(opcode == Op::IORING_OP_LINK_TIMEOUT && !self.accepts_timeout())?;
         let length = entry.length as usize;
         match opcode {
             Op::IORING_OP_TIMEOUT | Op::IORING_OP_LINK_TIMEOUT => {
-                operation.time = self.get_ring_time(entry.address)?
+                operation.time = get_time(caller, entry.address)?
             }
             Op::IORING_OP_TIMEOUT_REMOVE if entry.options != 0 => {
-                operation.time = self.get_ring_time(entry.offset)?
+                operation.time = get_time(caller, entry.offset)?
             }
             Op::IORING_OP_READV if entry.has(IOSQE_BUFFER_SELECT) => {
-                entry.length =
-                    self.caller.get_u32(entry.address.saturating_add(offset_of!(iovec, iov_len)))?
+                entry.length = caller.get::<iovec>(entry.address)?.iov_len as u32
             }
             Op::IORING_OP_READV | Op::IORING_OP_WRITEV => {
-                entry.address = self.copy_vector(chain, entry.address, length)?
+                entry.address = self.copy_vector(caller, entry.address, length)?
             }
             Op::IORING_OP_CONNECT | Op::IORING_OP_BIND => {
-                entry.address = self.copy_address(chain, entry.address, entry.offset)?
+                entry.address = self.copy_address(caller, entry.address, entry.offset)?
             }
             Op::IORING_OP_SEND | Op::IORING_OP_SEND_ZC if entry.offset != 0 => {
-                entry.offset = self.copy_address(chain, entry.offset, entry.slot as usize)?
+                entry.offset = self.copy_address(caller, entry.offset, entry.slot as usize)?
             }
             Op::IORING_OP_SENDMSG | Op::IORING_OP_SENDMSG_ZC => {
-                entry.address = self.copy_header(chain, entry.address)?
+                entry.address = self.copy_header(caller, entry.address)?
             }
             Op::IORING_OP_EPOLL_CTL if length as i32 != EPOLL_CTL_DEL => {
-                entry.address = self.copy_argument(chain, entry.address, size_of::<epoll_event>())?
+                entry.address = self.copy_argument(caller, entry.address, size_of::<epoll_event>())?
             }
             Op::IORING_OP_OPENAT2 => {
-                entry.offset = self.copy_argument(chain, entry.offset, length)?;
-                entry.address = self.copy_path(chain, entry.address)?;
+                entry.offset = self.copy_argument(caller, entry.offset, length)?;
+                entry.address = self.copy_path(caller, entry.address)?;
             }
             Op::IORING_OP_OPENAT | Op::IORING_OP_STATX | Op::IORING_OP_UNLINKAT | Op::IORING_OP_MKDIRAT => {
-                entry.address = self.copy_path(chain, entry.address)?
+                entry.address = self.copy_path(caller, entry.address)?
             }
             Op::IORING_OP_RENAMEAT | Op::IORING_OP_SYMLINKAT | Op::IORING_OP_LINKAT => {
-                entry.address = self.copy_path(chain, entry.address)?;
-                entry.offset = self.copy_path(chain, entry.offset)?;
+                entry.address = self.copy_path(caller, entry.address)?;
+                entry.offset = self.copy_path(caller, entry.offset)?;
             }
             _ => {}
         }
@@ -267,59 +225,40 @@ impl Kernel {
         Ok(())
     }
 
-    /// Reads a `timespec`, whose nanoseconds may exceed a second here.
-    fn get_ring_time(&mut self, address: usize) -> CallResult<u64> {
-        let (seconds, nanos) =
-            (self.caller.get_word(address)? as i64, self.caller.get_word(address + 8)? as i64);
-        invalid_if(seconds < 0 || nanos < 0)?;
-        Ok(seconds.saturating_mul(1_000_000_000).saturating_add(nanos) as u64)
+    fn copy_argument(&mut self, caller: &mut Caller, address: usize, length: usize) -> CallResult<usize> {
+        Ok(self.keep(caller.bytes(address, length)?.to_vec()))
     }
 
-    fn copy_argument(
-        &mut self,
-        chain: &mut OperationChain,
-        address: usize,
-        length: usize,
-    ) -> CallResult<usize> {
-        Ok(chain.keep(self.caller.bytes(address, length)?.to_vec()))
+    fn copy_path(&mut self, caller: &mut Caller, address: usize) -> CallResult<usize> {
+        Ok(self.keep([caller.string(address)?, vec![0]].concat()))
     }
 
-    fn copy_path(&mut self, chain: &mut OperationChain, address: usize) -> CallResult<usize> {
-        Ok(chain.keep([self.caller.string(address)?, vec![0]].concat()))
-    }
-
-    fn copy_vector(&mut self, chain: &mut OperationChain, address: usize, count: usize) -> CallResult<usize> {
+    fn copy_vector(&mut self, caller: &mut Caller, address: usize, count: usize) -> CallResult<usize> {
         invalid_if(count > UIO_MAXIOV as usize)?;
-        self.copy_argument(chain, address, count * size_of::<iovec>())
+        self.copy_argument(caller, address, count * size_of::<iovec>())
     }
 
-    fn copy_address(
-        &mut self,
-        chain: &mut OperationChain,
-        address: usize,
-        length: usize,
-    ) -> CallResult<usize> {
+    fn copy_address(&mut self, caller: &mut Caller, address: usize, length: usize) -> CallResult<usize> {
         invalid_if(length > size_of::<sockaddr_storage>())?;
-        self.copy_argument(chain, address, length)
+        self.copy_argument(caller, address, length)
     }
 
-    fn copy_header(&mut self, chain: &mut OperationChain, address: usize) -> CallResult<usize> {
-        let header = self.copy_argument(chain, address, size_of::<msghdr>())?;
-        let (name, length) =
-            (self.caller.get_word(header)?, self.caller.get_u32(header + offset_of!(msghdr, msg_namelen))?);
-        if name != 0 {
-            let name = self.copy_address(chain, name, length as usize)?;
-            self.caller.put_value(header, name)?;
-        }
-        let (vector, count) = self.vector_of_header(header)?;
-        let vector = self.copy_vector(chain, vector, count)?;
-        self.caller.put(header + offset_of!(msghdr, msg_iov), &vector.to_ne_bytes()).map(|()| header)
-    }
-
-    pub(super) fn vector_of_header(&mut self, header: usize) -> CallResult<(usize, usize)> {
-        Ok((
-            self.caller.get_word(header.saturating_add(offset_of!(msghdr, msg_iov)))?,
-            self.caller.get_word(header.saturating_add(offset_of!(msghdr, msg_iovlen)))?,
-        ))
+    fn copy_header(&mut self, caller: &mut Caller, address: usize) -> CallResult<usize> {
+        let header: msghdr = caller.get(address)?;
+        let name = match header.msg_name as usize {
+            0 => 0,
+            name => self.copy_address(caller, name, header.msg_namelen as usize)?,
+        };
+        let vector = self.copy_vector(caller, header.msg_iov as usize, header.msg_iovlen)?;
+        let mut bytes = vec![0; size_of::<msghdr>()];
+        sys_plain::encode(&mut bytes, |copy: &mut msghdr| {
+            copy.msg_name = name as _;
+            copy.msg_namelen = header.msg_namelen;
+            copy.msg_iov = vector as _;
+            copy.msg_iovlen = header.msg_iovlen;
+            copy.msg_control = header.msg_control;
+            copy.msg_controllen = header.msg_controllen;
+        });
+        Ok(self.keep(bytes))
     }
 }

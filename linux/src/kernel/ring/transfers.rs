@@ -12,8 +12,6 @@ use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage};
 use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 
-const IORING_CQE_BUFFER_SHIFT: u32 = 16;
-
 impl RingOutcome {
     /// The end of a transfer, which has failed if it is short.
     pub(super) fn transfer(count: i64, wanted: usize) -> Self {
@@ -42,15 +40,14 @@ impl Kernel {
                 return Ok(IoBuffers::vector(entry.address, length));
             }
             Op::IORING_OP_RECVMSG | Op::IORING_OP_SENDMSG | Op::IORING_OP_SENDMSG_ZC => {
-                return self
-                    .vector_of_header(entry.address)
-                    .map(|(array, count)| IoBuffers::vector(array, count));
+                let header: msghdr = self.caller.get(entry.address)?;
+                return Ok(IoBuffers::vector(header.msg_iov as usize, header.msg_iovlen));
             }
             Op::IORING_OP_SEND_ZC => entry.has_mode(IORING_RECVSEND_FIXED_BUF),
             opcode => matches!(opcode, Op::IORING_OP_READ_FIXED | Op::IORING_OP_WRITE_FIXED),
         };
         if is_registered && !operation.has_started {
-            self.ring(id)?.resources.check_buffer(entry)?;
+            self.objects.ring(id)?.resources.check_buffer(entry)?;
         }
         Ok(IoBuffers::One(entry.address, length))
     }
@@ -62,7 +59,7 @@ impl Kernel {
         operation: &mut RingOperation,
     ) -> CallResult<(ObjectId, Option<u64>, TransferFlags)> {
         let (object, is_polled) =
-            (self.object_of(id, operation)?, self.ring(id)?.layout.flags.has(IORING_SETUP_IOPOLL));
+            (self.object_of(id, operation)?, self.objects.ring(id)?.layout.flags.has(IORING_SETUP_IOPOLL));
         let open = self.objects.get(object)?;
         let at = match operation.entry.offset as i64 {
             _ if is_polled && open.flags & O_DIRECT == 0 => return Err(Errno(EOPNOTSUPP)),
@@ -91,13 +88,13 @@ impl Kernel {
         if operation.has_started && operation.object.is_some_and(|object| !self.has_input(object)) {
             return Err(Wait(Awaited::Polled));
         }
-        let buffer = self.next_provided(id, entry.buffer)?;
+        let buffer = self.objects.ring(id)?.resources.next_provided(&mut self.caller, entry.buffer)?;
         let length = if entry.length == 0 { buffer.length } else { buffer.length.min(entry.length) };
         let end = read(self, IoBuffers::One(buffer.address, length as usize))?;
         if end.result == 0 && (repeats || operation.opcode == Op::IORING_OP_RECV) {
             return Ok(end);
         }
-        self.ring(id)?.resources.consume_provided(entry.buffer);
+        self.objects.ring(id)?.resources.consume_provided(entry.buffer);
         let flags = IORING_CQE_F_BUFFER | u32::from(buffer.number) << IORING_CQE_BUFFER_SHIFT;
         Ok(RingOutcome { flags: end.flags | flags | when(repeats, IORING_CQE_F_MORE), ..end })
     }
