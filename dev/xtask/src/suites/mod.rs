@@ -3,6 +3,7 @@
 //! A test that passes natively has to pass in the model too, or to end the run as `unsupported`.
 
 mod cpython;
+mod go;
 mod runs;
 
 use crate::campaign::{Flavour, build};
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const SUITES: &[&dyn ForeignSuite] = &[&cpython::Cpython];
+const SUITES: &[&dyn ForeignSuite] = &[&cpython::Cpython, &go::Go];
 
 #[derive(clap::Args)]
 pub(crate) struct SuitesArgs {
