@@ -43,9 +43,7 @@ mod waits;
 pub(crate) use calls::call_name;
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
-pub(crate) use network::{
-    NetworkInterface, NetworkSettings, PortDirectory, describe, dns, encode_address, node_address,
-};
+pub(crate) use network::{NetworkInterface, NetworkSettings, PortDirectory, describe, node_address};
 pub(crate) use readiness::{ReadySign, RunReadiness};
 pub(crate) use settings::{ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules};
 pub(crate) use supervisor::ProgramEvent;

@@ -9,6 +9,7 @@ mod clock;
 mod events;
 pub(crate) mod executable;
 pub(crate) mod function;
+pub(crate) mod internet;
 pub(crate) mod processor;
 pub(crate) mod pseudo;
 pub(crate) mod ring_abi;

@@ -1,4 +1,4 @@
-//! Interfaces, addresses and routes.
+//! Addresses and routes.
 //!
 //! Programs that were written for one machine bind and dial loopback addresses. So that they run unchanged, a socket on
 //! loopback is reachable from other nodes, and a loopback port that the node itself does not use leads to the one other
@@ -9,11 +9,10 @@ use super::{InternetSocket, NetworkStack};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::sockets::{EncodedAddress, OptionValue, SocketCall};
 use crate::kernel::{CallResult, ClusterState};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::internet::{NetworkInterface, encode_address, node_address};
 use libc::*;
 use seedfast_boundary::{NodeId, PeerSet};
 use std::collections::BTreeMap;
-use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// How the network of a cluster behaves apart from its faults.
@@ -22,62 +21,6 @@ pub(crate) struct NetworkSettings {
     pub(crate) has_strict_loopback: bool,
     /// Whether datagrams may overtake each other merely because their latencies differ.
     pub(crate) reorders: bool,
-}
-
-/// The interfaces of every node, by index.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NetworkInterface {
-    Loopback = 1,
-    Ethernet = 2,
-}
-
-impl NetworkInterface {
-    pub(crate) const ALL: [Self; 2] = [Self::Loopback, Self::Ethernet];
-
-    pub(crate) fn named(name: &[u8]) -> Option<Self> {
-        Self::ALL.into_iter().find(|interface| interface.name().to_bytes() == name)
-    }
-
-    pub(crate) fn numbered(index: i32) -> Option<Self> {
-        Self::ALL.into_iter().find(|interface| *interface as i32 == index)
-    }
-
-    pub(in crate::kernel) fn select<T>(self, of_loopback: T, of_ethernet: T) -> T {
-        if self == Self::Loopback { of_loopback } else { of_ethernet }
-    }
-
-    pub(crate) fn name(self) -> &'static CStr {
-        self.select(c"lo", c"eth0")
-    }
-
-    pub(crate) fn address(self, node: u8) -> Ipv4Addr {
-        self.select(Ipv4Addr::LOCALHOST, node_address(node))
-    }
-
-    pub(crate) fn netmask(self) -> Ipv4Addr {
-        self.select([255, 0, 0, 0], [255, 255, 255, 0]).into()
-    }
-
-    pub(crate) fn broadcast(self) -> Ipv4Addr {
-        self.address(0) | !self.netmask()
-    }
-
-    pub(crate) fn flags(self) -> i32 {
-        IFF_UP | IFF_RUNNING | IFF_LOWER_UP | self.select(IFF_LOOPBACK, IFF_BROADCAST | IFF_MULTICAST)
-    }
-
-    pub(in crate::kernel) fn hardware_type(self) -> u16 {
-        self.select(ARPHRD_LOOPBACK, ARPHRD_ETHER)
-    }
-
-    /// Returns its MAC address, which is a locally administered one.
-    pub(in crate::kernel) fn hardware_address(self, node: u8) -> [u8; 6] {
-        self.select([0; 6], [2, 0, 0, 0, 0, node + 1])
-    }
-
-    pub(in crate::kernel) fn mtu(self) -> i32 {
-        self.select(65_536, 1_500)
-    }
 }
 
 /// The nodes that have bound each port, of UDP or not, at any time of the run.
@@ -89,11 +32,6 @@ impl PortDirectory {
         let nodes = self.0.entry(port).or_default();
         *nodes = nodes.with(NodeId(node));
     }
-}
-
-/// Returns the address of a node.
-pub(crate) fn node_address(node: u8) -> Ipv4Addr {
-    Ipv4Addr::new(10, 0, 0, node + 1)
 }
 
 pub(super) fn wildcard(domain: i32) -> SocketAddr {
@@ -120,32 +58,8 @@ pub(super) fn is_group(ip: IpAddr) -> bool {
     ip.is_multicast() || is_broadcast(ip)
 }
 
-pub(super) fn encode_ipv4(ip: Ipv4Addr) -> in_addr {
-    in_addr { s_addr: ip.to_bits().to_be() }
-}
-
 pub(super) fn decode_ipv4(ip: in_addr) -> IpAddr {
     Ipv4Addr::from_bits(u32::from_be(ip.s_addr)).into()
-}
-
-/// Encodes a `sockaddr_in` or a `sockaddr_in6`.
-pub(crate) fn encode_address(address: SocketAddr) -> EncodedAddress {
-    let port = address.port().to_be();
-    match address.ip() {
-        IpAddr::V4(ip) => Vec::from(bytes_of(&sockaddr_in {
-            sin_family: AF_INET as u16,
-            sin_port: port,
-            sin_addr: encode_ipv4(ip),
-            sin_zero: [0; 8],
-        })),
-        IpAddr::V6(ip) => Vec::from(bytes_of(&sockaddr_in6 {
-            sin6_family: AF_INET6 as u16,
-            sin6_port: port,
-            sin6_flowinfo: 0,
-            sin6_addr: in6_addr { s6_addr: ip.octets() },
-            sin6_scope_id: 0,
-        })),
-    }
 }
 
 pub(super) fn family_of(bytes: &[u8]) -> CallResult<i32> {

@@ -6,7 +6,6 @@ mod activity;
 mod address;
 mod connection;
 mod datagrams;
-pub(crate) mod dns;
 mod error_queue;
 mod http;
 mod listing;
@@ -18,7 +17,8 @@ mod queries;
 mod tcp;
 mod udp;
 
-pub(crate) use address::{NetworkInterface, NetworkSettings, PortDirectory, encode_address, node_address};
+pub(crate) use crate::platform::internet::{NetworkInterface, encode_address, node_address};
+pub(crate) use address::{NetworkSettings, PortDirectory};
 pub(super) use listing::ListedSocket;
 pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
 pub(super) use queries::{SocketRequest, TcpState};

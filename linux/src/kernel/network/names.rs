@@ -5,10 +5,10 @@
 
 use super::connection::{ConnectionKey, ConnectionOwner};
 use super::datagrams::Datagram;
-use super::dns::{self, DnsKey, DnsMessage, DnsRecord, DomainName};
 use super::{InternetSocket, NetworkStack, SocketSlot, node_address};
 use crate::kernel::sockets::{SocketCall, SocketOptions};
 use crate::kernel::{CallResult, ClusterState};
+use crate::platform::internet::dns::{self, DnsKey, DnsMessage, DnsRecord, DomainName};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;

@@ -1,6 +1,6 @@
 //! The calls of a socket of UDP, and its control messages.
 
-use super::address::{IpRoute, decode_ipv4, encode_address, encode_ipv4, family_of, is_group, mapped};
+use super::address::{IpRoute, decode_ipv4, family_of, is_group, mapped};
 use super::datagrams::{Datagram, QueuedDatagram};
 use super::{InternetSocket, SocketSlot};
 use crate::kernel::CallResult;
@@ -8,6 +8,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, choices};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use crate::kernel::sockets::{MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall};
+use crate::platform::internet::{encode_address, encode_ipv4};
 use crate::platform::sys_plain::bytes_of;
 use libc::*;
 use std::net::IpAddr;

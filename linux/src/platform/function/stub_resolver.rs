@@ -2,7 +2,7 @@
 //!
 //! This runs on the thread of the function that has called `getaddrinfo`, so its files and sockets are simulated.
 
-use crate::kernel::dns::{self, DnsKey, DnsMessage, DomainName};
+use crate::platform::internet::dns::{self, DnsKey, DnsMessage, DomainName};
 use libc::{EAI_AGAIN, EAI_NONAME};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};

@@ -1,9 +1,9 @@
 //! The functions of libc for host names and interfaces. glibc's own would use netlink, and keep state that nodes share.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
-use crate::kernel::{NetworkInterface, encode_address, node_address};
 use crate::platform::function::sys_names::{names, real, simulate};
 use crate::platform::function::sys_thread::{Fiber, current};
+use crate::platform::internet::{NetworkInterface, encode_address, node_address};
 use crate::platform::pseudo;
 use libc::{
     AF_INET, AF_INET6, AF_UNSPEC, IPPROTO_TCP, IPPROTO_UDP, addrinfo, ifaddrs, sockaddr, sockaddr_in6,
