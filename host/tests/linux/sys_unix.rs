@@ -30,7 +30,8 @@ cases![
     peeking_and_truncation,
     rights_keep_objects_open_and_end_a_read,
     messages_carry_credentials,
-    errors_of_socketpair
+    errors_of_socketpair,
+    room_in_a_full_queue_ends_a_poll,
 ];
 
 unsafe fn exchange_over_a_path() {
@@ -327,4 +328,25 @@ unsafe fn errors_of_socketpair() {
     {
         show("socketpair", socketpair(domain, kind, protocol, [0; 2].as_mut_ptr()));
     }
+}
+
+unsafe fn room_in_a_full_queue_ends_a_poll() {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::net::UnixDatagram;
+    let receiver = UnixDatagram::bind("queue").unwrap();
+    let connected = || {
+        let sender = UnixDatagram::unbound().unwrap();
+        sender.connect("queue").and_then(|()| sender.set_nonblocking(true)).map(|()| sender).unwrap()
+    };
+    // The buffer of one sender may hold fewer datagrams than the queue.
+    while connected().send(b"x").is_ok() {}
+    let sender = connected();
+    ready("full", sender.as_raw_fd());
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            settle();
+            receiver.recv(&mut [0]).unwrap();
+        });
+        show("poll", poll(&mut pollfd { fd: sender.as_raw_fd(), events: POLLOUT, revents: 0 }, 1, -1));
+    });
 }
