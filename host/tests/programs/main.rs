@@ -2,6 +2,7 @@
 
 mod boots;
 mod crashes;
+mod draws;
 mod executables;
 mod explore;
 mod files;
@@ -14,6 +15,7 @@ mod reports;
 mod sys_bypass;
 mod sys_clocks;
 mod sys_descriptors;
+mod sys_disks;
 mod sys_mapped;
 mod sys_network;
 mod sys_processor;

@@ -4,11 +4,14 @@
 //! draws and faults. Whether the first part was just run or restored makes no difference to the second.
 
 use crate::cluster::Cluster;
+use crate::cluster::damage::has_damage;
+use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::plan::nanos;
 use crate::cluster::scene::ProgramScene;
 use crate::platform::function::sys_start::ProgramMain;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::environment::calm_disk;
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Fault, Network, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
 
@@ -48,7 +51,11 @@ impl Cluster {
 
     /// Returns the plan of the boot with which a plan begins. All drawn plans have the same; a shrunk one may not.
     pub(crate) fn boot_of(&self, plan: &Plan) -> Option<Plan> {
-        self.times.boots_once.then(|| self.calm_start_of(plan))
+        let mut boot = self.times.boots_once.then(|| self.calm_start_of(plan))?;
+        if self.families.contains(&FaultFamily::DiskDamage) || has_damage(&plan.schedule) {
+            boot.workload.insert(BEFORE_DAMAGE.to_owned(), 1);
+        }
+        Some(boot)
     }
 
     /// Returns a plan for the same instances, without faults and with the simplest numbers.

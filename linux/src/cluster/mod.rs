@@ -5,6 +5,8 @@ pub(crate) mod calendar;
 pub(crate) mod certificates;
 pub(crate) mod crash_points;
 pub(crate) mod crashes;
+mod damage;
+mod disks;
 pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
@@ -21,6 +23,7 @@ pub(crate) mod switches;
 
 use crate::cluster::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
+use crate::platform::FileContents;
 use crate::platform::function::sys_start::ProgramMain;
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -45,7 +48,7 @@ pub(crate) struct ProgramSpec {
     pub(crate) audit_arguments: Option<Vec<String>>,
     pub(crate) setup: SetupSpec,
     pub(crate) environment: Vec<(String, String)>,
-    pub(crate) files: Vec<(String, Vec<u8>)>,
+    pub(crate) files: Vec<(String, Arc<FileContents>)>,
     /// The paths of the files in which placeholders are replaced.
     pub(crate) templates: Vec<String>,
     pub(crate) ready: Option<ReadySign>,
@@ -104,6 +107,7 @@ pub struct Cluster {
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
     pub(crate) crashes: crate::cluster::crashes::CrashSettings,
+    disks: disks::DiskSettings,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
 }
@@ -153,6 +157,7 @@ impl Cluster {
             allows_panics: false,
             syncs_names: false,
             crashes: Default::default(),
+            disks: Default::default(),
             declared: Arc::default(),
         }
     }
@@ -264,7 +269,9 @@ impl Cluster {
     /// path refers. A file that begins with `#!` or is an ELF file may be executed.
     #[track_caller]
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
-        self.last().files.push((path.into(), contents.into()));
+        let path = path.into();
+        let contents = self.share_contents(&path, contents.into());
+        self.last().files.push((path, contents));
         self.changed()
     }
 

@@ -1,6 +1,7 @@
 //! A [`Cluster`] as a scenario: the plan that a seed draws, and the nodes that a plan stands for.
 
 use crate::INSTANCE;
+use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::ProgramScene;
@@ -9,6 +10,7 @@ use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
     ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
 };
+use crate::platform::FileContents;
 use crate::platform::function::sys_start::{Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MILLI};
@@ -17,14 +19,14 @@ use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// The time from the end of a program to its restart.
 const RESTART: &str = "restart-millis";
 /// The share of writes to a stream that arrive in two pieces.
 const SPLIT: &str = "split-percent";
-/// Whether written data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
+/// Whether recent data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
 const WRITE_BACK: &str = "write-back-micros";
 const MOST_NODES: usize = 64;
 
@@ -82,6 +84,7 @@ impl Cluster {
     fn check(&self, plan: &Plan) -> Result<(), String> {
         self.check_names()?;
         self.check_order()?;
+        self.check_disks()?;
         let nodes = self.nodes().count();
         if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
@@ -89,7 +92,9 @@ impl Cluster {
             ));
         }
         let ranges = self.ranges();
-        if let Some(name) = plan.workload.keys().find(|name| !ranges.contains_key(*name)) {
+        if let Some(name) =
+            plan.workload.keys().find(|name| !ranges.contains_key(*name) && *name != BEFORE_DAMAGE)
+        {
             return Err(format!("the cluster has no number `{name}`"));
         }
         match ranges.iter().find(|(name, range)| {
@@ -116,8 +121,11 @@ impl Cluster {
             Vec::from_iter(text.split("${").map(|part| replace(part).replace("{address}", &address)))
                 .join("${")
         };
-        let contents = |path: &String, bytes: &Vec<u8>| match program.templates.contains(path) {
-            true => expand(&String::from_utf8_lossy(bytes).into_owned()).into_bytes(),
+        let contents = |path: &String, bytes: &Arc<FileContents>| match program.templates.contains(path) {
+            true => {
+                let text = expand(&String::from_utf8_lossy(bytes).into_owned());
+                Arc::new(FileContents::on_heap(text.into_bytes()))
+            }
             false => bytes.clone(),
         };
         let mut environment = BTreeMap::from([
@@ -171,6 +179,7 @@ impl Cluster {
         NodeSetup {
             node,
             role: program.role,
+            disk: self.disks.setup(program, plan),
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
             launch: is_present.then(|| launch_of(&program.main, &program.arguments)),
@@ -238,7 +247,7 @@ impl Cluster {
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };
-        Ok(ProgramScene::new(self, state, nodes, plan.schedule.end))
+        Ok(ProgramScene::new(self, state, nodes, &plan.schedule))
     }
 }
 

@@ -1,5 +1,6 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
+use crate::cluster::damage::DamageQuota;
 use crate::cluster::history::RecordedHistory;
 use crate::cluster::{Cluster, RunObserver};
 use crate::kernel::antithesis;
@@ -7,7 +8,7 @@ use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRo
 use crate::platform::sys_space::leave_nodes;
 use seedfast_boundary::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};
 use seedfast_harness::judges::{LogJudge, LogLine};
-use seedfast_sim::{Formatted, Nanos, Progress, Scene, Seen, Violation};
+use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -40,10 +41,17 @@ pub(crate) struct ProgramScene {
     healed: Option<Instant>,
     settle: Nanos,
     end: Instant,
+    damage: DamageQuota,
 }
 
 impl ProgramScene {
-    pub(crate) fn new(cluster: &Cluster, state: ClusterState, nodes: Vec<NodeSetup>, end: Nanos) -> Self {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        state: ClusterState,
+        nodes: Vec<NodeSetup>,
+        schedule: &Schedule,
+    ) -> Self {
+        let damage = DamageQuota::new(cluster, &nodes, schedule.disk.atlas);
         let clients = nodes.iter().filter(|node| {
             (node.role != ProgramRole::Server && node.launch.is_some()) || node.audit.is_some()
         });
@@ -65,7 +73,8 @@ impl ProgramScene {
             history: RecordedHistory::default(),
             healed: None,
             settle: cluster.settle_time(),
-            end: Instant::from_nanos(end),
+            end: Instant::from_nanos(schedule.end),
+            damage,
         }
     }
 
@@ -125,6 +134,10 @@ impl Scene for ProgramScene {
 
     fn replacement_devices(&mut self, node: NodeId, _lost: &[Geometry]) -> Formatted {
         self.kernel(node).borrow_mut().lose_disk()
+    }
+
+    fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        self.damage.admit(damage.node)
     }
 
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {

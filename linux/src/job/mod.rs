@@ -264,7 +264,13 @@ impl PlanExecutor for Cluster {
             let mut add = |what: String, bytes: &[u8]| {
                 inputs.push((format!("{what} of `{}`", program.name), bytes.to_vec()))
             };
-            program.files.iter().for_each(|(path, bytes)| add(format!("the file {path}"), bytes));
+            for (path, contents) in &program.files {
+                // Inputs are only compared, and a file may be large.
+                add(
+                    format!("the file {path}"),
+                    &seedfast_boundary::checksum::xxh3_64(contents).to_le_bytes(),
+                );
+            }
             program
                 .environment
                 .iter()

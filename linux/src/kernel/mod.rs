@@ -181,7 +181,8 @@ impl Kernel {
 
     /// Takes all later random decisions from other entropy.
     pub(crate) fn redraw(&mut self, entropy: &[u8; 32]) {
-        self.random = Random::new(entropy);
+        // The seed that equals that of the boot has the entropy of the start, whose draws it must not repeat.
+        self.random = Random::from_seed(Random::new(entropy).next());
         if std::mem::take(&mut self.turn.has_stale_points) {
             self.live_processes()
                 .iter()
@@ -237,7 +238,7 @@ impl Kernel {
         self.run_threads();
         self.switch_to(processes::FIRST_PROCESS);
         self.check_ready_port();
-        self.files.submit_to_disk(self.turn.incarnation, &mut self.out);
+        self.drive_disk();
         self.set_timer();
         self.watch_turn_end();
         std::mem::swap(&mut self.out, out);
@@ -249,6 +250,7 @@ impl Kernel {
             self.processes_deadline(),
             self.descriptors_deadline(),
             self.network.deadline(),
+            self.files.deadline(),
             self.supervisor.deadline(),
             self.caller.step_check(),
             std::mem::take(&mut self.turn.is_cut_short).then(|| self.caller.now() + 1),

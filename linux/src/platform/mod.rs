@@ -15,6 +15,7 @@ pub(crate) mod pseudo;
 pub(crate) mod ring_abi;
 pub(crate) mod socket_abi;
 mod space;
+mod sys_contents;
 pub(crate) mod sys_mappings;
 mod sys_memory;
 mod sys_node;
@@ -29,6 +30,7 @@ pub(crate) use function::symbols::portable;
 pub(crate) use function::sys_start::{Launch, ThreadEntry};
 pub(crate) use processor::sites::CodeSite;
 pub(crate) use space::{AddressSpace, MemoryMap};
+pub(crate) use sys_contents::FileContents;
 pub(crate) use sys_mappings::{MappingArea, SharedPages};
 pub(crate) use sys_memory::address_of_copy;
 

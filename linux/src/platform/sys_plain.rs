@@ -69,6 +69,7 @@ pub(crate) struct SignalInfo {
 // Files.
 unpadded!(linux_raw_sys::general::open_how);
 plain!(libc::dirent64, libc::flock, libc::statx, linux_raw_sys::general::fsxattr);
+plain!(libc::statfs64);
 plain!(libc::stat);
 
 // Sockets.

@@ -19,7 +19,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 21] = [
+const KEYS: [&str; 23] = [
     "faults",
     "without",
     "faults_for",
@@ -27,6 +27,8 @@ const KEYS: [&str; 21] = [
     "settle",
     "boot_once",
     "file_system",
+    "disk_size",
+    "max_file_data",
     "date",
     "machine_paths",
     "root_certificates",
@@ -122,6 +124,8 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
+        "disk_size" => cluster.disk_size(entry.size()? as u64),
+        "max_file_data" => cluster.max_file_data(entry.size()? as u64),
         "date" => {
             let date = entry.word()?;
             crate::cluster::calendar::parse(&date).map_err(|why| entry.mistake(why))?;

@@ -10,11 +10,20 @@ use std::path::Path;
 
 fn keys(role: ProgramRole) -> &'static [&'static str] {
     match role {
-        ProgramRole::Server => {
-            &["command", "instances", "env", "files", "templates", "setup", "ready", "after", "audit"]
-        }
-        ProgramRole::Client => &["command", "instances", "env", "files", "templates", "setup"],
-        ProgramRole::AfterHeal => &["command", "env", "files", "templates", "setup"],
+        ProgramRole::Server => &[
+            "command",
+            "instances",
+            "env",
+            "files",
+            "templates",
+            "disk_size",
+            "setup",
+            "ready",
+            "after",
+            "audit",
+        ],
+        ProgramRole::Client => &["command", "instances", "env", "files", "templates", "disk_size", "setup"],
+        ProgramRole::AfterHeal => &["command", "env", "files", "templates", "disk_size", "setup"],
     }
 }
 
@@ -49,7 +58,8 @@ fn add(
     source: &mut ScenarioSource,
 ) -> ParseResult<Cluster> {
     let [files, templates] = [files(program.get("files"), source)?, files(program.get("templates"), source)?];
-    let is_on_node = |path: &str| files.iter().chain(&templates).any(|(known, _)| known == plain(path));
+    let paths = Vec::from_iter(files.iter().chain(&templates).map(|(path, _)| path.clone()));
+    let is_on_node = |path: &str| paths.iter().any(|known| known == plain(path));
     let entry = program.get("command").ok_or_else(|| program.needs("a `command`"))?;
     let command = ParsedCommand::parse(entry, is_on_node, source)?;
     let instances = program.get("instances").map_or(Ok(1), |instances| instances.number(1..=64))? as u8;
@@ -63,8 +73,8 @@ fn add(
     for entry in program.get("env").map_or(Ok(Vec::new()), |env| env.entries("{ PORT = \"80\" }"))? {
         cluster = cluster.env(variable(entry)?, entry.word()?);
     }
-    for (path, bytes) in &files {
-        cluster = cluster.file(path, bytes.as_slice());
+    for (path, bytes) in files {
+        cluster = cluster.file(path, bytes);
     }
     for (path, bytes) in &templates {
         let text =
@@ -81,6 +91,11 @@ fn add(
         };
         cluster.check_executables().map_err(|why| entry.mistake(why))?;
     }
+    let size = program.get("disk_size");
+    if let Some(size) = size {
+        cluster = cluster.program_disk_size(size.size()? as u64);
+    }
+    cluster.check_disks().map_err(|why| size.unwrap_or(program).mistake(why))?;
     program.get("ready").into_iter().try_fold(cluster, readiness)
 }
 
@@ -152,7 +167,10 @@ fn copy(from: TomlEntry<'_>, to: &str, source: &mut ScenarioSource) -> ParseResu
     for suffix in suffixes {
         let bytes = read(from, &format!("{path}{suffix}"), source)?;
         // Linux cannot start a script with a byte order mark or with the line breaks of Windows.
-        let script = decode(&bytes).filter(|text| text.starts_with("#!"));
+        // Only its first bytes are examined at first, because decoding copies a file, which may be large.
+        let may_be_script =
+            bytes.iter().take(4).any(|byte| *byte == b'#') && bytes.iter().take(6).any(|byte| *byte == b'!');
+        let script = may_be_script.then(|| decode(&bytes)).flatten().filter(|text| text.starts_with("#!"));
         files.push((format!("{to}{suffix}"), script.map_or(bytes, String::into_bytes)));
     }
     Ok(files)

@@ -33,15 +33,17 @@ const SYNONYMS: [(&str, &str); 15] = [
     ("init", "setup"),
 ];
 
-const SIZE_UNITS: [(&str, usize); 8] = [
+const SIZE_UNITS: [(&str, usize); 10] = [
     ("", 1),
     ("B", 1),
     ("kB", 1_000),
     ("MB", 1_000_000),
     ("GB", 1_000_000_000),
+    ("TB", 1_000_000_000_000),
     ("KiB", 1 << 10),
     ("MiB", 1 << 20),
     ("GiB", 1 << 30),
+    ("TiB", 1 << 40),
 ];
 
 fn parse_size(text: &str) -> Option<usize> {

@@ -4,6 +4,7 @@ use super::system::NodeView;
 use super::{InodeId, NodeFiles};
 use crate::kernel::crash_points::CrashCounter;
 use crate::kernel::descriptors::ObjectTable;
+use crate::kernel::file_system::FileSystem;
 use crate::kernel::memory::MappingSource;
 use crate::kernel::{CallResult, CallStop, Caller, ClusterState, Kernel};
 use seedfast_boundary::Range as DiskRange;
@@ -104,7 +105,20 @@ impl Kernel {
 
     /// Replaces the file system with that of a new node, and returns the contents of its disk.
     pub(crate) fn format(&mut self) -> Formatted {
-        self.files.format(&self.setup.files)
+        self.files.format(&self.setup)
+    }
+
+    /// Ends a turn: enforces the limits of the files, runs the flusher, and starts the next task of the disk.
+    #[inline]
+    pub(in crate::kernel) fn drive_disk(&mut self) {
+        if let Some(what) = self.files.excess() {
+            self.violate("file data limit", &what);
+        }
+        self.files.limit_former_pages(self.cluster.files.crash_rules.get());
+        if self.cluster.files.file_system != FileSystem::Posix && self.files.poll_flusher(self.caller.now()) {
+            self.with_files(|call| call.run_flusher());
+        }
+        self.files.submit_to_disk(self.turn.incarnation, &mut self.out);
     }
 
     /// Prepares the file system after a crash, and logs what was lost.

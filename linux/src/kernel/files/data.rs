@@ -1,9 +1,9 @@
 //! The calls that read and write the contents of files.
 
 use super::inodes::InodeKind;
-use super::store::{DiskTask, FileEditor, PAGE, PageBytes, SECTOR, WHOLE_FILE, pages_of};
+use super::store::{DiskTask, FileEditor, PAGE, PageBytes, SECTOR, WHOLE_FILE};
 use super::{FileCall, InodeId, NodeFiles, file_calls};
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Length, Offset, choices};
 use crate::kernel::crash_points::CrashCounter;
 use crate::kernel::descriptors::{IoBuffers, ObjectId, ObjectKind};
@@ -14,7 +14,7 @@ use std::ops::Range;
 /// Maximum length of a file, as on ext4.
 pub(super) const LONGEST_FILE: u64 = (1 << 44) - PAGE;
 /// The time that a change to the page cache takes, in nanoseconds.
-const CHANGE: u64 = 2_000;
+pub(super) const CHANGE: u64 = 2_000;
 
 choices! {
     enum SeekOrigin { modelled: [SEEK_SET, SEEK_CUR, SEEK_END, SEEK_DATA, SEEK_HOLE], otherwise: EINVAL }
@@ -195,19 +195,13 @@ impl FileCall<'_> {
             if flags & O_APPEND == 0 { at.unwrap_or(position) } else { self.files.store.length(inode) };
         // A write that crosses a limit is short, and the next one fails.
         let limit = self.check_length(start.saturating_add(1))?;
-        let bytes = start..limit.min(start + length);
+        let (bytes, allocates) = self.fit_write(inode, start..limit.min(start + length))?;
         if flags & O_DIRECT != 0 {
             self.check_direct_alignment(buffers, start)?;
         }
-        if !self.files.store.has_memory_for(length) {
-            return Err(Refused("an amount of data in files (over 2 GiB on one node)"));
-        }
         self.files.check_seals(inode, bytes.end.max(self.files.store.length(inode)), true)?;
         self.load_edges(inode, &bytes)?;
-        let pages = pages_of(&bytes);
-        let is_copied = self.cluster.files.crash_rules.get().copies_on_write
-            && self.files.store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
-        self.commit_point(self.files.needs_space(inode, &bytes)? || is_copied)?;
+        self.commit_point(allocates)?;
         let written = self.caller.gather(buffers, (bytes.end - start) as usize)?;
         self.edit_file(inode, bytes.clone(), |file, data| {
             file.write(start, data);

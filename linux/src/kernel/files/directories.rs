@@ -128,9 +128,12 @@ impl FileCall<'_> {
         mode: u32,
     ) -> CallResult<InodeId> {
         self.prepare_entry(directory)?;
+        let volume = self.files.volume_for_inode(directory, &kind)?;
         let now = self.caller.wall_clock().into();
         let inode = self.files.inode(directory).new_entry(kind, mode, self.caller.process.umask, now);
-        Ok(self.files.add_inode(inode))
+        let inode = self.files.add_inode(inode);
+        self.files.store.create(inode, volume);
+        Ok(inode)
     }
 
     fn check_vacant(target: &PathTarget, is_for_directory: bool) -> CallResult<()> {

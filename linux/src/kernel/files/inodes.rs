@@ -169,9 +169,7 @@ impl NodeFiles {
 
     pub(super) fn add_inode(&mut self, inode: Inode) -> InodeId {
         self.last_inode += 1;
-        if inode.mount == Mount::Memory && inode.file_type() == S_IFREG {
-            self.store.generate(self.last_inode, &[]);
-        }
+
         self.inodes.insert(self.last_inode, inode);
         self.last_inode
     }

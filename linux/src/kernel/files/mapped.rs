@@ -130,6 +130,14 @@ impl FileCall<'_> {
         }
     }
 
+    /// Collects the stores that can reach the disk.
+    pub(super) fn collect_mapped_on_disk(&mut self) {
+        let on_disk = self.files.mapped.keys().filter(|inode| self.files.inode(**inode).mount == Mount::Disk);
+        for inode in on_disk.copied().collect::<Vec<_>>() {
+            self.collect_mapped(inode, WHOLE_FILE);
+        }
+    }
+
     pub(super) fn collect_all_mapped(&mut self) {
         for inode in self.files.mapped.keys().copied().collect::<Vec<_>>() {
             self.collect_mapped(inode, WHOLE_FILE);

@@ -35,6 +35,7 @@ pub(super) use watches::FileWatcher;
 
 use super::CallResult;
 use super::CallStop::Errno;
+use super::NodeSetup;
 use super::calls::CallEntry;
 use super::descriptors::{ObjectId, ObjectKind};
 pub(super) use call::FileCall;
@@ -109,10 +110,11 @@ pub(super) struct NodeFiles {
 }
 
 impl NodeFiles {
-    /// Replaces the file system with a new one that holds these files, and returns the contents of its disk.
-    fn format(&mut self, files: &[(String, Vec<u8>)]) -> Formatted {
+    /// Replaces the file system with a new one that holds the initial files, and returns the contents of its disk.
+    fn format(&mut self, setup: &NodeSetup) -> Formatted {
         *self = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
-        files.iter().for_each(|(path, contents)| self.install(path, contents));
+        self.store = FileStore::new(setup.disk);
+        setup.files.iter().for_each(|(path, contents)| self.install(path, contents));
         self.store.formatted()
     }
 

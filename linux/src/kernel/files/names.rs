@@ -157,9 +157,9 @@ impl Namespace {
         self.visible.len() as u64
     }
 
-    /// Whether a power loss can give a removed file a name again.
-    pub(super) fn can_return(&self, inode: InodeId) -> bool {
-        self.unsynced.iter().flat_map(NameChange::inodes).any(|own| own == inode)
+    /// Returns the inodes to which a power loss can give a name again, among others.
+    pub(super) fn unsynced_inodes(&self) -> BTreeSet<InodeId> {
+        self.unsynced.iter().flat_map(NameChange::inodes).collect()
     }
 
     pub(super) fn replaced_at(&self, inode: InodeId) -> Option<ChangeStamp> {
@@ -168,6 +168,13 @@ impl Namespace {
 
     pub(super) fn unsynced_stamps(&self) -> impl Iterator<Item = ChangeStamp> {
         self.unsynced.iter().map(|change| change.stamp)
+    }
+
+    /// Makes all changes before a time durable that go through the journal.
+    pub(super) fn commit_journal(&mut self, before: ChangeStamp) {
+        self.journal = self.journal.max(before);
+        self.ext4_journal = self.ext4_journal.max(before);
+        self.commit(|change| change.stamp < before);
     }
 
     /// Makes the chosen changes durable, with those that they build on.
@@ -205,8 +212,7 @@ impl Namespace {
     pub(super) fn sync(&mut self, request: &SyncRequest, contents: ChangeStamp, rules: CrashRules) -> bool {
         let (before, count) = (request.before, self.unsynced.len());
         let Some(inode) = request.inode else {
-            (self.journal, self.ext4_journal) = (before, before);
-            self.commit(|change| change.stamp < before);
+            self.commit_journal(before);
             return self.unsynced.len() < count;
         };
         let is_in_directory = |change: &NameChange| change.directories().any(|own| own == inode);
@@ -239,7 +245,8 @@ impl Namespace {
                 change.stamp < journal || (change.stamp < before && (is_in_directory(change) || is_on_path))
             });
         }
-        (self.journal, self.ext4_journal) = (journal, ext4_journal);
+        self.journal = self.journal.max(journal);
+        self.ext4_journal = self.ext4_journal.max(ext4_journal);
         self.unsynced.len() < count
     }
 

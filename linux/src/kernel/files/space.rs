@@ -2,22 +2,20 @@
 
 use super::call::FileEffect;
 use super::data::LONGEST_FILE;
-use super::inodes::Mount;
+use super::inodes::{InodeKind, Mount};
 use super::names::ROOT;
 use super::paths::ResolvedFile;
-use super::store::{CAPACITY, PAGE, WHOLE_FILE};
+use super::store::{PAGE, Volume, VolumeSpace, WHOLE_FILE, pages_of};
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Fd, Offset, flags};
 use libc::*;
 use seedfast_boundary::Range as DiskRange;
-use std::mem::offset_of;
+
 use std::ops::Range;
 
 const FALLOC_FL_WRITE_ZEROES: i32 = 0x80;
-/// The number of inodes that `statfs` reports.
-const INODES: u64 = CAPACITY / 4;
 /// The flag of `statfs` without which glibc reads the others from `/proc/mounts`.
 const ST_VALID: u64 = 0x20;
 const PIPEFS_MAGIC: i64 = 0x5049_5045;
@@ -39,15 +37,27 @@ file_calls! { |call|
     /// As on ext4 with an ordinary disk, unsharing and `FALLOC_FL_WRITE_ZEROES` fail with `EOPNOTSUPP`.
     SYS_fallocate(fd: Fd, mode: Dependent, at: Offset, length: Offset) with [AllocationMode] =>
         call.allocate_file(fd, mode, at, length);
-    /// The file system has 128 GiB.
+    /// The disk has the size `disk_size`, and `/dev/shm` 8 GiB.
     SYS_fstatfs(fd: Fd, to: Address) => call.mount_status(call.files.file_of(call.caller.path_object_id(fd)?), to);
 }
 
 impl NodeFiles {
-    /// Returns whether a range of a file needs more space, if there is enough.
-    pub(super) fn needs_space(&self, inode: InodeId, bytes: &Range<u64>) -> CallResult<bool> {
-        let needed = self.store.unallocated(inode, bytes);
-        if needed > self.store.free_pages() { Err(Errno(ENOSPC)) } else { Ok(needed > 0) }
+    /// Returns whether a range of a file needs more space on the disk, if its volume has enough.
+    fn needs_space(&self, inode: InodeId, bytes: &Range<u64>) -> CallResult<bool> {
+        let (volume, needed) = self.store.unallocated(inode, bytes);
+        if needed > self.store.free(volume).pages {
+            return Err(Errno(ENOSPC));
+        }
+        Ok(needed > 0 && volume == Volume::Disk)
+    }
+
+    /// Returns the volume of a directory, if it has room for another inode.
+    pub(super) fn volume_for_inode(&self, directory: InodeId, kind: &InodeKind) -> CallResult<Volume> {
+        let volume =
+            if self.inode(directory).mount == Mount::Disk { Volume::Disk } else { Volume::SharedMemory };
+        let free = self.store.free(volume);
+        let needs_block = volume == Volume::Disk && matches!(kind, InodeKind::Directory);
+        if free.inodes == 0 || (needs_block && free.pages == 0) { Err(Errno(ENOSPC)) } else { Ok(volume) }
     }
 
     /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
@@ -66,6 +76,25 @@ impl FileCall<'_> {
             self.effect = Some(FileEffect::Signal(SIGXFSZ));
         }
         Some(limit.min(LONGEST_FILE)).filter(|most| length <= *most).ok_or(Errno(EFBIG))
+    }
+
+    /// Returns the part of a write for which there is space, and whether that takes space on the disk.
+    pub(super) fn fit_write(&self, inode: InodeId, mut bytes: Range<u64>) -> CallResult<(Range<u64>, bool)> {
+        let store = &self.files.store;
+        let (volume, mut needed) = store.unallocated(inode, &bytes);
+        let free = store.free(volume).pages;
+        while needed > free {
+            bytes.end = (pages_of(&bytes).end - (needed - free)) * PAGE;
+            (_, needed) = store.unallocated(inode, &bytes);
+        }
+        let pages = pages_of(&bytes);
+        let is_copied = self.cluster.files.crash_rules.get().copies_on_write
+            && volume == Volume::Disk
+            && store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
+        if bytes.is_empty() || (is_copied && free == 0) {
+            return Err(Errno(ENOSPC));
+        }
+        Ok((bytes, is_copied || (needed > 0 && volume == Volume::Disk)))
     }
 
     pub(super) fn truncate_inode(&mut self, inode: InodeId, length: u64) -> CallResult<()> {
@@ -178,9 +207,10 @@ impl FileCall<'_> {
     }
 
     pub(super) fn mount_status(&mut self, file: ResolvedFile, to: usize) -> CallResult {
+        let disk_magic = self.cluster.files.file_system.magic();
         let magic = match file {
             ResolvedFile::Inode(inode) => match self.files.inode(inode).mount {
-                Mount::Disk => return self.file_system_status(to),
+                Mount::Disk => disk_magic,
                 Mount::Memory => TMPFS_MAGIC,
                 Mount::Proc => PROC_SUPER_MAGIC,
                 Mount::Sys => SYSFS_MAGIC,
@@ -193,30 +223,24 @@ impl FileCall<'_> {
                 _ => ANON_INODE_FS_MAGIC,
             },
         };
-        let count = if magic == TMPFS_MAGIC { crate::kernel::machine::MEMORY / 2 / PAGE } else { 0 };
-        self.put_file_system_status(to, magic, [count; 5])
-    }
-
-    pub(in crate::kernel) fn file_system_status(&mut self, to: usize) -> CallResult {
-        let (free, free_inodes) = (self.files.store.free_pages(), INODES - self.files.names.entry_count());
-        self.put_file_system_status(
-            to,
-            self.cluster.files.file_system.magic(),
-            [CAPACITY, free, free, INODES, free_inodes],
-        )
-    }
-
-    /// Writes a `statfs`, whose fields from `f_blocks` to `f_ffree` are `counts`.
-    fn put_file_system_status(&mut self, to: usize, magic: i64, counts: [u64; 5]) -> CallResult {
-        let counts = counts.map(u64::to_ne_bytes);
-        let fields = [
-            (offset_of!(statfs64, f_type), &magic.to_ne_bytes()[..]),
-            (offset_of!(statfs64, f_bsize), &PAGE.to_ne_bytes()),
-            (offset_of!(statfs64, f_frsize), &PAGE.to_ne_bytes()),
-            (offset_of!(statfs64, f_blocks), counts.as_flattened()),
-            (offset_of!(statfs64, f_namelen), &[u8::MAX]),
-            (offset_of!(statfs64, f_flags), &(ST_VALID | ST_RELATIME).to_ne_bytes()),
-        ];
-        self.caller.put_fields(to, size_of::<statfs64>(), &fields)
+        let store = &self.files.store;
+        let [all, free] = match magic {
+            TMPFS_MAGIC => [store.capacity(Volume::SharedMemory), store.free(Volume::SharedMemory)],
+            _ if magic == disk_magic => [store.capacity(Volume::Disk), store.free(Volume::Disk)],
+            _ => [VolumeSpace::default(); 2],
+        };
+        self.caller.put_struct(to, |status: &mut statfs64| {
+            status.f_type = magic;
+            status.f_bsize = PAGE as i64;
+            status.f_frsize = PAGE as i64;
+            status.f_blocks = all.pages;
+            status.f_bfree = free.pages;
+            status.f_bavail = free.pages;
+            status.f_files = all.inodes;
+            status.f_ffree = free.inodes;
+            status.f_namelen = u8::MAX.into();
+            status.f_flags = (ST_VALID | ST_RELATIME) as i64;
+        })?;
+        Ok(0)
     }
 }

@@ -1,5 +1,7 @@
 //! The calls that make changes durable.
 
+use super::data::CHANGE;
+use super::inodes::Mount;
 use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{self, Errno};
@@ -38,9 +40,12 @@ impl FileCall<'_> {
     ) -> CallStop {
         match inode {
             Some(inode) => self.collect_mapped(inode, bytes.clone()),
-            None => self.collect_all_mapped(),
+            None => self.collect_mapped_on_disk(),
         }
         self.caller.call.phase = CallPhase::Syncing { written: 0 };
+        if inode.is_some_and(|inode| self.files.inode(inode).mount == Mount::Memory) {
+            return self.caller.pause(CHANGE);
+        }
         let before = self.files.names.clock;
         let wait = self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }));
         self.pass(CrashCounter::count_sync).err().unwrap_or(wait)

@@ -5,11 +5,13 @@ pub(crate) mod switches;
 
 use super::file_system::{CrashRules, FileSystem};
 use super::{Kernel, PortDirectory};
+use crate::platform::FileContents;
 use crate::platform::function::sys_start::Launch;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// What every executable sees of the machine.
 pub(crate) const SYSTEM_PATHS: [&str; 9] = [
@@ -45,7 +47,18 @@ pub(crate) struct NodeSetup {
     /// What replaces a server at the end of the run, until it has.
     pub(crate) audit: Option<Rc<Launch>>,
     /// The paths and contents of the files that exist from the beginning.
-    pub(crate) files: Vec<(String, Vec<u8>)>,
+    pub(crate) files: Vec<(String, Arc<FileContents>)>,
+    pub(crate) disk: DiskSetup,
+}
+
+/// The disk of a node. Amounts are in bytes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct DiskSetup {
+    pub(crate) size: u64,
+    /// The amount of data in all files of the node above which the run fails.
+    pub(crate) max_file_data: u64,
+    /// Whether a fault of the run can change or hide what the disk has stored.
+    pub(crate) may_be_damaged: bool,
 }
 
 /// What the kernels of one run share with each other and with the scene.
@@ -105,7 +118,7 @@ pub(crate) struct FileSettings {
     pub(crate) machine_paths: Vec<VisiblePath>,
     /// The certificates that the test adds to the roots of every node, in PEM format.
     pub(crate) root_certificates: String,
-    /// Whether written data can reach the disk without a sync.
+    /// Whether recent data can reach the disk without a sync.
     pub(crate) has_write_back: bool,
     pub(crate) file_system: FileSystem,
     pub(crate) crash_rules: Cell<CrashRules>,

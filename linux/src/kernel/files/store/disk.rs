@@ -5,17 +5,17 @@
 
 use super::file::{DiskBlock, RegularFile};
 use super::image::{FileChange, PageVersion};
-use super::{FileStore, PAGE, SECTOR, pages_of};
+use super::{FileStore, PAGE, pages_of};
 use crate::kernel::files::names::ChangeStamp;
 use crate::kernel::files::{FileCall, InodeId, NodeFiles};
 use crate::kernel::{Awaited, CallStop};
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{Completion, DeviceId, Durability, Failure, Incarnation, OperationId, Outbox, Step};
+use seedfast_boundary::{Completion, Failure, Incarnation, OperationId, Outbox};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Range, RangeInclusive};
 
 /// Maximum number of pages that are read at once.
-const READ_AHEAD: u64 = 64;
+pub(super) const READ_AHEAD: u64 = 64;
 
 /// What a sync makes durable.
 #[derive(Clone)]
@@ -45,13 +45,15 @@ pub(in crate::kernel) enum DiskTask {
     /// Reads only this page, after a `Load` has failed: the bad sector may be in a page that was only read ahead.
     LoadOne(InodeId, u64),
     Sync(SyncRequest),
+    /// Commits the journal up to a time.
+    Commit(ChangeStamp),
 }
 
-struct PageWrite {
+pub(super) struct PageWrite {
     inode: InodeId,
     page: u64,
-    block: u32,
-    version: PageVersion,
+    pub(super) block: u32,
+    pub(super) version: PageVersion,
 }
 
 #[derive(Default)]
@@ -63,37 +65,32 @@ pub(super) struct DiskQueue {
     writes: Vec<PageWrite>,
     results: BTreeMap<u64, Result<(), i32>>,
     tickets: u64,
+    /// The number of operations in this incarnation. The world keys the draws of each by its number.
+    operations: u32,
+}
+
+impl DiskQueue {
+    /// Adds a task for which no call waits.
+    pub(super) fn push_background(&mut self, task: DiskTask) {
+        self.waiting.push_back((task, None));
+    }
+
+    pub(super) fn has_background_tasks(&self) -> bool {
+        self.waiting.iter().chain(&self.started).any(|(_, ticket)| ticket.is_none())
+    }
 }
 
 impl NodeFiles {
     /// Starts the next task, if the disk is idle.
-    pub(in crate::kernel) fn submit_to_disk(&mut self, incarnation: Incarnation, out: &mut Outbox) {
+    #[inline]
+    pub(in crate::kernel::files) fn submit_to_disk(&mut self, incarnation: Incarnation, out: &mut Outbox) {
         let store = &mut self.store;
         if store.disk.started.is_some() {
             return;
         }
         let Some((task, ticket)) = store.disk.waiting.pop_front() else { return };
-        let (op, device) = (OperationId { incarnation, number: 0 }, DeviceId(0));
-        match task {
-            DiskTask::Load(inode, first) => out.read(op, device, store.plan_read(inode, first, READ_AHEAD)),
-            DiskTask::LoadOne(inode, page) => out.read(op, device, store.plan_read(inode, page, 1)),
-            DiskTask::Drain => out.submit(op, device, vec![Step::Drain], Durability::Visible),
-            DiskTask::Journal => {
-                let mut chain = out.chain();
-                chain.push(Step::Write { at: 0, buffer: out.pool().copy_from(&[0; SECTOR as usize]) });
-                out.submit(op, device, chain, Durability::Visible);
-            }
-            DiskTask::Sync(ref request) => {
-                store.plan_writes(request);
-                let mut chain = out.chain();
-                for run in store.disk.writes.chunk_by(|write, next| write.block + 1 == next.block) {
-                    let mut buffer = out.buffer();
-                    run.iter().for_each(|write| buffer.extend_from_slice(write.version.bytes()));
-                    chain.push(Step::Write { at: u64::from(run[0].block) * PAGE, buffer: buffer.freeze() });
-                }
-                out.submit(op, device, chain, Durability::Durable);
-            }
-        }
+        store.disk.operations = store.disk.operations.wrapping_add(1);
+        store.submit(&task, OperationId { incarnation, number: store.disk.operations }, out);
         store.disk.started = Some((task, ticket));
     }
 
@@ -144,13 +141,14 @@ impl FileStore {
         let drain = former.started.map(|_| (DiskTask::Drain, None));
         if is_same_incarnation {
             self.disk.started = drain;
+            self.disk.operations = former.operations;
         } else {
             self.disk.waiting.extend(drain);
         }
     }
 
     /// Assigns blocks to the dirty pages of a sync.
-    fn plan_writes(&mut self, request: &SyncRequest) {
+    pub(super) fn plan_writes(&mut self, request: &SyncRequest) -> &[PageWrite] {
         for (&inode, file) in self.files.range_mut(request.inodes()) {
             for (page, version) in file.dirty(&request.bytes, request.before) {
                 if version.is_blank() && !file.blocks.contains_key(&page) {
@@ -162,18 +160,23 @@ impl FileStore {
                 self.disk.writes.push(PageWrite { inode, page, block: block.number, version });
             }
         }
+        &self.disk.writes
     }
 
     /// Returns the consecutive blocks of at most `most` pages. A page that has lost its block reads the journal's.
-    fn plan_read(&self, inode: InodeId, first: u64, most: u64) -> seedfast_boundary::Range {
+    pub(super) fn plan_read(&self, inode: InodeId, first: u64, most: u64) -> seedfast_boundary::Range {
         let block = |page| Some(u64::from(self.files.get(&inode)?.blocks.get(&page)?.number));
         let start = block(first).unwrap_or(0);
         let count = (1..most).find(|ahead| block(first + ahead) != Some(start + ahead)).unwrap_or(most);
         seedfast_boundary::Range { at: start * PAGE, length: count * PAGE }
     }
 
-    fn loaded(&mut self, inode: InodeId, first: u64, bytes: &[u8]) {
+    fn loaded(&mut self, inode: InodeId, first: u64, most: u64, bytes: &[u8]) {
+        let count = self.plan_read(inode, first, most).length / PAGE;
         let Some(file) = self.files.get_mut(&inode) else { return };
+        if !self.setup.may_be_damaged {
+            return (first..first + count).for_each(|page| _ = file.uncached.remove(&page));
+        }
         for (bytes, page) in bytes.chunks(PAGE as usize).zip(first..) {
             // The file may have been truncated or written in the meantime.
             if file.uncached.remove(&page) {
@@ -206,8 +209,17 @@ impl FileCall<'_> {
             {
                 return store.disk.waiting.push_front((DiskTask::LoadOne(inode, first), ticket));
             }
-            (DiskTask::Load(inode, first) | DiskTask::LoadOne(inode, first), Completion::Data(bytes)) => {
-                store.loaded(inode, first, bytes);
+            (DiskTask::Load(inode, first), Completion::Data(bytes)) => {
+                store.loaded(inode, first, READ_AHEAD, bytes);
+                Ok(())
+            }
+            (DiskTask::LoadOne(inode, page), Completion::Data(bytes)) => {
+                store.loaded(inode, page, 1, bytes);
+                Ok(())
+            }
+            (DiskTask::Commit(before), _) => {
+                self.files.names.commit_journal(before);
+                store.discard_removed(&self.files.names);
                 Ok(())
             }
             (DiskTask::Sync(request), _) => self.sync_completed(&request, completion),
@@ -246,9 +258,7 @@ impl FileCall<'_> {
             file.commit(&request.bytes, request.before);
         }
         if names.sync(request, journal_needed, rules) {
-            for inode in store.removed.extract_if(.., |inode| !names.can_return(*inode)) {
-                store.files.remove(&inode);
-            }
+            store.discard_removed(names);
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! A regular file: what programs see, what is durable, and the changes in between.
 
+use super::Volume;
 use super::image::{FileChange, FileImage, PageVersion, pages_of};
 use crate::kernel::files::names::ChangeStamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,8 @@ pub(super) struct DiskBlock {
 
 #[derive(Default)]
 pub(super) struct RegularFile {
+    /// Unless this is the disk, the file has only its visible image.
+    pub(super) volume: Volume,
     pub(super) visible: FileImage,
     pub(super) durable: FileImage,
     pub(super) unsynced: Vec<(ChangeStamp, FileChange)>,

@@ -1,8 +1,10 @@
 //! One state of a file, and the changes that lead from one state to the next.
 
+use crate::platform::FileContents;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The length of a page and of a block.
 pub(in crate::kernel) const PAGE: u64 = 4096;
@@ -25,25 +27,48 @@ pub(super) fn split_into_pages(bytes: Range<u64>) -> impl Iterator<Item = (u64, 
     })
 }
 
-/// The contents of a page at one time. Zeros take no memory, because programs fill large files with them.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct PageVersion(Option<Rc<PageBytes>>);
+/// The contents of a page at one time.
+#[derive(Clone, Default)]
+pub(super) enum PageVersion {
+    /// Zeros take no memory, because programs fill large files with them.
+    #[default]
+    Blank,
+    /// The page with this number of a file that the node has started with.
+    Initial(Arc<FileContents>, u32),
+    Written(Rc<PageBytes>),
+}
+
+impl PartialEq for PageVersion {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.bytes(), other.bytes()) || self.bytes() == other.bytes()
+    }
+}
 
 impl PageVersion {
     pub(super) fn bytes(&self) -> &PageBytes {
-        self.0.as_deref().unwrap_or(ZEROS)
+        match self {
+            Self::Blank => ZEROS,
+            Self::Initial(contents, page) => &contents.as_chunks().0[*page as usize],
+            Self::Written(bytes) => bytes,
+        }
     }
 
     pub(super) fn is_blank(&self) -> bool {
-        self.0.is_none()
+        matches!(self, Self::Blank)
     }
 
     /// Overwrites a part, without affecting the clones of this version.
     pub(super) fn write(&mut self, at: usize, bytes: &[u8]) {
-        if self.bytes()[at..at + bytes.len()] != *bytes {
-            let own = Rc::make_mut(self.0.get_or_insert_with(|| Rc::new(*ZEROS)));
-            own[at..at + bytes.len()].copy_from_slice(bytes);
+        let part = at..at + bytes.len();
+        if self.bytes()[part.clone()] == *bytes {
+            return;
         }
+        let mut own = match std::mem::take(self) {
+            Self::Written(own) => own,
+            other => Rc::new(*other.bytes()),
+        };
+        Rc::make_mut(&mut own)[part].copy_from_slice(bytes);
+        *self = Self::Written(own);
     }
 }
 
@@ -141,12 +166,34 @@ pub(super) struct FileImage {
 }
 
 impl FileImage {
+    /// Returns an image that refers to contents without copying them.
+    pub(super) fn initial(contents: &Arc<FileContents>) -> Self {
+        let (whole, rest) = contents.as_chunks::<{ PAGE as usize }>();
+        let count = whole.len() as u64;
+        let pages = (0..count).map(|page| (page, PageVersion::Initial(contents.clone(), page as u32)));
+        let mut image =
+            FileImage { length: contents.len() as u64, pages: pages.collect(), ..FileImage::default() };
+        image.allocated.insert(0..count);
+        if !rest.is_empty() {
+            image.apply(&FileChange::Write(count, image.written(count, 0, rest)));
+        }
+        image
+    }
+
     pub(super) fn page(&self, page: u64) -> &PageBytes {
         self.pages.get(&page).map_or(ZEROS, PageVersion::bytes)
     }
 
     /// Returns the version that a write to a page would produce.
     pub(super) fn written(&self, page: u64, at: usize, bytes: &[u8]) -> PageVersion {
+        // A file that is filled with a pattern needs only one page.
+        if bytes.len() == PAGE as usize
+            && let Some(previous @ PageVersion::Written(own)) = self.pages.get(&page.wrapping_sub(1))
+            && own[..] == *bytes
+            && bytes != ZEROS
+        {
+            return previous.clone();
+        }
         let mut version = self.pages.get(&page).cloned().unwrap_or_default();
         version.write(at, bytes);
         version

@@ -2,80 +2,51 @@
 //!
 //! Each file has a visible image, a durable one, and the list of changes that lead from the second to the first. A sync
 //! applies them ([`disk`]), and a power loss applies those that it draws ([`survival`]). That draw stands for every
-//! write-back that Linux could have done in the meantime, so none is simulated.
+//! write-back that Linux could have done in the meantime; only the last one is simulated ([`flusher`]).
 //!
 //! The simulated disk supplies the duration and the errors of syncs, and damage: a page that a sync has written is read
 //! from its block once it has left the cache. A page that became durable in another way stays in memory.
 
+mod device;
 mod disk;
 mod file;
+mod flusher;
 mod image;
 mod survival;
+mod usage;
 
 pub(super) use disk::{DiskTask, SyncRequest};
 pub(super) use file::WHOLE_FILE;
 pub(super) use image::{PAGE, PageBytes, SECTOR, pages_of};
 pub(super) use survival::{FileLoss, PowerCut};
+pub(super) use usage::{Volume, VolumeSpace};
 
 use super::InodeId;
-use super::names::ChangeStamp;
+use super::names::{ChangeStamp, Namespace};
+use crate::kernel::settings::DiskSetup;
+use crate::platform::FileContents;
 use disk::DiskQueue;
 use file::{DiskBlock, RegularFile};
-use image::{FileChange, ZEROS, split_into_pages};
-use seedfast_boundary::Geometry;
+use flusher::Flusher;
+use image::{FileChange, FileImage, ZEROS, split_into_pages};
 use seedfast_sim::Formatted;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
+use usage::SpaceUsage;
 
-/// The size of the file system in pages: 128 GiB.
-pub(super) const CAPACITY: u64 = 1 << 25;
-/// Maximum number of pages that are written and not only allocated: 2 GiB. They take real memory.
-const MOST_WRITTEN: u64 = 1 << 19;
 /// The number of changes of one file at which the older half is written back, so that memory is bounded.
 const MOST_UNSYNCED: usize = 1 << 14;
-
-/// The use of the disk. Block 0 receives the writes that stand for those of the journal.
-#[derive(Default)]
-struct DiskSpace {
-    allocated_pages: u64,
-    written_pages: u64,
-    last_block: u32,
-    freed_blocks: BTreeSet<u32>,
-}
-
-impl DiskSpace {
-    fn take_block(&mut self) -> u32 {
-        self.freed_blocks.pop_first().unwrap_or_else(|| {
-            self.last_block += 1;
-            self.last_block
-        })
-    }
-
-    /// Changes the visible image of a file, and accounts for the space that this takes or frees.
-    fn account(&mut self, file: &mut RegularFile, change: impl FnOnce(&mut RegularFile)) {
-        self.allocated_pages -= file.visible.allocated.count();
-        self.written_pages -= file.visible.pages.len() as u64;
-        change(file);
-        self.allocated_pages += file.visible.allocated.count();
-        self.written_pages += file.visible.pages.len() as u64;
-    }
-
-    /// Frees the blocks of pages that a file no longer has.
-    fn release(&mut self, file: &mut RegularFile, is_gone: impl Fn(&u64) -> bool) {
-        self.freed_blocks
-            .extend(file.blocks.iter().filter(|(page, _)| is_gone(page)).map(|(_, block)| block.number));
-        file.blocks.retain(|page, _| !is_gone(page));
-        file.uncached.retain(|page| !is_gone(page));
-    }
-}
 
 #[derive(Default)]
 pub(in crate::kernel) struct FileStore {
     /// A file that is not here is empty.
     files: BTreeMap<InodeId, RegularFile>,
     /// The files that were removed, as long as a power loss can bring them back.
-    removed: Vec<InodeId>,
-    space: DiskSpace,
+    removed: BTreeSet<InodeId>,
+    setup: DiskSetup,
+    flusher: Flusher,
+    space: SpaceUsage,
     disk: DiskQueue,
     /// What the last power loss took, until the next boot logs it.
     pub(super) account: Vec<String>,
@@ -88,13 +59,16 @@ pub(in crate::kernel) struct FileStore {
 /// Makes the changes of one call to one file. Pages that change in part have to be in the cache.
 pub(super) struct FileEditor<'a> {
     file: &'a mut RegularFile,
-    space: &'a mut DiskSpace,
+    space: &'a mut SpaceUsage,
     clock: &'a mut ChangeStamp,
 }
 
 impl FileEditor<'_> {
     fn record(&mut self, change: FileChange) {
         self.space.account(self.file, |file| file.visible.apply(&change));
+        if self.file.volume != Volume::Disk {
+            return;
+        }
         if let Some(pages) = change.discarded() {
             self.space.release(self.file, |page| pages.contains(page));
         }
@@ -105,7 +79,12 @@ impl FileEditor<'_> {
         }
     }
 
-    pub(super) fn write(&mut self, at: u64, mut bytes: &[u8]) {
+    pub(super) fn write(&mut self, at: u64, bytes: &[u8]) {
+        self.space.traffic += bytes.len() as u64;
+        self.write_pages(at, bytes);
+    }
+
+    fn write_pages(&mut self, at: u64, mut bytes: &[u8]) {
         for (page, within) in split_into_pages(at..at + bytes.len() as u64) {
             let part = bytes.split_off(..within.len()).expect("the range has the length of the bytes");
             self.file.uncached.remove(&page);
@@ -163,6 +142,16 @@ impl FileEditor<'_> {
 }
 
 impl FileStore {
+    pub(super) fn new(setup: DiskSetup) -> Self {
+        FileStore { setup, ..FileStore::default() }
+    }
+
+    /// Charges a new inode of any kind, and what it will hold, to a volume.
+    pub(super) fn create(&mut self, inode: InodeId, volume: Volume) {
+        self.space.of(volume).inodes += 1;
+        self.files.insert(inode, RegularFile { volume, ..RegularFile::default() });
+    }
+
     pub(super) fn edit<'a>(&'a mut self, inode: InodeId, clock: &'a mut ChangeStamp) -> FileEditor<'a> {
         FileEditor { file: self.files.entry(inode).or_default(), space: &mut self.space, clock }
     }
@@ -172,32 +161,55 @@ impl FileStore {
         let mut clock = 0;
         let mut editor = self.edit(inode, &mut clock);
         editor.set_length(0);
-        editor.write(0, contents);
-        editor.file.commit(&WHOLE_FILE, ChangeStamp::MAX);
+        editor.write_pages(0, contents);
     }
 
     /// Puts a file on a disk that is yet to be [formatted](Self::formatted).
-    pub(super) fn install(&mut self, inode: InodeId, contents: &[u8]) {
-        self.generate(inode, contents);
-        self.formatted.push((u64::from(self.space.last_block + 1) * PAGE, contents.to_vec()));
-        let file = self.files.entry(inode).or_default();
-        for (page, version) in &file.durable.pages {
-            file.blocks
-                .insert(*page, DiskBlock { number: self.space.take_block(), holds: Some(version.clone()) });
-            file.uncached.insert(*page);
+    pub(super) fn install(&mut self, inode: InodeId, contents: &Arc<FileContents>) {
+        if self.setup.may_be_damaged {
+            self.formatted.push((u64::from(self.space.last_block + 1) * PAGE, contents.to_vec()));
         }
+        self.create(inode, Volume::Disk);
+        let file = self.files.entry(inode).or_default();
+        file.durable = FileImage::initial(contents);
+        self.space.account(file, |file| file.visible = file.durable.clone());
+        self.space.initial_pages += file.durable.pages.len() as u64;
+        let blocks = file.durable.pages.iter().map(|(page, version)| {
+            (*page, DiskBlock { number: self.space.take_block(), holds: Some(version.clone()) })
+        });
+        file.blocks = blocks.collect();
+        file.uncached = file.blocks.keys().copied().collect();
     }
 
     pub(super) fn formatted(&mut self) -> Formatted {
-        vec![(Geometry::disk(2 * MOST_WRITTEN * PAGE), std::mem::take(&mut self.formatted))]
+        vec![(self.geometry(), std::mem::take(&mut self.formatted))]
     }
 
     /// Frees the space of a file that has no name, descriptor or mapping any more.
     pub(in crate::kernel) fn reclaim(&mut self, inode: InodeId) {
-        if let Some(file) = self.files.get_mut(&inode) {
-            self.space.account(file, |file| file.visible = Default::default());
-            self.space.release(file, |_| true);
-            self.removed.push(inode);
+        let Some(file) = self.files.get_mut(&inode).filter(|_| !self.removed.contains(&inode)) else {
+            return;
+        };
+        self.space.account(file, |file| file.visible = Default::default());
+        self.space.release(file, |_| true);
+        if file.volume != Volume::Unlimited {
+            self.space.of(file.volume).inodes -= 1;
+        }
+        if file.volume == Volume::Disk {
+            self.removed.insert(inode);
+        } else {
+            self.files.remove(&inode);
+        }
+    }
+
+    /// Discards the removed files that no power loss can bring back any more.
+    fn discard_removed(&mut self, names: &Namespace) {
+        if self.removed.is_empty() {
+            return;
+        }
+        let can_return = names.unsynced_inodes();
+        for inode in self.removed.extract_if(.., |inode| !can_return.contains(inode)) {
+            self.files.remove(&inode);
         }
     }
 
@@ -210,18 +222,12 @@ impl FileStore {
         self.files.get(&inode).map_or(0, |file| file.visible.allocated.count() * (PAGE / SECTOR))
     }
 
-    pub(super) fn free_pages(&self) -> u64 {
-        CAPACITY.saturating_sub(self.space.allocated_pages)
-    }
-
-    pub(super) fn has_memory_for(&self, bytes: u64) -> bool {
-        self.space.written_pages + bytes / PAGE <= MOST_WRITTEN
-    }
-
-    /// Counts the pages of a range that have no space yet.
-    pub(super) fn unallocated(&self, inode: InodeId, bytes: &Range<u64>) -> u64 {
-        let pages = pages_of(bytes);
-        self.files.get(&inode).map_or(pages.end - pages.start, |file| file.visible.allocated.missing(pages))
+    /// Returns the volume of a file, and the number of pages in a range that have no space there yet.
+    pub(super) fn unallocated(&self, inode: InodeId, bytes: &Range<u64>) -> (Volume, u64) {
+        let file = self.files.get(&inode);
+        file.map_or((Volume::Unlimited, 0), |file| {
+            (file.volume, file.visible.allocated.missing(pages_of(bytes)))
+        })
     }
 
     /// Returns the pages from `first` on that are not holes.

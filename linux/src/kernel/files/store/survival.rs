@@ -8,7 +8,7 @@
 
 use super::file::RegularFile;
 use super::image::{FileChange, FileImage, PageVersion};
-use super::{FileStore, PAGE, SECTOR};
+use super::{FileStore, PAGE, SECTOR, Volume};
 use crate::kernel::file_system::CrashRules;
 use crate::kernel::files::InodeId;
 use crate::kernel::files::names::{ChangeStamp, Namespace};
@@ -115,7 +115,10 @@ impl FileImage {
 }
 
 impl RegularFile {
-    fn stamps(&self, is_wanted: fn(&FileChange) -> bool) -> impl DoubleEndedIterator<Item = ChangeStamp> {
+    pub(super) fn stamps(
+        &self,
+        is_wanted: fn(&FileChange) -> bool,
+    ) -> impl DoubleEndedIterator<Item = ChangeStamp> {
         self.unsynced.iter().filter(move |(_, change)| is_wanted(change)).map(|(stamp, _)| *stamp)
     }
 
@@ -253,8 +256,13 @@ impl FileStore {
     /// Draws what is left of the files that still have a name, and empties the cache.
     pub(in crate::kernel) fn lose_power(&mut self, cut: &PowerCut, names: &Namespace) -> Vec<FileLoss> {
         let (removed, mut losses) = (std::mem::take(&mut self.removed), Vec::new());
+        self.space.of(Volume::Disk).inodes = 0;
         self.files.retain(|&inode, file| {
+            if file.volume != Volume::Disk {
+                return true;
+            }
             let has_name = names.links(inode) > 0;
+            self.space.of(Volume::Disk).inodes += u64::from(has_name);
             if has_name {
                 if removed.contains(&inode) {
                     self.space.account(file, |file| {
@@ -268,7 +276,13 @@ impl FileStore {
             self.space.release(file, |page| !durable.pages.contains_key(page));
             self.space.account(file, |file| {
                 let blocks = std::mem::take(&mut file.blocks);
-                *file = RegularFile { visible: durable.clone(), durable, blocks, ..RegularFile::default() };
+                *file = RegularFile {
+                    volume: Volume::Disk,
+                    visible: durable.clone(),
+                    durable,
+                    blocks,
+                    ..RegularFile::default()
+                };
             });
             file.evict(0..u64::MAX);
             has_name

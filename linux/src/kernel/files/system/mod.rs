@@ -18,10 +18,12 @@ use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::machine::RELEASE;
 use crate::kernel::processes::ProcessTable;
 use crate::kernel::terminals::{TerminalDevice, TerminalTable};
+use crate::platform::FileContents;
 use crate::platform::executable::format::has_magic;
 use InodeKind::{Device, Directory, Generated, Link};
 use libc::ENOENT;
 use std::borrow::Cow;
+use std::sync::Arc;
 use tasks::TaskEntry;
 
 /// What the generated files show of the node, beside its files and the caller.
@@ -248,7 +250,7 @@ impl NodeFiles {
     }
 
     /// Puts a file of the test under an absolute path, and creates the directories that lead to it.
-    pub(super) fn install(&mut self, path: &str, contents: &[u8]) {
+    pub(super) fn install(&mut self, path: &str, contents: &Arc<FileContents>) {
         self.plant_tree();
         let mut names =
             path.split('/').filter(|name| !matches!(*name, "" | ".")).map(str::as_bytes).peekable();
