@@ -77,7 +77,9 @@ impl FileCall<'_> {
         }
         let is_supported = inode.is_some_and(|inode| match inode.mount {
             Mount::Proc => false,
-            _ if is_acl(&name) => inode.mount != Mount::Sys && inode.file_type() != S_IFLNK,
+            _ if is_acl(&name) => {
+                matches!(inode.mount, Mount::Disk | Mount::Memory) && inode.file_type() != S_IFLNK
+            }
             _ => is_of_user || is_of_security,
         });
         let id = file.inode().filter(|_| is_supported).ok_or(Errno(EOPNOTSUPP))?;

@@ -107,7 +107,9 @@ impl FileCall<'_> {
             (FileRequest::FS_IOC_GETVERSION, Mount::Disk) => {
                 self.caller.put_value(argument, self.files.salt as u32)
             }
-            (FileRequest::FS_IOC_GETVERSION, _) | (_, Mount::Proc | Mount::Sys) => Err(Errno(ENOTTY)),
+            (FileRequest::FS_IOC_GETVERSION, _) | (_, Mount::Proc | Mount::Sys | Mount::Terminals) => {
+                Err(Errno(ENOTTY))
+            }
             (FileRequest::FS_IOC_GETFLAGS, Mount::Disk) => {
                 self.caller.put_value(argument, flags | FS_EXTENT_FL)
             }
