@@ -21,6 +21,17 @@ fn compiled(directory: &Path, flags: &[&str], source: &str) -> Cluster {
 }
 
 #[test]
+fn what_terminals_and_job_control_lack_is_refused() {
+    for (script, what) in [
+        ("stty -F /dev/ptmx olcuc", "a mode of a terminal"),
+        ("kill -STOP $$", "a stop of the first process"),
+    ] {
+        let failure = run(&shell(script), 1).failure();
+        assert!(failure.starts_with("unsupported") && failure.contains(what), "{failure}");
+    }
+}
+
+#[test]
 fn a_script_runs_pipelines_in_simulated_time() {
     let script = "#!/bin/sh\necho $0 $1 $GREETING | tr a-z A-Z; sleep 50 & wait; date +%FT%T; cat prepared";
     let cluster = calm().client_executables("a", 1, "run.sh").file("run.sh", script).args(["{host}"]);

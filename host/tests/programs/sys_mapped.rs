@@ -111,6 +111,19 @@ fn a_test_adds_roots_and_replaces_system_files() {
 }
 
 #[test]
+fn a_file_replaces_that_of_a_process() {
+    let main = || {
+        assert!(fs::read_dir("/proc").unwrap().count() > 2);
+        for name in ["self/cgroup", "self/limits", "1/cgroup", "self/comm"] {
+            println!("{}", fs::read_to_string(format!("/proc/{name}")).unwrap().trim());
+        }
+    };
+    let cluster = calm().clients("shop", 1, main).file("/proc/self/cgroup", "a");
+    let cluster = cluster.file("/proc/1000/limits", "b").file("/proc/1/cgroup", "c");
+    assert_eq!(run(&cluster, 0).printed(), ["a", "b", "c", "shop"]);
+}
+
+#[test]
 fn every_file_of_the_initial_tree_can_be_read() {
     fn visit(directory: &std::path::Path) {
         for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {

@@ -5,7 +5,9 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::processes::{FIRST_PROCESS, ProcessFamily, SUPERVISOR};
 use crate::platform::sys_plain::SignalInfo;
-use libc::{EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIGSTOP};
+use libc::{
+    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
+};
 
 impl ProcessFamily<'_> {
     /// Makes a signal pending for a process, unless that has ended.
@@ -68,6 +70,12 @@ impl ProcessFamily<'_> {
         match sent.number {
             0 => {}
             SIGSTOP if id == FIRST_PROCESS => return Err(Refused("a stop of the first process")),
+            // Its parent is suspended, and could not continue it.
+            SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
+                if id != FIRST_PROCESS && !process.space.has_own_runtime() =>
+            {
+                return Err(Refused("a stop before `execve` in the child of a function"));
+            }
             FIRST_REAL_TIME..=LAST if is_full => return Err(Errno(EAGAIN)),
             1..=LAST => self.post_signal(id, sent),
             _ => return Err(Errno(EINVAL)),

@@ -257,6 +257,11 @@ impl NodeFiles {
         let mut inode = ROOT;
         while let Some(name) = names.next() {
             self.populate(inode);
+            // What replaces a file of the program's own directory in `/proc` is stored below the link to that.
+            if inode == PROC && matches!(name, b"self" | b"1000") && names.peek().is_some() {
+                inode = self.names.get(PROC, b"self").expect("the initial tree has it");
+                continue;
+            }
             let (kind, permissions) = match self.names.get(inode, name) {
                 _ if names.peek().is_none() => {
                     (InodeKind::File, if has_magic(contents) { 0o755 } else { 0o644 })

@@ -175,6 +175,11 @@ impl FileCall<'_> {
     }
 
     pub(super) fn task_child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
+        if directory == (TaskEntry { task: self.caller.process.id(), ..TaskEntry::default() }).inode()
+            && let Some(replacement) = self.files.names.get(self.files.names.get(PROC, b"self")?, name)
+        {
+            return Some(replacement);
+        }
         let name = str::from_utf8(name).ok()?;
         let number = name.parse::<i32>().ok().filter(|number| number.to_string() == name);
         let entry = match TaskEntry::of(directory) {
@@ -221,6 +226,10 @@ impl FileCall<'_> {
         };
         let id = entry.inode();
         if directory == PROC && !self.files.inodes.contains_key(&id) {
+            // The test may have put a directory of its own there.
+            if self.files.names.get(PROC, entry.name().as_bytes()).is_some() {
+                return None;
+            }
             self.discard_ended_tasks();
         }
 
