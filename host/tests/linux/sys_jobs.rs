@@ -3,7 +3,7 @@
 use crate::sys_children::{child, status_of};
 use crate::sys_support::*;
 
-cases![stops, calls_during_a_stop, orphaned_groups, subreapers, settings_of_a_child];
+cases![stops, calls_during_a_stop, orphaned_groups, subreapers, settings_of_a_child, timers_of_a_child];
 
 pub unsafe fn change_of(id: i32, options: i32) -> String {
     let mut status = 0;
@@ -124,4 +124,12 @@ unsafe fn settings_of_a_child() {
     say("zombie", (prlimit(id, RLIMIT_NOFILE, null(), &mut limit), limit.rlim_max));
     status_of(id);
     show("gone", sched_getscheduler(id));
+}
+
+unsafe fn timers_of_a_child() {
+    let id = child(|| {
+        setitimer(ITIMER_REAL, &itimerval { it_value: micros(20), it_interval: micros(0) }, null_mut());
+        pause();
+    });
+    say("alarm", status_of(id));
 }

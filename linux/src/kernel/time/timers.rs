@@ -99,6 +99,14 @@ impl SignalTimers {
         self.by_id.retain(|id, _| *id <= ALARM);
     }
 
+    /// Whether a timer has expired by these readings of the monotonic clock and of the processor time.
+    pub(in crate::kernel) fn has_expired(&self, now: u64, used: u64) -> bool {
+        let mut countdowns = self.by_id.values().map(|timer| &timer.countdown);
+        countdowns.any(|countdown| {
+            countdown.has_expired(if is_processor_clock(countdown.clock) { used } else { now })
+        })
+    }
+
     #[inline]
     pub(in crate::kernel) fn deadline(&self, caller: &Caller) -> Option<u64> {
         self.by_id.values().filter_map(|timer| timer.countdown.deadline(caller)).min()

@@ -86,7 +86,8 @@ impl Kernel {
         };
         self.objects.wakeups.has_woken(process.id())
             || process.signals.has_pending()
-            || self.process_deadline(process).is_some_and(|deadline| deadline <= self.caller.now())
+            || process.threads.next_attempt().is_some_and(|deadline| deadline <= self.caller.now())
+            || process.timers.has_expired(self.caller.now(), process.attributes.processor_time)
             || self.objects.active.iter().any(is_own_ring)
     }
 
