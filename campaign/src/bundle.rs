@@ -5,9 +5,11 @@
 //! explicit plan. It may be edited by hand: the header contains a hash of what is run, so that a replay detects that
 //! the recorded verdict no longer applies.
 
+use crate::executor::MachineReads;
 use crate::files;
 use crate::identity::BuildIdentity;
 use crate::layout;
+use crate::machine::MachineRecord;
 use crate::recorded::RecordedEvents;
 use crate::user_error::UserError;
 use seedfast_sim::deviation::Deviation;
@@ -26,13 +28,15 @@ pub const FORMAT: i64 = 2;
 pub const FORMAT_WITH_RATE: i64 = 3;
 /// The format of a bundle that has [`Bundle::inputs`], a [`Bundle::explored`], or a deviation, which earlier builds
 /// would send to a process.
-pub const NEWEST_FORMAT: i64 = 4;
+const FORMAT_WITH_INPUTS: i64 = 4;
+/// The format of a bundle whose inputs include the processor and all that the run read of the machine.
+pub const NEWEST_FORMAT: i64 = 5;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
-    /// [`FORMAT`], [`FORMAT_WITH_RATE`] or [`NEWEST_FORMAT`].
+    /// The oldest format from [`FORMAT`] to [`NEWEST_FORMAT`] that can express the contents.
     pub format: i64,
     /// The scenario's name.
     pub scenario: String,
@@ -137,7 +141,7 @@ impl Bundle {
     pub fn new(scenario: &str, seed: u64, plan: Plan, outcome: Option<&Outcome>) -> Result<Self, UserError> {
         let deviates = plan.schedule.faults.iter().any(|timed| Deviation::of(&timed.fault).is_some());
         Ok(Bundle {
-            format: if deviates { NEWEST_FORMAT } else { FORMAT },
+            format: if deviates { FORMAT_WITH_INPUTS } else { FORMAT },
             explored: None,
             scenario: scenario.to_owned(),
             seed,
@@ -164,8 +168,17 @@ impl Bundle {
     pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
         match ScenarioInputs::of(scenario) {
             None => self,
-            inputs => Bundle { format: NEWEST_FORMAT, inputs, ..self },
+            inputs => Bundle { format: FORMAT_WITH_INPUTS, inputs, ..self },
         }
+    }
+
+    /// Adds what a run of programs has read of this machine.
+    pub(crate) fn with_machine(mut self, scenario: &dyn Scenario, reads: Option<&MachineReads>) -> Self {
+        if let (Some(executor), Some(reads)) = (scenario.executor(), reads) {
+            self.inputs.get_or_insert_default().machine = Some(MachineRecord::of(executor, reads));
+            self.format = NEWEST_FORMAT;
+        }
+        self
     }
 
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.
@@ -176,7 +189,7 @@ impl Bundle {
     /// Sets the rate, and the format that can express it.
     pub(crate) fn set_rate(&mut self, rate: Option<FailureRate>) {
         self.rate = rate;
-        if self.format < NEWEST_FORMAT {
+        if self.format < FORMAT_WITH_INPUTS {
             self.format = if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT };
         }
     }
@@ -184,7 +197,8 @@ impl Bundle {
     /// Sets the number of the schedule, and the format that can express it.
     pub(crate) fn set_explored(&mut self, schedule: Option<u64>) {
         if schedule.is_some() {
-            (self.explored, self.format) = (schedule, NEWEST_FORMAT);
+            self.explored = schedule;
+            self.format = self.format.max(FORMAT_WITH_INPUTS);
         }
     }
 
@@ -404,7 +418,7 @@ mod tests {
             ("<html>".to_owned(), "line 1"),
             (String::new(), "is not a valid bundle"),
             ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 4"),
+            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 5"),
             (text.replace("seed = 1", "sede = 1"), "sede"),
             (text.replace("\"heal\"", "\"hail\""), "hail"),
             (text[..text.len() / 2].to_owned(), "it"),

@@ -2,6 +2,7 @@
 
 use crate::board::Board;
 use crate::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signature};
+use crate::executor::EXHAUSTED;
 use crate::refusal::{RefusedSeed, RefusedSeeds};
 use crate::rerun::Mismatch;
 use crate::worker::{FirstRun, WorkerReport};
@@ -110,6 +111,7 @@ impl<'a> Collector<'a> {
         // A failure of the first run outranks a refusal of the second one.
         let has_failed = open.ran.as_ref().is_some_and(|ran| ran.failure.is_some());
         if let Some((scenario, refused)) = open.refused.filter(|_| !has_failed) {
+            self.state.sums.is_over = refused.why.contains(EXHAUSTED) && !self.campaign.keep_going;
             return self.state.refusals.add(scenario, RefusedSeeds { seeds: 1, examples: vec![refused] });
         }
         let ran = open.ran.expect("only complete seeds are merged");

@@ -22,7 +22,6 @@ impl Descriptions {
     }
 
     /// Describes no frame: frames are printed as bytes.
-    #[cfg(test)]
     pub(crate) fn none() -> Self {
         Descriptions(None)
     }

@@ -7,13 +7,14 @@ use crate::bundle::{self, Bundle, FailureRate};
 use crate::campaign::processors;
 use crate::commands::progress::Meter;
 use crate::commands::{DEFAULT_DIRECTORY, FixedArgs};
+use crate::executor::with_reads;
 use crate::pool::RunPool;
 use crate::report::ReplayHint;
 use crate::shrink::case::Trial;
-use crate::text::{Console, Paint, count, grouped};
+use crate::text::{Console, Paint, abbreviated, count, grouped};
 use crate::user_error::UserError;
 use crate::{execute, failure_kind, files, scenarios, seeds, variation};
-use seedfast_sim::{Outcome, Scenario};
+use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -247,6 +248,7 @@ pub(crate) fn fixed(
         return Ok(code);
     }
     let paint = console.paint();
+    let what = abbreviated(what);
     let mut text = format!("  the failure  {}  {what}\n{}", paint.bold(invariant), evidence.text());
     if let Some((what, path)) = found {
         let replay = ReplayHint::File(&path).command(scenario.name(), bundle.seed);
@@ -267,7 +269,11 @@ fn save(
     let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
     files::prepare_directory(directory)?;
     let path = directory.join(format!("{}-unfixed.repro", bundle::file_stem(scenario.name(), case.seed)));
-    Bundle::of(scenario, case.seed, case.plan, outcome)?.write(&path)?;
+    let (_, reads) =
+        with_reads(|| execute::execute(&mut World::new(), scenario, case.seed, &case.plan, &mut NoTrace));
+    Bundle::of(scenario, case.seed, case.plan, outcome)?
+        .with_machine(scenario, reads.as_ref())
+        .write(&path)?;
     let violation = &outcome.broken.as_ref().expect("only failing runs are saved").violation;
-    Ok((format!("{}  {}", violation.invariant, violation.what), path.display().to_string()))
+    Ok((format!("{}  {}", violation.invariant, abbreviated(&violation.what)), path.display().to_string()))
 }

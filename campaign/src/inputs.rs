@@ -1,9 +1,11 @@
 //! What the runs of a scenario depend on beside the build: the files that describe it, executables and libraries.
 
+use crate::machine::MachineRecord;
 use crate::scenario_files;
 use seedfast_sim::Scenario;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -25,6 +27,9 @@ pub struct ScenarioInputs {
     /// The contents of the sources, as far as they are short texts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) texts: BTreeMap<String, String>,
+    /// The processor, and all that the run read of the machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) machine: Option<MachineRecord>,
 }
 
 impl ScenarioInputs {
@@ -53,7 +58,13 @@ impl ScenarioInputs {
         let mut here = Self::of(scenario).unwrap_or_default();
         // Only a run would show the executables of child processes, and the libraries that are loaded late.
         here.add_code(scenario, self.code.keys().cloned());
-        differences(&self.hashes(), &here.hashes())
+        let mut lines = differences(&self.hashes(), &here.hashes());
+        if let (Some(machine), Some(executor)) = (&self.machine, scenario.executor()) {
+            let mut further = machine.differences(executor);
+            further.retain(|line| !lines.contains(line));
+            lines.extend(further);
+        }
+        lines
     }
 }
 
@@ -72,8 +83,21 @@ pub(crate) fn hash(bytes: &[u8]) -> String {
 }
 
 /// Hashes a file once in a process, because every failing seed needs the hashes of tens of megabytes.
-fn hash_of_file(path: &Path) -> Option<String> {
+pub(crate) fn hash_of_file(path: &Path) -> Option<String> {
     static HASHES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
-    let read = || path.is_file().then(|| std::fs::read(path).ok()).flatten().map(|bytes| hash(&bytes));
+    let read = || path.is_file().then(|| hash_in_pieces(path).ok()).flatten();
     HASHES.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_insert_with(read).clone()
+}
+
+/// Hashes a file that may be larger than the memory.
+fn hash_in_pieces(path: &Path) -> io::Result<String> {
+    let mut file = std::fs::File::open(path)?;
+    let mut hasher = twox_hash::XxHash3_128::new();
+    let mut piece = vec![0; 64 << 10];
+    loop {
+        match file.read(&mut piece)? {
+            0 => return Ok(crate::bundle::hash(hasher.finish_128())),
+            length => hasher.write(&piece[..length]),
+        }
+    }
 }

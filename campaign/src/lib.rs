@@ -79,6 +79,8 @@ mod conclusion;
 pub mod duration;
 mod events;
 pub mod execute;
+#[doc(hidden)]
+pub mod executor;
 mod explain;
 mod explore;
 mod failure_kind;
@@ -90,6 +92,7 @@ mod inputs;
 mod interrupt;
 #[doc(hidden)]
 pub mod layout;
+mod machine;
 mod markup;
 #[doc(hidden)]
 pub mod names;

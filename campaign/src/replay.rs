@@ -3,6 +3,7 @@
 use crate::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
 use crate::events::{self, Descriptions, Filter, LEGEND};
 use crate::execute;
+use crate::executor;
 use crate::explain::{self, debugger};
 use crate::files;
 use crate::identity::BuildIdentity;
@@ -15,7 +16,7 @@ use crate::rerun::{self, Difference, Mismatch, Reference, Subject};
 use crate::scenario_files;
 use crate::scenarios;
 use crate::seeds;
-use crate::text::{Console, Paint, count};
+use crate::text::{Console, Paint, abbreviated, count};
 use crate::user_error::UserError;
 use seedfast_boundary::{Instant, NodeId};
 use seedfast_sim::trace::{Memory, NoTrace};
@@ -49,6 +50,9 @@ pub(crate) struct Replayed {
 /// Number of seeds that a world runs before it counts as warm.
 const WARM: u64 = 20;
 
+/// The time that an executor has to end an overdue run and return its trace.
+const GRACE: Duration = Duration::from_secs(10);
+
 /// Approximate size in bytes of the pieces in which events are printed.
 const PIECE: usize = 32 << 10;
 
@@ -58,7 +62,13 @@ pub(crate) fn replay(
     options: &ReplayArgs,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
-    let case = find(scenarios, &options.what, options.seed.as_deref(), "replay")?;
+    let case = match find(scenarios, &options.what, options.seed.as_deref(), "replay") {
+        Err(problem) if options.verbose && !problem.trace.is_empty() => {
+            print_events(&problem.trace, &Descriptions::none(), options, console)?;
+            return Err(problem);
+        }
+        found => found?,
+    };
     let differences =
         case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(case.scenario, bundle, console));
     let paint = console.paint();
@@ -71,8 +81,16 @@ pub(crate) fn replay(
     }
     let (collect, until) = (options.events.is_some(), options.until_time()?);
     let plan = case.plan.clone();
-    let ran = guarded(options.watchdog, move || run(scenario, seed, &plan, collect, until))?;
-    let Some(replayed) = ran else {
+    let deadline = std::time::Instant::now().checked_add(options.watchdog);
+    let grace = if options.verbose && scenario.executor().is_some() { GRACE } else { Duration::ZERO };
+    let ran = guarded(options.watchdog + grace, move || {
+        executor::set_deadline(deadline);
+        (run(scenario, seed, &plan, collect, until), executor::is_overdue())
+    })?;
+    let Some((replayed, false)) = ran else {
+        if let Some((Ok(partial), _)) = ran.filter(|_| options.verbose) {
+            print_events(&partial.trace, &Descriptions::of(scenario, seed, &case.plan), options, console)?;
+        }
         let stuck = crate::campaign::Stuck { scenario, seed, after: options.watchdog };
         console.print(&report::stuck(&stuck, paint, again))?;
         return Ok(1);
@@ -93,18 +111,7 @@ pub(crate) fn replay(
         }
     }
     if options.verbose {
-        let filter = Filter { lanes: &options.node, words: &options.kind };
-        let words = Descriptions::of(scenario, seed, &case.plan);
-        let mut text = LEGEND.to_owned();
-        for line in events::lines(&replayed.trace, &words, filter) {
-            text.push_str(&line);
-            text.push('\n');
-            if text.len() >= PIECE {
-                console.print(&std::mem::take(&mut text))?;
-            }
-        }
-        text.push('\n');
-        console.print(&text)?;
+        print_events(&replayed.trace, &Descriptions::of(scenario, seed, &case.plan), options, console)?;
     }
     let details = explain::replayed::details(&case, options, &replayed)?;
     console.print(&(summary(&case, options, &replayed, paint) + &details))?;
@@ -153,6 +160,24 @@ pub(crate) fn replay(
     })
 }
 
+fn print_events(
+    trace: &[u8],
+    words: &Descriptions,
+    options: &ReplayArgs,
+    console: &mut Console<'_>,
+) -> Result<(), UserError> {
+    let mut text = LEGEND.to_owned();
+    for line in events::lines(trace, words, Filter { lanes: &options.node, words: &options.kind }) {
+        text.push_str(&line);
+        text.push('\n');
+        if text.len() >= PIECE {
+            console.print(&std::mem::take(&mut text))?;
+        }
+    }
+    text.push('\n');
+    console.print(&text)
+}
+
 /// Interprets the arguments `SCENARIO SEED`, `BUNDLE` or `FILE.toml BUNDLE` of a command.
 pub(crate) fn find(
     scenarios: &[&'static dyn Scenario],
@@ -199,9 +224,10 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
 pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
     let of_build = BuildIdentity::current().differences(&bundle.build);
     let of_files = bundle.inputs.as_ref().map_or_else(Vec::new, |inputs| inputs.differences(scenario));
-    for (cause, parts) in
-        [("another build wrote this bundle", &of_build), ("this bundle ran with other files", &of_files)]
-    {
+    for (cause, parts) in [
+        ("another build wrote this bundle", &of_build),
+        ("this bundle ran with other files or on another processor", &of_files),
+    ] {
         if !parts.is_empty() {
             console
                 .note(&format!("warning: {cause}, so its run may differ here:\n  {}\n", parts.join("\n  ")));
@@ -300,7 +326,7 @@ fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint
     match &outcome.broken {
         Some(Broken { violation: Violation { invariant, what }, at, event }) => {
             let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.bad("BROKEN"), scenario.name());
-            let _ = writeln!(text, "  {}  {what}", paint.bold(invariant));
+            let _ = writeln!(text, "  {}  {}", paint.bold(invariant), abbreviated(what));
             let at = seedfast_boundary::Duration::from_nanos(*at);
             let _ = writeln!(text, "  {}\n", paint.dim(&format!("at {at}, event {event}")));
             text.push_str(&report::halts(&events::halts(&replayed.trace)));

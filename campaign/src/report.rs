@@ -279,9 +279,14 @@ pub(crate) fn refused(scenario: &str, seeds: &RefusedSeeds, paint: Paint, again:
 pub(crate) fn stuck(stuck: &Stuck, paint: Paint, again: ReplayHint<'_>) -> String {
     let (scenario, noun, seed) = (stuck.scenario.name(), again.noun(), stuck.seed);
     let option = if matches!(again, ReplayHint::Test(_)) { "`Check::watchdog`" } else { "--watchdog TIME" };
+    let cause = match crate::executor::busiest(stuck.scenario, seed) {
+        Some(node) => {
+            format!("of which {node} took the most; `replay --verbose` shows the events until then")
+        }
+        None => "so the watchdog assumes that a turn loops forever".to_owned(),
+    };
     format!(
-        "{}  {scenario}, {noun} {seed}\n\n  it has been running for {}, so the watchdog assumes that a turn loops \
-         forever\n  ({option} sets a longer limit)\n\n{}\n",
+        "{}  {scenario}, {noun} {seed}\n\n  it has been running for {}, {cause}\n  ({option} sets a longer limit)\n\n{}\n",
         paint.bad("STUCK"),
         human(stuck.after.as_nanos()),
         how_to_replay(scenario, seed, None, paint, again)

@@ -120,6 +120,21 @@ pub fn count(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 
+/// Leaves out the middle of each line that is too long to be read.
+pub fn abbreviated(text: &str) -> String {
+    const LONGEST: usize = 2_000;
+    const KEPT: usize = 200;
+    let shorten = |line: &str| {
+        if line.len() <= LONGEST {
+            return line.to_owned();
+        }
+        let omitted = line.floor_char_boundary(KEPT)..line.ceil_char_boundary(line.len() - KEPT);
+        let length = count(omitted.len() as u64, "byte");
+        format!("{}[.. {length} ..]{}", &line[..omitted.start], &line[omitted.end..])
+    };
+    text.split_inclusive('\n').map(shorten).collect()
+}
+
 /// Formats one word of a command so that a POSIX shell passes it on unchanged.
 pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "_-+./:,@%".contains(letter);
@@ -148,6 +163,8 @@ pub fn percent(part: u64, whole: u64) -> String {
 /// Returns the name among `names` that is nearest to `wrong`, if one is near enough to have been meant.
 pub fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     names
+        // A much longer word is not near, and its distance is expensive.
+        .filter(|name| wrong.len() <= 8 * name.len())
         .map(|name| (distance(&wrong.to_lowercase(), name), name))
         .filter(|(distance, name)| *distance <= (name.len() / 3).max(2) && *distance < name.len())
         .min()

@@ -9,12 +9,20 @@ pub struct UserError {
     cause: String,
     /// A next step that applies to the command line only, and not under `cargo test`.
     advice: Option<String>,
+    /// The trace of the run that showed the error, for `replay`; otherwise empty.
+    pub(crate) trace: Vec<u8>,
 }
 
 impl UserError {
     /// Creates an error with this text.
     pub fn new(sentence: impl Into<String>) -> Self {
-        UserError { cause: sentence.into(), advice: None }
+        UserError { cause: crate::text::abbreviated(&sentence.into()), advice: None, trace: Vec::new() }
+    }
+
+    /// Attaches the trace of the run that showed the error.
+    #[doc(hidden)]
+    pub fn with_trace(self, trace: Vec<u8>) -> Self {
+        UserError { trace, ..self }
     }
 
     /// Appends a next step for users of the command line.

@@ -5,12 +5,14 @@ use crate::bundle::Bundle;
 use crate::campaign::EXAMPLES;
 use crate::events::{self, Descriptions};
 use crate::execute;
+use crate::executor::with_reads;
 use crate::explore::space::ScheduleSpace;
 use crate::names::{self, Name};
 use crate::panics;
 use crate::rerun::{self, Capped, Mismatch, Reference, Subject};
 use crate::seeds::is_sampled;
 use crate::shrink::case::Trial;
+use crate::text::abbreviated;
 use crate::user_error::UserError;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Outcome, World};
@@ -205,10 +207,12 @@ fn first(
     let hash = outcome.trace_hash;
     let mut ran = FirstRun { item, outcome, failure: None, mismatch: None, is_rechecked: is_sampled };
     if ran.outcome.broken.is_some() {
-        let (mut failure, mismatch, replayed) = confirm(world, item, trial, &ran.outcome, bytes.as_deref())?;
+        let (confirmed, reads) = with_reads(|| confirm(world, item, trial, &ran.outcome, bytes.as_deref()));
+        let (mut failure, mismatch, replayed) = confirmed?;
         failure.bundle.set_explored(space.map(|_| item.seed));
         if failure.repeats && wanted.is(&failure) {
-            failure.bundle = failure.bundle.with_events(&replayed);
+            failure.bundle =
+                failure.bundle.with_events(&replayed).with_machine(item.scenario, reads.as_ref());
         }
         (ran.failure, ran.mismatch, ran.is_rechecked) = (Some(failure), mismatch, true);
         bytes = bytes.or(Some(replayed));
@@ -249,7 +253,7 @@ fn confirm(
         scenario: item.scenario.name(),
         seed: item.seed,
         invariant: broken.violation.invariant.clone(),
-        what: broken.violation.what.clone(),
+        what: abbreviated(&broken.violation.what),
         at: broken.at,
         event: broken.event,
         last_events: events::last_before(shown, broken.event, LAST_EVENTS, &words),

@@ -35,7 +35,9 @@ const FORMAT: &str = "seedfast campaign, format 1";
 /// The format that adds `refusals`. Builds that cannot report them must not read such a file.
 const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 /// The format that adds `inputs`, and `explored`, with which all seeds in the file are numbers of schedules.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 3";
+const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
+/// The format whose failures have bundles of format 5.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 4";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -45,7 +47,7 @@ const SHARE: u32 = 20;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedCampaign {
-    /// [`FORMAT`], [`FORMAT_WITH_REFUSALS`] or [`NEWEST_FORMAT`].
+    /// The oldest format from [`FORMAT`] to [`NEWEST_FORMAT`] that can express the contents.
     pub(crate) format: String,
     /// The build that ran the campaign.
     pub(crate) build: BuildIdentity,
@@ -126,10 +128,16 @@ impl SavedCampaign {
 
     /// Chooses the oldest format that can express the contents.
     fn set_format(&mut self) {
-        let mut failures = self.sums.signatures.values().flat_map(|signature| &signature.examples);
-        let has_inputs = !self.inputs.is_empty() || failures.any(|failure| failure.bundle.inputs.is_some());
-        let format = if has_inputs || self.explored.is_some() {
+        let failures = self
+            .sums
+            .signatures
+            .values()
+            .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
+        let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
+        let format = if of_failures.iter().any(|inputs| inputs.machine.is_some()) {
             NEWEST_FORMAT
+        } else if !self.inputs.is_empty() || !of_failures.is_empty() || self.explored.is_some() {
+            FORMAT_WITH_INPUTS
         } else if !self.refusals.is_empty() {
             FORMAT_WITH_REFUSALS
         } else {
@@ -170,10 +178,11 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if ![FORMAT, FORMAT_WITH_REFUSALS, NEWEST_FORMAT].contains(&head.format.as_str()) {
+        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS, NEWEST_FORMAT].contains(&head.format.as_str())
+        {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 and 3; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 4; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;

@@ -8,7 +8,7 @@ use crate::user_error::UserError;
 use seedfast_boundary::Instant;
 use seedfast_sim::RunRequest;
 use seedfast_sim::explanation::{ExplanationRequest, ProgramAction};
-use seedfast_sim::trace::{Actor, Memory};
+use seedfast_sim::trace::{Actor, Memory, NoTrace, TraceSink};
 
 /// Maximum number of lines of an explanation.
 const EXPLANATION_LINES: usize = 120;
@@ -21,11 +21,17 @@ pub(crate) fn details(
 ) -> Result<String, UserError> {
     let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
     let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
+    let has_nothing_to_show = replayed.outcome.broken.is_none() && !options.verbose && options.at.is_none();
+    if has_nothing_to_show && inputs::passed_variables().is_empty() {
+        return Ok(String::new());
+    }
     let diagnosed = guarded(options.watchdog, move || {
         let (variables, mut trace) = (inputs::passed_variables(), Memory::default());
         let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
         request.environment = &variables;
-        (explain(scenario, request, &mut trace), trace.0, variables)
+        // Without variables, the trace is the one of the first run.
+        let sink: &mut dyn TraceSink = if variables.is_empty() { &mut NoTrace } else { &mut trace };
+        (explain(scenario, request, sink), trace.0, variables)
     })?;
     let (explanation, trace, variables) = match diagnosed {
         Some((Ok(explanation), trace, variables)) => (explanation, trace, variables),
@@ -54,7 +60,7 @@ pub(crate) fn details(
         }
     }
     if options.at.is_some() {
-        let trace = if explanation.is_some() { &trace } else { &replayed.trace };
+        let trace = if trace.is_empty() { &replayed.trace } else { &trace };
         lines.extend(cut::lines(
             trace,
             &Descriptions::of(scenario, seed, &case.plan),

@@ -41,6 +41,10 @@ pub(crate) fn campaign(
     let mut found = Vec::new();
     for signature in findings.signatures.values() {
         let Some(failure) = signature.examples.iter().find(|failure| failure.repeats) else { continue };
+        // Each run of a thread that spins takes seconds of real time.
+        if failure.invariant == "spin" {
+            continue;
+        }
         let limit = EACH.min(ALL.saturating_sub(began.elapsed()));
         if limit.is_zero() {
             let (name, seed) = (failure.scenario, failure.seed);
@@ -59,7 +63,11 @@ pub(crate) fn campaign(
             Ok(mut shrunk) => {
                 shrunk.inherit_rate(&failure.bundle);
                 let path = write(&shrunk, &directory.join(shrunk.file_name()), console);
-                let explanation = explain::of_case(scenario, &shrunk.case, campaign.watchdog).ok().flatten();
+                let explanation =
+                    explain::of_case(scenario, &shrunk.case, campaign.watchdog).unwrap_or_else(|problem| {
+                        console.note(&format!("not explained: {problem}\n"));
+                        None
+                    });
                 let lines = explanation
                     .iter()
                     .flat_map(|run| explain::sections(run, &shrunk.seen.what, EXPLANATION_LINES));

@@ -21,6 +21,7 @@ pub use regression::{judge_bundle, replay_bundle};
 
 use crate::bundle::Bundle;
 use crate::duration::human;
+use crate::executor::with_reads;
 use crate::replay;
 use crate::report::ReplayHint;
 use crate::rerun::Subject;
@@ -126,11 +127,14 @@ pub(crate) fn shrink_case(
         // The descriptions are still those of the first run.
         case = drawn::listed(scenario, &case)?.unwrap_or(case);
     }
-    let (outcome, trace) = record(scenario, &case)?;
+    let (recorded, reads) = with_reads(|| record(scenario, &case));
+    let (outcome, trace) = recorded?;
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
-    let bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?.with_events(&trace);
+    let bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
+        .with_events(&trace)
+        .with_machine(scenario, reads.as_ref());
     Ok(Shrunk {
         scenario: scenario.name(),
         seed,

@@ -56,6 +56,9 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
 pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
     // The test needs only what is run, because it compares no events.
     let mut bundle = Bundle { events: None, ..shrunk.bundle.clone() };
+    if let Some(inputs) = &mut bundle.inputs {
+        inputs.machine = None;
+    }
     if let Some(verdict) = &mut bundle.verdict {
         // Escaping the printed test instead would leave a bundle that cannot be parsed.
         verdict.what = verdict.what.as_deref().map(inert::text);

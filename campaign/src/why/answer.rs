@@ -4,7 +4,7 @@ use super::curve::{FailureShare, Rise};
 use super::search::{BranchResults, LIKELY};
 use crate::show::Drawing;
 use crate::shrink::case::time;
-use crate::text::{Paint, count};
+use crate::text::{Paint, abbreviated, count};
 use seedfast_sim::{Broken, Nanos};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
@@ -52,7 +52,12 @@ impl WhyAnswer<'_> {
             None => ("UNDECIDED", "no moment stands out in these runs".to_owned()),
         };
         let mut text = format!("{}  {scenario}, seed {seed}: {when}\n\n", paint.bold(verdict));
-        let _ = writeln!(text, "  {}  {}", paint.bold(&broken.violation.invariant), broken.violation.what);
+        let _ = writeln!(
+            text,
+            "  {}  {}",
+            paint.bold(&broken.violation.invariant),
+            abbreviated(&broken.violation.what)
+        );
         let _ = writeln!(text, "  {}\n", paint.dim(&format!("detected at {}", time(broken.at))));
         let _ = writeln!(
             text,
