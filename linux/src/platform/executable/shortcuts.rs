@@ -13,10 +13,9 @@ use std::ops::Range;
 const TRAPS_PER_PATCH: u32 = 23;
 const STUB: usize = 32;
 const JUMP: usize = 5;
-/// What precedes `syscall` where that is not `mov eax, NUMBER`: in glibc's `read` and `syscall`, and in Go's `Syscall6`.
-const MOVABLE: [&[u8]; 3] = [
+/// What precedes `syscall` in glibc's `read` and in Go's `Syscall6`.
+const MOVABLE: [&[u8]; 2] = [
     &[0x8b, 0x7c, 0x24, 0x08, 0x31, 0xc0], // mov edi, [rsp + 8]; xor eax, eax
-    &[0x4c, 0x8b, 0x4c, 0x24, 0x08],       // mov r9, [rsp + 8]
     &[0x48, 0x89, 0xce, 0x48, 0x89, 0xdf], // mov rsi, rcx; mov rdi, rbx
 ];
 
@@ -33,6 +32,10 @@ fn movable(code: &[u8], number: u32) -> Option<&[u8]> {
     match *code {
         // Behind a prefix REX, or as a displacement, the byte `b8` would mean something else.
         [.., before, 0xb8, a, b, c, d] if before >> 4 != 4 && [a, b, c, d] == number.to_le_bytes() => {
+            Some(&code[code.len() - JUMP..])
+        }
+        // A move between a register and the stack, as in glibc's `syscall` and, since 2.41, in all calls that can be cancelled.
+        [.., 0x48 | 0x4c, 0x89 | 0x8b, operands, 0x24, _] if operands & 0xc7 == 0x44 => {
             Some(&code[code.len() - JUMP..])
         }
         _ => MOVABLE.into_iter().find(|known| code.ends_with(known)),
